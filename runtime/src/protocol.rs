@@ -6,9 +6,10 @@
 //! or file, and depend only on `std` and the crate's own wire encoding. The same seed and the same
 //! inputs therefore always produce the same outputs.
 //!
-//! A *command* is a log entry, and a *delta* is the state change that one execution of a method
-//! produced. The *journal* replicates the progress of a method that calls other servers, so that
-//! another replica can repeat those calls exactly.
+//! A *group* is the set of replicas of one server. Under `executive` only the leader executes a
+//! method, and under `multicast` all replicas do. A *command* is a log entry, and a *delta* is the
+//! state change that one execution of a method produced. The *journal* replicates the progress of a
+//! method that calls other servers, so that another replica can repeat those calls exactly.
 //!
 //! # Obligations of a driver
 //! 1. Call [`Protocol::step`] for every event, with a `now` that never decreases, and perform the
@@ -113,7 +114,7 @@ pub struct Step {
     /// The session under which this server calls other servers.
     pub session: u128,
     /// For each call, the target server and the call's sequence number among the session's requests
-    /// to that server. See also [`Step::RENEWAL`].
+    /// to that server. An element flagged with [`Step::RENEWAL`] is not a call.
     pub calls: Vec<(u64, u64)>,
     /// The values that the execution has recorded since its previous step, for replay if the method
     /// is executed again. When all replicas execute, this is a single value, preceded by a varint
@@ -126,7 +127,8 @@ impl Step {
     /// it records that the server has evicted the session, and holds the generation to use for
     /// later calls to that server.
     pub const RENEWAL: u64 = 1 << 63;
-    /// Sentinel key in [`Journaled::last`]: the next method must start a new session.
+    /// Sentinel key in [`Journaled::last`]. If it is present, the next method must start a new
+    /// session.
     pub const ENDED: u64 = u64::MAX;
 }
 
@@ -162,7 +164,8 @@ pub enum Mode {
     Own,
     /// Another replica stamped the request, or this replica did before a restart.
     Foreign,
-    /// Release 0.2.0 stamped the request, so the rules of that release apply.
+    /// Release 0.2.0 stamped the request, so the request must be executed as that release would
+    /// have executed it.
     Legacy,
     /// An operator abandoned the method. It raises an exception immediately and changes nothing.
     Abandoned,
@@ -285,14 +288,15 @@ pub enum Refusal {
         /// The last known leader.
         hint: Option<ReplicaId>,
     },
-    /// The session has already acknowledged this sequence number, so the request was not run again.
+    /// The client has already acknowledged this sequence number, or the stored reply has been
+    /// dropped. The request was not run again.
     Trimmed,
     /// The session has been evicted, or cannot be opened with this id. Whether earlier requests ran
     /// is unknown.
     UnknownSession,
     /// The request queue is full. Try again later.
     Busy,
-    /// The call exceeds the maximum size of a command.
+    /// The call or its result exceeds the size limit.
     TooLarge,
     /// The request cannot be served as a read: it would change something, or its precondition
     /// failed and other requests may yet satisfy it. It can be served as an ordinary, sequenced
@@ -376,7 +380,8 @@ pub enum Output {
         id: RequestId,
         call: Bytes,
         /// The time of the last command that release 0.1.0 or 0.2.0 stored, or zero if there is
-        /// none. In later releases the service keeps its own bound for `now()`.
+        /// none. It is a lower bound for `now()`. Later releases keep that bound in the service's
+        /// state instead.
         time: Time,
         /// `None` if this server has never called another server.
         journaled: Option<Box<Journaled>>,
@@ -406,8 +411,8 @@ pub enum Output {
     Undo,
     /// The oldest `Execute` or `Apply` is committed, so its undo record is no longer needed.
     DiscardUndo,
-    /// All commands up to `log_index` are committed, and their undo records have been discarded. On
-    /// every replica, the indexes in these outputs count 1, 2, 3, …
+    /// All commands up to `log_index` are committed, and their undo records have been discarded.
+    /// Every index is reported, in order, except those that an `Install` skips.
     Committed { log_index: LogIndex },
     /// Replace the service's state. The service has no undo records at this point.
     Install {
@@ -473,7 +478,7 @@ pub struct Status {
     pub role: Role,
     /// The leader, if this replica knows of one.
     pub leader: Option<ReplicaId>,
-    /// The round of the highest ballot promised.
+    /// The numeric part of the highest ballot promised, or the number of the active epoch.
     pub round: u64,
     /// The last command known to be committed.
     pub committed: LogIndex,
@@ -493,7 +498,8 @@ pub struct Status {
     pub quorum_connected: bool,
     /// Whether this replica is allowed to vote.
     pub votes: bool,
-    /// Whether the replica is blocked because the next execution requires a different build.
+    /// Whether the replica is blocked because the next request must be executed by a different
+    /// build (version) of the program.
     pub needs_other_build: bool,
     /// Number of requests waiting for execution.
     pub waiting: usize,
@@ -524,7 +530,7 @@ pub trait Protocol: Send {
     /// Returns the memory and disk usage, in constant time.
     fn footprint(&self) -> Footprint;
 
-    /// Returns the generation from which new sessions of this kind of caller are admitted.
+    /// Returns a generation with which this kind of caller can open a new session.
     fn next_generation(&self, caller: Caller) -> u64;
 
     /// Returns the latest snapshot, if any: its last log index, and the portion that is common to

@@ -45,7 +45,7 @@ pub use room::Room;
 /// Prefix of the name of a replica's folder. A number follows it.
 pub const LOG_PREFIX: &str = "server-";
 
-/// Maximum size of a record or snapshot piece passed to a store, in bytes.
+/// Maximum size of a record passed to a store, in bytes.
 pub const RECORD_BYTES_MAX: usize = 64 << 20;
 
 /// Returns the name of the folder that holds a replica's log.

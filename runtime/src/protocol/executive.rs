@@ -4,7 +4,8 @@
 //! The protocol follows US patent 10,135,929 B2 (Wojciechowski, Kobus, Kokociński). Steps 1 to 6,
 //! the claims and the conditions B1 to B3 in the comments refer to the patent, which is also the
 //! source of names such as `last_tried`, `next_ballot`, `prev_vote`, BallotInfo and InitHistProc.
-//! One [`Executive`] is one replica.
+//! One [`Executive`] is one replica. A *group* is the set of replicas of one server. The *service*
+//! is the replicated object whose methods clients call.
 //!
 //! # Terms
 //!
@@ -130,14 +131,15 @@ pub struct Executive {
     config: Config,
     random: Random,
     now: Time,
-    /// The highest ballot that this replica has started (`lastTried`). Persistent.
+    /// The highest ballot that this replica has started (`lastTried` in the patent). Persistent.
     last_tried: Ballot,
-    /// The highest ballot that this replica has promised (`nextBal`). Persistent.
+    /// The highest ballot that this replica has promised (`nextBal` in the patent). Persistent.
     next_ballot: Ballot,
     /// The latest vote for each index that is not known to be committed. Persistent, and kept even
     /// if a leader has dropped the command.
     prev_vote: BTreeMap<LogIndex, Vote>,
-    /// The committed log L. Persistent, together with the snapshot that it continues.
+    /// The committed log (L in the patent). Persistent, together with the snapshot that it
+    /// continues.
     log: Log,
     /// The session table as of the last command in `log`.
     sessions: Sessions,

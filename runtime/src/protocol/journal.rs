@@ -1,5 +1,8 @@
 //! The replicated record of a server's calls to other servers. It ensures that all replicas assign
 //! the same sequence number to the same call.
+//!
+//! Before a method calls other servers, it submits a *step*, which lists the calls and the values
+//! recorded so far. All calls of one server use a single session.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -38,8 +41,8 @@ impl Journal {
         }
     }
 
-    /// Makes the next method that starts use a new session, because the called servers no longer
-    /// accept the current one.
+    /// Makes the next method that starts use a new session. Called when the current session can no
+    /// longer be used safely, after a restore or after a method was abandoned.
     pub(super) fn begin_session(&mut self) {
         if self.open.is_none() {
             *self = Journal::default();

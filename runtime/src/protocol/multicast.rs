@@ -20,6 +20,13 @@
 //! | `executor` | one execution per request, the same recorded values everywhere | `snapshot`, `learner` |
 //!
 //! Invariant: the commands that any replica has ever delivered are a prefix of a single history.
+//!
+//! The *source* of a batch is the member that stamped it. A replica *holds* a batch once it has
+//! stored it, and holds an epoch if it has that epoch's cut and every batch that it acknowledged in
+//! the epoch. A *build* is a fingerprint of the behaviour of the server's methods, and a replica
+//! executes only requests that its own build stamped. The *service* is the replicated object whose
+//! methods clients call. The *driver* is the kernel or simulator that performs the protocol's I/O
+//! and runs methods.
 
 #[macro_use]
 mod encode;
@@ -86,8 +93,8 @@ pub const PACKET_BYTES_MAX: usize = 1400;
 #[derive(Debug, Clone)]
 pub struct Logical {
     config: Config,
-    /// This replica. It picks a random incarnation at startup, unless it is bootstrapping a new
-    /// server.
+    /// The id and incarnation of this replica. The incarnation is picked at random at startup,
+    /// unless the replica is bootstrapping a new server.
     me: Member,
     random: Random,
     now: Time,
@@ -105,11 +112,12 @@ pub struct Logical {
     executor: Executor,
     learner: Learner,
     offered: Offered,
-    /// Log index of the last snapshot written with a request to report its durability (`saving`),
-    /// and of the last one reported durable (`saved`).
+    /// Log index of the last snapshot whose write this replica tracks until it is durable.
     saving: LogIndex,
+    /// Log index of the last snapshot known to be durable.
     saved: LogIndex,
-    /// Whether the host is shutting down.
+    /// Whether this replica should leave the membership, because its host is shutting down or
+    /// because it cannot execute anything.
     stops: bool,
     /// Whether this replica's program is unable to read the state.
     is_outdated: bool,
@@ -117,10 +125,11 @@ pub struct Logical {
     awaited: (Awaited, Time),
     /// Members whose diverging results have already been reported.
     differing: BTreeSet<ReplicaId>,
-    /// Time of the next heartbeat (`beat`), earliest time for the next proposal (`proposed`), and
-    /// time of the next tick from the driver (`wake`).
+    /// Time of the next heartbeat.
     beat: Time,
+    /// Earliest time for the next proposal to the directory.
     proposed: Time,
+    /// Time of the next tick requested from the driver.
     wake: Time,
     garbage: u64,
 }
@@ -136,7 +145,7 @@ enum Pending {
     },
     /// Notify this donor that the cut for this epoch is stored here.
     Installed(ReplicaId, u64),
-    /// Report that storage is complete again.
+    /// Report to the driver that storage again holds everything that this replica has acknowledged.
     Trusted,
     /// Mark the snapshot at this log index as saved.
     Saved(LogIndex),
@@ -193,7 +202,8 @@ impl Logical {
         }
         if is_blank {
             // A member of the first epoch that has written nothing cannot have acknowledged
-            // anything.
+            // anything, so it holds that epoch. This reasoning fails if its storage was lost or is
+            // volatile.
             let holds =
                 bootstraps || (is_first && matches!(storage, Storage::Whole | Storage::Copied));
             replica.write(Record::Adopted(u64::from(holds)));
@@ -213,8 +223,9 @@ impl Logical {
         numbers.zip(self.store.after(LogIndex(0)).rev())
     }
 
-    /// Applies a record to the store and persists it. A record whose content can be recovered from
-    /// other sources is deferred until the next write.
+    /// Applies a record to the store and persists it. `Delivered` and `Adopted` records are
+    /// deferred until the next write, because their content can be recovered from other replicas or
+    /// the directory.
     fn write(&mut self, record: Record) {
         self.serial = self.serial.next();
         let numbered = (record, self.serial);

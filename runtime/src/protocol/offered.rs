@@ -1,7 +1,8 @@
 //! The snapshots that a replica serves, in pieces, to lagging peers.
 //!
-//! Each request carries the length and checksum of the prefix that the peer already has. Any
-//! replica with the same snapshot can therefore resume the transfer.
+//! A *piece* is a range of a snapshot's bytes. Each request carries the length and checksum of the
+//! prefix that the peer already has. Any replica with the same snapshot can therefore resume the
+//! transfer.
 
 use std::time::Duration;
 
@@ -9,7 +10,7 @@ use super::{Bytes, LogIndex};
 use crate::clock::Time;
 use crate::wire::{Part, checksum_from, piece_bytes, piece_of};
 
-/// Maximum size of a snapshot.
+/// Maximum size of a snapshot that a replica accepts from a peer, in bytes.
 pub(super) const SNAPSHOT_BYTES_MAX: u64 = 1 << 33;
 
 /// A superseded snapshot may be dropped once no peer has requested a piece of it for this long.
@@ -64,14 +65,14 @@ impl Offered {
         latest.map_or(LogIndex(0), |latest| latest.log_index)
     }
 
-    /// Returns the size of the service's state in the latest snapshot.
+    /// Returns the size of the replicated object's state in the latest snapshot, in bytes.
     pub(super) fn state_bytes(&self) -> usize {
         let state = self.latest.as_ref().and_then(|latest| latest.parts.get(1));
         state.map_or(0, |state| state.len())
     }
 
-    /// Stores a new latest snapshot. Only its first two parts, which are common to all replicas,
-    /// are kept.
+    /// Stores a new latest snapshot. Only its first two parts are kept: the protocol's replicated
+    /// state and the replicated object's state. Any further part is specific to this replica.
     pub(super) fn keep(&mut self, log_index: LogIndex, parts: &[Part], now: Time) {
         let latest = Snapshot {
             log_index,

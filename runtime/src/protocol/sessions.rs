@@ -11,6 +11,9 @@
 //! too many sessions, the least recently used are evicted, and their ids can never be opened again.
 //! To enforce this, the table admits a new session only if its id is above a *watermark*. Each id
 //! contains a *generation*, a logical clock that keeps the ids of new sessions above the watermark.
+//!
+//! A session belongs to a kind of `Caller`, such as a client program or another server, and each
+//! kind has its own watermark. A *restore* starts a new cluster from a backup.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -212,10 +215,11 @@ impl Sessions {
     }
 
     /// Terminates all sessions for a restore, because their callers may have made further calls
-    /// since the backup. Programs are admitted again only far above `generation`, which is the next
-    /// generation of the directory in the backup.
+    /// since the backup. New sessions of client programs are admitted only in generations far above
+    /// `generation`. Pass the next session generation recorded in the directory's backup.
     pub fn end_all(&mut self, generation: u64) {
-        // The low ids belong to the sessions that constructed servers.
+        // Keep the sessions with 64-bit ids, under which servers were constructed. The sessions of
+        // calling servers are handled below.
         let is_kept = |id: u128| id <= u128::from(u64::MAX) || is_server(id);
         let ended: Vec<u128> = self.sessions.keys().copied().collect();
         let ended = ended.into_iter().filter(|id| !is_kept(*id));

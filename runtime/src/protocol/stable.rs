@@ -1,8 +1,10 @@
 //! Persist before send: holds back actions until the writes that they depend on are durable.
 //!
-//! Records accumulate during a step and are emitted as one write at its end. Actions that depend on
-//! them are held until the driver reports that write as durable. Writes become durable in order, so
-//! the held actions form a queue.
+//! Records accumulate during a *step* (the handling of one input) and are emitted as one write at
+//! its end. Actions that depend on them are held until the driver (the kernel or the simulator)
+//! reports that write as durable. Writes become durable in order, so the held actions form a queue.
+//!
+//! A *lazy* record causes no write of its own, and is included in the next write.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -126,7 +128,8 @@ impl<Held> Stable<Held> {
         self.took.max(waits.unwrap_or_default())
     }
 
-    /// Resets the write sequence numbers to zero, unless a write or a held action is pending.
+    /// Resets the write sequence numbers to zero, unless a write or a held action is pending, so
+    /// that the model checker treats equivalent states as equal.
     #[cfg(feature = "sim")]
     pub fn forget_write_sequences(&mut self) {
         if self.held.is_empty() && self.durable == self.last {

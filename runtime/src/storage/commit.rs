@@ -1,6 +1,7 @@
 //! Group commit: one thread per host makes the writes of all its replicas durable.
 //!
-//! Requests accumulate while a round is being written. The next round takes all of them, and then
+//! A *store* is the log and snapshot of one replica. The thread works in *rounds*, and write
+//! requests accumulate while a round is being written. The next round writes all of them, and then
 //! reports their write sequence numbers as durable. A round that touches a single store syncs that
 //! store. A round that touches several stores writes their records to a shared log, which needs
 //! only one sync. Many small writes thus share a few syncs.
@@ -153,8 +154,9 @@ impl GroupCommit {
         self.shared.push(store, request);
     }
 
-    /// Like [`GroupCommit::save_snapshot`], but the snapshot is also written if an earlier one is
-    /// still in progress.
+    /// Like [`GroupCommit::save_snapshot`], but for a *compaction*: a snapshot whose purpose is to
+    /// remove old data from the disk. It is not skipped if an earlier snapshot is still in
+    /// progress.
     pub fn compact(&self, store: StoreId, write_sequence: Option<u64>, parts: Vec<Part>) {
         let request = Request::snapshot(write_sequence, parts, Purpose::Compaction);
         self.shared.push(store, request);
@@ -220,8 +222,9 @@ impl Shared {
     }
 }
 
-/// Maximum size of a round that goes through the shared log. A larger round syncs each store
-/// instead, because writing the data twice would take longer.
+/// Maximum size of a round that goes through the shared log, in bytes. A larger round syncs each
+/// store instead, because records in the shared log must later be written to their own stores too,
+/// and writing that much twice would take longer.
 const SHARED_BYTES_MAX: usize = 1 << 20;
 
 struct Writer<F> {

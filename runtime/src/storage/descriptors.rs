@@ -1,10 +1,10 @@
 //! The file descriptors of a data folder.
 //!
 //! A host may have more logs than its process may open files, and it shares that limit with its
-//! connections and with any service that embeds it. So idle files are closed and reopened on
-//! demand, and a few descriptors are held in reserve. When the process is at its limit, an
-//! operation closes an idle file or a reserved descriptor and retries. If none is left it waits,
-//! because a storage error would stop the host.
+//! connections and with any application that embeds the runtime. So *idle* files, which have no
+//! unsynced changes, are closed and reopened on demand, and a few descriptors are held in reserve.
+//! When the process is at its limit, an operation closes an idle file or a reserved descriptor and
+//! retries. If none is left it waits, because a storage error would stop the host.
 
 use rustix::io::Errno;
 use rustix::process::{Resource, getrlimit};
@@ -73,7 +73,8 @@ impl Descriptors {
         };
         match descriptors.refill() {
             Err(error) if is_shortage(&error) => Err(error),
-            // Without /dev/null the idle files are the only reserve.
+            // If /dev/null cannot be opened there is no reserve, and only idle files can be closed
+            // to free descriptors.
             Ok(()) | Err(_) => Ok(descriptors),
         }
     }
@@ -91,7 +92,8 @@ impl Descriptors {
             match operation() {
                 Err(error) if is_shortage(&error) => self.free_one(),
                 result => {
-                    // At the limit this fails, and the next operation tries again.
+                    // Refilling fails if the process is at its descriptor limit. The next operation
+                    // then tries again.
                     let _ = self.refill();
                     return result;
                 }
@@ -139,7 +141,8 @@ impl Descriptors {
     /// Closes a file. Its descriptor goes to the reserve if that is not full.
     pub(super) fn close(&self, file: File) {
         drop(file);
-        // At the limit this fails, and the next operation tries again.
+        // Refilling fails if the process is at its descriptor limit. The next operation then tries
+        // again.
         let _ = self.refill();
     }
 }

@@ -11,6 +11,11 @@
 //!
 //! Other processes are kept out by an operating system lock, not by the existence of the file, so a
 //! killed kernel leaves no stale lock behind.
+//!
+//! The `cluster` file also holds the host's *join state*: whether it is new, is bootstrapping a
+//! cluster, or has joined one. An *invitation* is a file of the same format that admits a new host
+//! to a cluster. The *first release* is 0.1.0, whose stored data is still accepted. A folder
+//! converted from that release also has a `classes` file.
 
 use std::fs::{self, File, Metadata, TryLockError};
 use std::io::{self, Read};
@@ -110,8 +115,9 @@ impl Folder {
             }
             Some(stored) => stored.join_state,
         };
-        // An earlier start may have wrongly assumed that an edited program wrote the first
-        // release's data. If the operator now names the right program, replace the stored classes.
+        // The first release did not store its classes, so an earlier start assumed that the program
+        // then running had written the data. That is wrong if the program had been edited. If the
+        // operator now names the right program, replace the stored classes.
         let node_identity = folder.node_identity().clone();
         let renames = || Ok(node_identity.is_named && !folder.first_classes()?.is_empty());
         if converts || renames()? {
@@ -328,8 +334,8 @@ impl Folder {
             // one.
             self.replicas().lost(name)?;
             if path.is_dir() {
-                // This is the remainder of an interrupted removal, or data copied by a replica that
-                // had no vote yet.
+                // Any folder found here is the remainder of an interrupted removal, or holds data
+                // copied by a replica that had no vote yet.
                 self.remove_all(&path).map_err(failed("remove"))?;
             }
         }
@@ -362,7 +368,7 @@ impl Folder {
         shared::replay(&mut shared, &shown, &found, |replica| {
             let name = log_name(replica);
             let path = self.path.join(&name);
-            // The folder of a removed replica may still partly exist.
+            // Skip a removed replica, even if part of its folder still exists.
             let is_here = self.replicas().is_known(&name) && path.is_dir();
             is_here.then_some((self.disk(path), Owner { cluster, replica }))
         })?;
@@ -396,14 +402,14 @@ impl Folder {
 /// The folder of the shared log.
 const SHARED: &str = "shared";
 
-/// The file that lists the classes of the program that wrote this folder under the first release,
-/// and the separator between its entries.
+/// The file that lists the classes of the program that wrote this folder under the first release.
 const CLASSES: &str = "classes";
+/// The separator between the entries of the `CLASSES` file.
 const BETWEEN_CLASSES: &str = "\n\n";
 
-/// The file that lists the ids of the programs that have run here, one per line, and the maximum
-/// number of ids kept.
+/// The file that lists the ids of the programs that have run here, one per line.
 const PROGRAMS: &str = "programs";
+/// Maximum number of ids in the `PROGRAMS` file. The oldest are dropped first.
 const PROGRAMS_MAX: usize = 1000;
 
 /// The file that identifies the owner of the folder.

@@ -1,4 +1,5 @@
-//! The log engine: one folder with segment files of records, a snapshot file and a mark.
+//! The on-disk log of one replica: a folder with segment files of records, a snapshot file and a
+//! mark.
 //!
 //! - A **segment** `log-N` holds a short header followed by records N, N+1, … When it reaches its
 //!   size limit, a new segment is started. The old segment is synced before the new one is created,
@@ -40,7 +41,8 @@ use super::{Owner, RECORD_BYTES_MAX, Recovered, Snapshot, StorageError, Store};
 /// Segment size at which a new segment is started.
 const SEGMENT_BYTES: usize = 64 << 20;
 
-/// Capacity that the write buffer keeps between syncs. A host may have thousands of logs.
+/// Maximum capacity that the write buffer keeps between syncs. It is small because a host may have
+/// thousands of logs.
 const BUFFER_BYTES_MAX: usize = 64 << 10;
 
 /// One replica's durable log.

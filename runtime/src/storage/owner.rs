@@ -1,8 +1,11 @@
 //! The `cluster` file of a data folder, which identifies the folder's owner.
 //!
-//! It is a text file with one field per line and a checksum at the end. The first release wrote a
-//! single line, `cluster NUMBER host NAME`, where the number was derived from the names of the
-//! program and of all hosts. Such a file is converted when the folder is opened.
+//! It is a text file with one field per line and a checksum at the end. The first release, 0.1.0,
+//! wrote a single line, `cluster NUMBER host NAME`, where the number was derived from the names of
+//! the program and of all hosts. Such a file is converted when the folder is opened.
+//!
+//! An *invitation*, which admits a new host to a cluster, has the same format. A folder's
+//! *fingerprint* is a hash that differs between the folder and its copies.
 
 use super::StorageError;
 use crate::identity::{Facts, JoinState, Known, Secret};
@@ -37,8 +40,8 @@ pub struct NodeIdentity {
     /// The classes of the program that wrote the folder under the first release, ordered by class
     /// number.
     pub classes: Vec<String>,
-    /// Whether the operator specified that program. Otherwise it is assumed to be the first program
-    /// started on the folder.
+    /// Whether the operator specified the program that `classes` describes. Otherwise the first
+    /// program started on the folder is assumed to have written it.
     pub is_named: bool,
 }
 

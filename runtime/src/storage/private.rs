@@ -7,7 +7,8 @@ use std::path::Path;
 
 /// The permission bits of the group and of others.
 const OTHERS: u32 = 0o077;
-/// Marks a folder that several users share, such as /tmp.
+/// The sticky bit, which marks a folder that several users share, such as /tmp. The permissions of
+/// such a folder are left unchanged.
 const STICKY: u32 = 0o1000;
 
 /// Returns options that open a file for writing. A file created with them is readable only by its

@@ -1,5 +1,6 @@
 //! The `replicas` file of a data folder: the replicas that have started here, each with the
-//! fingerprint (`fingerprint`) that the data folder had at the time.
+//! fingerprint that the data folder had at the time. A *fingerprint* is a hash that differs between
+//! a folder and its copies.
 //!
 //! A replica votes only after its folder, and then its line in this file, are durable. So a replica
 //! that has a line but no folder has lost its data. A replica whose line has a different
@@ -52,7 +53,7 @@ pub(super) struct Replicas {
 
 impl Replicas {
     /// Reads the file, dropping the lines of removed replicas. `known` lists replicas that have
-    /// data from the first release, which did not write this file.
+    /// data from release 0.1.0, which did not write this file.
     pub(super) fn open(
         folder: &Path,
         fingerprint: u64,
@@ -72,7 +73,7 @@ impl Replicas {
             lines.insert(name.clone(), Line::Votes(fingerprint));
         }
         // Rewrite the file, so that a partial line left by the previous process cannot corrupt the
-        // next one.
+        // next line appended.
         let text = lines.iter().fold(String::new(), |mut text, (name, line)| {
             let _ = writeln!(text, "{}", shown(name, *line));
             text
@@ -102,7 +103,8 @@ impl Replicas {
         })
     }
 
-    /// Returns how much of a replica's data is left, given whether its folder exists.
+    /// Returns how much of a replica's data is left. `has_folder` is whether its folder exists and
+    /// contains a log.
     pub(super) fn kept(&self, name: &str, has_folder: bool) -> Kept {
         match self.lines.get(name) {
             None => Kept::All,

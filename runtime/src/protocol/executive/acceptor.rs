@@ -4,6 +4,10 @@
 //! know that the command's precedent is committed, or have voted for the precedent in the same
 //! ballot. A quorum for one index is therefore also a quorum, in that ballot, for every uncommitted
 //! index below it.
+//!
+//! Step numbers refer to the Executive Paxos patent, which the parent module cites. Steps 2 and 4
+//! correspond to the receiving side of Raft's RequestVote and AppendEntries. An *early* proposal is
+//! one that arrives before its precedent.
 
 #[cfg(test)]
 mod tests;
@@ -16,8 +20,8 @@ use super::record::Record;
 use super::{Executive, RoleState};
 use crate::protocol::{LogIndex, Output, ReplicaId};
 
-/// Approximate limit on the committed commands in one `BallotInfo` or `Commands` message. The
-/// receiver requests the rest.
+/// Approximate limit, in bytes, on the committed commands in one `BallotInfo` or `Commands`
+/// message. The receiver requests the rest.
 pub(super) const CATCH_UP_BYTES: usize = 1 << 20;
 
 /// A proposal that arrives before its precedent is kept only if it is at most this many indexes
@@ -25,7 +29,8 @@ pub(super) const CATCH_UP_BYTES: usize = 1 << 20;
 const EARLY_MAX: u64 = 256;
 
 impl Executive {
-    /// Step 2, on the acceptor (q in the patent).
+    /// Step 2: promises the requested ballot and reports this replica's votes, or rejects the
+    /// ballot if a higher one has been promised.
     pub(super) fn handle_next_ballot(
         &mut self,
         from: ReplicaId,
@@ -77,7 +82,8 @@ impl Executive {
         self.send_when_durable(to, &message);
     }
 
-    /// Step 4, on the acceptor (q in the patent).
+    /// Step 4: handles a leader's proposal, and votes for it if the promise and the precedent allow
+    /// that.
     pub(super) fn handle_begin_ballot(
         &mut self,
         from: ReplicaId,
@@ -204,8 +210,9 @@ impl Executive {
                 commands: vec![Arc::clone(command)],
                 frontier,
             },
-            // Either the same command was committed, or it has been compacted and the leader must
-            // catch up in full.
+            // Either the proposed command is the committed one, or the command at that index has
+            // been compacted. In both cases, reporting the last committed index lets the leader
+            // request what it lacks.
             Some(_) | None => Message::Success { frontier },
         };
         self.send(to, &message, out);

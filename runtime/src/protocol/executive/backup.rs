@@ -1,8 +1,9 @@
-//! The backup of a group, and bootstrapping a new group from it.
+//! Backing up a server, and restoring the backup as a new server.
 //!
-//! A backup is the shared part of a snapshot: the service's state, the session table and the
-//! journal as of some command. The new group has its own ballots and votes. It cannot know which
-//! replies clients have received since the backup, so it refuses their sessions.
+//! A backup is the part of a snapshot that is the same on every replica: the state of the service
+//! (the replicated object), the session table and the journal as of some command. The restored
+//! server has its own ballots and votes. It has no record of the replies that clients have received
+//! since the backup, so it refuses their sessions.
 
 use super::snapshot::{Saved, Shared};
 use super::{Ballot, Configuration, Executive};
@@ -10,7 +11,7 @@ use crate::identity::Caller;
 use crate::protocol::{LogIndex, Output, ReplicaId};
 use crate::wire::{Part, WireError};
 
-/// The replicated state of a group as of one of its commands.
+/// The replicated state of a server as of one of its commands.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Backup(Shared);
 
@@ -42,15 +43,16 @@ impl Backup {
         self
     }
 
-    /// Returns the next generation for the sessions of programs, as of the backup.
+    /// Returns the generation that a new session of a client program (as opposed to a calling
+    /// server) would have had when the backup was taken.
     #[must_use]
     pub fn next_generation(&self) -> u64 {
         self.0.sessions.next_generation(Caller::Program)
     }
 
-    /// Returns the initial stable storage for the first replica of a group restored from this
-    /// backup. The group refuses the old sessions. `generation` is the next generation of the
-    /// directory in the backup.
+    /// Returns the initial stable storage for the first replica of a server restored from this
+    /// backup. The restored server refuses the old sessions, and admits client programs only in
+    /// generations far above `generation`. Pass the `next_generation()` of the directory's backup.
     #[must_use]
     pub fn bootstraps(mut self, replica_id: ReplicaId, generation: u64) -> Vec<Part> {
         let shared = &mut self.0;

@@ -1,4 +1,6 @@
 //! Test harness for a single replica. The test acts as its peers.
+//!
+//! A replica's *frontier* is the last command that it knows to be committed.
 
 use super::command::{Ballot, Command};
 use super::heartbeat::{Advice, Candidacy, Heartbeat, Timing};

@@ -2,7 +2,11 @@
 //!
 //! A candidate becomes leader once a quorum, including itself, has promised its ballot *and* it has
 //! caught up to the highest frontier in those promises. Only then is its last committed command the
-//! correct starting point for InitHistProc.
+//! correct starting point for InitHistProc, the procedure that selects the uncommitted commands
+//! that it must propose again (the *initial history*).
+//!
+//! A replica's *frontier* is the last command that it knows to be committed. Step numbers refer to
+//! the Executive Paxos patent, which the parent module cites.
 
 #[cfg(test)]
 mod tests;
@@ -135,7 +139,7 @@ impl Executive {
         }
     }
 
-    /// Step 3, on the candidate (p in the patent): handles one promise.
+    /// Step 3: handles one peer's promise.
     pub(super) fn handle_ballot_info(
         &mut self,
         from: ReplicaId,
@@ -158,9 +162,10 @@ impl Executive {
         candidate.promised.insert(position);
         candidate.infos.insert(from, Info { votes, frontier });
         candidate.deadline = candidate.deadline.max(deadline);
-        // Adopt D, the committed commands. They may complete the candidate's catch-up.
+        // Adopt the peer's committed commands (D in the patent). They may complete the candidate's
+        // catch-up.
         self.learn_all(committed, out);
-        // Send X, the committed commands that the peer lacks.
+        // Send the committed commands that the peer lacks (X in the patent).
         if frontier.log_index < self.log.last().log_index {
             self.send_committed(from, frontier.log_index.next(), out);
         }
@@ -235,8 +240,9 @@ impl Executive {
         self.start_election_timer();
     }
 
-    /// Steps 2 and 3, on the candidate or leader (p in the patent): a peer has promised a higher
-    /// ballot.
+    /// Steps 2 and 3, on the candidate or leader: handles the report that a peer has promised a
+    /// higher ballot. `alive` is whether the peer has recently seen the owner of that ballot
+    /// campaign or lead.
     pub(super) fn handle_my_next_ballot(
         &mut self,
         ballot: Ballot,

@@ -13,10 +13,10 @@ use crate::protocol::{Bytes, LogIndex, ReplicaId, RequestId, Step};
 use crate::wire::{Reader, Wire, WireError, Writer};
 
 /// Identifies an attempt to lead. Ballots are totally ordered, and each is owned by one replica
-/// (condition B1).
+/// (condition B1 of the Executive Paxos patent).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Ballot {
-    /// Compared first.
+    /// The numeric part of the ballot. Ballots are ordered by round, and then by owner.
     pub round: u64,
     /// The owner of the ballot.
     pub replica_id: ReplicaId,
@@ -128,7 +128,8 @@ pub enum EntryKind {
     /// The execution is about to call other servers. The calls are sent once this entry is
     /// committed.
     Journal {
-        /// The request's call in the first step of an execution, and empty in later steps.
+        /// The method and arguments of the request, in the first journal entry of an execution.
+        /// Empty in later entries.
         call: Bytes,
         step: Step,
     },
@@ -262,8 +263,8 @@ pub struct Command {
     pub id: CommandId,
     /// The command that produced the state on which the executions ran. Its log index is one lower.
     pub precedent: CommandId,
-    /// The leader's time in commands of releases 0.1.0 and 0.2.0. Later commands copy the time of
-    /// their precedent.
+    /// In commands written by releases 0.1.0 and 0.2.0, the leader's clock reading. Later releases
+    /// only copy the time of the precedent.
     pub time: Time,
     /// The executions, in order.
     pub entries: Vec<Entry>,

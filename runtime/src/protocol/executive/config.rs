@@ -1,4 +1,9 @@
 //! The start-up settings of a replica.
+//!
+//! A *group* is the set of replicas of one server. A *batch* is the finished executions that the
+//! leader collects into one command. A *request group* is a set of queued requests that the leader
+//! executes together, retrying at the end those whose precondition failed. Step and claim numbers
+//! refer to the Executive Paxos patent, which the parent module cites.
 
 use std::time::Duration;
 
@@ -9,7 +14,7 @@ use crate::protocol::sessions::SessionLimits;
 /// How the leader announces that a command is committed (step 5).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Announce {
-    /// By its index, in the next `BeginBallot` or heartbeat.
+    /// By including its index in the next proposal or heartbeat.
     Piggybacked,
     /// Immediately, to all replicas and with the full command, as the patent describes.
     InFull,
@@ -62,7 +67,7 @@ pub struct Config {
     pub snapshot_bytes: usize,
     /// Number of commands kept in memory for lagging peers, even if a snapshot covers them.
     pub log_keep: usize,
-    /// Maximum size of those commands, in bytes.
+    /// Maximum total size of the commands kept under `log_keep`, in bytes.
     pub log_keep_bytes: usize,
     /// Maximum size of one piece of a snapshot transfer, in bytes.
     pub piece_bytes: usize,

@@ -9,6 +9,10 @@
 //! quorum. As a result, one replica with working links to a quorum is enough for progress,
 //! whichever other links are down, and a replica that sees the leader only through its peers does
 //! not disrupt that leader. Safety depends on nothing in this file.
+//!
+//! The *members* are the replicas in the current configuration of a server's *group*, its set of
+//! replicas. To *campaign* is to start a ballot. `MayLead` is the host's instruction on whether
+//! this replica should lead.
 
 #[cfg(test)]
 mod tests;
@@ -28,8 +32,8 @@ use super::{Executive, RoleState};
 use crate::clock::Time;
 use crate::protocol::{LogIndex, MayLead, Output, Reason, ReplicaId};
 
-/// A replica that should not lead campaigns anyway after this many maximum election timeouts
-/// without a leader.
+/// A replica that `MayLead` asks to leave leadership to others campaigns anyway after this many
+/// maximum election timeouts without a leader.
 const LEADERLESS_TIMEOUTS: u32 = 10;
 
 /// A replica's view of its peers and of the leadership.
@@ -37,7 +41,7 @@ const LEADERLESS_TIMEOUTS: u32 = 10;
 pub(super) struct Election {
     configuration: Configuration,
     me: ReplicaId,
-    /// In the order of the configuration.
+    /// One entry per member, including this replica, in the order of the configuration.
     peers: Vec<Peer>,
     heartbeat_at: Time,
     /// The time at which to campaign, or to abandon the current ballot.
@@ -518,7 +522,8 @@ impl Executive {
         }
     }
 
-    /// Returns the effective `MayLead`, taking `leads_until` into account.
+    /// Returns the effective `MayLead`: `NotAgain` counts as `Yes` until `leads_until`, which is
+    /// set when no other replica has become leader.
     pub(super) fn may_lead(&self) -> MayLead {
         match self.may_lead {
             MayLead::NotAgain if self.now < self.leads_until => MayLead::Yes,

@@ -1,7 +1,16 @@
-//! Step 3″: executing methods on the leader state, one at a time, and batching their results.
+//! Executing methods on the leader, one at a time, and batching their results into commands (step
+//! 3″ of the Executive Paxos patent).
 //!
-//! The service may be slow, or hang in a method, so the executor never blocks on it. The executor
-//! counts the executions that it has requested, so that a deposed leader rolls back exactly those.
+//! The *service* is the replicated object whose methods clients call. It may be slow, or hang in a
+//! method, so the executor never blocks on it. The executor counts the executions that it has
+//! requested, so that a deposed leader rolls back exactly those.
+//!
+//! The *leader state* is the committed state plus the leader's uncommitted executions. The *window*
+//! limits the number and total size of the leader's uncommitted proposals. Queued requests are
+//! executed in *request groups*. A request whose precondition fails in the first round of its group
+//! is *deferred*, and gets a final attempt in the second round. A *step* is the journal entry that
+//! must be committed before a method calls other servers. The *driver* is the kernel or simulator
+//! that performs the protocol's I/O and runs methods.
 
 #[cfg(test)]
 mod tests;
@@ -193,7 +202,8 @@ impl Executor {
         waited.then_some(executing.ticket)
     }
 
-    /// Resets the timestamps and, if no execution is in progress, the ticket counter.
+    /// Resets the timestamps and, if no execution is in progress, the ticket counter, so that the
+    /// model checker treats equivalent states as equal.
     #[cfg(feature = "sim")]
     pub(super) fn forget_times(&mut self) {
         (self.group_began, self.batch_began, self.batch_time) =
@@ -431,8 +441,8 @@ impl Executive {
         };
         let (id, session) = (done.request.id, done.request.id.session);
         let size = execution.delta.len() + execution.reply.len();
-        // An execution that has called other servers is never retried, and always becomes part of a
-        // command.
+        // An execution that has called other servers cannot be rolled back. It is therefore neither
+        // retried after a failed precondition nor refused for its size.
         let again = !done.journaled && !self.executor.request_queue.is_final();
         if execution.verdict == Verdict::PreconditionFailed && again {
             self.undo_newest(out);

@@ -1,9 +1,9 @@
 //! Leadership transfer, for a leader whose links are slow or whose host is about to stop.
 //!
-//! Each replica reports its round-trip time to a quorum. If the leader's own is significant, and
-//! stays many times longer than a peer's for a while, the leader asks the best-connected peer to
-//! take over. It keeps leading until that peer's ballot arrives, so clients do not wait for an
-//! election timeout.
+//! Each replica reports its round-trip time to a quorum. If the leader's round-trip time is at
+//! least `ROUND_TRIP_MIN`, and stays many times longer than a peer's for `SLOW_PERIOD`, the leader
+//! asks the best-connected peer to take over. It keeps leading until that peer's ballot arrives, so
+//! clients do not wait for an election timeout.
 //!
 //! Links look faster when they are idle. A replica that has handed over therefore keeps reporting,
 //! for a long time, the round-trip time that it had as leader. If all replicas are equally slow
@@ -23,7 +23,8 @@ use crate::protocol::{MayLead, Output, Reason, ReplicaId};
 const SLOWDOWN_FACTOR: u32 = 8;
 /// The leader hands over only if its round-trip time is at least this long.
 const ROUND_TRIP_MIN: Duration = Duration::from_millis(20);
-/// The leader hands over only if both conditions have held for this long.
+/// The leader hands over only if the conditions of `SLOWDOWN_FACTOR` and `ROUND_TRIP_MIN` have both
+/// held for this long.
 const SLOW_PERIOD: Duration = Duration::from_secs(1);
 /// Interval after which a leader retries a handover that did not succeed.
 const RETRY_INTERVAL: Duration = Duration::from_secs(60);

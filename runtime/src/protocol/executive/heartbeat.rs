@@ -33,9 +33,9 @@ pub struct Heartbeat {
     pub voted: LogIndex,
     /// Whether the sender is allowed to vote.
     pub votes: bool,
-    /// Specific to the receiver.
+    /// The latency measurements. The echo in them differs for each receiver.
     pub timing: Timing,
-    /// Specific to the receiver.
+    /// The request or permission for this particular receiver.
     pub advice: Advice,
 }
 
@@ -112,8 +112,8 @@ impl Executive {
         }
     }
 
-    /// Sends the periodic heartbeats. A member sends them to the group, and a non-member to every
-    /// replica that it knows of.
+    /// Sends the periodic heartbeats. A replica in the current configuration sends them to the
+    /// other members, and any other replica sends them to every replica that it knows of.
     pub(super) fn beat(&mut self, out: &mut Vec<Output>) {
         if self.is_member() {
             self.broadcast_heartbeat(out);

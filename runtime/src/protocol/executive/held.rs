@@ -10,7 +10,8 @@ pub enum Held {
         to: ReplicaId,
         message: Bytes,
     },
-    /// Step 1: broadcast `NextBallot`, and count the candidate's own promise.
+    /// Announce the candidate's new ballot with `NextBallot`, and count the candidate's own
+    /// promise.
     Begin(Ballot),
     /// Count the leader's vote for its own proposal.
     OwnVote {

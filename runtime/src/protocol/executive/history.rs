@@ -1,8 +1,9 @@
-//! InitHistProc (step 3): selects the uncommitted commands that a new leader must propose again.
+//! Selects the uncommitted commands that a new leader must propose again, its *initial history*.
+//! The Executive Paxos patent calls this procedure InitHistProc.
 //!
-//! This implements condition B3(I, β), and is where the protocol differs from plain Paxos. Among
-//! the votes for an index, only those count whose command has the command selected for the previous
-//! index as its precedent. A vote for a command whose precedent can no longer be committed is
+//! It implements the patent's condition B3(I, β), and is where the protocol differs from plain
+//! Paxos. A vote for an index counts only if the precedent of its command is the command selected
+//! for the previous index. A vote for a command whose precedent can no longer be committed is
 //! ignored.
 
 use std::cmp::Reverse;
@@ -10,10 +11,10 @@ use std::sync::Arc;
 
 use super::command::{Command, CommandId, Vote};
 
-/// Returns the initial history H. For each index after `last` in turn, it considers the votes whose
-/// command has the previously selected command (initially `last`) as its precedent, and selects the
-/// command of the vote with the highest ballot. The history ends at the first index without such a
-/// vote.
+/// Returns the initial history that follows `last`, the last committed command. For each index
+/// after `last` in turn, it considers the votes whose command has the previously selected command
+/// (initially `last`) as its precedent, and selects the command of the vote with the highest
+/// ballot. The history ends at the first index without such a vote.
 ///
 /// `votes` are the votes of a quorum, in any order.
 #[must_use]

@@ -14,7 +14,8 @@
 //!
 //! Only one method runs at a time, so at most one request is open, and no other execution enters
 //! the log between its first step and its result. The command with the result removes the steps
-//! from the journal. Only the session and the last sequence number for each server remain.
+//! from the journal. The journal then keeps only the session under which this server calls other
+//! servers, and the last sequence number used for each of them.
 
 #[cfg(test)]
 mod tests;
@@ -74,8 +75,9 @@ impl Executive {
         self.propose_step(out);
     }
 
-    /// Proposes the pending step of the execution in progress, after the executions already in the
-    /// batch, if the window has room.
+    /// Proposes the pending step of the execution in progress, in one command with the finished
+    /// executions that precede it. Does nothing if the leader has reached its limit of uncommitted
+    /// proposals.
     pub(super) fn propose_step(&mut self, out: &mut Vec<Output>) {
         let RoleState::Leading(leader) = &self.role else {
             return;
@@ -99,8 +101,8 @@ impl Executive {
         }
     }
 
-    /// Executes the request that an earlier leader left open. Returns `true` as long as nothing
-    /// else may be executed.
+    /// Executes the request that an earlier leader left open, once its steps are committed. Returns
+    /// whether a request is open, in which case nothing else may be executed.
     pub(super) fn resume_open(&mut self, out: &mut Vec<Output>) -> bool {
         let RoleState::Leading(leader) = &self.role else {
             return false;

@@ -3,6 +3,10 @@
 //! The proposals continue the committed log without a gap, each being the precedent of the next. A
 //! proposal is sent only while fewer than α (`Config::window`) sent proposals are uncommitted.
 //! Proposals are committed strictly in order.
+//!
+//! That limit is the *window*. The *leader state* is the committed state plus the leader's
+//! uncommitted executions. The *service* is the replicated object whose methods clients call. Step
+//! numbers refer to the Executive Paxos patent, which the parent module cites.
 
 #[cfg(test)]
 mod tests;
@@ -105,7 +109,8 @@ impl Leader {
             .is_some_and(|proposal| proposal.command.id == id)
     }
 
-    /// Resets the send times of the proposals.
+    /// Resets the send times of the proposals, so that the model checker treats equivalent states
+    /// as equal.
     #[cfg(feature = "sim")]
     pub(super) fn forget_times(&mut self) {
         for proposal in &mut self.proposals {
@@ -123,8 +128,9 @@ impl Leader {
 }
 
 impl Executive {
-    /// The end of step 3: applies the initial history H to the leader state and proposes it (3′).
-    /// Queued requests start executing at the same time (3″).
+    /// The end of step 3: becomes leader. Applies `history`, the uncommitted commands of earlier
+    /// leaders, to the leader state and proposes them again (3′). Queued requests start executing
+    /// at the same time (3″).
     pub(super) fn lead(
         &mut self,
         (ballot, promised): (Ballot, ReplicaSet),
@@ -283,7 +289,7 @@ impl Executive {
         self.count_vote(position, ballot, log_index, None, out);
     }
 
-    /// Step 5, on the leader (p in the patent): handles one vote.
+    /// Step 5: handles one peer's vote.
     pub(super) fn handle_voted(
         &mut self,
         from: ReplicaId,
@@ -364,8 +370,9 @@ impl Executive {
         );
         for entry in &command.entries {
             let Some((reply, _)) = entry.done() else {
-                // This is a journal step or a membership change. The id of a membership change
-                // matches no request, so the call has no effect for it.
+                // This is a journal entry, for which a method may be waiting, or a membership
+                // change. The id of a membership change matches no request, so `step_is_committed`
+                // ignores it.
                 self.step_is_committed(entry.id, out);
                 continue;
             };

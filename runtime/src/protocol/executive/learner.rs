@@ -2,8 +2,11 @@
 //!
 //! A committed command stays committed forever, regardless of ballots. A replica may therefore
 //! learn it from any peer, late, more than once and in any role, but appends it strictly in log
-//! order. Losing this information in a crash is harmless, so its records are written lazily, with
-//! the next write.
+//! order. A replica that forgets a commit in a crash can learn it again, so the records of commits
+//! are written lazily, with the next write.
+//!
+//! A replica's *frontier* is the last command that it knows to be committed. Step numbers refer to
+//! the Executive Paxos patent, which the parent module cites.
 
 #[cfg(test)]
 mod tests;
@@ -195,7 +198,8 @@ impl Executive {
         self.send(to, &Message::Commands { commands, frontier }, out);
     }
 
-    /// Handles a catch-up response, or commands that were sent in full in step 3 or 5.
+    /// Handles committed commands that a peer has sent, either as a catch-up response or
+    /// unrequested.
     pub(super) fn handle_commands(
         &mut self,
         from: ReplicaId,
@@ -222,7 +226,8 @@ impl Executive {
         self.catch_up.questions = 0;
     }
 
-    /// Records that a request for a snapshot piece is being sent now.
+    /// Records that a request for the next piece of an incoming snapshot is being sent now, and
+    /// resets the backoff.
     pub(super) fn note_catch_up_request(&mut self) {
         self.catch_up.asked = Some(self.now);
         self.catch_up.questions = 0;

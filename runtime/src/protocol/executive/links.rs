@@ -1,5 +1,5 @@
 //! Measures round-trip times and write latencies, and derives the timeouts from them, so that
-//! groups with distant hosts or slow disks can also elect a leader.
+//! servers with distant hosts or slow disks can also elect a leader.
 //!
 //! Each heartbeat carries its send time. It also echoes the send time of the receiver's last
 //! heartbeat, together with the time elapsed since that one arrived. Subtracting both from the
@@ -114,9 +114,9 @@ impl Link {
         answers.clamp(beat, TIMEOUT_MAX.max(beat))
     }
 
-    /// Whether an unanswered message that was sent to a member at time `sent` should be resent.
-    /// Retransmissions only lengthen the backlog on a congested link, so overdue heartbeat echoes
-    /// also extend the timeout.
+    /// Whether an unanswered message that was sent to the peer at time `sent` should be resent. If
+    /// the peer's heartbeat echoes are overdue, the link may be congested, and retransmissions
+    /// would only lengthen its backlog. The timeout is then extended.
     fn is_due_again(&self, sent: Time, beat: Duration, now: Time) -> bool {
         let late = self.answered.map_or(Duration::ZERO, |answered| {
             now.since(answered).saturating_sub(beat * 4)

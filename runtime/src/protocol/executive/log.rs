@@ -1,4 +1,4 @@
-//! The committed log L: a contiguous sequence of commands, each the precedent of the next. Recent
+//! The committed log: a contiguous sequence of commands, each the precedent of the next. Recent
 //! commands stay in memory so that peers can request them.
 
 use std::collections::VecDeque;

@@ -1,11 +1,12 @@
-//! Membership changes.
+//! Changes to the *members* of a server's group: the replicas that promise and vote.
 //!
 //! A change is a command, and the members are those in the last such command that is committed. The
 //! leader proposes a change only when nothing else is uncommitted, and proposes nothing after it
 //! until it is committed. Each log index is thus governed by a single configuration, which is known
 //! to every replica that proposes for that index. The change needs a quorum of the old members.
-//! Afterwards the leader keeps its ballot if a quorum of the new members has joined that ballot and
-//! the change was first proposed in it. Otherwise it starts a new ballot among the new members.
+//! Afterwards the leader keeps its ballot if a quorum of the new members has promised or voted in
+//! that ballot and the change was first proposed in it. Otherwise it starts a new ballot among the
+//! new members.
 //!
 //! This is sufficient for safety. A later leader that was elected with promises of the old members
 //! either finds the change among their votes or learns that it is committed. It commits the change
@@ -16,8 +17,8 @@
 //! A new replica starts empty, as a *learner*, and is asked for no promises or votes. It fetches
 //! the committed commands from the others, and becomes a member once it has everything that was
 //! committed when it first contacted the leader. A change therefore never makes the group wait for
-//! a copy of the state. A removed replica learns of its removal in the same way, because committed
-//! commands are sent to any replica that requests them.
+//! a copy of the state. A removed replica also learns of its removal by fetching commands, because
+//! committed commands are sent to any replica that requests them.
 
 #[cfg(test)]
 mod tests;
@@ -218,8 +219,8 @@ impl Executive {
         if leader.has_proposals() || self.executor.has_batch() {
             return;
         }
-        // A method that is still running may have started, and been given its time, before this
-        // command.
+        // Reuse the time of the previous command. A method that is still running was given that
+        // time, and its command will follow this one.
         let time = leader.tail_time();
         if let Some(wanted) = self.change_to_make() {
             let entry = Entry::members(wanted.clone());
@@ -247,7 +248,8 @@ impl Executive {
         }
     }
 
-    /// Switches to a configuration that governs the log from the next index on.
+    /// Switches to a configuration that governs the log from the next index on. `proposed_in` is
+    /// the ballot of the command or snapshot that contains the configuration.
     pub(super) fn follow_configuration(
         &mut self,
         configuration: Configuration,
@@ -269,8 +271,8 @@ impl Executive {
         }
     }
 
-    /// Sets the configuration without producing any output. Must precede all other actions under
-    /// the new membership.
+    /// Sets the configuration without producing any output. It must be called before anything else
+    /// is done under the new membership.
     pub(super) fn recover_configuration(&mut self, configuration: Configuration) {
         self.election.follow(&configuration);
         let members = &configuration;

@@ -1,7 +1,7 @@
 //! The messages that replicas exchange.
 //!
-//! The names come from the patent. Decoding accepts arbitrary bytes, and returns an error instead
-//! of panicking.
+//! The names and step numbers come from the Executive Paxos patent, which the parent module cites.
+//! Decoding accepts arbitrary bytes, and returns an error instead of panicking.
 
 use std::sync::Arc;
 
@@ -28,11 +28,12 @@ pub enum Message {
         /// The first index for which the sender lacks the committed command.
         first: LogIndex,
     },
-    /// Step 2: the sender promises `ballot` and reports its state. The indexes below `first` that
-    /// it lacks (X in the patent) are those above its frontier.
+    /// Step 2: the sender promises `ballot` and reports its state. The candidate can tell from
+    /// `frontier` which committed commands the sender lacks (X in the patent).
     BallotInfo {
         ballot: Ballot,
-        /// D in the patent: the committed commands from `first` on, as many as fit.
+        /// D in the patent: the committed commands from the `first` index of the `NextBallot` on,
+        /// up to a size limit.
         committed: Vec<Arc<Command>>,
         /// V in the patent: the sender's latest votes for uncommitted indexes.
         votes: Vec<Vote>,
@@ -77,7 +78,7 @@ pub enum Message {
     Confirmed { ballot: Ballot, round: u64 },
     /// Reports the sender's liveness, ballot and connectivity.
     Heartbeat(Heartbeat),
-    /// Catch-up (claim 4): requests the committed commands from `first` on.
+    /// Catch-up (claim 4 of the patent): requests the committed commands from `first` on.
     CatchUp {
         /// The first index that the sender lacks.
         first: LogIndex,
@@ -105,7 +106,8 @@ pub enum Message {
     StaleRecovery,
     /// Response to `StaleRecovery`.
     PeerState(PeerState),
-    /// The receiver once sent this promise or vote, and appears to have lost it.
+    /// The highest promise and vote that the sender has received from the receiver. Sent when the
+    /// receiver appears to have lost them.
     Answered(Answered),
 }
 

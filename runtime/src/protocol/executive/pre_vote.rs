@@ -1,5 +1,5 @@
-//! Pre-vote: before step 1, a replica checks that a quorum would promise, and starts a ballot only
-//! then.
+//! Pre-vote: a replica starts a ballot only after checking that a quorum would promise to follow
+//! it.
 //!
 //! A replica does not grant a pre-vote if it knows of an active leader or candidate, or if it has
 //! just granted one to another replica. A follower that is slow, or that returns after a pause or a

@@ -1,4 +1,4 @@
-//! A replica's only source of randomness: a generator that the driver seeds.
+//! A replica's only source of randomness: a generator that the kernel or the simulator seeds.
 
 use std::time::Duration;
 

@@ -1,10 +1,10 @@
-//! Read-only requests, which run on the leader state like any other but are answered without a
-//! command.
+//! Read-only requests, which are answered without a command. Like any other request, a read runs on
+//! the *leader state*: the committed state plus the leader's uncommitted executions.
 //!
 //! Reads are outside the sequence of their session and are not entered in the session table, so a
 //! read may be executed more than once. Each read is rolled back as soon as it has been executed.
 //! Its reply is sent once both of these conditions hold:
-//! - Every command in the state that the read saw is committed, including the initial history H.
+//! - Every command that the read saw is committed, including those of earlier leaders.
 //! - A quorum has confirmed, in a `Confirm` round that started after the read arrived, that it has
 //!   promised no ballot above the leader's.
 //!
@@ -14,9 +14,10 @@
 //! starts unless a read is waiting.
 //!
 //! A request that cannot be answered this way is refused. That applies to an execution that changed
-//! the state or was about to call another server, since it is not a read after all, and to one
-//! whose precondition failed, since other requests may yet satisfy it. The client gets its reply by
-//! resubmitting it as a sequenced request.
+//! the state or was about to call another server, since it is not a read after all, and to an
+//! execution whose precondition failed, since other requests may yet satisfy the precondition. The
+//! client then resubmits the call as a *sequenced* request, which has a sequence number in its
+//! session and becomes part of a command.
 
 #[cfg(test)]
 mod tests;
@@ -176,7 +177,8 @@ impl Executive {
     }
 
     /// Starts executing the next read if possible, and returns whether it did. Must not be called
-    /// while a batch is open, so that a read always sees the state at a command boundary.
+    /// while any execution is not yet part of a command, so that a read always sees the state at a
+    /// command boundary.
     pub(super) fn run_read(&mut self, out: &mut Vec<Output>) -> bool {
         let RoleState::Leading(leader) = &mut self.role else {
             return false;

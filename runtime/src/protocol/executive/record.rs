@@ -2,6 +2,8 @@
 //!
 //! Replaying the records in the order of writing restores the persistent state. Replaying a record
 //! twice, or replaying one that a later snapshot covers, has no effect.
+//!
+//! Step numbers refer to the Executive Paxos patent, which the parent module cites.
 
 use std::sync::Arc;
 

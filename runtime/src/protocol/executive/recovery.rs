@@ -1,8 +1,11 @@
 //! Restarting a replica from stable storage.
 //!
 //! A snapshot and the records written after it restore the persistent state. Records that the
-//! snapshot covers have no effect. A `Committed` record whose votes did not survive is skipped,
-//! because the other replicas have the same information.
+//! snapshot covers have no effect. A `Committed` record holds only a command id, and the command
+//! itself is in an earlier vote record. If that vote is missing, the record is skipped, and the
+//! replica fetches the command from its peers later.
+//!
+//! The *service* is the replicated object whose methods clients call.
 
 #[cfg(test)]
 mod tests;

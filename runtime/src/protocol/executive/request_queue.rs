@@ -1,8 +1,8 @@
 //! The requests waiting on the leader, and the order in which they are executed.
 //!
 //! The leader takes all waiting requests as one *request group*. In the group's first round, a
-//! request whose precondition fails is deferred. The second round retries it after the others, and
-//! a failure there is final.
+//! request whose precondition fails is deferred. The second round retries that request after the
+//! others, and a failure there is final.
 //!
 //! The requests of one session are never reordered. A *slot* in the queue belongs to a session, not
 //! to a request, and when a slot reaches the front, the session's request with the lowest sequence
@@ -36,8 +36,8 @@ pub struct RequestQueue {
     /// The slots deferred to the end of the group.
     deferred: Vec<u128>,
     deferred_sessions: BTreeSet<u128>,
-    /// Sessions whose lowest request could not run when its turn came, and that have not received a
-    /// slot since.
+    /// Sessions whose lowest request could not run when its turn came, because an earlier request
+    /// of the session is missing, and that have not received a slot since.
     stuck: BTreeSet<u128>,
     /// Whether the group is retrying its deferred requests, so that failures are final.
     second_round: bool,

@@ -4,6 +4,11 @@
 //! and the session table is taken at the same log index. When a replica *saves* a snapshot, it
 //! appends its ballots, its votes and the commands committed since, so that all earlier records can
 //! be dropped.
+//!
+//! The *shared* part of a snapshot is the part that is the same on all replicas, and is what peers
+//! receive. The *service* is the replicated object whose methods clients call. The *driver* is the
+//! kernel or simulator that performs the protocol's I/O and runs methods. The *first release* is
+//! 0.1.0, whose stored data is still accepted.
 
 #[cfg(test)]
 mod tests;
@@ -70,8 +75,8 @@ pub(super) struct Snapshots {
     pub(super) offered: Offered,
     /// The snapshot being received.
     pub(super) incoming: Option<Incoming>,
-    /// Whether the local program cannot take a snapshot, so that the log is to be compacted with a
-    /// snapshot from the leader.
+    /// Whether the driver could not take a snapshot, so that this replica compacts its log with a
+    /// snapshot from the leader instead.
     pub(super) uses_leader_snapshot: bool,
 }
 
@@ -180,7 +185,8 @@ impl Snapshots {
         self.offered.latest()
     }
 
-    /// Keeps the shared portion of a snapshot, which is its first two parts, for peers.
+    /// Keeps the shared part of an encoded snapshot, which is the first two elements of `parts`,
+    /// for peers to fetch.
     pub(super) fn keep(&mut self, log_index: LogIndex, parts: &[Part], now: Time) {
         self.offered.keep(log_index, parts, now);
     }
@@ -259,7 +265,7 @@ impl Executive {
         state: Part,
         out: &mut Vec<Output>,
     ) {
-        // Ignore a snapshot that one received from a peer has superseded.
+        // Ignore this snapshot if a snapshot received from a peer has superseded it.
         let Some(pending) = self
             .snapshots
             .pending

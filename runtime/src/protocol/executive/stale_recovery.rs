@@ -2,12 +2,13 @@
 //! sent, for example a copied data folder or an earlier disk image.
 //!
 //! Such a replica may have lost promises and votes, so it does not vote at first. It requests the
-//! state of all other members. Every ballot that it promised and every proposal that it voted for
-//! came from one of them, and each of them responds only once its own ballots and votes are
-//! durable. It is therefore safe for the replica to vote again once it has every command that they
-//! know to be committed, has promised the highest ballot that any of them promised, and has adopted
-//! their latest votes as its own. Not a single response may be missing, because that member could
-//! be the only other replica that voted for a committed command.
+//! state of all other members (the replicas in the current configuration). Every ballot that it
+//! promised and every proposal that it voted for came from one of them, and each of them responds
+//! only once its own ballots and votes are durable. It is therefore safe for the replica to vote
+//! again once it has every command that they know to be committed, has promised the highest ballot
+//! that any of them promised, and has adopted their latest votes as its own. Not a single response
+//! may be missing, because that member could be the only other replica that voted for a committed
+//! command.
 //!
 //! A replica that is unaware that its storage is stale finds out from its peers. They remember its
 //! latest promise and vote, and a heartbeat that reports less reveals the loss.

@@ -1,9 +1,9 @@
 //! Snapshot transfer to a replica that needs commands which have been compacted.
 //!
-//! The receiver requests one piece at a time, and reports the length and checksum of the prefix
-//! that it already has. Any replica with the same snapshot can therefore resume the transfer: the
-//! original sender once it is back, or another replica. A snapshot has no effect until it is
-//! complete.
+//! The receiver requests one *piece* (a range of bytes) at a time, and reports the length and
+//! checksum of the prefix that it already has. Any replica with the same snapshot can therefore
+//! resume the transfer: the original sender once it is back, or another replica. A snapshot has no
+//! effect until it is complete.
 
 use super::Executive;
 use super::message::Message;
@@ -35,7 +35,8 @@ pub(super) struct Incoming {
 
 impl Executive {
     /// Sends a piece of the latest snapshot, or of an earlier one whose transfer was in progress
-    /// when the latest was taken.
+    /// when the latest was taken. The tuple describes the prefix that the receiver has: the
+    /// snapshot's log index, the prefix's length and its checksum.
     pub(super) fn send_snapshot(
         &mut self,
         to: ReplicaId,

@@ -1,7 +1,7 @@
 //! Abandoning a method that does not terminate.
 //!
-//! All replicas must agree on whether a method has run, so it is abandoned through a special
-//! recorded value in the total order. However, a member that has finished the method by then might
+//! All replicas must agree on whether a method has run, so a method is abandoned by committing a
+//! special recorded value to the log. However, a member that has finished the method by then might
 //! already have replied to the caller. So each member first *suspends* the execution: it stops the
 //! method and reports this in its heartbeats. The recorded value is stamped only when all members
 //! have suspended the execution. If any member has finished the method instead, the others resume
@@ -24,9 +24,9 @@ impl Logical {
     /// Suspends, resumes or abandons the current execution, based on the other members' heartbeats.
     pub(super) fn follow_abandonment(&mut self, out: &mut Vec<Output>) {
         let Some(member) = &self.member else {
-            // This replica is not a member. If another replica has passed the execution, the
-            // members have decided without this one. If they abandoned the method, the recorded
-            // value arrives during catch-up.
+            // This replica is not a member. If another replica has moved on to a later execution,
+            // the members have decided without this replica, which therefore stops waiting. If they
+            // abandoned the method, the recorded value arrives during catch-up.
             let execution = self.executor.execution();
             if self.executor.is_suspended
                 && self
@@ -52,8 +52,8 @@ impl Logical {
         let has_suspended = |other: Option<&Heartbeat>| {
             other.is_some_and(|other| other.is_suspended && other.execution == execution)
         };
-        // A member that has delivered more commands may have passed the execution because it was
-        // abandoned, so its progress does not prove that the method finished.
+        // A member that has committed more commands than this one may have moved on because the
+        // method was abandoned, so its progress does not prove that the method finished.
         let has_ended = |other: Option<&Heartbeat>| {
             other.is_some_and(|other| other.execution > execution && other.delivered <= delivered)
         };

@@ -1,5 +1,9 @@
 //! Batches, the unit of ordering. A batch carries requests, at most one recorded value, and a
 //! logical timestamp.
+//!
+//! The *source* of a batch is the member that stamped it. To *deliver* a batch is to commit it as
+//! the next command of the *history*, the log of this protocol. A batch stamped by release 0.2.0 is
+//! called *legacy*.
 
 use std::fmt;
 
@@ -16,8 +20,8 @@ pub struct Stamp {
     pub replica_id: ReplicaId,
 }
 
-/// The rules under which the requests of a batch are executed. Later releases must apply the same
-/// rules to the batch.
+/// The release whose execution semantics apply to the requests of a batch. A later release that
+/// replays the batch must reproduce those semantics.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Rules {
     /// The rules of release 0.2.0. The `build` of such a batch is a hash of the generated Rust
@@ -36,7 +40,8 @@ const CURRENT_RULES: u8 = 0;
 pub struct Batch {
     /// Position in the total order.
     pub stamp: Stamp,
-    /// The build of the source.
+    /// Fingerprint of the behaviour of the source's methods. Only a replica with the same
+    /// fingerprint may execute the requests.
     pub build: u64,
     pub rules: Rules,
     /// The system clock of the source, used for `now()`.

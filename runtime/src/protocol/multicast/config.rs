@@ -20,7 +20,7 @@ pub enum Storage {
 pub struct Config {
     /// The id of this replica, and the incarnation of its host.
     pub me: Member,
-    /// The directory's latest decision, as far as the host has seen.
+    /// The directory's latest decision on the server's members, as far as the host has seen.
     pub group: Group,
     /// Fingerprint of the methods' behaviour. A replica executes only batches that were stamped by
     /// the same build.
@@ -29,7 +29,7 @@ pub struct Config {
     pub storage: Storage,
     /// Capacity of a host's receive buffer, in packets.
     pub receive_packets: usize,
-    /// Size limits for calls, batches, queues, the reply table and snapshots, and the heartbeat
+    /// Size limits for calls, batches, queues, the session table and snapshots, and the heartbeat
     /// interval. These settings are shared with Executive Paxos.
     pub limits: executive::Config,
 }

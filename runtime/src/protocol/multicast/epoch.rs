@@ -1,7 +1,14 @@
-//! Layer 3: decides when a replica proposes a new epoch to the directory, and with which members.
+//! Layer 3 of `protocol logical`: decides when a replica proposes a new epoch to the directory, and
+//! with which members.
 //!
 //! The decisions rest on heartbeats and timeouts, and a wrong one only costs time. Just one rule
 //! here protects data: a replica whose storage may be stale lets other replicas be the donor.
+//!
+//! The *group* is the directory's record of a server's active epoch and of the next epoch, if one
+//! is being installed. A *batch* is a set of requests that one member, its *source*, stamps and
+//! multicasts as one message. To *deliver* a batch is to commit it as the next command of the
+//! *history*, the log of this protocol. A replica *holds* a batch once it has stored it, and holds
+//! an epoch if it has that epoch's cut and every batch that it acknowledged in the epoch.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -12,9 +19,11 @@ use super::hashes::Mark;
 use crate::clock::Time;
 use crate::protocol::{LogIndex, ReplicaId};
 
-/// Time that an unreachable donor is given before another member takes over.
+/// Time to wait for a donor that appears to have failed, before another member proposes itself as
+/// donor.
 const DONOR_TIMEOUT: Duration = Duration::from_millis(250);
-/// How long a replica may be silent while its host is reachable, or may block the other members.
+/// Maximum time for which a replica may be silent while its host is reachable, or may block the
+/// other members, before it is dropped from the membership.
 pub(super) const STALL_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a replica stays excluded after it has blocked the other members.
 const EXCLUSION_TIME: Duration = Duration::from_secs(5);
@@ -39,7 +48,8 @@ pub struct Heartbeat {
     pub mark: Mark,
     /// False if the sender's storage is known to be a copy.
     pub is_trusted: bool,
-    /// Whether the sender is able to execute all of its outstanding requests.
+    /// Whether the sender's version of the program is able to execute all requests that the sender
+    /// has stored but not executed.
     pub can_execute: bool,
     /// Whether the sender's writes are so slow that it would block the other members.
     pub is_slow: bool,
@@ -162,8 +172,9 @@ impl Epochs {
         self.group.is_lost() && self.nobody_holds(own)
     }
 
-    /// Returns the proposal that declares the state lost, if no member holds the active epoch. It
-    /// waits long enough for a donor's last proposal to arrive first.
+    /// Returns the proposal that declares the state lost, if no member holds the active epoch. The
+    /// proposal is returned only `STALL_TIMEOUT` after the group last changed, so that a donor's
+    /// last proposal can reach the directory first.
     pub(super) fn loss(&self, own: &Heartbeat, now: Time) -> Option<Proposal> {
         let is_due = !self.group.is_lost() && now.since(self.since) > STALL_TIMEOUT;
         let version = self.group.version();

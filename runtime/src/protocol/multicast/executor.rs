@@ -1,10 +1,17 @@
-//! Layer 4: execution. All copies of a request get one execution and one reply, and all replicas
-//! use the same recorded values.
+//! Layer 4 of `protocol logical`: execution. All copies of a request get one execution and one
+//! reply, and all replicas use the same recorded values.
 //!
 //! Commands are executed in delivery order, one request at a time. A recorded value is delivered
 //! after the command whose method is waiting for it, so it bypasses the queue and is passed to that
 //! method immediately. The history alone determines what is executed, so all replicas have the same
-//! reply table at the same log index.
+//! session table at the same log index.
+//!
+//! A *batch* is a set of requests that one member, its *source*, stamps and multicasts as one
+//! message. To *deliver* a batch is to commit it as the next command of the *history*, the log of
+//! this protocol. A *build* is a fingerprint of the behaviour of the server's methods, and a
+//! replica executes only requests that its own build stamped. A *legacy* request is one that
+//! release 0.2.0 stamped, whose build cannot be checked in advance. The *driver* is the kernel or
+//! simulator that performs the protocol's I/O and runs methods.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -32,24 +39,26 @@ pub(super) struct Executor {
     pub first_own: Option<Stamp>,
     /// Whether the current execution is stopped until it is either abandoned or resumed.
     pub is_suspended: bool,
-    /// Abandoned executions that this replica has not passed yet.
+    /// The executions that an operator has abandoned and that this replica has not finished yet.
     abandoned: BTreeSet<(LogIndex, u64)>,
     pub executed: Executed,
     pub hashes: Hashes,
     /// Requests for which a client is waiting at this replica.
     pub waiting: BTreeSet<RequestId>,
-    /// Commands that are delivered but not yet executed. `place` is the number of finished requests
-    /// in the first one.
+    /// Commands that are delivered but not yet executed.
     commands: VecDeque<Arc<Batch>>,
+    /// Number of finished requests in the first of `commands`.
     place: usize,
-    /// The running checksum, including those finished requests.
+    /// The running checksum of the results of all finished requests. Replicas compare it to detect
+    /// divergence.
     hash: u32,
     /// The recorded values chosen by the total order, for each execution that has not finished.
     recorded_values: BTreeMap<(LogIndex, u64), Vec<Step>>,
     /// The value that the running method has recorded locally, until the total order delivers a
     /// value for that step.
     pub local_value: Option<RecordedValue>,
-    /// Confirmed reads, each with the last command that must be executed before it.
+    /// Reads for which all members have confirmed the epoch, each with the last command that must
+    /// be executed before it.
     pub reads: VecDeque<(LogIndex, Request)>,
     /// Total size of the calls in `reads`.
     pub read_bytes: usize,
@@ -230,8 +239,9 @@ impl Executor {
                 // method, and the local one is dropped.
                 self.local_value = Some(RecordedValue { execution, step })
                     .filter(|recorded_value| recorded_value.index() == Some(ordered));
-                // If a later method has recorded a value, then the original run of this method
-                // finished without recording another one.
+                // If the history has a value from a later method, then the original run of this
+                // method finished without recording this value. A legacy replay that does record it
+                // has diverged.
                 let had_ended = self.recorded_values.keys().next_back() > Some(&execution);
                 if self.local_value.is_some() && had_ended && self.replays_legacy() {
                     self.contradicted(ticket, out);
@@ -249,8 +259,8 @@ impl Executor {
     pub(super) fn run(&mut self, out: &mut Vec<Output>) {
         while self.running.is_none() && !self.is_suspended {
             let log_index = self.log_index();
-            // No snapshot is taken during a legacy replay, until the whole replay has matched the
-            // stored history.
+            // No snapshot is taken while legacy requests are being replayed, because the replay may
+            // still turn out to contradict the stored history.
             let is_between = self.place == 0 && !self.replays_legacy();
             if is_between && self.taking.is_none() && std::mem::take(&mut self.wants_snapshot) {
                 (self.taking, self.bytes) = (Some(self.executed.clone()), 0);
@@ -359,8 +369,9 @@ impl Executor {
         self.commands.pop_front();
         self.place = 0;
         self.bytes += batch.size();
-        // Only the same program can replay a legacy command, and a later start could not verify
-        // that it is the same. A snapshot avoids another replay.
+        // Only the program that stamped a legacy command can replay it, and a later start could not
+        // verify that it runs that program. Take a snapshot, so that the command need not be
+        // replayed again.
         self.wants_snapshot |= batch.rules == Rules::Legacy;
         (self.executed.mark.number, self.executed.last) = (log_index, batch.stamp);
         self.executed.mark.hash = self.hash;

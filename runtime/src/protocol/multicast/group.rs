@@ -1,7 +1,12 @@
-//! Group membership, as decided by the directory.
+//! The members of a server under `protocol logical`, as decided by the directory.
 //!
-//! Every proposal is a compare-and-set. An active epoch therefore has only one active successor,
-//! which starts from the cut of one of its members. Proposals may be lost, delayed or duplicated.
+//! The directory stores a `Group` for each such server, and replicas change it by sending
+//! proposals. Every proposal is a compare-and-set. An active epoch therefore has only one active
+//! successor, which starts from the cut of one of its members. Proposals may be lost, delayed or
+//! duplicated.
+//!
+//! A replica *holds* an epoch if it has that epoch's cut and every message that it acknowledged in
+//! the epoch.
 
 use crate::protocol::ReplicaId;
 use crate::protocol::executive::REPLICAS_MAX;

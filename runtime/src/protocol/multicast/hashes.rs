@@ -81,7 +81,8 @@ impl Hashes {
         }
     }
 
-    /// Handles a checksum reported by another replica of the same build.
+    /// Handles a checksum reported by another replica, which must run the same version of the
+    /// server's methods.
     pub(super) fn heard(&mut self, from: ReplicaId, mark: Mark) {
         let other = self.others.entry(from).or_default();
         other.executed = other.executed.max(mark.number);

@@ -5,6 +5,11 @@
 //!    stamp. The commands delivered at any replica are a prefix of this cut.
 //! 3. Install: the new members store the cut, without delivering it.
 //! 4. Adopt: they deliver the cut once the directory has made their epoch the active one.
+//!
+//! A *batch* is a set of requests that one member, its *source*, stamps and multicasts as one
+//! message. A replica *holds* a batch once it has stored it. To *deliver* a batch is to commit it
+//! as the next command of the *history*, the log of this protocol. The *group* is the directory's
+//! record of a server's active epoch and of the next epoch, if one is being installed.
 
 use std::collections::BTreeSet;
 
@@ -55,7 +60,8 @@ impl Logical {
     }
 
     /// Brings this replica in line with a changed group: leaves the current epoch, adopts a stored
-    /// cut if its epoch is now active, and then rejoins or starts donating.
+    /// cut if its epoch is now active, and then either joins the active epoch or, as the donor of
+    /// the next one, makes its cut.
     pub(super) fn follow_group(&mut self) {
         let Group { active, next } = self.epochs.group.clone();
         self.member = None;
@@ -95,7 +101,7 @@ impl Logical {
     }
 
     /// Marks storage as complete: it holds everything that this replica is responsible for. The
-    /// driver is notified once the pending writes are durable.
+    /// host is notified once the pending writes are durable.
     pub(super) fn trust_storage(&mut self) {
         self.config.storage = Storage::Whole;
         self.stable.flush_lazy();
@@ -172,8 +178,9 @@ impl Logical {
     }
 
     /// Stores a part of a cut, but only if it is for the epoch that this replica knows as the next
-    /// one. In that case the replica also knows the active epoch and has adopted any cut stored for
-    /// it, so the new cut cannot displace that one.
+    /// one. The new cut replaces any stored cut. That is safe, because a replica that knows the
+    /// next epoch also knows the active one, and has already adopted any cut stored for the active
+    /// epoch.
     pub(super) fn handle_install(
         &mut self,
         from: ReplicaId,

@@ -1,8 +1,9 @@
 //! Catching up: a replica that is not participating in an epoch (a *learner*) copies the commands
 //! that other replicas have delivered.
 //!
-//! A command that any replica has delivered is final, so the learner executes it immediately. Only
-//! one request is outstanding at a time.
+//! A command that any replica has delivered (committed) is final, so the learner executes it
+//! immediately. If the commands are no longer available, the learner fetches a snapshot instead,
+//! one *piece* (range of bytes) at a time. Only one such request is outstanding at a time.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,9 +19,9 @@ use crate::protocol::offered::{Piece, SNAPSHOT_BYTES_MAX};
 use crate::protocol::{LogIndex, Output, ReplicaId};
 use crate::wire::checksum_from;
 
-/// Delay before an unanswered request is retried. It doubles with each retry, at most
-/// `DOUBLINGS_MAX` times.
+/// Delay before an unanswered request is retried. It doubles with each retry.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
+/// Maximum number of times that `RETRY_DELAY` is doubled.
 const DOUBLINGS_MAX: u32 = 4;
 /// A learner requests no more data while its writes take longer than this.
 const WRITE_MAX: Duration = Duration::from_secs(1);
@@ -61,8 +62,8 @@ impl Learner {
 }
 
 impl Logical {
-    /// Whether this replica's state is unusable, because it belongs to a different build or has
-    /// diverged from a member's.
+    /// Whether this replica's state is unusable, because it needs a different version of the
+    /// program or has diverged from a member's state.
     fn needs_snapshot(&self) -> bool {
         let members = &self.epochs.group.active.members;
         let differs = |other: &Heartbeat| {
@@ -217,7 +218,8 @@ impl Logical {
         } = *piece;
         let delivered = self.store.delivered();
         let is_of_use = number > delivered || (number == delivered && self.needs_snapshot());
-        // If the driver is still taking a snapshot, that older one would be saved after this one.
+        // Ignore the piece while a local snapshot is being taken, because that older snapshot would
+        // be saved after the received one.
         if self.member.is_some()
             || self.executor.taking.is_some()
             || !is_of_use

@@ -1,4 +1,5 @@
-//! Layer 1: the messages of each source arrive complete, exactly once, and in the order sent.
+//! Layer 1 of `protocol logical`: the messages of each *source* (sending member) arrive complete,
+//! exactly once, and in the order sent.
 //!
 //! A message is split into numbered fragments. Members report how many fragments of each source
 //! they have received without a gap. A missing fragment is requested first from its source and then
@@ -15,13 +16,15 @@ use crate::wire::FRAME_BYTES_MAX;
 
 /// Maximum payload of a fragment, chosen so that payload and header fit in one packet.
 const FRAGMENT_BYTES: usize = 1368;
-/// Initial, minimum and maximum window size, in fragments.
+/// Initial window size, in fragments.
 const WINDOW_FIRST: u64 = 64;
+/// Minimum window size, in fragments.
 const WINDOW_MIN: u64 = 16;
+/// Maximum window size, in fragments.
 const WINDOW_MAX: u64 = 1024;
-/// Delay before a missing fragment is first requested. The delay doubles with each retry, up to
-/// `NAK_LAST`.
+/// Delay before a missing fragment is first requested. The delay doubles with each retry.
 const NAK_FIRST: Duration = Duration::from_millis(2);
+/// Maximum delay between requests for a missing fragment.
 const NAK_LAST: Duration = Duration::from_millis(100);
 /// Maximum number of fragments in one NAK, chosen so that the NAK fits in one packet.
 const NAK_FRAGMENTS_MAX: usize = 128;
@@ -205,7 +208,8 @@ impl Link {
         whole
     }
 
-    /// Whether a source may be blocked until it gets a report.
+    /// Whether so many fragments have arrived since the last report that a source's window may soon
+    /// be full.
     pub(super) fn is_report_due(&self) -> bool {
         self.unreported >= WINDOW_MIN / 2
     }

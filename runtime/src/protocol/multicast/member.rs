@@ -1,8 +1,14 @@
-//! Participation in an epoch: connects the link layer, the order layer and stable storage.
+//! Participation in an epoch: connects the link layer (reliable transmission), the order layer
+//! (total order) and stable storage.
 //!
-//! Messages are first sent as datagrams where possible. Retransmissions also go over the
-//! connections, so a carrier (the datagram transport) that drops every packet only slows the group
-//! down.
+//! A *batch* is a set of requests that one member, its *source*, stamps and multicasts as one
+//! message. The link layer splits it into *fragments*, and requests missing ones with a NAK
+//! (negative acknowledgement). A member *holds* a message once it has stored it, and *delivers*
+//! (commits) it once all members hold it.
+//!
+//! Packets are first sent over the carrier, as datagrams where possible. Repeated NAKs,
+//! acknowledgements and retransmissions also go over the TCP connections between hosts, so a
+//! carrier that drops every packet only slows the server down.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,11 +27,12 @@ use crate::clock::Time;
 use crate::protocol::{Output, ReplicaId};
 use crate::wire::{Wire, Writer};
 
-/// Interval at which an acknowledgement is resent while a delivery or confirmation is pending.
-/// Otherwise it is resent with each heartbeat.
+/// Interval at which an acknowledgement is resent while this member is waiting to deliver a message
+/// or to confirm a read. Otherwise it is resent with each heartbeat.
 const ACK_RESEND: Duration = Duration::from_millis(10);
-/// Shorter delay for the first resend, used for `LOSSY_FOR` after a fragment was lost.
+/// Shorter delay for the first resend of an acknowledgement, used after a fragment was lost.
 const ACK_RESEND_LOSSY: Duration = Duration::from_millis(1);
+/// Time for which `ACK_RESEND_LOSSY` applies after a fragment was lost.
 const LOSSY_FOR: Duration = Duration::from_secs(1);
 
 /// The state that a member keeps while it participates in an epoch.

@@ -1,4 +1,8 @@
 //! Messages between replicas. Each encoding is self-delimiting, so messages can be concatenated.
+//!
+//! A *batch* is a set of requests that one member, its *source*, stamps and multicasts as one
+//! message. Batches are sent in numbered *fragments*. A *delivered* batch is committed, and is a
+//! command of the log.
 
 use std::sync::Arc;
 
@@ -20,7 +24,8 @@ pub enum Message {
     Heartbeat(Box<Heartbeat>),
     /// From the donor: some batches of its cut. Without batches, it only announces the cut.
     Install(Install),
-    /// To the donor: requests the cut for this epoch, starting at this batch.
+    /// To the donor: requests more of the cut. Holds the epoch and the position of the first batch
+    /// wanted.
     MoreCut(u64, u64),
     /// To the donor: the sender has durably stored the cut for this epoch.
     Installed(u64),
@@ -49,7 +54,8 @@ pub enum Traffic {
     Ack {
         /// For each source, the number of fragments received without a gap.
         fragments: Vec<u64>,
-        /// The messages that the sender holds.
+        /// The number of batches from each source that the sender has stored, and its other
+        /// ordering counters.
         ack: Ack,
         /// The last command that the sender has executed, with its checksum.
         mark: Mark,
@@ -66,7 +72,7 @@ pub struct Install {
     pub after: LogIndex,
     /// Total number of batches in the cut after that command.
     pub count: u64,
-    /// Position of the first element of `batches` among them.
+    /// Position of the first element of `batches` among those `count` batches.
     pub first: u64,
     pub batches: Vec<Arc<Batch>>,
 }

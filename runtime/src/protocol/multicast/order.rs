@@ -1,9 +1,12 @@
-//! Layer 2: a total order of all messages of an epoch, by Lamport timestamp.
+//! Layer 2 of `protocol logical`: a total order of all messages of an epoch, by Lamport timestamp.
 //!
-//! A message is delivered once every member holds it and no message with a smaller stamp can still
-//! arrive. Therefore the messages that any member has delivered are a prefix of the messages that
-//! each member holds, sorted by stamp. Members are identified by their index (`place`) in the
-//! epoch's member list.
+//! A message is *delivered* (committed) once every member *holds* it (has stored it) and no message
+//! with a smaller stamp can still arrive. Therefore the messages that any member has delivered are
+//! a prefix of the messages that each member holds, sorted by stamp. Members are identified by
+//! their index (`place`) in the epoch's member list.
+//!
+//! The *source* of a message is the member that stamped it. Before a member serves a read, it
+//! starts a numbered *round*, in which all members confirm that they are still in this epoch.
 
 use std::collections::VecDeque;
 

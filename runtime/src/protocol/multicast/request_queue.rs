@@ -1,12 +1,14 @@
-//! Requests received by this member. Writes stay here until they are delivered, and reads until
-//! they are confirmed.
+//! Requests received by this member. Writes stay here until they are *delivered* (committed). Reads
+//! stay until all members have confirmed, in a *confirmation round*, that they are still in this
+//! epoch.
 //!
 //! Waiting writes are stamped together as one batch. Requests that were stamped in an old epoch but
 //! did not make it into the cut are stamped again, in the same order.
 //!
-//! A read notes the last batch held here. That covers every request answered in this epoch, because
-//! delivery requires all members to hold a batch. The read runs once that batch has been executed
-//! and all members have confirmed the epoch after the read arrived.
+//! A read must see every request that any member has answered. It therefore waits for the last
+//! batch that this member *holds* (has stored), since a batch is delivered only once all members
+//! hold it. The read runs once that batch has been executed and all members have confirmed the
+//! epoch after the read arrived.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -17,13 +19,13 @@ use crate::clock::Time;
 use crate::protocol::executive::Config;
 use crate::protocol::{LogIndex, Output, Refusal, Request};
 
-/// Once this many of a member's batches are undelivered, it stamps only full batches, until
-/// `IN_FLIGHT_MAX` are undelivered.
+/// Once this many of a member's batches are undelivered, it stamps only full batches.
 const IN_FLIGHT_PARTIAL_MAX: usize = 2;
+/// Once this many of a member's batches are undelivered, it stamps no more requests.
 const IN_FLIGHT_MAX: usize = 8;
 /// No request is stamped while any member has more than this many unexecuted commands.
 const UNEXECUTED_MAX: u64 = 256;
-/// The same limit in bytes.
+/// No request is stamped while the unexecuted commands of any member exceed this size, in bytes.
 const UNEXECUTED_BYTES_MAX: usize = 64 << 20;
 
 #[derive(Debug, Clone, Default)]
@@ -145,8 +147,9 @@ impl Logical {
         let group = &self.epochs.group;
         let stays =
             group.active.members.contains(&self.me) && group.latest().members.contains(&self.me);
-        // If a request of this build followed legacy requests in the history, the program that
-        // matches the legacy requests could no longer continue from there.
+        // Accept nothing until the requests stamped by release 0.2.0 have been executed. If they
+        // turn out to need the old program, that program could not execute a request that this one
+        // had stamped after them.
         stays && !self.stops && !self.is_in_doubt() && !self.has_legacy_requests()
     }
 

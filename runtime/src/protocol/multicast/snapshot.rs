@@ -3,6 +3,11 @@
 //! A snapshot is the state between two commands. When a replica saves one, it appends records for
 //! everything else in its store, so that all earlier writes can be dropped. After a restart, the
 //! commands since the snapshot are executed again, using the recorded values in the history.
+//!
+//! The *history* is the log of committed commands. The *store* holds it, along with the batches
+//! that are not committed yet. The *service* is the replicated object whose methods clients call. A
+//! *build* is a fingerprint of the behaviour of the server's methods, and a replica executes only
+//! requests that its own build stamped.
 
 use super::batch::Stamp;
 use super::config::Storage;
@@ -64,9 +69,10 @@ impl Snapshot {
         Reader::new(rest).finish().map(|()| snapshot)
     }
 
-    /// Returns the initial stable storage for the only member of a group that is restored from this
-    /// snapshot. The restored group refuses the old sessions. `generation` is the next session
-    /// generation of the directory in the backup.
+    /// Returns the initial stable storage for the only member of a server that is restored from
+    /// this snapshot. The restored server refuses the old sessions, and admits client programs only
+    /// in generations far above `generation`. Pass the next session generation recorded in the
+    /// directory's backup.
     #[must_use]
     pub fn bootstraps(mut self, generation: u64) -> Vec<Part> {
         self.executed.sessions.end_all(generation);

@@ -3,6 +3,11 @@
 //!
 //! This state changes only by applying records, and replaying the records after a restart makes the
 //! same changes.
+//!
+//! A *batch* is a set of requests that one member, its *source*, stamps and multicasts as one
+//! message. To *deliver* a batch is to commit it as the next command of the *history*, the log of
+//! this protocol. A replica *holds* a batch once it has stored it, and holds an epoch if it has
+//! that epoch's cut and every batch that it acknowledged in the epoch.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;

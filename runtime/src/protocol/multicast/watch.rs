@@ -1,5 +1,9 @@
 //! Mutual monitoring of replicas: heartbeats, detection of slow members and of diverging results,
 //! and the resulting proposals to the directory.
+//!
+//! A *batch* is a set of requests that one member stamped, and the *history* is the log of
+//! committed batches. A *build* is a fingerprint of the behaviour of the server's methods, and a
+//! replica executes only requests that its own build stamped.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -16,8 +20,8 @@ use crate::protocol::{Bytes, LogIndex, Output, ReplicaId};
 /// Maximum number of calls listed in a report of diverging results.
 const SUSPECTED_CALLS_MAX: usize = 4096;
 
-/// The condition that a member is waiting on. While this value stays the same, the member has made
-/// no progress.
+/// The members that this replica is waiting for, and counters of its progress. While this value
+/// stays the same, the replica has made no progress.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct Awaited {
     /// The members being waited for. Those that lag in execution come with their last executed
@@ -70,8 +74,8 @@ impl Logical {
         self.handle_group(&group, out);
         self.follow_abandonment(out);
         self.catch_up(out);
-        // A replica seen for the first time has not yet had the chance to see that it is reachable,
-        // so the proposal waits for a later heartbeat.
+        // A replica's first heartbeat triggers no proposal. That replica has not yet been told that
+        // its heartbeats arrive here, so it has had no chance to react.
         if !is_new {
             self.propose(out);
         }
@@ -95,9 +99,10 @@ impl Logical {
         self.propose(out);
     }
 
-    /// Returns the unexecuted batches with requests that need a check of their build. A new build
-    /// starts from a snapshot, so commands of a different build can only be at either end of the
-    /// history, and the commands in between are skipped.
+    /// Returns the unexecuted batches whose build must be checked. A new build starts from a
+    /// snapshot, so commands of a different build can only be at either end of the history. The
+    /// result is therefore the first and the last unexecuted command with requests, and all
+    /// uncommitted batches with requests.
     fn unexecuted(&self) -> impl Iterator<Item = &Arc<Batch>> {
         let has_requests = |batch: &&Arc<Batch>| !batch.requests.is_empty();
         let mut history = self

@@ -1,4 +1,6 @@
-//! Writes snapshots on background threads while other writes continue.
+//! Writes snapshots on background threads while other writes continue. A *store* is the log and
+//! snapshot of one replica. A *compaction* is a snapshot whose purpose is to remove old data from
+//! the disk.
 //!
 //! If later writes depend on a snapshot (it has a write sequence number), all later requests for
 //! that store wait for it. Otherwise records can be appended immediately, and may become durable
@@ -20,7 +22,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-/// Pause between attempts to allocate a snapshot.
+/// Pause between attempts to allocate disk space for a snapshot.
 const RETRY: Duration = Duration::from_millis(200);
 
 /// The reason for a snapshot.

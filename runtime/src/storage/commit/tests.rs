@@ -1,4 +1,7 @@
 //! Tests of the commit thread.
+//!
+//! A *store* is the log and snapshot of one replica. A *round* is one batch of requests that the
+//! thread writes together.
 
 use std::sync::atomic::AtomicBool;
 use std::sync::mpsc::channel;

@@ -1,4 +1,5 @@
-//! A folder in the real file system. Its idle files do not need a [descriptor](Descriptors).
+//! A folder in the real file system. Its *idle* files, which have no unsynced changes, may be
+//! closed to free their [descriptors](Descriptors), and are reopened on demand.
 //!
 //! A file stays open from a write until the following sync, because the operating system may report
 //! a failed write only to descriptors that were open at the time.
@@ -31,7 +32,7 @@ struct RealFile {
     room: Arc<Room>,
     /// The open file, while it has unsynced changes.
     unsynced: Option<File>,
-    /// Otherwise, its key among the idle files.
+    /// The key of the file in the pool of idle files, while it has no unsynced changes.
     idle: Option<IdleId>,
 }
 
@@ -159,8 +160,8 @@ impl DiskFile for RealFile {
         Ok(())
     }
 
-    /// An idle file stays idle. This method is used for the mark of a log, whose updates are never
-    /// synced.
+    /// Does not keep an idle file open until the next sync, because this method is used for a log's
+    /// mark (the file that holds its last durable record number), whose updates are never synced.
     fn replace(&mut self, bytes: &[u8]) -> io::Result<()> {
         let is_idle = self.unsynced.is_none();
         self.change(|file| file.write_all_at(bytes, 0))?;
@@ -255,7 +256,8 @@ mod tests {
         add(&mut log, "one");
         add(&mut log, "two");
         drop(log);
-        // Without the mark, the last records are rewritten into a file that is then renamed.
+        // Without the `durable` file, opening the log rewrites the last records into a file that is
+        // then renamed.
         fs::remove_file(folder.path().join("durable")).unwrap();
         add(&mut open().0, "three");
         let (_, found) = open();

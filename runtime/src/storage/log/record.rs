@@ -1,7 +1,9 @@
-//! The on-disk format of a segment. Sizes are in bytes, and integers are little-endian.
+//! The on-disk format of a *segment*, one file of a log's records. Sizes are in bytes, and integers
+//! are little-endian.
 //!
 //! Header (56): magic (8), cluster (16), replica (16), number of the first record (8), CRC-32C of
-//! the preceding fields (4), zeros (4). The mark consists of such a header with a different magic.
+//! the preceding fields (4), zeros (4). The *mark*, the file that holds the number of the last
+//! durable record, consists of such a header with a different magic.
 //!
 //! Record: CRC-32C (4), payload length (4), record number (8), number of the last durable record
 //! (8), payload, zero padding up to a multiple of 8. The CRC covers the owner (cluster and
@@ -18,7 +20,8 @@ pub(super) const MARK: [u8; 8] = *b"CMSLmrk1";
 pub(super) const UNFINISHED: &str = "log.new";
 pub(super) const HEADER_BYTES: usize = 56;
 pub(super) const RECORD_HEADER_BYTES: usize = 24;
-/// Records start at multiples of this offset, which shortens the scan for the next valid record.
+/// Records start at multiples of this many bytes, which shortens the scan for the next valid
+/// record.
 pub(super) const ALIGNMENT: usize = 8;
 
 pub(super) fn segment_name(first: u64) -> String {

@@ -1,4 +1,8 @@
 //! Recovers a log from the files in its folder.
+//!
+//! A *segment* is a file of consecutive records. Segments and snapshots are named after a record
+//! number: the first in the segment, or the first after the snapshot. The *mark* is a small file
+//! that holds the number of the last record known to be durable.
 
 use std::sync::Arc;
 
@@ -102,8 +106,9 @@ fn add_shared(disk: &dyn Disk, found: &mut Found, shared: &Records) -> Result<()
     Ok(())
 }
 
-/// Removes every file that snapshot `first` makes obsolete. Returns the files still open, because
-/// closing them is slow.
+/// Removes every file that the snapshot of all records below `first` makes obsolete. Returns open
+/// handles to the removed files, so that the caller can choose when to close them. Closing frees
+/// their space, which is slow.
 pub(super) fn remove_older(
     disk: &mut dyn Disk,
     first: u64,

@@ -13,10 +13,11 @@ const MAGIC: [u8; 8] = *b"CMSLsnp1";
 /// Temporary name of a snapshot file, until it is complete.
 pub(in crate::storage) const UNFINISHED: &str = "snapshot.new";
 
-/// Size of the header and the checksum.
+/// Combined size of the header and the checksum, in bytes.
 const FRAME_BYTES: u64 = 56 + 32;
 
-/// Number of bytes written between syncs. Other commits wait for at most this much data at a time.
+/// Number of bytes written between syncs. A sync of a log on the same disk then waits for at most
+/// this much snapshot data.
 const SYNCED_BYTES: usize = 1 << 20;
 /// Number of bytes per write. Hashing and writing this much takes about 0.1 ms.
 const WRITTEN_BYTES: usize = 128 << 10;

@@ -1,4 +1,6 @@
 //! Tests of log recovery after truncation, corruption and failures.
+//!
+//! The *mark* is a small file that holds the number of the last record known to be durable.
 
 mod failures;
 
@@ -104,7 +106,7 @@ fn every_flipped_bit_of_a_middle_record_is_reported_and_nothing_is_changed() {
     }
 }
 
-/// The later records prove that it was durable, with or without a mark.
+/// The later records prove that the damaged record was durable, with or without a mark.
 #[test]
 fn corrupt_middle_record_is_reported_without_a_mark() {
     let (start, end) = [5, 6]

@@ -1,4 +1,6 @@
 //! Tests of connectivity, leader detection and election timeouts.
+//!
+//! A *group* is the set of replicas of one server.
 
 use super::*;
 use crate::protocol::executive::bench::{Harness, frontier};

@@ -1,4 +1,6 @@
 //! Tests of when the leader executes requests and when it refuses them.
+//!
+//! The *window* limits the number and total size of the leader's uncommitted proposals.
 
 use super::*;
 use crate::protocol::executive::bench::{

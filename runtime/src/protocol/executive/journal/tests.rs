@@ -1,5 +1,9 @@
 //! Tests of what the journal stores for methods that call other servers, and of when their calls
 //! are sent.
+//!
+//! A *step* is the journal entry that precedes a method's calls, and a request is *open* from its
+//! first step until its result. The *window* limits the number and total size of the leader's
+//! uncommitted proposals.
 
 use super::*;
 use crate::protocol::executive::bench::{

@@ -47,7 +47,8 @@ fn distant_peer_gets_a_longer_timeout() {
     }
 }
 
-/// Otherwise a slow link would carry the same proposal over and over.
+/// Without a longer retransmission timeout, a slow link would carry the same proposal over and
+/// over.
 #[test]
 fn proposal_in_flight_is_not_resent() {
     let proposes = |message: &Message| matches!(message, Message::BeginBallot { .. });

@@ -1,4 +1,6 @@
 //! Tests of when the leader proposes a membership change, and of its role afterwards.
+//!
+//! A replica's *frontier* is the last command that it knows to be committed.
 
 use super::*;
 use crate::protocol::executive::bench::{Harness, command, frontier, proposals, receivers, up_to};

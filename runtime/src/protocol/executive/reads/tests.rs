@@ -1,4 +1,6 @@
 //! Tests of when reads are answered.
+//!
+//! A *round* is one exchange of `Confirm` messages, in which a quorum confirms the leader's ballot.
 
 use super::*;
 use crate::protocol::executive::bench::{
@@ -138,7 +140,7 @@ fn deposed_leader_refuses_waiting_reads() {
         _ => None,
     });
     assert_eq!(refusals.collect::<Vec<_>>(), [1, 2, 3].map(read));
-    // The service was not ahead of the committed log.
+    // The read left no uncommitted execution to roll back.
     assert!(!out.contains(&Output::Undo));
     assert_eq!(bench.confirmed(1, 1), []);
     assert_eq!(bench.executed(&executing, "", Verdict::Completed), []);

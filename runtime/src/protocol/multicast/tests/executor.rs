@@ -1,4 +1,7 @@
 //! Tests of duplicate requests, recorded values and diverging results.
+//!
+//! A *legacy* batch is one that release 0.2.0 stamped. A *build* is a fingerprint of the behaviour
+//! of the server's methods.
 
 use super::{at, stamp};
 use crate::protocol::executive::{Config, Configuration};
