@@ -1,5 +1,6 @@
-//! The wire format of a call: the chain of waiting callers, followed by the body that the service
-//! executes.
+//! The wire format of a call: the *chain* of servers that are waiting for it to return, followed by
+//! the body that the server executes. The chain serves to detect a call that would re-enter a
+//! waiting server.
 //!
 //! The replication protocol carries the whole call as opaque bytes. The leader that executes the
 //! call therefore has the chain, no matter which host first accepted the request.
@@ -22,15 +23,16 @@ const READ_ONLY: u64 = 1 << 63;
 /// outcome. Once it is committed, that call can no longer be executed.
 pub const SETTLE: u64 = READ_ONLY - 1;
 
-/// Reserved method number: a 16-byte request id follows, and then the actual call.
+/// Reserved method number: a 16-byte request id (the hash of the caller's idempotency key) follows,
+/// and then the actual call.
 pub const WITH_REQUEST_ID: u64 = READ_ONLY - 2;
 
 /// Reserved method number: resets the server's `now ()` to the clock, even if that moves it
 /// backwards.
 pub const RESET_CLOCK: u64 = READ_ONLY - 3;
 
-/// Reserved method number: drops the stored attributes that the running program does not declare.
-/// The argument lists the attributes that may be dropped.
+/// Reserved method number: rolls back an upgrade by dropping the stored attributes that the running
+/// version of the program does not declare. The argument lists the attributes that may be dropped.
 pub const ROLL_BACK: u64 = READ_ONLY - 4;
 
 /// Reserved method number: raises `resource_exhausted` in place of a call that a host has rejected.
@@ -57,10 +59,11 @@ pub const fn method(signature: &str) -> u64 {
 }
 
 /// The bit that is set in numbers derived from signatures. If it is clear, the arguments are in the
-/// format of the first release, which has no names.
+/// format of release 0.1.0, which encodes classes and enumerators by number instead of by name.
 const BY_NAME: u64 = 1 << 16;
 
-/// Returns `number` with `BY_NAME` set, and whether the arguments have names.
+/// Returns `number` with `BY_NAME` set, and whether it was already set, meaning that the arguments
+/// identify classes and enumerators by name.
 #[must_use]
 pub(crate) const fn with_names(number: u64) -> (u64, bool) {
     (number | BY_NAME, number & BY_NAME != 0)

@@ -5,6 +5,12 @@
 //! and reads replies whenever it waits. It resends a request to the current leader until a reply
 //! arrives. Retries are safe because the server deduplicates requests by session and sequence
 //! number.
+//!
+//! A client has one *link* (connection) to each host that it uses. Its *home host* is the first one
+//! that responded, and is the first to be tried for a server whose leader is not known yet. The
+//! *call chain* of a method is the list of servers that are waiting for it to return. To *settle* a
+//! call with an unknown outcome is to find out whether it was executed, and to prevent its
+//! execution if it was not.
 
 mod calls;
 mod connector;
@@ -84,7 +90,8 @@ pub enum CallError {
     },
     /// The call was settled before it was executed, so it never will be.
     Never,
-    /// There are too few hosts for the requested replicas, or a journal limit was exceeded.
+    /// There are too few hosts for the requested replicas, or the calling method's recorded values
+    /// exceed the size limit of its journal.
     ResourceExhausted(String),
     /// The call would re-enter a server that is waiting in the same call chain.
     Reentrant(ServerId),
@@ -135,14 +142,15 @@ pub struct Client {
     hosts: Vec<HostInfo>,
     by_host: BTreeMap<HostId, LinkId>,
     by_link: BTreeMap<LinkId, HostId>,
-    /// The known address of each link's host at the time the link was dialed.
+    /// For each link, the address that the host list gave for its host when the link was dialed.
     known_at: BTreeMap<LinkId, SocketAddr>,
     unavailable_after: Duration,
     /// Number of requests sent since incoming events were last processed.
     sent_since_poll: u32,
     /// Unnamed servers that are deleted when this session ends.
     owned: Vec<ServerId>,
-    /// The journaled method execution on whose behalf the client is calling, if any.
+    /// The journal state of the method on whose behalf the client is calling. `None` if the caller
+    /// has no journal, such as `main`.
     nested: Option<Nested>,
 }
 

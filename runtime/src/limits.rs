@@ -105,8 +105,8 @@ impl fmt::Display for Exceeded {
 const OBJECT_BYTES: usize = 160;
 /// Granularity with which the total of allocated bytes is checked against the limit.
 const PORTION_BYTES: usize = 1 << 18;
-/// Maximum number of garbage collections while a call allocates as much as its limit. Each
-/// collection visits the whole heap.
+/// Maximum number of garbage collections while a call's held bytes grow by the size of its limit.
+/// It bounds their cost, because each collection visits the whole heap.
 const COLLECTIONS_PER_LIMIT_MAX: usize = 64;
 /// Number of loop iterations between two reads of the clock.
 const ROUNDS: u32 = 64;
@@ -199,7 +199,8 @@ pub(crate) fn release_object<T: ?Sized>(object: &T) {
 }
 
 /// Runs `collect` if the held bytes have grown substantially since the last collection, because
-/// garbage counts as held until it is collected. Does nothing in a counted call.
+/// garbage counts as held until it is collected. Does nothing in a counted call, whose limit
+/// applies to the total allocated.
 #[inline]
 pub(crate) fn collect_under_pressure(collect: impl FnOnce()) {
     if METER.with(|meter| meter.held.get() > meter.collect_above.get()) {
@@ -208,9 +209,9 @@ pub(crate) fn collect_under_pressure(collect: impl FnOnce()) {
     }
 }
 
-/// A collection element that is charged as the size of a `W` for as long as it exists. Collections
-/// clone shared elements before an edit, and those clones are charged too. It has the same layout
-/// as `T`.
+/// A collection element that adds the size of a `W` to the held bytes for as long as it exists.
+/// Collections clone shared elements before an edit, and those clones are counted too. It has the
+/// same layout as `T`.
 pub struct Held<T, W = T> {
     pub(crate) value: T,
     _weight: Weight<W>,

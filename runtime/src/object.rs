@@ -10,6 +10,16 @@
 //! use only that state, never the *live* state, which includes uncommitted changes.
 //!
 //! Methods get the time, random numbers and access to other servers through [`Environment`].
+//!
+//! Terms used below:
+//! - An *attribute* is a field of a CMSL class. The state consists of the attributes of all
+//!   objects.
+//! - *This program* is the version of the user's CMSL program that this process runs. During an
+//!   upgrade, states and calls may come from other versions.
+//! - A class *definition* lists a class's attribute names and types, and is stored with its
+//!   objects.
+//! - A *request id* is an idempotency key that a caller may attach to a call.
+//! - Release numbers such as 0.1.0 are those of CMSL itself, whose stored data must stay readable.
 
 mod access;
 mod arena;
@@ -136,8 +146,8 @@ pub struct Environment {
     pub host: HostId,
     /// The id of this server.
     pub server: ServerId,
-    /// The connector for calls to other servers, already holding the chain of waiting calls. `None`
-    /// if the method may not call other servers.
+    /// The connector for calls to other servers. It already holds the call chain: the servers that
+    /// are waiting for this call to return. `None` if the method may not call other servers.
     pub connector: Option<Connector>,
     pub limits: CallLimits,
     /// The names and numbers of the server's constructors and methods.
@@ -237,8 +247,8 @@ pub trait Service: Send {
     }
 
     /// Runs one call on the live state. `call` is the method number (u64, little-endian) followed
-    /// by the encoded arguments. The first call to a blank server is a constructor. If the method
-    /// raises an exception, the state is unchanged and the undo record is empty.
+    /// by the encoded arguments. The first call to a server without state is a constructor. If the
+    /// method raises an exception, the state is unchanged and the undo record is empty.
     fn execute(&mut self, call: &[u8], environment: &Environment) -> Execution;
 
     /// Returns the reply stored under this request id, if any. `call` is the hash of the method and
@@ -265,12 +275,14 @@ pub trait Service: Send {
         Ok(())
     }
 
-    /// Makes the service skip stored attributes that a later program added, instead of rejecting
-    /// the state. The caller must then check [`Service::surplus`].
+    /// Makes the service skip *surplus* attributes, which a newer version of the program stored and
+    /// this version does not declare, instead of rejecting the state. The caller must then check
+    /// [`Service::surplus`].
     fn skip_surplus(&mut self) {}
 
     /// Returns the stored attributes that were skipped. While there are any, the local state is
-    /// incomplete: it must not be snapshotted, and it executes only the call that drops them.
+    /// incomplete: it must not be snapshotted, and the service executes no method. It accepts the
+    /// `ROLL_BACK` call, which drops those attributes.
     fn surplus(&self) -> Option<Surplus> {
         None
     }

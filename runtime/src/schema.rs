@@ -4,6 +4,10 @@
 //! [`steps`] is the only implementation of those rules. A host applies it when it reads a state,
 //! and the `cmsl` command applies it to predict what a host would do. This module therefore depends
 //! on neither states nor hosts.
+//!
+//! In the source code of a program, `was` gives the former name of a renamed class or attribute,
+//! and `drop` declares that an attribute was removed on purpose. The *stored name* of a class is
+//! its oldest name, under which all versions of the program store it.
 
 mod file;
 mod types;
@@ -162,8 +166,8 @@ pub fn steps(class: &Present<'_>, stored: &[Declared<'_>]) -> Vec<Result<Step, M
     steps.map(|(was, found)| step(class, *was, found)).collect()
 }
 
-/// The position of the first parameter that had another position in the old list. A parameter that
-/// has a name which the old list lacks was merely renamed.
+/// Returns the index of the first parameter in `new` whose name had another position in `old`. A
+/// parameter whose name is not in `old` was merely renamed, and does not count as moved.
 #[must_use]
 pub fn moved_parameter<T: PartialEq>(old: &[T], new: &[T]) -> Option<usize> {
     let mut pairs = new.iter().zip(old);

@@ -73,8 +73,9 @@ pub trait Value: Clone + PartialEq + Default + Send + Sync + 'static {
     /// Fails if the formatter fails.
     fn describe(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result;
 
-    /// Decodes and applies one logged edit. The default implementation supports only [`SET`], which
-    /// replaces the whole value.
+    /// Decodes and applies one edit from a delta, which is a change that another replica made to
+    /// this value. The default implementation supports only [`SET`], which replaces the whole
+    /// value.
     ///
     /// # Errors
     /// [`Damaged`] if the bytes are not a valid edit for this type.

@@ -107,9 +107,10 @@ pub enum DirectoryCall {
         /// The hosts of the new membership.
         hosts: Vec<HostId>,
     },
-    /// A replica's proposal for the membership of its server, encoded by its protocol.
+    /// Under `protocol logical`, a replica's proposal for the members of its server's next epoch.
+    /// The protocol encodes the proposal.
     Regroup(ServerId, Vec<u8>),
-    /// Sets the hosts on which the members of a server should run.
+    /// Under `protocol logical`, sets the hosts on which the members of a server should run.
     Place(ServerId, Vec<HostId>),
 }
 
@@ -153,7 +154,7 @@ impl DirectoryCall {
                 to.u8(6);
                 host.write(to);
             }
-            // The caller encodes these variants.
+            // `Wire::write`, which calls this function, encodes these variants itself.
             Self::Create { .. }
             | Self::Find { .. }
             | Self::Delete(_)
@@ -193,8 +194,9 @@ pub enum DirectoryReply {
     Done,
 }
 
-/// The protocol is encoded in the model's byte, because journals store checksums of encoded calls
-/// and an extra byte would change them.
+/// The bit that marks `protocol logical` in the byte that encodes the model. The protocol has no
+/// byte of its own, because journals store checksums of encoded calls and an extra byte would
+/// change them.
 const LOGICAL: u8 = 0x10;
 
 impl Wire for ServerSpec {

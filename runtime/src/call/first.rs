@@ -1,14 +1,16 @@
-//! Translates calls of the first release, which had different method numbers and unnamed arguments.
+//! Translates calls of the first release (0.1.0), which had different method numbers, and which
+//! encoded the classes and enumerators in arguments by number instead of by name.
 //!
 //! A data folder of that release can hold such a call, for a method that was interrupted after it
-//! had called other servers.
+//! had called other servers. The method must be replayed from its journal after the upgrade.
 
 use super::{BY_NAME, Call};
 
 /// Maps the method numbers of the first release to the current ones.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct FirstCalls {
-    /// The current numbers, constructors first. A constructor's old number is its index here.
+    /// The names and current numbers of the constructors and methods, constructors first. A
+    /// constructor's old number is its index here.
     pub calls: &'static [(&'static str, u64)],
     /// The old and the current number of each method.
     pub methods: &'static [(u32, u64)],

@@ -13,8 +13,9 @@ use std::time::Duration;
 const OVERHEAD_BYTES: usize = 4096;
 /// Maximum number of requests sent before the client polls for incoming messages.
 const SENT_SINCE_POLL_MAX: u32 = 64;
-/// Time for which a creation waits for unreachable hosts, and the interval between its attempts.
+/// Time for which the creation of a server waits for unreachable hosts.
 const TIMEOUT: Duration = Duration::from_millis(1500);
+/// Interval between attempts to create a server while waiting for unreachable hosts.
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 /// Time for which [`Client::end`] waits for the directory.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
@@ -60,8 +61,9 @@ impl Client {
     /// Asks the directory to place the servers. Waits briefly for hosts that are still starting.
     fn place(&mut self, spec: &ServerSpec) -> Result<Vec<ServerId>, CallError> {
         let mut deadline = self.recorded_now()? + TIMEOUT;
-        // A program may start before its cluster, so its timeout restarts at the directory's first
-        // reply. A method runs in a live cluster, and must use recorded times to be replayable.
+        // A program (its call chain is empty) may start before its cluster, so its timeout restarts
+        // at the directory's first reply. A method runs in a live cluster, and must use recorded
+        // times to be replayable, so its timeout does not restart.
         let mut awaits_directory = self.chain.is_empty();
         let owner = (spec.name.is_none() && self.chain.is_empty()).then(|| self.session.id());
         loop {
@@ -85,8 +87,8 @@ impl Client {
         }
     }
 
-    /// Sends the constructor call to each server and waits for the replies. A server also sends
-    /// this request to itself, and executes it only once.
+    /// Sends the constructor call to each server and waits for the replies. Each new server also
+    /// sends the same request to itself, and executes it only once.
     fn construct(&mut self, servers: &[ServerId], args: &[u8]) -> Result<(), CallError> {
         let mut tickets = Vec::with_capacity(servers.len());
         for server in servers {
@@ -109,7 +111,8 @@ impl Client {
     /// Sends a call without waiting. Pass the returned ticket to [`Client::reply`].
     ///
     /// # Errors
-    /// `Invalid` if `args` do not fit in a frame, or `Reentrant`.
+    /// `Invalid` if `args` do not fit in a frame, or `Reentrant` if `server` is itself waiting for
+    /// the calling method.
     pub fn invoke(
         &mut self,
         server: ServerId,
@@ -139,7 +142,8 @@ impl Client {
                 "{} bytes of arguments are more than a call may have",
                 call.len()
             );
-            // A method that all replicas execute must get the same message as in earlier releases.
+            // Under `protocol logical`, replicas replay logged calls and must get the same message
+            // as in earlier releases, so leave out the limit there.
             if !self
                 .nested
                 .as_ref()
@@ -184,7 +188,8 @@ impl Client {
         self.session_wait(tickets, timeout)
     }
 
-    /// Like [`Client::wait_any`], for tickets of the session. It bypasses the journal.
+    /// Like [`Client::wait_any`], for tickets that `Session` returned. The result is not recorded
+    /// in a journal.
     pub(super) fn session_wait(
         &mut self,
         tickets: &[Ticket],
@@ -214,7 +219,8 @@ impl Client {
         self.session_reply(ticket)
     }
 
-    /// Like [`Client::reply`], for a ticket of the session. It bypasses the journal.
+    /// Like [`Client::reply`], for a ticket that `Session` returned. The reply is not recorded in a
+    /// journal.
     pub(super) fn session_reply(&mut self, ticket: Ticket) -> Result<Reply, CallError> {
         let outcome = self.drive_until(None, |client| {
             Ok(client

@@ -1,4 +1,9 @@
-//! Gives contexts shared access to a client, which connects on first use.
+//! Gives running CMSL code (`main` or a server's methods) shared access to a client, which connects
+//! on first use.
+//!
+//! A method that calls other servers is *journaled*: its nondeterministic inputs are recorded in a
+//! journal, so that a new leader can replay it. Its execution is *cancelled* if the server is
+//! stopped or the leader changes.
 
 use super::{CallError, Client, Nested};
 use crate::identity::ServerId;
@@ -14,8 +19,8 @@ use std::time::Duration;
 
 /// The addresses of a cluster and a lazily connected client for it. Cheap to clone, and `Send`.
 ///
-/// Each `Environment` carries a connector. A context first calls [`Connector::with`] at its first
-/// remote operation, so a program that uses no server never opens a connection.
+/// Running code first calls [`Connector::with`] at its first remote operation, so a program that
+/// uses no server never opens a connection.
 #[derive(Clone)]
 pub struct Connector {
     shared: Arc<Mutex<Shared>>,
@@ -88,8 +93,8 @@ impl Connector {
         }
     }
 
-    /// Returns a connector that shares this client, for a method at the end of the call chain
-    /// `chain`.
+    /// Returns a connector that shares this client, for a method for whose reply the servers in
+    /// `chain` are waiting.
     #[must_use]
     pub fn for_chain(&self, chain: &[ServerId]) -> Self {
         Self {
@@ -243,9 +248,10 @@ impl Connector {
         result
     }
 
-    /// Connects a new client. For a journaled method it keeps trying: a connection error would not
-    /// be recorded in the journal, and could report as not executed a call that an earlier leader
-    /// or another replica has already sent.
+    /// Connects a new client. For a journaled method it keeps trying until the execution is
+    /// cancelled. A connection error would not be recorded in the journal. It would also report a
+    /// call as not executed, although an earlier leader or another replica may already have sent
+    /// that call.
     fn connect(&self, shared: &Shared) -> Result<Client, CallError> {
         let must_not_fail = |nested| {
             lock::<Option<Nested>>(nested)

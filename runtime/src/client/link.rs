@@ -198,7 +198,8 @@ impl Sockets {
         let identity = Identity::outside(Role::Client, &self.name);
         let (dialers, bell) = (self.dialers.clone(), Arc::clone(&self.bell.1));
         let tell = move |dialed: Dialed| {
-            // Ignore errors: the client may be gone, and a full bell already has a wake-up pending.
+            // Ignore errors: the client may be gone, and if the `bell` socket is full, a wake-up is
+            // already pending.
             match dialed {
                 Ok(_) => drop(dialers.send((id, dialed))),
                 Err(_) => drop(dialers.try_send((id, dialed))),

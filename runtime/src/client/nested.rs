@@ -1,10 +1,15 @@
-//! Nested calls: the calls of a method that may be replayed by a new leader or after a restart.
+//! Nested calls: the calls that a method makes to other servers. A new leader, or a restarted one,
+//! may have to replay the method, and must not cause those calls to be executed twice.
 //!
 //! Every nondeterministic input of the method is kept, in order, as a *recorded value*. Before
 //! calls are sent, a *step* that holds their sequence numbers and the values recorded so far is
 //! committed to the journal. A replay takes its values from these steps, so it makes the same calls
 //! under the same numbers. Invoked calls are buffered, and sent together when the method waits or
 //! returns.
+//!
+//! Under `protocol logical`, all replicas execute the method and commit no steps. Each replica
+//! proposes every value that it observes, and all of them use the proposal that is *ordered* first,
+//! meaning first in the total order of their messages.
 //!
 //! Errors that are created here are not recorded, and a method can catch them. Changing their
 //! messages can therefore make a replay diverge.
@@ -28,10 +33,11 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Tickets of nested calls start here. Lower tickets belong to the session.
+/// Tickets (request handles) of nested calls start here. Lower tickets are those of `Session`.
 const FIRST_TICKET: u64 = 1 << 63;
-/// Maximum number of buffered calls, and their maximum total size.
+/// Number of buffered calls above which they are sent without waiting.
 const UNSENT_MAX: usize = 256;
+/// Total size of the buffered calls above which they are sent without waiting.
 const UNSENT_BYTES_MAX: usize = 256 << 10;
 /// Maximum total size of one method's recorded values, which are part of the replicated state until
 /// the method returns.
@@ -56,7 +62,8 @@ pub trait Gate: Send + Sync {
         None
     }
 
-    /// Proposes this replica's value for `index`. Blocks until one is agreed or the gate closes.
+    /// Proposes this replica's value for `index`. Blocks until the replicas have agreed on a value
+    /// or the execution is cancelled.
     fn order(&self, _step: Step, _index: usize) {}
 }
 
@@ -94,8 +101,8 @@ pub struct Nested {
     unsent: usize,
     unsent_bytes: usize,
     gate: Arc<dyn Gate>,
-    /// Whether the first release began this method. That release encoded calls differently, so
-    /// their digests are not compared.
+    /// Whether release 0.1.0 began this method. That release encoded calls differently, so a replay
+    /// does not compare their digests with those in the journal.
     is_of_first_release: bool,
     /// Present only if all replicas execute the method.
     ordered: Option<Ordered>,
@@ -104,7 +111,8 @@ pub struct Nested {
 
 struct Call {
     server: u64,
-    /// `None` for a constructor call, which has a fixed id because the server also sends it.
+    /// `None` for a constructor call, which has a fixed request id because the new server also
+    /// sends it to itself.
     number: Option<CallNumber>,
     bytes: Vec<u8>,
     sent: Option<Ticket>,
@@ -161,7 +169,7 @@ impl Nested {
         })
     }
 
-    /// Sets whether the method was begun by the first release.
+    /// Sets whether the method was begun by release 0.1.0.
     #[must_use]
     pub fn of_first_release(self, is_of_first_release: bool) -> Nested {
         Nested {
@@ -274,8 +282,9 @@ impl Nested {
         Ok(number)
     }
 
-    /// Renews the session for the servers that have rejected it. If all replicas execute the
-    /// method, a renewal takes effect only once it has been ordered along with a recorded value.
+    /// Renews the session, by giving it a newer generation, for the servers that have rejected it
+    /// as expired. If all replicas execute the method, a renewal takes effect only once it has been
+    /// ordered along with a recorded value.
     fn renew_expired(&mut self, session: &mut Session) {
         self.numbers.propose_renewals(&mut session.expired);
         if self.ordered.is_none() {

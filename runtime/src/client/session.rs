@@ -10,6 +10,10 @@
 //!
 //! A server counts as unavailable only when no leader with a quorum has responded for the
 //! configured time and every host has been tried.
+//!
+//! A *nested call* is one that a server's method makes. It gets its session id and sequence number
+//! from that server's journal. To *settle* a call with an unknown outcome, the client sends a no-op
+//! under the call's number. A *probe* asks a host whether it is still working on a request.
 
 mod failure;
 mod patience;
@@ -31,7 +35,8 @@ use stream::{Numbering, Origin, Stream, StreamKey};
 const PROBE: Duration = Duration::from_millis(200);
 /// Time without a response to a probe after which the client tries another host.
 const TIMEOUT: Duration = Duration::from_millis(400);
-/// A longer gap between ticks is attributed to the program, and does not count toward timeouts.
+/// If the gap between two ticks is longer than this, the program was busy with other work instead
+/// of waiting for replies. Such a gap does not count toward timeouts.
 const IDLE_GAP: Duration = Duration::from_millis(500);
 
 /// The kind of a call.
@@ -80,8 +85,8 @@ pub(super) struct Session {
     driven: Time,
     /// The highest generation that any host has reported, initially 0.
     generation: u64,
-    /// For each server that has rejected a journal's session: that session, and the generation that
-    /// the server accepts.
+    /// For each server that has rejected the session of a nested call as expired: that session, and
+    /// the generation that the server accepts.
     pub(super) expired: BTreeMap<ServerId, (u128, u64)>,
 }
 
@@ -272,7 +277,8 @@ impl Session {
                 for given_up in given_up.unwrap_or_default() {
                     let why = format!("{server} was deleted");
                     let error = match key.numbers {
-                        // An attempt to settle a call reports this as `Settled::Forgotten`.
+                        // This stream settles a call. `Client::settle` turns this error into
+                        // `Settled::Forgotten`.
                         Numbering::Of(_) => CallError::ServerFailed(why),
                         Numbering::Own | Numbering::Construction | Numbering::Journal(_) => {
                             failed(*server, given_up, why)
@@ -430,7 +436,8 @@ impl Session {
         self.send_held(key, now, out);
     }
 
-    /// Sends the requests that were held back by reads or by the window.
+    /// Sends the requests that were held back by unanswered reads or by the stream's limit on
+    /// requests in flight.
     fn send_held(&mut self, key: StreamKey, now: Time, out: &mut Vec<Outgoing>) {
         let Some(stream) = self.streams.get_mut(&key) else {
             return;

@@ -92,8 +92,12 @@ impl Client {
     /// Resolves the outcome of a call. Blocks like an ordinary call.
     ///
     /// # Errors
-    /// `Stopped`, or `Diverged` if a replayed method recorded a different kind of value at this
-    /// point.
+    /// Fails only if the client is calling on behalf of a server's method:
+    /// - `Stopped` if the method was cancelled, because its server was stopped or the leader
+    ///   changed.
+    /// - `Diverged` if the method is being replayed, and the next value in its journal is not the
+    ///   result of a `settle`.
+    /// - `ResourceExhausted` if the method's recorded values exceed the size limit of its journal.
     pub fn settle(&mut self, call: UnknownCall) -> Result<Settled, CallError> {
         let replayed = self.nested.as_mut().map_or(Ok(None), Nested::replayed)?;
         let settled = match replayed {

@@ -83,7 +83,7 @@ impl Backend {
         }
     }
 
-    /// Runs the job on a thread that has a session.
+    /// Runs the job on a background thread that has its own client session with the cluster.
     pub(super) fn submit(&self, job: Job) -> Result<(), Failure> {
         let submitted = match self {
             Self::System(pool, _) => pool.submit(job),

@@ -135,14 +135,16 @@ struct Shared {
     addresses: Vec<SocketAddr>,
     backend: Backend,
     sessions: Sessions,
-    /// Reusable contexts, whose heaps hold objects during encoding and decoding.
+    /// Reusable CMSL execution contexts, whose heaps hold objects while arguments are encoded and
+    /// replies are decoded.
     contexts: Mutex<Vec<Context>>,
     /// Declared last, so that the local hosts stop after the sessions have ended.
     _local: Option<Local>,
 }
 
-/// The owner of a cluster's resources. Dropping them waits for running calls and for local hosts,
-/// so it must not happen on a thread that runs the service's tasks.
+/// The owner of a cluster's resources. Dropping them blocks until running calls have finished and
+/// local hosts have stopped, so it must not happen on a thread that runs the application's async
+/// tasks.
 struct Owner(Option<Shared>);
 
 impl Deref for Owner {
@@ -159,7 +161,8 @@ impl Drop for Owner {
     fn drop(&mut self) {
         let is_real = matches!(self.backend, Backend::System(..));
         if is_real && let Ok(runtime) = tokio::runtime::Handle::try_current() {
-            // A runtime that is shutting down drops or runs this closure. Both clean up.
+            // If the runtime is shutting down, it may drop this closure instead of running it. The
+            // resources are dropped either way.
             let shared = self.0.take();
             runtime.spawn_blocking(move || drop(shared));
         }
@@ -214,7 +217,8 @@ impl Cluster {
         let cx = contexts().pop();
         let mut cx = cx.unwrap_or_else(|| Context::of_replica(self.0.code));
         let result = work(&mut cx);
-        // Collection is triggered by the object count, so a few large objects would linger.
+        // Garbage collection is triggered by the number of objects, so a few large objects would
+        // stay in memory for long. Clear the heap instead.
         if cx.objects() > 0 {
             cx.heap_mut().clear();
         }
@@ -257,8 +261,8 @@ impl Cluster {
         .await
     }
 
-    /// Runs `job` on a session thread. The job runs to completion even if the future is dropped.
-    /// Called by generated clients.
+    /// Runs `job` on a background thread that has a session with the cluster. The job runs to
+    /// completion even if the future is dropped. Called by generated clients.
     ///
     /// # Errors
     /// The exception that `job` raises.

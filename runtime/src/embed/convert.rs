@@ -1,7 +1,9 @@
-//! Conversions between Rust values and CMSL values.
+//! Conversions between Rust values and CMSL values, for the generated Rust clients of servers.
 //!
 //! Arguments are encoded directly from the caller's data, and results are decoded directly into
-//! Rust types. Only objects, with everything that they contain, pass through a heap.
+//! Rust types. Only objects of CMSL classes, with everything that they contain, are first created
+//! in a CMSL heap. A message holds its objects after all other values, so decoding has two stages:
+//! `decode` reads a value, and `finish` converts it once the objects have been read.
 
 mod collections;
 mod times;

@@ -1,4 +1,4 @@
-//! Creates servers from async Rust, like the expression `server C (…) properties`.
+//! Creates servers from async Rust, like the CMSL expression `server C (…) tolerance (1)`.
 
 use super::cluster::Cluster;
 use super::failure::Failure;
@@ -15,8 +15,9 @@ use crate::world::{self, Clock};
 use std::pin::Pin;
 use std::time::Duration;
 
-/// Time for which `find_or_create` waits for the cluster, and the interval between its attempts.
+/// Time for which `find_or_create` waits for the cluster.
 const CREATE_TIMEOUT: Duration = Duration::from_secs(60);
+/// Interval between the attempts of `find_or_create`.
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
 type Start<C> = Box<dyn FnOnce(ServerOptions, &mut Context) -> Outcome<Ref<C>> + Send>;
@@ -29,8 +30,8 @@ pub struct Creation<C: Client> {
     options: ServerOptions,
     hosts: Vec<String>,
     start: Start<C::Class>,
-    /// Whether to default to `model crash`, so that a service keeps its state unless it chooses
-    /// another model.
+    /// Whether to use the failure model `crash`, which makes the server durable by default. Cleared
+    /// when the caller chooses a model with `model()`.
     implies_model: bool,
 }
 
@@ -178,8 +179,8 @@ impl<C: Client> Creation<C> {
     }
 }
 
-/// Finds the named server or creates it. All instances of a service may run this concurrently, even
-/// before the other hosts have started.
+/// Finds the named server or creates it. All processes of an application may run this concurrently,
+/// even before the other hosts have started.
 fn find_or_create<T: Class>(
     name: &Text,
     call: (u64, &[u8]),
@@ -188,8 +189,8 @@ fn find_or_create<T: Class>(
 ) -> Outcome<Ref<T>> {
     let clock = Clock::here();
     let deadline = clock.now() + CREATE_TIMEOUT;
-    // Transient errors: the cluster is unavailable, it has too few hosts so far, or another
-    // instance created the server first.
+    // Transient errors: the cluster is unavailable, it has too few hosts so far, or another process
+    // created the server first.
     let passing = [
         Predefined::ServerFailed,
         Predefined::OutcomeUnknown,

@@ -50,7 +50,8 @@ impl Failure {
     pub(super) fn of(raised: &Raised, cx: &Context) -> Self {
         let (mut class, message) = raised.describe(cx);
         if raised.is_of(Predefined::OutcomeUnknown) {
-            // Report the base class, because existing programs compare `class` with it.
+            // Report `server_failed`, the base class of `outcome_unknown`, because existing
+            // programs compare `class` with that name.
             Predefined::ServerFailed.name().clone_into(&mut class);
         }
         Self {

@@ -1,7 +1,8 @@
 //! A host that runs inside the user's own process.
 //!
-//! `HostBuilder` translates its settings into the arguments of `BIN kernel`, so that both ways of
-//! starting a host are validated by the same code.
+//! A host can also be started from the command line with `BIN kernel`, where `BIN` is the program's
+//! executable. `HostBuilder` translates its settings into the arguments of that command, so that
+//! both ways of starting a host are validated by the same code.
 
 use super::cluster::{Cluster, SESSIONS_MAX};
 use crate::contact::Contact;
@@ -110,8 +111,8 @@ impl HostBuilder {
         self
     }
 
-    /// Joins a cluster with the file that `BIN kernel invite` wrote, unless the host has already
-    /// joined.
+    /// Joins a cluster with an invitation file, unless the host has already joined. The `kernel
+    /// invite` command of the program's executable writes that file.
     pub fn join(mut self, invitation: impl AsRef<Path>) -> Self {
         self.invitation = Some(absolute(invitation.as_ref()));
         self
@@ -258,8 +259,9 @@ impl Node {
     /// Checks that this host is ready: its servers are available, and its replicas have caught up.
     /// In a rolling upgrade, stop the next host only after this succeeds.
     ///
-    /// Replicas that are still moving to this host count only until the first success. Otherwise
-    /// the loss of one host would make all other hosts unready.
+    /// Once this check has succeeded, it ignores replicas that are still moving to this host.
+    /// Otherwise the loss of one host, whose replicas then move to the others, would make all other
+    /// hosts unready.
     ///
     /// # Errors
     /// The reason why the host is not ready, or why it has [failed](Self::failed).

@@ -1,8 +1,8 @@
-//! The thread pool for a cluster's blocking operations.
+//! The thread pool for a cluster's blocking operations, such as finding and creating servers.
 //!
-//! Each thread has its own context and session. It runs one job at a time to completion, even if
-//! the caller has stopped waiting. A new thread starts when a job finds none idle, up to a limit.
-//! Beyond that limit, jobs wait in FIFO order.
+//! Each thread has its own CMSL execution context and its own client session. It runs one job at a
+//! time to completion, even if the caller has stopped waiting. A new thread starts when a job finds
+//! none idle, up to a limit. Beyond that limit, jobs wait in FIFO order.
 
 use super::sessions::Route;
 use crate::client::Connector;

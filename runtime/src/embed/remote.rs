@@ -161,7 +161,9 @@ fn decode<V, T: FromValue<V>, E: Exceptions>(
             return Err(own);
         }
         let failure = Failure::of(&raised, cx);
-        // A `server_failed` in a reply comes from another server that the method called.
+        // A `server_failed` in a reply, unless it reports that the method could not be started,
+        // comes from another server that the method called. The variant `ServerFailed` would
+        // wrongly mean that this call was not executed.
         let is_inner =
             is_answered && raised.is_of(Predefined::ServerFailed) && !is_refusal(&failure.message);
         Err(if is_inner {

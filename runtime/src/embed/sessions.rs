@@ -90,8 +90,9 @@ impl Sessions {
                 });
             }
             let route = Arc::clone(&self.route);
-            // The thread holds the permit, so there are never more such threads than sessions. If
-            // this call times out first, the next call gets the new session.
+            // The connecting thread holds the semaphore permit, so there are never more such
+            // threads than sessions. If this call times out first, the next call gets the new
+            // session.
             let opening = backend.spawn(move || {
                 let (addresses, access) = route();
                 let opened = Client::connect_with(&addresses, access);

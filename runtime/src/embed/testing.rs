@@ -27,11 +27,12 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 /// The environment variable with the seed for tests that do not set one.
 const SEED_VARIABLE: &str = "CMSL_SEED";
 const HOSTS_MAX: u16 = 63;
-/// Number of attempts to find a leader, and the interval between them.
+/// Number of attempts to find a leader.
 const LEADER_POLLS_MAX: u32 = 1000;
+/// Virtual time between two attempts to find a leader.
 const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Defines the `testing` submodule of an included program.
+/// Defines the `testing` submodule of a program that is included with `include!`.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! testing_module {

@@ -1,8 +1,8 @@
 //! Aborts a method from another thread, when its result is no longer needed or an operator abandons
 //! it.
 //!
-//! The method unwinds at its next loop iteration, or during a `sleep`. Rust code behind `extern`
-//! cannot be interrupted.
+//! The method unwinds at its next loop iteration, or during a `sleep`. The user's Rust code, which
+//! a method calls through `extern` declarations, cannot be interrupted.
 
 use super::{Exceeded, WATCHERS, end};
 use std::cell::RefCell;

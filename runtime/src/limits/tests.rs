@@ -45,7 +45,8 @@ fn counted_call_is_aborted_at_the_same_point_regardless_of_earlier_allocations()
     }
 }
 
-/// These sizes determine the memory count of calls that are replayed from logs of release 0.2.0.
+/// A call that is replayed from a log of release 0.2.0 must reach its memory limit at the same
+/// point as it did then. That depends on these sizes, so they must not change.
 #[test]
 #[cfg(target_pointer_width = "64")]
 fn values_count_as_in_earlier_releases() {

@@ -1,8 +1,9 @@
 //! The operations with which generated code reads and changes objects through references.
 //!
-//! Where one object is needed, a reference to several objects stands for the first. `null` raises
-//! `null_reference`. The attributes of another server are inaccessible: the compiler rejects such
-//! access, and this module raises an exception for it.
+//! A CMSL reference can point to several objects at once. An operation that needs one object uses
+//! the first of them, and raises `null_reference` if the reference is null. The attributes (fields)
+//! of another server are inaccessible: the compiler rejects such access, and this module raises an
+//! exception for it.
 
 use super::class::{Class, Field, Object};
 use super::context::Context;
@@ -106,10 +107,8 @@ impl<T: Class> Ref<T> {
         }
     }
 
-    /// `(D) this`: all objects of the reference must be of class `D`; null stays null.
-    ///
-    /// # Errors
-    /// `bad_cast`
+    /// Implements the CMSL cast `(D) reference`. All objects of the reference must be of class `D`
+    /// or of a derived class. Null stays null.
     #[track_caller]
     pub fn downcast<D: Class>(&self, cx: &Context) -> Outcome<Ref<D>> {
         let wanted = D::INFO.name;

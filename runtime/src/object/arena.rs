@@ -1,8 +1,8 @@
-//! Copy-on-write storage for the objects of a heap, indexed by slot.
+//! Copy-on-write storage for the objects of a heap. An object's index in the arena is its *slot*.
 //!
 //! Objects are grouped in blocks, and a clone of the arena shares both blocks and objects with the
-//! original, so cloning is cheap. The first write to an object after a clone copies one block of
-//! pointers and that object, regardless of the size of the heap.
+//! original, so cloning the arena for a snapshot is cheap. The first write to an object after a
+//! clone copies one block of pointers and that object, regardless of the size of the heap.
 
 use super::class::Object;
 use std::sync::Arc;

@@ -100,8 +100,9 @@ impl<'a> Call<'a> {
         })
     }
 
-    /// If no method matched the call's number, returns the call with the read-only bit flipped. The
-    /// caller's version of the program may disagree on whether the method is read-only.
+    /// If no method matched the call's number, returns the call with the read-only bit of that
+    /// number flipped, for a second attempt. The caller's version of the program may disagree with
+    /// this version on whether the method is read-only.
     pub(crate) fn with_read_only_flipped(&self) -> Option<Call<'a>> {
         let number = self.number ^ read_only(0);
         self.is_unknown.get().then_some(Call {

@@ -102,13 +102,16 @@ pub struct ClassInfo {
     pub was: &'static [&'static str],
     /// The indices of the attributes whose initial value is not zero.
     pub initialised: &'static [usize],
-    /// The relations that have an inverse, each as attribute index, name, and name of the inverse.
-    /// A name has the form `class::attribute` and uses the stored name of the class.
+    /// The relations that have an inverse. A relation is an attribute that refers to other objects,
+    /// and its inverse is the attribute through which they refer back. Each entry holds the
+    /// attribute's index, its name and the name of the inverse. A name has the form
+    /// `class::attribute`, where `class` is the class's `stored_name`.
     pub inverses: &'static [(usize, &'static str, &'static str)],
-    /// The fingerprint and source code of each invariant, including those of the bases.
+    /// The fingerprint (a hash) and the source code of each invariant, including those of the
+    /// bases.
     pub invariants: &'static [(u64, &'static str)],
-    /// For a server class, the parameter names of each constructor or method that has at least two,
-    /// by method number.
+    /// For a server class, the parameter names of its constructors and methods, by method number.
+    /// They serve to detect swapped parameters, so methods with fewer than two are omitted.
     pub parameters: &'static [(u64, &'static [&'static str])],
     /// For a server class, the names of its constructors and public methods, with their numbers.
     pub calls: &'static [(&'static str, u64)],

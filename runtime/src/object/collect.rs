@@ -1,13 +1,14 @@
 //! Garbage collection by trial deletion. It is exact, collects cycles, and needs no list of the
 //! Rust locals that hold references.
 //!
-//! An object is referenced from outside the heap if the reference count of its handle exceeds the
-//! number of references inside the heap. Those objects are the roots, and every object that is
-//! unreachable from them is dropped.
+//! A reference to an object is a reference-counted *handle*. An object is referenced from outside
+//! the heap if the reference count of its handle exceeds the number of references inside the heap.
+//! Those objects are the roots, and every object that is unreachable from them is dropped.
 //!
-//! A list, map or set in the heap may share nodes with a copy outside the heap, which the handle
-//! counts do not reveal. Its [`Lineage`](crate::value::Lineage) counts the copies. While any copy
-//! is outside the heap, all elements are treated as roots.
+//! A list, map or set in the heap may share its tree nodes with a copy outside the heap, which the
+//! handle counts do not reveal. All copies of a collection therefore share a reference-counted
+//! marker, their [`Lineage`](crate::value::Lineage). While any copy is outside the heap, all
+//! elements are treated as roots.
 
 use super::heap::Heap;
 use super::reference::Handle;
@@ -40,13 +41,16 @@ impl InternalCounts {
 impl Heap {
     /// Collects garbage if enough objects were created since the last collection.
     pub(crate) fn collect_if_due(&mut self) {
-        // Later commands may edit objects that only skipped values refer to.
+        // Do not collect while stored attributes that this program does not declare are being
+        // skipped. Objects that only those attributes refer to look like garbage, but later
+        // commands may still edit them.
         if self.made >= self.collect_at && self.surplus().is_none() {
             self.collect();
         }
     }
 
-    /// Drops every object that is reachable neither from the root nor from outside the heap.
+    /// Drops every object that is reachable neither from the server's root object nor from outside
+    /// the heap.
     pub fn collect(&mut self) {
         let reached = self.reached(self.roots(&self.inside()));
         for (slot, is_reached) in (0..).zip(reached) {

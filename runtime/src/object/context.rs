@@ -42,7 +42,8 @@ pub struct Context {
     heap: Heap,
     code: &'static Code,
     connector: Option<Connector>,
-    /// The fixed time of the whole call, if the method cannot block.
+    /// The time that `now ()` returns throughout the call, if the method calls no other servers.
+    /// `None` if `now ()` reads the clock each time.
     now: Option<i64>,
     /// Lower bound for `now ()`.
     time_floor: i64,
@@ -55,8 +56,9 @@ pub struct Context {
     arguments: List<Text>,
     globals: Option<super::reference::Handle>,
     stack: Stack,
-    /// Whether the running call was stored by a release that sent no [parameter
-    /// names](super::parameters).
+    /// Whether the running call comes from a log of release 0.1.0 or 0.2.0, which sent no
+    /// [parameter names](super::parameters) with a call. Such a call must behave exactly as it did
+    /// then.
     pub(super) is_legacy_call: bool,
 }
 
@@ -255,7 +257,8 @@ impl Context {
 
 /// `sleep (seconds)`: returns immediately for a negative value or NaN.
 pub fn sleep(seconds: f64, cx: &mut Context) {
-    // Send pending `invoke` calls first, so that they run during the sleep.
+    // Calls that were made with `invoke` may still be buffered. Send them first, so that they run
+    // during the sleep.
     if let Some(connector) = &cx.connector {
         connector.flush_calls();
     }

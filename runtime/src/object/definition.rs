@@ -1,13 +1,16 @@
 //! Stored class definitions: the attribute names and types that a class had when it was written.
 //!
-//! A state outlives the version of the program that wrote it. It therefore stores a [`Definition`]
-//! of each class along with the first object of that class, and later objects and edits refer to
-//! that definition. If the class has changed since, the program matches attributes by name: their
-//! order does not matter, new attributes are zero, and numeric types may be wider. Any other change
-//! is rejected with an error that names the class, the attribute and both types.
+//! A server's state outlives the version of the program that wrote it. It therefore stores a
+//! [`Definition`] of each class along with the first object of that class. Later objects and
+//! *edits* (changes to one attribute, in a delta) refer to that definition.
 //!
-//! Messages carry definitions too, because different versions of a program may call each other. The
-//! reader of a message ignores attributes that it lacks.
+//! *This program* means the version that is running. If its class differs from the definition,
+//! attributes are matched by name: their order does not matter, new attributes are zero, and
+//! numeric types may be wider. Any other change is rejected with an error that names the class, the
+//! attribute and both types.
+//!
+//! Messages (arguments and replies) carry definitions too, because different versions of a program
+//! may call each other. The reader of a message ignores attributes that it lacks.
 //!
 //! Invariant: [`Definitions`] are part of the replicated state, in the order in which deltas added
 //! them, so an index refers to the same definition on every replica.
@@ -29,8 +32,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 pub(super) use types::{convert, convert_edit, skip_value};
 
-/// The first line of a pseudo-definition that holds a program's [rules](super::rules) instead of a
-/// class. No object refers to such a definition.
+/// The first line of a pseudo-definition that holds a program's [rules](super::rules), meaning its
+/// invariants and inverse relations, instead of a class. No object refers to such a definition.
 pub(super) const RULES_MARK: &str = "=";
 
 /// A class as some version of the program declared it.
@@ -42,8 +45,8 @@ pub(super) struct Definition {
     translated: Option<String>,
     /// The class number in this program, or the error if this program lacks the class.
     number: Result<u32, String>,
-    /// The conversion for its objects, or the error if they are incompatible. `None` if the class
-    /// is unchanged.
+    /// The conversion for objects stored with this definition, or the error if they are
+    /// incompatible with this program. `None` if the class is unchanged or this program lacks it.
     reading: Result<Option<Conversion>, String>,
     /// The attribute types, if this program lacks the class.
     foreign: Option<Vec<Type>>,
@@ -58,8 +61,8 @@ pub(super) struct Conversion {
     pub new: Vec<DefaultAttribute>,
     /// The warnings that the host logs if it finds an object with the stored definition.
     pub warnings: Vec<String>,
-    /// The attributes that this program lacks, if they are the only difference that needs
-    /// attention.
+    /// The stored attributes that this program lacks. Set only for a state, and only if the class
+    /// has no new attribute and no other incompatible change.
     pub surplus: Option<Surplus>,
 }
 
@@ -134,7 +137,8 @@ impl Definition {
         self.translated.as_deref().unwrap_or(&self.text)
     }
 
-    /// Returns the conversion for its objects, or `None` if the class is unchanged.
+    /// Returns the conversion for objects stored with this definition, or `None` if the class is
+    /// unchanged or this program lacks it.
     pub fn reading(&self) -> Result<Option<&Conversion>, Damaged> {
         let reading = self.reading.as_ref().map(Option::as_ref);
         reading.map_err(|why| Damaged::unfit(why.as_str()))
@@ -202,8 +206,8 @@ impl Conversion {
     }
 }
 
-/// Returns the stored attributes that `class` lacks, or `None` if the class also differs in an
-/// incompatible way.
+/// Returns the stored attributes that `class` lacks. Returns `None` if there are none, or if the
+/// class also has a new attribute or another incompatible change.
 fn surplus(class: &ClassInfo, steps: &[Result<Step, Misfit>]) -> Option<Surplus> {
     let misfits: Vec<&Misfit> = steps.iter().filter_map(|it| it.as_ref().err()).collect();
     let first = misfits.first()?;
@@ -224,8 +228,10 @@ fn surplus(class: &ClassInfo, steps: &[Result<Step, Misfit>]) -> Option<Surplus>
 /// An attribute to reset: its index and its encoded default value.
 pub(super) type DefaultAttribute = (usize, Vec<u8>);
 
-/// Returns the attributes to reset when definition `after` replaces `before`: those that only one
-/// of the two has. This keeps a value independent of when its object was last decoded.
+/// Returns the attributes of `class` that must be reset to their defaults when definition `after`
+/// replaces `before`: those that only one of the two definitions has. Without the reset, a replica
+/// that kept an object in memory and one that decoded it from a snapshot could hold different
+/// values.
 fn begun(class: &'static ClassInfo, before: &str, after: &str) -> Vec<DefaultAttribute> {
     let present = present(class);
     let [before, after] = [before, after].map(|text| {
@@ -334,8 +340,9 @@ impl Definitions {
         self.changed().next().is_none()
     }
 
-    /// Returns, per class, the attributes to reset because the latest stored definition and this
-    /// program differ in them. A snapshot may hold the default values of another program.
+    /// Returns, per class, the attributes that this program has and the latest stored definition
+    /// lacks. They must be reset after a snapshot is loaded, because it may hold the default values
+    /// of another version of the program.
     pub fn pending_resets(&self) -> Vec<(u32, Vec<DefaultAttribute>)> {
         let changed = self.changed().filter_map(|(number, last)| {
             let (class, own) = (self.classes.at(number)?, self.classes.definition(number)?);

@@ -1,4 +1,5 @@
-//! A human-readable form of a state: the root's attributes, then the objects reachable from them.
+//! A human-readable form of a server's state: the attributes of its root object (the one that its
+//! constructor created), then the objects reachable from them.
 
 use super::class::Object;
 use super::heap::Heap;

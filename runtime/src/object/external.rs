@@ -1,5 +1,5 @@
-//! Support for Rust code behind `extern`: handles to its objects, which cannot leave their process,
-//! and the conversion of its results, errors and panics.
+//! Support for the user's Rust code that a CMSL program declares as `extern`: handles to its
+//! objects, which cannot leave their process, and the conversion of its results, errors and panics.
 
 use super::call::{answer, decode_reply, encode_raised};
 use super::context::Context;
@@ -70,8 +70,8 @@ impl<T> PartialEq for Extern<T> {
     }
 }
 
-/// The state encoding of an unreplicated server stores null instead of the object. Copying a
-/// non-null handle fails.
+/// A Rust object cannot be encoded. In the state of a server, which must then be unreplicated, it
+/// is stored as null. Passing a non-null handle as an argument or result of a remote call fails.
 impl<T: Send + 'static> Value for Extern<T> {
     fn write(&self, out: &mut Encoder) {
         if self.0.is_some() {
@@ -92,8 +92,9 @@ impl<T: Send + 'static> Value for Extern<T> {
     }
 }
 
-/// Calls an extern function through `live`. In a journaled method the outcome is recorded, and a
-/// re-execution returns the recorded outcome instead of calling the function again.
+/// Calls an extern function through `live`. If the running method has a journal, the outcome is
+/// recorded there, and a replay of the method returns the recorded outcome instead of calling the
+/// function again.
 ///
 /// # Errors
 /// The exception that the function reports.

@@ -40,7 +40,8 @@ pub(crate) struct Committed {
     root: Option<Handle>,
     /// One more than the highest id in the state.
     next_id: u64,
-    /// The definitions that later deltas refer to. Only the first `defined` are committed.
+    /// The class definitions (stored attribute names and types) that later deltas refer to by
+    /// index. Only the first `defined` of them are committed.
     definitions: Definitions,
     defined: usize,
     classes: Arc<Classes>,
@@ -93,8 +94,9 @@ impl Committed {
         }
     }
 
-    /// Appends the objects. Returns no bytes if the state cannot be encoded. A class that holds
-    /// Rust objects is never replicated.
+    /// Appends the objects to `out`. Returns no bytes if the state cannot be encoded. Rust objects
+    /// behind `extern` are encoded as null, which is safe because a class that holds them is never
+    /// replicated.
     fn write(&self, out: Writer) -> (Vec<u8>, AttributeChecksums) {
         let mut encoder = Encoder::state(0, Definitions::none(&self.classes));
         *encoder.out() = out;

@@ -7,9 +7,10 @@
 //!   the sender's heap.
 //! - A **state** encoding (deltas, snapshots) identifies objects by their replicated ids.
 //!
-//! In both modes the values come first. The objects that are new to the reader follow, breadth
-//! first and without recursion. Each object carries its dynamic class as a
-//! [definition](super::definition), because the reader may run another version of the program.
+//! In both modes the top-level values, such as the arguments of a call, come first. The objects
+//! that are new to the reader follow, breadth first and without recursion. Each object carries the
+//! [definition](super::definition) of its dynamic class (its name, and its attribute names and
+//! types), because the reader may run another version of the program.
 //!
 //! Decoding never panics: invalid input yields [`Damaged`](super::Damaged). It allocates at most a
 //! small multiple of the input size.
@@ -44,7 +45,8 @@ pub struct Encoder {
     has_values: bool,
     /// The class definitions that the reader will have at this point.
     pub(super) definitions: Definitions,
-    /// The id of the root object, and its server. A copy encodes the root as a server reference.
+    /// The id of the server's root object, and that server. A copy encodes the root object as a
+    /// reference to the server instead of copying it.
     served: Option<(u64, Server)>,
     refused: Option<String>,
     /// Per-attribute checksums, computed only when the whole state is encoded.
@@ -160,13 +162,14 @@ impl Encoder {
             .write_undefined(mark, classes, &mut self.out);
     }
 
-    /// Appends `mark` and this program's rules, unless the state already has them.
+    /// Appends `mark` and this program's rules (its invariants and inverse relations), unless the
+    /// state already has them.
     pub(super) fn changed_rules(&mut self, mark: u8, rules: &str) {
         self.definitions.write_rules(mark, rules, &mut self.out);
     }
 
-    /// Appends an enumerator. Inside an object its index is enough, because the class definition
-    /// lists the names.
+    /// Appends an enumerator: by name in the top-level values of a copy, and otherwise by index.
+    /// Inside an object the index is enough, because the class definition lists the names.
     pub(crate) fn enumerator(&mut self, place: usize, name: &str) {
         if self.naming == Naming::Copy && !self.has_values {
             self.out.str(name);
@@ -241,5 +244,5 @@ impl Encoder {
     }
 }
 
-/// Terminates the values of a state encoding. No edit starts with this byte.
+/// Terminates the top-level values of a state encoding. No entry of a delta starts with this byte.
 pub(crate) const END_OF_VALUES: u8 = 0xff;

@@ -1,14 +1,17 @@
-//! The header of a server's state: an upper bound on the times that `now ()` has returned, and the
-//! id of the program that last changed the state. The header is prefixed to snapshots and to the
-//! deltas that change it.
+//! The header of a server's state, which keeps the CMSL function `now ()` monotonic across leader
+//! changes and restarts.
+//!
+//! The header holds an upper bound on the times that `now ()` has returned, and the id of the
+//! program that last changed the state. It is prefixed to snapshots and to the deltas that change
+//! it.
 //!
 //! Invariant: `now ()` never decreases, and never exceeds the bound in the state on which the reply
 //! depends.
 //!
 //! Only the replica that wrote the bound has the latest time actually returned. That replica
-//! continues from this time, and can answer reads without a command until the clock passes the
-//! bound. Any other replica continues from the bound itself and writes the bound again, which
-//! invalidates the previous writer's latest time.
+//! continues from this time, and can answer read-only calls without a command until the clock
+//! passes the bound. Any other replica continues from the bound itself and writes the bound again,
+//! which invalidates the previous writer's latest time.
 
 use super::heap::DEFINED;
 use super::{Damaged, Environment};
@@ -29,22 +32,23 @@ pub struct Timing {
     pub inherited_bound: i64,
     /// Nanoseconds to add to the system clock if it is far ahead of the clocks of most hosts.
     pub correction: i64,
-    /// The distance by which a read sets the bound ahead of the clock.
+    /// The time by which a read-only call sets the bound ahead of the clock, so that further
+    /// read-only calls within this time need no command.
     pub lead: Duration,
 }
 
 /// The replicas that execute a call.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Executors {
-    /// A replayed call of an earlier release: the time is used as given, and the bound is not
-    /// updated.
+    /// The time is used as given, and the bound is not updated. This applies to a call that is
+    /// replayed from the log of an earlier release, and to executions outside a cluster.
     #[default]
     Any,
-    /// Only this replica.
+    /// Only this replica, such as the leader under `protocol executive`.
     One,
-    /// All replicas, which must compute the same time.
+    /// All replicas (`protocol logical`), which must compute the same time.
     All {
-        /// Whether this replica ordered the call, and has not restarted since.
+        /// Whether this replica gave the call its stamp, and has not restarted since.
         is_origin: bool,
     },
 }
@@ -53,7 +57,8 @@ pub enum Executors {
 pub(super) struct Header {
     /// Upper bound on the times returned so far, in nanoseconds since 1970.
     pub time_bound: Option<i64>,
-    /// The id of the program that last changed the state. Recorded only if a leader executes.
+    /// The id of the program that last changed the state. Recorded only if the leader alone
+    /// executes methods (`protocol executive`).
     pub program: Option<u64>,
 }
 
@@ -94,8 +99,8 @@ impl Header {
     }
 }
 
-/// A replica's committed and live headers. Like the heap, it keeps one undo record for each
-/// uncommitted execution.
+/// A replica's committed header, and its live header, which includes uncommitted changes. Like the
+/// heap, it keeps one undo record for each uncommitted execution.
 #[derive(Default)]
 pub(super) struct Headers {
     committed: Header,

@@ -1,9 +1,14 @@
 //! The objects of one server or of `main`: an arena with reference-counted handles and undo
 //! records.
 //!
+//! Each object has an *id*, which is the same on all replicas, and a *slot*, its local index in the
+//! arena. The *root* is the object that the server's constructor created. A class *definition*
+//! lists the attribute names and types with which objects were stored, possibly by another version
+//! of the program.
+//!
 //! While a command runs, every write goes through [`Heap::change`], which saves the object's old
-//! value once per command, and `Heap::log` records the edit. The saved objects form the undo
-//! record, and the edits form the delta for the other replicas.
+//! value once per command, and `Heap::log` records the *edit*, the change to one attribute. The
+//! saved objects form the undo record, and the edits form the delta for the other replicas.
 //!
 //! Invariants:
 //! - Ids come from a counter, which undo resets.
@@ -124,8 +129,8 @@ impl Heap {
     }
 
     /// Makes the next object of this class the root. Called before a constructor runs, so that the
-    /// constructor can already pass `this` to other servers. Matching by class skips the objects
-    /// that initial values create first.
+    /// constructor can already pass `this` to other servers. The class must be given because the
+    /// initial values of attributes may create other objects first.
     pub(crate) fn expect_root(&mut self, class: &'static str) {
         self.expected_root = Some(class);
     }
@@ -245,7 +250,8 @@ impl Heap {
             recording.changed = true;
             let saved = recording.undo.saved.entry(handle.slot);
             saved.or_insert_with(|| {
-                // The undo record now shares the object, so it is copied below. Count the copy.
+                // The undo record now shares the object, so it is copied below. Count the copy
+                // against the call's memory limit.
                 limits::take_object(&**object);
                 (Arc::clone(handle), Arc::clone(object))
             });
@@ -286,7 +292,8 @@ impl Heap {
         }
     }
 
-    /// Starts recording a command. The delta includes `rules` if they differ from the stored ones.
+    /// Starts recording a command. The delta includes `rules`, the program's invariants and inverse
+    /// relations, if they differ from the stored ones.
     pub(crate) fn start(&mut self, rules: Option<&str>) {
         let undo = self.unchanged();
         let none = Definitions::none(&self.classes);
@@ -305,7 +312,8 @@ impl Heap {
         });
     }
 
-    /// Executes the command that drops the surplus attributes, and returns its delta.
+    /// Executes the command that drops the surplus attributes, which a newer version of the program
+    /// stored and this version does not declare. Returns the command's delta.
     pub(super) fn drop_surplus(&mut self, rules: &str) -> Result<Vec<u8>, String> {
         self.start(Some(rules));
         if let Some(recording) = &mut self.recording {
@@ -323,7 +331,9 @@ impl Heap {
             return Ok(Vec::new());
         };
         if !recording.changed {
-            // Its new objects are garbage. Undoing them keeps the id counter equal on all replicas.
+            // The command changed nothing, so any objects that it created are garbage. The other
+            // replicas never see them, so undo their creation to keep the id counter equal on all
+            // replicas.
             self.definitions = recording.edits.definitions;
             self.undo.push_back(recording.undo);
             self.undo_newest();
@@ -415,7 +425,8 @@ impl Heap {
         }
     }
 
-    /// Advances the id counter to the writer's value. Lower ids are in use or were skipped.
+    /// Advances the id counter to the value on the replica that wrote the delta or snapshot. Lower
+    /// ids are in use or were skipped.
     fn advance_next_id(&mut self, first_new: u64) {
         self.next_id = self.next_id.max(first_new);
     }

@@ -1,4 +1,4 @@
-//! The CMSL type `host`: a member of the cluster, compared by id.
+//! The CMSL type `host`: a value that identifies a host of the cluster. Values are compared by id.
 
 use super::{Damaged, Decoder, Encoder};
 use crate::identity::{HostId, HostInfo};

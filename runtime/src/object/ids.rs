@@ -1,5 +1,6 @@
-//! The map from object ids to heap slots. Ids are allocated sequentially, so the map stores them in
-//! blocks of consecutive ids.
+//! The map from object ids, which are the same on all replicas, to slots, which are indices into
+//! the local heap. Ids are allocated sequentially, so the map stores them in blocks of consecutive
+//! ids.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,8 @@
 //! The parameter names that a caller appends to its arguments.
 //!
-//! A method's number covers the types of its parameters but not their names, so that parameters can
-//! be renamed. To detect that two parameters have been swapped, a call ends with a trailer:
+//! Caller and server may run different versions of the program. A call identifies its method by a
+//! number, a hash that covers the types of the parameters but not their names, so that parameters
+//! can be renamed. To detect that two parameters have been swapped, a call ends with a trailer:
 //!
 //! | bytes | content |
 //! | --- | --- |
@@ -10,8 +11,9 @@
 //! | 8 | [`MARK`] |
 //!
 //! Calls stored by releases 0.1.0 and 0.2.0 have no trailer. Replaying them must produce the same
-//! bytes as before, so their execution appends no trailer to nested calls and does not record the
-//! program's [rules](super::rules) in the state.
+//! bytes as before. Their execution therefore appends no trailer to its own calls to other servers,
+//! and does not record the program's [rules](super::rules) (invariants and inverse relations) in
+//! the state.
 
 use super::class::ClassInfo;
 use crate::call::read_only;

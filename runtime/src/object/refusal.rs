@@ -1,7 +1,8 @@
 //! Exception messages for calls that exceed a limit. They name the method, the size and the limit.
 //!
-//! A call that is replayed from a `logical` log of release 0.2.0 gets the shorter messages of that
-//! release, because its reply can be part of the state and must be identical on every replica.
+//! Under `protocol logical`, a restarted replica executes the calls in its log again. A call that
+//! release 0.2.0 logged then gets the shorter messages of that release, because its reply can be
+//! part of the state and must be identical on every replica.
 
 use super::call::described;
 use super::class::ClassInfo;
@@ -135,8 +136,8 @@ pub(super) fn named(class: &str, raised: Raised, call: &[u8], environment: &Envi
     }
 }
 
-/// Encodes the call that replaces a refused `call`: [`REFUSE`], the hash of the original call, and
-/// the message.
+/// Encodes the call that is committed in place of a `call` that the host has refused. It consists
+/// of [`REFUSE`], the hash of the original call, and the message.
 pub(crate) fn encode_refusal(call: &Call<'_>, why: &str) -> Vec<u8> {
     let with_id = |id: u128| [&WITH_REQUEST_ID.to_le_bytes()[..], &id.to_le_bytes()].concat();
     let id = call.request_id.map(with_id).unwrap_or_default();
@@ -144,8 +145,9 @@ pub(crate) fn encode_refusal(call: &Call<'_>, why: &str) -> Vec<u8> {
     Call::encode(&[], &[&id, &REFUSE.to_le_bytes(), &hash, why.as_bytes()])
 }
 
-/// Executes a call built by `encode_refusal`. If its request id already has a stored reply, returns that
-/// reply. Otherwise the request id stays unused.
+/// Executes a call built by `encode_refusal`, which raises `resource_exhausted`. If the call's
+/// request id (its idempotency key) already has a stored reply, returns that reply instead. The
+/// refusal is not stored under the id, so the id can be used again.
 pub(crate) fn refused(service: &mut dyn Service, call: &Call<'_>) -> Execution {
     let arguments = call.body.get(size_of::<u64>()..).unwrap_or_default();
     let (hash, why) = arguments.split_first_chunk().unwrap_or((&[0; 8], &[]));

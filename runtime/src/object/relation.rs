@@ -1,5 +1,9 @@
 //! Relations with an inverse: changing one side also updates the other.
 //!
+//! A *relation* is an attribute that refers to other objects, its *members*. Its *inverse* is the
+//! attribute through which those objects refer back, such as a pet's `owner` for an owner's `pets`.
+//! The two attributes are the *sides* of the relation.
+//!
 //! Invariant, maintained by [`Ref::relate`] and [`Ref::relate_by`]: for local objects a and b, b is
 //! a member of a's side if and only if a is a member of b's side.
 

@@ -177,7 +177,8 @@ impl<T: Value> Future<T> {
                 reply
             });
             if let Err(CallError::OutcomeUnknown { .. }) = &reply {
-                // Keep the ticket: the reply can still be read after `settle ()`.
+                // Keep the request's ticket, so that the reply can still be read if `settle ()`
+                // finds that the call was executed.
                 return raise_call_error(reply.map(|_| T::default()));
             }
             let outcome = raise_call_error(reply).and_then(|reply| decode_reply(&reply.body, cx));
@@ -533,8 +534,10 @@ fn searched_classes<T: Class>(cx: &Context) -> Vec<&'static str> {
         .iter()
         .filter(|class| class.derives_from::<T>());
     let mut classes: Vec<&ClassInfo> = derived.collect();
-    // The journal stores a digest of the request, and the code fingerprint ignores declaration
-    // order, so the request must ignore it too. Only the digests of release 0.2.0 depend on it.
+    // The journal stores a digest of this request, and a replay must match it. Versions of a
+    // program that differ only in the order of their declarations count as the same code, so the
+    // request must not depend on that order. Calls logged by release 0.2.0 keep the declaration
+    // order, because their digests were computed with it.
     if !cx.is_legacy_call {
         classes.sort_by_key(|class| class.stored_name());
     }

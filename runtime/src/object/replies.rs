@@ -1,5 +1,5 @@
-//! The table of replies to calls with a request id. A retry gets the stored reply, whichever client
-//! sends it.
+//! The table of replies to calls with a *request id*, an idempotency key chosen by the caller. A
+//! retry with the same id gets the stored reply, whichever client sends it.
 //!
 //! The table is part of the replicated state: each reply travels in the delta of its call, and
 //! snapshots contain the whole table. Like the heap, the table keeps one undo record for each
@@ -15,13 +15,14 @@ use imbl::Vector;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-/// Maximum number and total size of the stored replies. The oldest replies are evicted first. Each
-/// replica evicts independently, so these limits are part of the state format.
+/// Maximum number of stored replies. The oldest replies are evicted first. Each replica evicts
+/// independently and must evict the same replies, so this limit is part of the state format.
 const REPLIES_MAX: usize = 250_000;
+/// Maximum total size of the stored replies. Like `REPLIES_MAX`, it is part of the state format.
 const BYTES_MAX: usize = 64 << 20;
 
 /// Marks a delta or snapshot that contains replies. The marker is unambiguous, because `DEFINED` is
-/// otherwise followed by the next id, which is never 0.
+/// otherwise followed by the heap's next object id, which is never 0.
 const WITH_REPLIES: [u8; 2] = [DEFINED, 0];
 
 /// The stored reply to a call with a request id.

@@ -1,13 +1,16 @@
 //! Records the inverses and invariants under which a state was written, and checks the state when a
-//! program with different ones loads it.
+//! version of the program with different ones loads it.
 //!
-//! The *rules* of a server class are a string with one line for each inverse and each invariant of
-//! the classes that its state can hold. A command that changes the state records the rules among
-//! the [definitions](super::definition) if they differ from the last recorded ones. States of
-//! release 0.2.0 have no such record, so the check never rejects them.
+//! A *relation* is an attribute that refers to other objects, and its *inverse* is the attribute
+//! through which they must refer back. The *rules* of a server class are a string with one line for
+//! each inverse and each invariant of the classes that its state can hold. A command that changes
+//! the state records the rules among the stored class [definitions](super::definition) if they
+//! differ from the last recorded ones. States of release 0.2.0 have no such record, so the check
+//! never rejects them.
 //!
-//! Replicas under `protocol logical` must produce equal deltas. The rules therefore cover only
-//! classes on which the fingerprint of the server's code depends.
+//! Replicas under `protocol logical` must produce equal deltas whenever their programs have the
+//! same fingerprint (hash) of the server's code. The rules therefore cover only classes on which
+//! that fingerprint depends.
 
 use super::Damaged;
 use super::class::{ClassInfo, Object};

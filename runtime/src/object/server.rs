@@ -1,8 +1,10 @@
-//! The implementation of [`Service`] for generated server classes.
+//! The implementation of [`Service`], the interface through which the kernel drives a server's
+//! state, for generated server classes.
 //!
-//! The first call to a blank server is a constructor, whose object becomes the root of the state.
-//! Each call runs as one transaction: it either completes and produces a delta, or raises an
-//! exception and changes nothing.
+//! The first call to a server without state is a constructor, whose object becomes the root of the
+//! state. Each call runs as one transaction: it either completes and produces a delta, or raises an
+//! exception and changes nothing. A call may carry a *request id*, an idempotency key under which
+//! its reply is stored for retries.
 
 use super::call::{Answer, Call, encode_raised, misread};
 use super::class::Class;
@@ -45,9 +47,9 @@ pub struct ServerObject<T> {
     headers: Headers,
     /// Whether the latest call was refused before its method started.
     has_refused: bool,
-    /// The inverses and invariants of the classes that the state can hold.
+    /// The invariants and inverse relations of the classes that the state can hold.
     rules: String,
-    /// Whether the state is unchanged by deltas and snapshots since the last `review`.
+    /// Whether no delta or snapshot has changed the state since the last `review`.
     is_reviewed: bool,
     root: std::marker::PhantomData<fn() -> T>,
 }
@@ -73,7 +75,9 @@ impl<T: Served> ServerObject<T> {
         Box::new(ServerObject::<T>::blank(code))
     }
 
-    /// Drops the surplus attributes, provided that `arguments` lists all of them.
+    /// Executes a `ROLL_BACK` call. It drops the surplus attributes, which a newer version of the
+    /// program stored and this version does not declare, provided that `arguments` lists all of
+    /// them.
     fn roll_back(&mut self, arguments: &[u8]) -> Execution {
         let listed = Vec::<String>::from_bytes(arguments).unwrap_or_default();
         let is_listed = |it: Surplus| it.attributes.iter().all(|one| listed.contains(one));
@@ -114,7 +118,8 @@ impl<T: Served> ServerObject<T> {
             return repeated;
         }
         let mut execution = self.transaction(call, names, environment);
-        // A refusal does not use up the request id, because a later program may accept the call.
+        // A refusal does not use up the request id, because another version of the program may
+        // accept the call later.
         let id = id.filter(|_| !self.has_refused);
         let mut reply = id.map(|id| Reply::add_to(&mut execution, id, call));
         let bytes = execution.delta.len() + execution.reply.len();

@@ -1,5 +1,5 @@
-//! The placeholder service for a server whose class this program lacks. Its replica only votes and
-//! stores commands.
+//! The placeholder for the state of a server whose class the running version of the program does
+//! not have, for example during an upgrade. Its replica only votes and stores commands.
 
 use super::{Damaged, Environment, Execution, Service, Verdict, raised};
 

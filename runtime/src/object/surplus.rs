@@ -1,11 +1,14 @@
-//! Support for states that contain *surplus* attributes: those that a later program has stored and
-//! this program lacks.
+//! Support for states that contain *surplus* attributes: those that a newer version of the program
+//! has stored, and that the running version (*this program*) does not declare.
 //!
-//! A replica can still follow such a state. It skips the surplus values, and any objects of unknown
-//! classes that only those values refer to. Its copy is then incomplete, so it must neither execute
-//! methods nor write snapshots. This lasts until a rollback command records this program's classes
-//! as the current ones. Every replica, whatever program it runs, resets the surplus attributes when
-//! it applies that command.
+//! A replica can still apply deltas to such a state. It skips the surplus values, and any objects
+//! of unknown classes that only those values refer to. Its copy is then incomplete, so it must
+//! neither execute methods nor write snapshots.
+//!
+//! This lasts until an operator rolls the upgrade back with `kernel rollback`. That commits a
+//! command which makes this program's class *definitions* (the attribute names and types stored
+//! with the objects) the current ones. Every replica, whatever version it runs, resets the surplus
+//! attributes when it applies that command.
 
 use super::Damaged;
 use super::class::{Class, ClassInfo, Object};
@@ -44,8 +47,9 @@ impl Skipped {
         self.classes.keys().copied().collect()
     }
 
-    /// Records the surplus of `definition`, if any, before an object or an edit that uses it is
-    /// decoded. Fails if skipping is not allowed.
+    /// Records the surplus attributes of `definition`, if it has any. Call this before decoding an
+    /// object, or a change to an object, that was stored with this definition. Fails if there is a
+    /// surplus and skipping is not allowed.
     pub fn note(&mut self, definition: &Definition) -> Result<(), Damaged> {
         let Some(surplus) = definition.reading()?.and_then(|it| it.surplus.as_ref()) else {
             return Ok(());
@@ -68,8 +72,8 @@ impl Class for Foreign {
 }
 
 impl Foreign {
-    /// If `object` is a placeholder, returns the error for an attribute of this program that refers
-    /// to it.
+    /// If `object` is a placeholder, returns the error to report when an attribute that is not
+    /// surplus refers to it.
     pub fn refusal(object: &dyn Object) -> Option<Damaged> {
         let foreign: &Self = object.part(TypeId::of::<Self>())?.downcast_ref()?;
         foreign.0.as_ref()?.number().err()
@@ -83,7 +87,8 @@ impl Heap {
         let mut found: Vec<&Surplus> = Vec::new();
         for (class, first) in &self.skipped.classes {
             let current = self.definitions.current(*class, committed);
-            // Release 0.1.0 stored objects without a definition.
+            // Release 0.1.0 stored no definitions in the state, so the class may have none. In that
+            // case, use the surplus that was recorded when its objects were decoded.
             found.extend(current.is_empty().then_some(first));
             found.extend(current.iter().filter_map(|it| match it.reading() {
                 Ok(reading) => reading?.surplus.as_ref(),

@@ -1,4 +1,8 @@
 //! Traversal of the references inside values, for the garbage collector.
+//!
+//! A *handle* is a reference-counted pointer to an object. Copies of a collection share their tree
+//! nodes, and with them the handles in those nodes. They also share a *lineage*, a marker whose
+//! reference count is the number of copies.
 
 use super::reference::{Handle, Item, Ref, Target};
 use crate::value::Lineage;

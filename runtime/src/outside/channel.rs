@@ -1,5 +1,5 @@
-//! A bounded channel that blocks through the thread's `Parker`, so that it also works in a
-//! simulation.
+//! A bounded channel that also works in a simulation. It blocks through the thread's `Parker`,
+//! which lets the simulator run other threads in the meantime.
 
 use crate::world::{self, Clock, Parker};
 use std::collections::VecDeque;

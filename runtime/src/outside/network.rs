@@ -135,8 +135,9 @@ impl fmt::Debug for Listener {
     }
 }
 
-/// Connections. In a simulation they can reach the program's own listeners (on `host1`, `host2` and
-/// so on, on `main`, or on the local machine), and addresses for which `cmsl sim --outside`
+/// Connections. In a simulation they can reach the program's own listeners, whether on the
+/// simulated hosts `host1`, `host2` and so on, on the machine `main` that runs the main function,
+/// or on the caller's own machine. They can also reach addresses for which `cmsl sim --outside`
 /// supplies a recording.
 impl Outside {
     fn network(&self) -> Arc<dyn Network> {

@@ -1,4 +1,6 @@
-//! Reads and writes `schema.json`, which `cmsl build` puts next to the executable.
+//! Reads and writes `schema.json`, which `cmsl build` puts next to the executable. The file
+//! describes a program's classes and public methods, so that the `cmsl` command can check whether
+//! one version of the program is compatible with another.
 
 use super::{Declared, Type};
 use crate::json::{Json, Layout};
@@ -22,7 +24,8 @@ pub struct Schema {
     /// The enumerations.
     pub enums: Vec<Enumeration>,
     /// False for a schema of release 0.2.0, which has only the names, attributes and method types
-    /// of classes. In such a schema an empty list does not mean that the program had none.
+    /// of classes. In such a schema the other lists are empty, even if the program had bases,
+    /// invariants or enumerations.
     pub is_complete: bool,
 }
 

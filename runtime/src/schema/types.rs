@@ -1,4 +1,5 @@
-//! Parses the type names stored in a state, and defines which types convert to which.
+//! Parses the attribute types that are stored with a server's state, and defines which stored types
+//! convert to which when a new version of the program changes an attribute's type.
 
 /// Maximum nesting depth of a type.
 const DEPTH_MAX: usize = 300;

@@ -1,5 +1,7 @@
-//! Parts common to all collections: edits, keys, and the lineage by which the garbage collector
-//! detects shared nodes.
+//! Parts common to all collections: edits, keys, and lineages.
+//!
+//! Collections are persistent trees, so copies of a collection share tree nodes. A *lineage* is a
+//! marker through which the garbage collector detects that sharing.
 
 use super::{List, Value};
 use crate::limits;
@@ -31,8 +33,9 @@ pub trait Edit<T> {
 #[derive(Debug, Clone, Default)]
 pub struct Lineage(pub(crate) Option<Arc<Slack>>);
 
-/// The bytes charged for the unused capacity of a collection's nodes. A node has room for many
-/// elements, so this is most of the size of a short collection.
+/// The bytes of unused capacity in a collection's nodes that have been counted against a call's
+/// memory limit. A node has room for many elements, so this is most of the size of a short
+/// collection.
 #[derive(Debug, Default)]
 pub(crate) struct Slack(AtomicUsize);
 

@@ -1,4 +1,5 @@
-//! `list<T>`: a sequence of elements. Copies share their nodes until one of them is changed.
+//! `list<T>`: a sequence of elements, stored in a tree. Copies of a list share the tree's nodes
+//! until one of the copies is changed.
 
 use super::{Described, Edit, Lineage, SET, Value, listed};
 use crate::limits::Held;
@@ -88,7 +89,8 @@ impl<T: Value> List<T> {
         self.iter().any(|other| other == item)
     }
 
-    /// Accounts for a new element. Aborts the running call if that exceeds its memory limit.
+    /// Counts a new element against the running call's memory limit, and aborts the call if the
+    /// limit is exceeded.
     #[inline]
     fn element(&mut self, item: T) -> Held<T> {
         let element = Held::new(item, size_of::<T>());

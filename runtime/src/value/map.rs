@@ -1,6 +1,6 @@
 //! `map<K, V>`. Keys are iterated in ascending order. Keys that have no order in CMSL, such as
-//! references and collections, are iterated in insertion order. Copies share their nodes until one
-//! of them is changed.
+//! references and collections, are iterated in insertion order. A map is stored in a tree, and its
+//! copies share the tree's nodes until one of the copies is changed.
 
 use super::collection::lexicographic;
 use super::{Edit, Key, Lineage, List, SET, Value, listed};
@@ -10,12 +10,12 @@ use imbl::OrdMap;
 use std::cmp::Ordering;
 use std::fmt;
 
-/// A key in lookup order, which is given by `Key::order`.
+/// Wraps a key so that it is compared by `Key::order`, for lookups.
 #[derive(Debug, Clone)]
 struct LookupKey<K>(K);
 
-/// A key in iteration order. `place` is its position in insertion order, or 0 for keys that are
-/// iterated in ascending order.
+/// Wraps a key so that it sorts in iteration order: by `place`, then by key. `place` is the key's
+/// position in insertion order, or 0 for keys that are iterated in ascending order.
 #[derive(Debug, Clone)]
 struct IterationKey<K> {
     place: u64,
@@ -58,7 +58,8 @@ compared_by_order!(LookupKey, IterationKey);
 /// Capacity of an [`OrdMap`] node, in entries.
 const NODE_LENGTH: usize = 16;
 
-/// The value of an entry. It is charged as two entries, because nodes are about half full.
+/// The value of an entry. It counts against the call's memory limit with the size of two entries,
+/// because tree nodes are about half full.
 type Entry<K, V> = Held<V, [(IterationKey<K>, V); 2]>;
 
 /// A CMSL `map`. Keys are iterated in ascending order, or in insertion order if their type has no

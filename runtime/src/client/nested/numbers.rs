@@ -1,9 +1,11 @@
-//! The session and the sequence numbers under which a method calls other servers.
+//! The session and the sequence numbers under which a method calls other servers (*nested calls*).
+//! They are stored in the journal, whose entries are called *steps*, so that a replay of the method
+//! sends the same calls under the same numbers.
 //!
-//! A server uses one long-lived session for all its callees, so that they rarely need to evict it.
-//! A callee that has evicted the session anyway rejects it and names a generation. Later calls to
-//! that callee use a session id with the same random bits and the new generation. The journal
-//! records this as a [`Step::RENEWAL`].
+//! A server uses one long-lived session for all its callees, so that they rarely need to evict it
+//! from their session tables. A callee that has evicted the session anyway rejects it and names a
+//! generation. Later calls to that callee use a session id with the same random bits and the new
+//! generation. The journal records this *renewal* as a [`Step::RENEWAL`].
 
 use crate::client::session::Numbered;
 use crate::identity::{Caller, ServerId, random_bits_of};
@@ -29,8 +31,9 @@ pub(super) struct CallNumber {
 /// The sequence numbers of one method execution.
 pub(super) struct Numbers {
     pub session: u128,
-    /// The last sequence number and renewal for each callee in the journal, including the steps
-    /// that are being replayed.
+    /// The journal's last sequence number for each callee, including those in the steps that are
+    /// being replayed. The key is the callee's id. The generation of its last renewal is stored
+    /// under the same id with the `Step::RENEWAL` bit set.
     last: Arc<BTreeMap<u64, u64>>,
     /// Like `last`, for this execution.
     used: BTreeMap<u64, u64>,

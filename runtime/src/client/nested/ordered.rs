@@ -1,9 +1,10 @@
 //! Recorded values of a method that all replicas execute (`protocol logical`).
 //!
-//! Each replica proposes the value that it observed, and continues with the value that comes first
-//! in the total order. All replicas therefore make the same calls under the same numbers, and no
-//! step has to be committed before a call is sent. A replica that finds a value already ordered
-//! does not wait for its own.
+//! Each replica proposes the value that it observed, and continues with the proposal that is
+//! *ordered* first, meaning first in the total order of the replicas' messages. All replicas
+//! therefore make the same calls to other servers under the same sequence numbers, and nothing has
+//! to be committed to the journal before a call is sent. If another replica's value has already
+//! been ordered, a replica uses it without waiting to observe its own.
 
 use super::{Nested, RecordedValue, diverged};
 use crate::client::CallError;

@@ -1,4 +1,5 @@
-//! Waiting for nested calls. Both the replies and their order of arrival are recorded values.
+//! Waiting for nested calls, which are the calls that a method makes to other servers. Both the
+//! replies and their order of arrival are recorded values, so a replay of the method sees the same.
 
 use super::{RecordedValue, STEP_BYTES, diverged, unknown};
 use crate::client::{CallError, Client, Reply, Ticket};

@@ -6,7 +6,7 @@ use crate::identity::Caller;
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 
-/// A gate that accepts and stores every step.
+/// A stand-in for the journal, which accepts and stores every step (journal entry).
 #[derive(Default)]
 struct Open(Mutex<Vec<Step>>);
 

@@ -1,7 +1,9 @@
 //! Errors for requests that get no reply.
 //!
 //! A request that may have been executed fails with `OutcomeUnknown`, and any other with
-//! `ServerFailed`. Its [stream](super::stream) tracks which case applies.
+//! `ServerFailed`. Its [stream](super::stream), which holds the session's requests to one server,
+//! tracks which case applies. The caller can later *settle* an unknown outcome by sending a no-op
+//! under the request's sequence number.
 
 use super::silence::UNREADABLE;
 use super::stream::{GivenUp, Numbering};
@@ -26,7 +28,8 @@ impl Session {
                 return;
             }
             let unknown = stream.is_unknown(request.id.sequence, why);
-            // An attempt to settle a call reports this as `Settled::Forgotten`.
+            // A request that settles a call fails with `ServerFailed` instead, which
+            // `Client::settle` turns into `Settled::Forgotten`.
             let unknown = unknown.filter(|_| !matches!(key.numbers, Numbering::Of(_)));
             self.take_answer(request, Err(refused(request, why, unknown)), now, out);
         }

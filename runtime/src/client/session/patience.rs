@@ -19,7 +19,8 @@ impl Session {
             return;
         };
         let mut why = format!("{server} did not respond within {} s", waited.as_secs_f64());
-        // Otherwise the leader is working on the call, or the timeout was too short to tell.
+        // Add a reason only if the leader has been silent for long enough. Otherwise it is working
+        // on the call, or the timeout was too short to tell.
         if now.since(stream.alive) > super::PROBE + super::TIMEOUT {
             why = format!("{why}: {}", silence::reason(stream, &self.known));
         }

@@ -1,12 +1,17 @@
-//! A stream: the sequenced requests and the reads of one session to one server.
+//! A stream: the requests of one session to one server.
+//!
+//! *Sequenced requests* are numbered without gaps, and the server executes each number at most
+//! once. *Reads* are read-only calls that have a separate range of numbers and need no command. To
+//! *settle* a call with an unknown outcome, the client sends a no-op under the call's number. A
+//! *nested call* is one that a server's method makes; that server's journal numbers it.
 //!
 //! Invariant: while reads are unanswered, no pending sequenced request has been sent. Reads
 //! complete in program order, because they are sent in order and the leader answers in order.
 //! Resent reads get new numbers, so that late replies to earlier copies are ignored.
 //!
-//! An overloaded server rejects requests. The stream then halves its send window, and grows it by
-//! one for each full window of replies. Resending everything would cost the server more than
-//! answering the requests.
+//! An overloaded server rejects requests. The stream then halves its *window*, the limit on
+//! requests in flight, and grows it by one for each full window of replies. Without the window,
+//! rejecting the resent requests would cost the server more than answering them.
 
 use super::{Kind, Outgoing};
 use crate::client::Ticket;
@@ -17,9 +22,9 @@ use crate::protocol::RequestId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// Initial and maximum delay before a request that no host accepted is resent. The delay doubles
-/// with each attempt.
+/// Initial delay before a request that no host accepted is resent. It doubles with each attempt.
 const RETRY_MIN: Duration = Duration::from_millis(2);
+/// Maximum delay before such a request is resent.
 const RETRY_MAX: Duration = Duration::from_millis(50);
 /// Number of consecutive redirects that are followed without a delay.
 const FOLLOWED_AT_ONCE: u32 = 3;
@@ -101,8 +106,9 @@ pub(super) struct Stream {
     reads: BTreeMap<u64, Pending>,
     /// Whether the sequenced requests are held back until the reads are answered.
     holds: bool,
-    /// The numbers of the last sequenced request and the last read that were sent.
+    /// The number of the last sequenced request that was sent.
     sent: u64,
+    /// The number of the last read that was sent.
     sent_read: u64,
     /// Number of requests that were sent and are not complete.
     in_flight: usize,
@@ -114,8 +120,8 @@ pub(super) struct Stream {
     pub target: HostId,
     /// The hosts of the server's replicas, once known.
     pub hosts: Vec<HostId>,
-    /// Whether to try all hosts instead of `hosts`. It is set after a round that found no leader,
-    /// because the replicas may have moved, and any host knows where.
+    /// Whether to try all hosts instead of `hosts`. It is set after a pass over `hosts` has found
+    /// no leader, because the replicas may have moved, and any host can redirect to them.
     asks_all: bool,
     /// The hosts tried since a leader last responded.
     tried: BTreeSet<HostId>,
@@ -134,8 +140,9 @@ pub(super) struct Stream {
     pub is_unreadable: bool,
     /// Whether the target has been probed since `last_activity`.
     pub probed: bool,
-    /// The time for which the target had been silent when the last request was given up. The next
-    /// request continues from it, or requests with short timeouts would never switch hosts.
+    /// The time for which the target had been silent when the last request was given up. It counts
+    /// toward the next request's wait for that target. Otherwise, requests with short timeouts
+    /// would never switch hosts.
     pub silent: Duration,
 }
 
@@ -339,7 +346,8 @@ impl Stream {
         let since = first.map_or(0, |(first, _)| *first);
         let unsent = pending.iter().find(|(_, request)| request.sent == 0);
         let unsent = unsent.map(|(first, _)| *first);
-        // The constructor call also has a fixed id, so its session must not change either.
+        // The constructor call has a fixed request id, so its stream must keep its session, like a
+        // stream whose requests the caller numbers.
         let is_own = pending
             .values()
             .all(|request| request.origin == Origin::Own);

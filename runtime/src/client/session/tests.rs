@@ -67,7 +67,8 @@ fn expired(sequence: u64) -> ToClient {
     }
 }
 
-/// Returns the identity of the first nested call of a session.
+/// Returns the session id and sequence number for the first call that a server's method makes in a
+/// session.
 fn numbered(session: u128, is_shared: bool) -> Numbered {
     Numbered {
         session: session << 64,

@@ -40,7 +40,8 @@ pub(in crate::embed) struct Simulation {
     /// Incremented whenever a task starts waiting, is woken or resumes.
     activity: Arc<AtomicU64>,
     is_needed: Arc<Notify>,
-    /// The first violation that the simulator detected. It ends the run.
+    /// The first failed check that the simulator reported, such as diverged replicas. It ends the
+    /// run.
     found: OnceLock<String>,
 }
 
@@ -143,7 +144,8 @@ impl Simulation {
         })
     }
 
-    /// Applies an operation to the hosts. Panics if the simulator has detected a violation.
+    /// Applies an operation to the hosts. Panics if the operation or an earlier check of the
+    /// simulator has failed.
     #[track_caller]
     pub(super) fn direct<T>(&self, order: impl FnOnce(&Directed) -> Result<T, String>) -> T {
         match self

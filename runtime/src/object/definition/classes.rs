@@ -1,8 +1,9 @@
-//! A program's class table, with the definition that it writes for each class in states and
-//! messages.
+//! A program's class table, which maps between class numbers, names and definitions.
 //!
-//! Definitions are built on first use and cached, because every message that contains an object
-//! needs one.
+//! A class's *definition* is a string with its name and the names and types of its attributes. It
+//! accompanies the class's objects in states and messages, so that another version of the program
+//! can decode them. Definitions are built on first use and cached, because every message that
+//! contains an object needs one.
 
 use super::{Definition, text_of};
 use crate::object::class::{Class as _, ClassInfo};
@@ -13,7 +14,7 @@ use std::any::TypeId;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
-/// The classes by number, starting with the predefined ones.
+/// The classes by number, starting with the predefined exception classes.
 pub(in crate::object) struct Classes {
     own: &'static [ClassInfo],
     numbers: BTreeMap<&'static str, u32>,

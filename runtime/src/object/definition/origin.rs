@@ -1,7 +1,10 @@
-//! The string form of a class definition, which records the declaring class of each attribute.
+//! Formats and parses class definitions, which are stored with objects so that another version of
+//! the program can decode them.
 //!
-//! A class and its bases may have attributes of the same name. A line without a type therefore
-//! names the class that declares the attributes on the following lines.
+//! A definition is the class name, followed by one line per attribute with its name and type. A
+//! class and its bases may have attributes of the same name, so the definition also records which
+//! class declares each attribute: a line without a type names the class that declares the
+//! attributes on the following lines.
 
 use crate::object::class::ClassInfo;
 use crate::schema::{Declared, Place, Present, places};

@@ -1,4 +1,8 @@
-//! Conversion of encoded values from their stored type to the type in this program.
+//! Converts encoded values that another version of the program wrote, from the type that they had
+//! there (`was`) to their type in the running version (`is`).
+//!
+//! The input is either a whole value or an *edit*: the encoded change to one attribute in a delta,
+//! which replaces the value or changes a collection in place.
 
 use crate::object::{Damaged, Decoder};
 use crate::schema::{Kind, Type, place_of, whole};

@@ -1,8 +1,14 @@
 //! Decodes values and object graphs, and creates their objects in a heap.
 //!
-//! The writer may have had different classes. Attributes are matched through the definition that
-//! accompanies each object. Every reference is checked against the class that this program declares
-//! for it, because a class may have lost a base.
+//! The input is either a *copy* (arguments or a reply), whose objects are numbered within the
+//! message, or a *state encoding* (a delta or snapshot), whose objects have replicated ids. In
+//! both, the top-level values come first, followed by the objects that they refer to.
+//!
+//! The writer may have run another version of the program. Each object therefore comes with the
+//! *definition* of its class, a list of attribute names and types, through which its attributes are
+//! matched. Every reference is checked against the class that this program declares for it, because
+//! a class may have lost a base. A stored attribute that a newer version added, and that this
+//! program lacks, is called *surplus*.
 
 use crate::identity::ServerId;
 use crate::object::Damaged;
@@ -98,8 +104,9 @@ impl<'h> Decoder<'h> {
                 },
                 Item::Server(server) => {
                     if let Some(info) = self.heap.class_at(server.class) {
-                        // Release 0.2.0 created no object here, and a replayed call must be charged
-                        // the same memory.
+                        // Release 0.2.0 created no temporary object here. A call that is replayed
+                        // from its log must use the same amount of its memory limit, so do not
+                        // count this object.
                         crate::limits::unmetered(|| self.check_class(&*(info.blank)(), class))?;
                     }
                 }
@@ -440,7 +447,7 @@ impl<'h> Decoder<'h> {
         for place in 0..reading.steps.len() {
             self.convert_attribute(reading, place, &mut attributes, false)?;
         }
-        // For a state, `review` issues the warnings later, since the rest of the log may still
+        // For a state, `Heap::review` adds the warnings later, since the rest of the log may still
         // change these objects.
         if self.copies.is_some() {
             let warnings = reading.warnings.iter();

@@ -11,7 +11,8 @@ fn fails_plainly(session: &Session, ticket: Ticket) -> bool {
     )
 }
 
-/// Returns a disconnected session with one nested call.
+/// Returns a disconnected session with one call made by a server's method. `is_shared` is whether
+/// an earlier leader or another replica may also have sent that call.
 fn nested_call(is_shared: bool) -> (Session, Ticket) {
     let (mut session, mut out) = (session(), Vec::new());
     (0..3).for_each(|host| session.disconnected(HostId(host), at(0)));
@@ -39,7 +40,8 @@ fn shared_call_always_fails_with_unknown_outcome() {
         assert_eq!(unknown(&session, ticket), Some((request(1), 1)));
         let (mut session, ticket) = nested_call(false);
         fail(&mut session);
-        // A later leader may send it, which matters only while the server exists.
+        // A later leader may still send the call. That makes its outcome unknown only if the called
+        // server still exists, which is the first case.
         assert_eq!(fails_plainly(&session, ticket), index > 0);
     }
 }
