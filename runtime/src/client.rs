@@ -78,8 +78,8 @@ pub struct ReplicaState {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CallError {
     /// The server was deleted, or too few of its replicas were reachable for too long. The call was
-    /// not executed and never will be. Decision 0029 gives the proof for each place that returns
-    /// this error.
+    /// not executed and never will be. Decision 0029 in `docs/decisions` gives the proof for each
+    /// place that returns this error.
     ServerFailed(String),
     /// Like `ServerFailed`, but the call may have been executed, or may be executed later.
     /// [`Client::settle`] resolves the outcome.
