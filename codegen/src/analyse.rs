@@ -1,9 +1,10 @@
 //! Analysis for editors: tolerates errors, and is updated incrementally after each edit.
 //!
-//! [`Incremental`] caches results between versions of a program. After an edit it parses only the
-//! changed pieces of each file, resolves all declarations again (which is cheap), and checks only
-//! the changed bodies. If a declaration changed, it checks all bodies. The index and the
-//! diagnostics are the same as those of [`analyse`].
+//! [`Incremental`] caches results between versions of a program. The parser splits each file into
+//! *pieces*, which are runs of declarations that can be parsed independently. After an edit, the
+//! analyser parses only the changed pieces, resolves all declarations again (which is cheap), and
+//! checks only the function bodies that changed. If a declaration changed, it checks all bodies.
+//! The symbol index and the diagnostics are the same as those of [`analyse`].
 
 mod bodies;
 
@@ -36,7 +37,7 @@ pub struct Analysis {
 }
 
 /// Checks a program like [`check`](crate::check()), but also builds an index and returns partial
-/// results if there are errors.
+/// results if there are errors. `form` holds the syntax and import diagnostics of `files`.
 #[must_use]
 pub fn analyse(sources: &Sources, files: &[ast::File], form: &[Diagnostic]) -> Analysis {
     let mut checker = Checker::new(sources);
@@ -74,13 +75,14 @@ pub struct Incremental {
 /// The analysis of one version of a program.
 #[derive(Debug)]
 pub struct Version {
-    /// The results. Their spans must be translated with the maps in [`Version::files`].
+    /// The results. Use the maps in [`Version::files`] to convert their spans to current file
+    /// offsets.
     pub analysis: Analysis,
     /// Syntax and import diagnostics.
     pub form: Vec<Diagnostic>,
     /// The root file and all files that it imports, directly or indirectly.
     pub files: Vec<VersionFile>,
-    /// The work that the cache could not save.
+    /// The amount of parsing and checking that was needed despite the cache.
     pub work: Work,
 }
 

@@ -3,7 +3,7 @@
 //! Call [`compile`] in the build script:
 //!
 //! ```no_run
-//! in `main` of build.rs
+//! // in `main` of build.rs
 //! cmsl_codegen::build::compile("src/store.cmsl");
 //! ```
 //!

@@ -2,10 +2,12 @@
 //! generation.
 //!
 //! It runs several passes over the whole program: declare all names, resolve the types of all
-//! declarations, build the class hierarchy, lower the bodies, and propagate effects through calls.
-//! An error yields a [`Diagnostic`] and a poison type, which suppresses follow-on errors. Each
-//! error is therefore reported once, and one run reports all independent errors. The submodules
-//! hold the families of rules, each with its diagnostic codes and their explanations.
+//! declarations, build the class hierarchy, type-check the bodies and lower them to the
+//! intermediate representation, and propagate effects (such as changing state or calling a server)
+//! from callees to callers. An error yields a [`Diagnostic`], and the erroneous code gets the type
+//! `Poison`, which is compatible with every type and so causes no follow-on errors. Each error is
+//! therefore reported once, and one run reports all independent errors. The submodules hold the
+//! families of rules, each with its diagnostic codes and their explanations.
 
 pub mod classes;
 pub mod embedding;
@@ -77,10 +79,12 @@ pub(crate) fn run<'a>(checker: &mut Checker<'a>, files: &'a [ast::File]) -> Vec<
     if checker.program.types.has_unknown()
         && let Some(bodies) = &mut checker.bodies
     {
-        // The type of an untyped future is inferred across bodies, so cached results may be stale.
+        // The result type of a `future` without a type argument may be inferred from another body,
+        // so cached results may be stale.
         bodies.forget();
     }
-    // A body with a syntax error may be the one that determines the type of an untyped future.
+    // A body with a syntax error may be the one that determines the result type of such a future.
+    // In that case no semantic diagnostics are reported.
     let is_unknown = checker.program.types.has_unknown() && !checker.form.is_error_free();
     checker.lower();
     effects::follow(checker);

@@ -1,15 +1,18 @@
-//! Translates the intermediate representation (IR) to Rust, with one file per construct.
+//! Translates the intermediate representation (IR) to Rust. Each submodule handles one kind of
+//! construct.
 //!
-//! The code is built with `quote!`, and the `print` module turns it into text. Emission makes no
-//! semantic decisions: it writes the IR as the Rust that an engineer would have written. Generated
-//! code uses the runtime only through its prelude, and follows these conventions:
+//! The code is built with `quote!`, and the `print` module turns it into text. This phase,
+//! *emission*, makes no semantic decisions: it writes the IR as the Rust that an engineer would
+//! have written. Generated code uses the runtime through its prelude, and follows these
+//! conventions:
 //!
-//! - The context is always the **last** argument (`Track::add_point(&this, point, cx)`), so that
-//!   the other arguments can use it before the call borrows it.
+//! - The *context* `cx`, which holds the heap of objects, is always the **last** argument
+//!   (`Track::add_point(&this, point, cx)`), so that the other arguments can use it before the call
+//!   borrows it.
 //! - State is read through `this.read(cx)?.field`.
 //! - State is modified through `this.set(Track::CALLSIGN, value, cx)?` and
-//!   `this.edit(Track::POINTS, ListEdit::Append(point), cx)?`, which record the changes of a
-//!   command.
+//!   `this.edit(Track::POINTS, ListEdit::Append(point), cx)?`, which record the change so that it
+//!   can be replicated or rolled back.
 
 mod arguments;
 mod attempt;
@@ -83,10 +86,12 @@ struct Emitter<'a> {
 pub struct Emitted {
     /// The program itself.
     pub main: String,
-    /// The plain structs for the Rust code behind `extern` declarations, if the program has any.
-    /// The crate then also needs `externs.rs`.
+    /// The structs through which the Rust code behind `extern` declarations receives and returns
+    /// copies of objects. `None` if the program has no such declarations; otherwise the crate also
+    /// needs `externs.rs`.
     pub data: Option<String>,
-    /// The source map as a Rust table, for the runtime.
+    /// The map from lines of `main.rs` to positions in the CMSL source, as a Rust table for the
+    /// runtime.
     pub positions: String,
     /// The source map of `main`, for tools.
     pub map: SourceMap,
@@ -116,7 +121,7 @@ pub fn emit(program: &Program, sources: &Sources, name: &str) -> Result<Emitted,
     })
 }
 
-/// Runs an emission on a thread of its own and waits for it.
+/// Runs the code generator `emission` on a thread of its own and waits for it.
 ///
 /// The emitter, syn and prettyplease all recurse into nested code, and the caller's stack may be
 /// too small for that. The thread also bounds memory use: proc-macro2 records every literal that it
@@ -128,7 +133,8 @@ fn on_large_stack<T: Send>(emission: impl Fn() -> T + Sync) -> T {
             Ok(thread) => thread
                 .join()
                 .unwrap_or_else(|panic| std::panic::resume_unwind(panic)),
-            // The caller's stack is enough for all but very deeply nested programs.
+            // No thread could be started. The caller's stack is enough for all but very deeply
+            // nested programs.
             Err(_) => emission(),
         }
     })

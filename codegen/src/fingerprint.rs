@@ -1,9 +1,11 @@
 //! Source code fingerprints: hashes of the tokens of a declaration and of everything that it uses.
+//! They show whether the code of a class, or one of its invariants, differs between two versions of
+//! a program.
 //!
 //! Hosts store these values and compare them after an upgrade, so they are part of the data format:
-//! a program must have the same fingerprints in every release. They are therefore computed from the
-//! source text and the resolved names alone, never from the intermediate representation or the
-//! emitted Rust. `tests/compiler/fingerprint.rs` pins their values.
+//! a program must have the same fingerprints in every release of the compiler. They are therefore
+//! computed from the source text and the resolved names alone, never from the intermediate
+//! representation or the emitted Rust. `tests/compiler/fingerprint.rs` pins their values.
 
 mod code;
 mod components;
@@ -33,7 +35,8 @@ fn has_server(items: &[Arc<ast::Item>]) -> bool {
     })
 }
 
-/// Stores the fingerprints in a program that was checked with an index and has no errors.
+/// Computes the fingerprints and stores them in the checked program, which must have no errors.
+/// Does nothing unless the checker recorded the resolved names in a symbol index.
 pub(crate) fn compute(checker: &mut Checker<'_>) {
     let Some(index) = checker.index.take() else {
         return;

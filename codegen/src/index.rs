@@ -1,9 +1,10 @@
 //! The symbol index for editors, which maps each name in the source code to its declaration.
 //!
-//! Resolution and lowering record every name that they resolve. Declarations and the spans of
-//! bodies, classes and modules are added afterwards from the program's tables. For a program with
-//! errors, the index covers the valid parts. [`crate::check()`] records names only to compute the
-//! fingerprints of server classes.
+//! Name resolution and type checking record every name that they resolve, and every `new`
+//! expression (a *creation*). Declarations and the spans of bodies, classes and modules are added
+//! afterwards from the program's tables. For a program with errors, the index covers the valid
+//! parts. An ordinary compilation with [`crate::check()`] records names only to compute the source
+//! code hashes (fingerprints) of server classes.
 
 mod describe;
 mod gather;
@@ -34,13 +35,14 @@ pub enum Entity {
     Function(FunctionId),
     /// A constant or variable outside classes and functions.
     Global(GlobalId),
-    /// A state variable of a class.
+    /// An attribute of a class.
     Field(FieldId),
     /// A method.
     Method(MethodId),
     /// A local variable or parameter, identified by the span of its declaration.
     Local(Span),
-    /// A predefined function, or a method of a predefined type.
+    /// A predefined function, or a method of a predefined type: an index into the table in the
+    /// `predefined` module.
     Predefined(usize),
 }
 

@@ -1,9 +1,11 @@
-//! Type-checks bodies and lowers their statements and expressions to the IR.
+//! Type-checks the bodies of functions, methods and constructors, and *lowers* them: translates
+//! their syntax trees to the intermediate representation (IR).
 //!
 //! Checking and lowering share one pass, because both need the type of every expression. An error
 //! is reported with a diagnostic code from `check`, and the erroneous expression gets the type
 //! [`Type::Poison`], which converts to any type without further errors. The pass also collects the
-//! direct effects of each body, which are later propagated along calls.
+//! direct effects of each body, such as writes and calls to servers, which a later pass propagates
+//! to its callers.
 
 mod accept;
 mod body;
@@ -70,7 +72,8 @@ pub(crate) struct Lower<'c, 'a> {
     labels: u32,
     /// Locals that are declared `const`.
     constants: BTreeSet<LocalId>,
-    /// The identity of the host for each variable that was initialised with a constant host.
+    /// For each variable that was initialised with a constant host, such as `host ("a")`, a key
+    /// that identifies that host. Used to detect duplicates in a server's `hosts` property.
     host_variables: BTreeMap<LocalId, String>,
     /// The undeclared names that have already been reported.
     unknown: BTreeSet<String>,

@@ -1,9 +1,9 @@
-//! Optimisations that preserve semantics. `for every` loops that call servers are pipelined: they
-//! send their calls without waiting for the replies.
+//! Optimisations that preserve semantics. A `for every` loop, which counts over a range of
+//! integers, is pipelined if it calls a server: it sends its calls without waiting for the replies.
 //!
 //! The iterations of such a loop must be independent, which is proved from the loop's reads, writes
 //! and calls. If a loop has to stay sequential, the reason is recorded in [`Program::loops`] for
-//! reports. A server receives the commands of one client in the order in which they were sent, so
+//! reports. A server receives the calls of one client in the order in which they were sent, so
 //! several iterations may call the same server.
 
 mod access;

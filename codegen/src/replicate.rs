@@ -17,20 +17,22 @@ use crate::load::Loaded;
 pub struct Replication {
     /// The class name, qualified with its modules if it would otherwise be ambiguous.
     pub class: String,
-    /// The server properties, as source code to append to each creation.
+    /// The server properties, such as `tolerance (1)`, as source code to append to each rewritten
+    /// expression.
     pub properties: String,
-    /// Restricts the rewrite to this line of the root file. `None` rewrites all creations.
+    /// Restricts the rewrite to this line of the root file. `None` rewrites all `new` expressions
+    /// of the class.
     pub line: Option<u32>,
 }
 
 /// The reason why a request changed nothing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Refusal {
-    /// No class has the name. Holds the most similar name, if any.
+    /// The program declares no class with the name. Holds the most similar name, if any.
     UnknownClass(Option<String>),
     /// Several classes have the name.
     Ambiguous(Vec<String>),
-    /// The class is predefined or `extern`, so it cannot become a server class.
+    /// The class is `extern`, so it cannot become a server class.
     NoServer,
     /// No `new` expression creates the class, or none does on the requested line.
     NoCreation,

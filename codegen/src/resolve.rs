@@ -1,8 +1,9 @@
 //! Name resolution: assigns ids to declarations, and looks up names in their scopes.
 //!
 //! [`Checker`] holds the state of one compilation during checking: the partially built program and,
-//! in tables parallel to the program's, the syntax that has yet to be lowered. This module does not
-//! inspect statements or expressions.
+//! in tables parallel to the program's, the syntax that has yet to be *lowered*, that is,
+//! type-checked and translated to the intermediate representation. This module does not inspect
+//! statements or expressions.
 
 mod declare;
 mod former;
@@ -97,7 +98,8 @@ pub(crate) enum GlobalState {
 /// The syntax of a function, method or constructor.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Source<'a> {
-    /// The declaration, with its contracts. `None` for implicit and predefined items.
+    /// The declaration, with its preconditions and postconditions. `None` for implicit and
+    /// predefined items.
     pub declaration: Option<&'a ast::Function>,
     /// The definition, if it is separate from the declaration.
     pub definition: Option<&'a ast::Function>,
@@ -205,7 +207,7 @@ pub(crate) struct Checker<'a> {
     pub form: SyntaxDamage,
     /// The `server` expressions that create replicated servers.
     pub replicated: Vec<Replicated>,
-    /// The facts about each class's initial attribute values and invariants.
+    /// The calls and effects of each class's initial attribute values and invariants.
     pub class_facts: BTreeMap<(ClassId, ClassPart), Facts>,
     /// The cross-reference index for editors, if one was requested.
     pub index: Option<Index>,

@@ -22,9 +22,9 @@ incremental = true
 [workspace]
 "#;
 
-/// Returns the time of an incremental build after a one-line edit of `text`. This is the shortest
-/// build that follows an emission. The first build, which is not measured, also compiles the
-/// runtime and takes minutes.
+/// Returns the time of an incremental build after a one-line edit of the CMSL program `text`. This
+/// is the least time that cargo needs after the compiler has regenerated the Rust code. The first
+/// build, which is not measured, also compiles the runtime and takes minutes.
 pub fn rebuild_time(text: &str) -> Result<Duration, String> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let folder = root.join("target/front-end-bench");

@@ -1,11 +1,13 @@
-//! Measures the compiler's front end, from CMSL source to formatted Rust, against its goal:
-//! emission may take a tenth of the cargo build that follows it.
+//! Measures the compiler's front end, from CMSL source to formatted Rust. The goal is that
+//! *emission*, the phase that generates the Rust code, takes at most a tenth as long as the cargo
+//! build that follows it.
 //!
 //! `cargo bench -p cmsl-codegen --bench front_end -- [--json] [--rounds N] [--all]`
 //!
-//! The benchmark reports the median time of each phase for a fixed program, the ratio of emission
-//! to cargo's rebuild after a one-line edit, and the memory use. `--json` prints only the ratio and
-//! the throughput in non-blank lines. `--all` also runs the language server's benchmark.
+//! The benchmark compiles a fixed program once per *round*. It reports the time of each phase in
+//! the median round, the ratio of emission to cargo's rebuild after a one-line edit, and the memory
+//! use. `--json` prints only the ratio and the throughput in non-blank lines per second. `--all`
+//! also runs the language server's benchmark.
 #![expect(
     clippy::disallowed_types,
     clippy::disallowed_methods,

@@ -1,7 +1,10 @@
-//! Caches the results of checking bodies from one version of a program to the next.
+//! Caches the results of checking function, method and constructor bodies, so that the language
+//! server need not check an unchanged body again after an edit. The results include the body's
+//! *facts*: the calls, writes and other effects that it performs directly.
 //!
 //! An entry is valid as long as the program's declarations are unchanged, so that every id keeps
-//! its meaning, and the body has the same span.
+//! its meaning, and the body has the same span. In an incremental analysis, code that was not
+//! parsed again keeps its spans, even if it moves within the file.
 
 use std::collections::BTreeMap;
 

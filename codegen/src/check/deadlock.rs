@@ -1,9 +1,10 @@
 //! Warns about call chains that may re-enter a waiting server. A server handles no calls while it
 //! waits for another server, so a chain that returns to it raises `reentrant_call`.
 //!
-//! The graph has an edge for each call, local or remote. From each remote call that a server class
-//! may wait for, a breadth-first search finds the shortest path that ends in a remote call to that
-//! class. A method's call to its own server is an ordinary local call.
+//! The check searches the program's call graph, which has an edge for each call, whether local or
+//! *remote* (sent to a server). From each remote call that a server class may wait for, a
+//! breadth-first search finds the shortest path that ends in a remote call to that class. A
+//! method's call to its own server is an ordinary local call.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;

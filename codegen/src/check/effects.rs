@@ -1,5 +1,7 @@
-//! Effect inference: propagates the direct effects of each body through the call graph to a fixed
-//! point.
+//! Effect inference: computes what each function, method and constructor may do, such as change
+//! state, call a server or read the clock. Type checking has recorded the *direct* effects of each
+//! body in its `Facts`. This pass propagates them from callees to callers until a fixed point is
+//! reached.
 
 use cmsl_parser::Diagnostic;
 
@@ -157,8 +159,9 @@ fn set(program: &mut Program, target: CallTarget, effects: Effects) {
     }
 }
 
-/// Marks the classes that call servers, and rejects replicated classes whose `extern` objects would
-/// have to be copied or replayed.
+/// Marks the classes that call servers. Rejects a replicated class if it holds `extern` objects,
+/// which cannot be copied to other replicas, or if it both uses such objects and calls servers,
+/// because a new leader could not replay the results of those objects.
 fn classes(checker: &mut Checker<'_>) {
     for id in checker.base_first() {
         let base = checker.program.class(id).base;
@@ -168,7 +171,8 @@ fn classes(checker: &mut Checker<'_>) {
             class.calls_servers = calls;
         }
     }
-    // `protocol logical` has stricter rules of its own.
+    // Classes with `protocol logical` are skipped, because the `repeatable` module applies stricter
+    // rules to them.
     let replicated = checker.replicated.clone().into_iter();
     for Replicated { class, span, .. } in replicated.filter(|one| one.logical.is_none()) {
         if let Some(field) = embedded_field(&checker.program, class) {

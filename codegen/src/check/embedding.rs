@@ -83,8 +83,9 @@ impl RustFile {
     }
 }
 
-/// Checks `files`, root first, against the program's `extern` declarations and returns the definite
-/// errors. Also records in `program` which functions take an `Outside` parameter.
+/// Checks `files`, which must start with `externs.rs`, against the program's `extern` declarations
+/// and returns the definite errors. Also records in `program` which functions take an `Outside`
+/// parameter, the runtime's handle for time, randomness and I/O.
 #[must_use]
 pub fn embedding(program: &mut Program, files: &[RustFile]) -> Vec<Diagnostic> {
     // Syntax errors are left to rustc.
@@ -107,8 +108,9 @@ pub fn embedding(program: &mut Program, files: &[RustFile]) -> Vec<Diagnostic> {
     found
 }
 
-/// Converts a rustc error `message` into a diagnostic at the `extern` declaration whose Rust name
-/// occurs in `line` of the generated code.
+/// Converts a rustc error about the generated code into a diagnostic at an `extern` declaration.
+/// `line` is the text of the line that rustc rejected. Returns `None` if no declaration's Rust name
+/// occurs in that line.
 #[must_use]
 pub fn embedding_mismatch(program: &Program, line: &str, message: &str) -> Option<Diagnostic> {
     let words = |text: &str| -> Vec<String> {

@@ -18,10 +18,12 @@ use crate::check::{classes, names, types};
 use crate::resolve::PREDEFINED_TYPES;
 use lost::{Declares, Names, quoted, words};
 
-/// Maximum number of syntax errors for which the parser's list is known to be complete.
+/// Maximum number of syntax errors for which semantic diagnostics are still reported. Beyond it,
+/// the parser's list of errors may be incomplete, so the damage is unknown.
 const SYNTAX_ERRORS_MAX: usize = 100;
 
-/// Maximum length of the source code under a diagnostic's span that is searched for names.
+/// Maximum number of bytes at the start of a diagnostic's span that are searched for the names of
+/// damaged declarations.
 const SEARCHED_BYTES_MAX: usize = 4 << 10;
 
 /// Codes for a name that is missing or unusable. Their span covers the name.
@@ -44,7 +46,8 @@ const NONE_FITS: [Code; 3] = [
 /// damaged.
 const ANOTHER_IS_CALLED: [Code; 2] = [types::MISMATCH, types::NARROWING];
 
-/// Codes that can appear merely because an `invoke` or a part of the class hierarchy is unknown.
+/// Codes that can appear merely because the damaged code contains the `invoke` that gives a future
+/// its type, or a part of the class hierarchy.
 const UNSURE: [Code; 2] = [types::UNKNOWN_FUTURE, types::OVERLOAD_TIE];
 
 /// The syntax errors of a program and the declarations that they damage.
@@ -65,7 +68,7 @@ pub(crate) struct SyntaxDamage {
     /// Whether any name may be missing, because an import, a module or the name of a declaration is
     /// damaged.
     any_name_may_be_missing: bool,
-    /// Whether a declaration has lost its name.
+    /// Whether the name of a damaged declaration is missing or could not be identified.
     is_nameless: bool,
     /// Whether some function lacks a return type. It may be the definition of any undefined
     /// function.
@@ -185,8 +188,9 @@ impl SyntaxDamage {
         self.baseless_text.extend(members);
     }
 
-    /// Whether a semantic diagnostic may merely follow from a syntax error or an unknown base.
-    /// While any declaration is damaged, all warnings count as such.
+    /// Whether a semantic diagnostic may merely follow from a syntax error or from a base class
+    /// that could not be resolved. While any declaration is damaged, every warning is treated as a
+    /// follow-on error.
     pub fn is_follow_on_error(&self, sources: &Sources, wrong: &Diagnostic) -> bool {
         if self.is_error_free() && self.baseless.is_empty() {
             return false;

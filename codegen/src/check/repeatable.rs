@@ -1,10 +1,14 @@
 //! Determinism checks for `protocol logical`, where every replica runs every method and all must
 //! reach the same state.
 //!
-//! Using Rust code is an error, because the runtime cannot make it deterministic. Operations that
-//! the runtime does make deterministic, but at a cost or with surprising semantics, get a warning.
-//! Each is reported once per class, with the shortest call chain. The same search sets
-//! `calls_rust`, which lets the directory reject such a server when a Rust service requests it.
+//! Using the Rust code behind an `extern` declaration is an error, because the runtime cannot make
+//! it deterministic. Operations that the runtime does make deterministic, but at a cost or with
+//! surprising semantics, get a warning. Each operation is reported once per class, with the
+//! shortest call chain that leads to it.
+//!
+//! A Rust service chooses the protocol at run time, where the compiler cannot see it. The same
+//! search therefore sets `calls_rust` on each server class that may run Rust code, so that the
+//! directory can refuse to create it with `protocol logical`.
 
 mod reach;
 
@@ -113,7 +117,7 @@ impl Server<'_> {
 
     fn warnings(&self, graph: &Graph<'_, '_>) -> Vec<Diagnostic> {
         let program = self.program;
-        // A read-only method runs on a single replica.
+        // Skip read-only methods: they run on a single replica, so they need not be deterministic.
         let commands = entries(program, self.class).filter(
             |entry| !matches!(entry, CallTarget::Method(id) if program.method(*id).reads_only()),
         );

@@ -1,5 +1,7 @@
-//! `try` statements. The body becomes a closure, so that a `?` inside it leads to the `catch`
-//! clauses.
+//! Generates `try` statements. A CMSL exception is an `Err` in the generated code, so the body of
+//! the `try` becomes a closure, and a `?` inside it leads to the `catch` clauses. A `return`,
+//! `break` or `continue` cannot jump out of a closure. The closure therefore returns a `Flow` value
+//! that describes the jump, and the code after it performs the jump.
 
 use proc_macro2::TokenStream;
 use quote::quote;
@@ -165,7 +167,7 @@ pub(super) fn for_each_block(stmt: &Stmt, each: &mut dyn FnMut(Option<Label>, &B
     }
 }
 
-/// Visits the timeout blocks inside an expression.
+/// Visits the `timeout` blocks of the `accept` expressions inside an expression.
 fn for_each_timeout(expr: &Expr, each: &mut dyn FnMut(Option<Label>, &Block)) {
     expr.operands(&mut |operand| for_each_timeout(operand, each));
     if let ExprKind::Accept(accept) = &expr.kind

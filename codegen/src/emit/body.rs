@@ -1,5 +1,5 @@
-//! The emitter's state within one body: the names of its variables, and the enclosing loops and
-//! closures that a jump may have to leave.
+//! The state of the code generator within one function, method or constructor body: the names of
+//! its variables, and the enclosing loops and generated closures that a jump may have to leave.
 
 use std::cell::OnceCell;
 use std::collections::BTreeSet;
@@ -49,7 +49,8 @@ pub(super) enum Scope {
 /// The kind of closure that wraps the body of a `try`, or a whole body that has postconditions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Attempt {
-    /// A `return`, `break` or `continue` leaves the closure, so it returns a `Flow`.
+    /// A `return`, `break` or `continue` leaves the closure. The closure returns a `Flow` value
+    /// that describes the jump, and the code after the closure performs it.
     Crossed,
     /// The closure either runs to its end or raises an exception.
     Straight,

@@ -1,4 +1,4 @@
-//! Predefined functions, and methods of predefined types.
+//! Generates calls to predefined functions, and to methods of predefined types.
 
 use proc_macro2::TokenStream;
 use quote::quote;
@@ -48,8 +48,9 @@ impl BodyEmitter<'_> {
             B::ToString => {
                 let value = self.borrowed(object);
                 let (cx, value) = (value.cx, value.value());
-                // `format!` releases its borrow of the heap at once; a temporary would hold the
-                // borrow until the end of the statement.
+                // The value may be borrowed from the runtime's heap of objects. `format!` releases
+                // that borrow at once, whereas a temporary would hold it until the end of the
+                // statement.
                 Code::atom(quote!(Text::from(format!("{}", show(#value)))), cx)
             }
             B::Abs if object.ty.is_integer() => {

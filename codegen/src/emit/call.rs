@@ -1,5 +1,6 @@
-//! Calls of functions, methods and constructors, and format templates. The context is always the
-//! last argument.
+//! Generates calls to functions, methods and constructors, and to `print`, `println` and `format`,
+//! whose format string is called a *template*. The last argument of a generated call is always the
+//! *context* `cx`, which holds the heap of objects.
 
 use proc_macro2::{Ident, TokenStream};
 use quote::quote;
@@ -55,8 +56,8 @@ impl BodyEmitter<'_> {
             || self.local_names.get_or_init(names).contains(&plain)
     }
 
-    /// Generates the receiver of a call as a `&Ref` to `class`. The code checks that the reference
-    /// denotes exactly one object.
+    /// Generates the receiver of a call as a `&Ref` to `class`. A CMSL reference may be null or
+    /// refer to several objects, so the generated code calls `one()` to obtain the first one.
     pub(super) fn object_for(&mut self, object: &Expr, class: ClassId) -> Code {
         let place = match object.kind {
             ExprKind::This if object.ty == Type::Class(class) => {

@@ -1,5 +1,5 @@
-//! Long operator chains, generated as statements that update an accumulator. A *link* is one
-//! operator with its right operand.
+//! Generates very long operator chains, such as `a + b + …`, as statements that update an
+//! accumulator. A *link* is one operator with its right operand.
 //!
 //! rustc overflows its stack on an expression with thousands of operands, and is slow on a function
 //! with thousands of statements. The links are therefore split into consecutive closures of bounded
@@ -18,9 +18,9 @@ use crate::ir::{Conversion, Expr, ExprKind, Link, LinkOp, Literal, Type};
 
 /// Maximum number of statements in one closure.
 const LINKS_MAX: usize = 128;
-/// Minimum and maximum number of operands in one array. There is a maximum because the array may be
-/// on the stack.
+/// Minimum number of consecutive operands that are generated as a loop over an array.
 const ARRAY_MIN: usize = 8;
+/// Maximum number of operands in one array. It is limited because the array may be on the stack.
 const ARRAY_MAX: usize = 4096;
 
 /// Consecutive links that are generated together.
@@ -210,7 +210,8 @@ fn is_literal(expr: &Expr) -> bool {
     }
 }
 
-/// Whether an expression contains statements.
+/// Whether an expression contains statements, which it can only in the `timeout` block of an
+/// `accept`.
 fn has_block(expr: &Expr) -> bool {
     expr.any(&|expr| match &expr.kind {
         ExprKind::Accept(accept) => accept.timeout.as_ref().is_some_and(|t| t.block.is_some()),

@@ -1,8 +1,12 @@
-//! Classes: the struct of state variables, its `Class` implementation, constructors and methods.
+//! Generates classes: the struct of attributes, its `Class` implementation, constructors and
+//! methods.
 //!
 //! A method needs dispatch if a derived class overrides it or if the object may be a running
 //! server. Such a method becomes two functions: the *entry*, which has the method's name and
 //! dispatches the call, and the *exact* function, which runs the body.
+//!
+//! A call to a server identifies the constructor or method by its *call number*, a hash of its
+//! signature.
 
 use proc_macro2::{Ident, TokenStream};
 use quote::quote;
@@ -75,7 +79,8 @@ impl Emitter<'_> {
         }
     }
 
-    /// Generates the items of the `Class` implementation, through which the heap accesses objects.
+    /// Generates the items of the `Class` implementation, through which the runtime accesses the
+    /// attributes of objects.
     fn description(&self, id: ClassId) -> TokenStream {
         let class = self.program.class(id);
         let base = class.base.map(|_| {
@@ -109,8 +114,8 @@ impl Emitter<'_> {
         }
     }
 
-    /// Generates a constant for each state variable, and one for each call that a server of the
-    /// class accepts.
+    /// Generates a `Field` constant for each attribute, and a constant with the call number of each
+    /// constructor and public method if the class may be a server.
     fn constants(&self, class: &Class, name: &Ident) -> TokenStream {
         let inherited: usize = class.base.map_or(0, |base| {
             self.program
@@ -212,7 +217,7 @@ impl Emitter<'_> {
         constant("CALL", self.names.method(id))
     }
 
-    /// Whether any state variable of the class, inherited ones included, has an initial value or an
+    /// Whether any attribute of the class, inherited ones included, has an initial value or an
     /// array length.
     fn has_initial(&self, id: ClassId) -> bool {
         self.program.ancestry(id).any(|id| {
@@ -258,7 +263,8 @@ impl Emitter<'_> {
         }
         let base = class.base.map(|base| self.blank(base, here));
         let base = match base {
-            // An exception from the initialisers of the base takes precedence.
+            // The initialisers of the base class must run first, so that an exception from them
+            // takes precedence.
             Some(blank) if !first.is_empty() && may_raise(&blank) => {
                 first = quote!(let initial_base = #blank; #first);
                 Some(quote!(base: initial_base))

@@ -1,9 +1,11 @@
-//! The client API of release 0.1.0, which is still generated for programs written against it.
+//! Generates the Rust client API of release 0.1.0, for programs that were written against it. The
+//! `service` module generates the current API.
 //!
-//! A client method takes and returns ordinary Rust types: strings, vectors, numbers, plain copies
-//! of objects, and other clients. It runs the generated method of the class on one of the cluster's
-//! session threads. Hosts, futures and `extern` objects have no Rust equivalent, so methods that
-//! use them are omitted and listed in the client's documentation.
+//! A client method takes and returns ordinary Rust types: strings, vectors, numbers, other clients,
+//! and *plain copies*, which are Rust structs that hold the attributes of an object. It runs the
+//! generated method of the class on a *session thread*, a thread that the `Cluster` handle keeps
+//! for making blocking calls. Hosts, futures and `extern` objects have no Rust equivalent, so
+//! methods that use them are omitted and listed in the client's documentation.
 
 use std::collections::BTreeSet;
 
@@ -297,8 +299,9 @@ impl Emitter<'_> {
         }
     }
 
-    /// Returns three pieces of a client method with result type `ty`: the statements before the
-    /// closure, the Rust result type, and the end of the closure.
+    /// Returns three parts of a client method with result type `ty`: the statements before the
+    /// closure that runs on the session thread, the Rust result type, and the end of that closure,
+    /// which makes the call and converts its result.
     fn client_answer(
         &self,
         ty: Type,

@@ -1,4 +1,8 @@
-//! A generated expression, with the properties that the enclosing code depends on.
+//! A generated Rust expression, with the properties that the enclosing code depends on: its
+//! precedence, whether it can fail, and how it borrows the context.
+//!
+//! In generated code, the *context* `cx` holds the heap of objects, and an `Outcome` is a `Result`
+//! whose error is a CMSL exception.
 
 use proc_macro2::{TokenStream, TokenTree};
 use quote::quote;

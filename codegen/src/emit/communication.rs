@@ -1,5 +1,6 @@
-//! Expressions that communicate with servers: creation, `find`, `invoke`, `accept` and the results
-//! of futures.
+//! Generates the expressions that communicate with servers: `server`, which creates one; `find`,
+//! which looks one up by name; `invoke`, which sends a call and returns a future; `accept`, which
+//! waits for the next reply among several futures; and `->result` of a future.
 
 use proc_macro2::TokenStream;
 use quote::quote;
@@ -145,7 +146,8 @@ impl BodyEmitter<'_> {
             Some(block) => {
                 let nobody = (!self.never_ends(block)).then(|| quote!(-1));
                 let block = self.block(block);
-                // Maps the lines after the block back to the enclosing expression.
+                // This source map marker attributes the lines after the block to the enclosing
+                // expression again.
                 let position = marker(accept.count.span);
                 Code::new(
                     quote!(match #within? {
@@ -164,7 +166,8 @@ impl BodyEmitter<'_> {
     }
 }
 
-/// Whether rustc can infer the type of the generated value only from its context.
+/// Whether the generated value has no type of its own, like `null`, so that rustc must infer its
+/// type from where it is used.
 fn needs_type(value: &Expr) -> bool {
     match &value.kind {
         ExprKind::Literal(Literal::Null) | ExprKind::Convert(Conversion::ArrayUpcast, _) => true,

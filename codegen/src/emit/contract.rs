@@ -1,5 +1,6 @@
-//! The code around a body: the call of the base constructor, and the checks of preconditions,
-//! postconditions and invariants.
+//! Generates the code around the body of a function, method or constructor: the call to the base
+//! constructor, and the checks of its *contract* (preconditions and postconditions) and of class
+//! invariants.
 
 use cmsl_parser::Span;
 use proc_macro2::TokenStream;

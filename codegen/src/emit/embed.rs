@@ -1,5 +1,7 @@
 //! Generates a program as a single file for a Rust project to include, with the API of release
-//! 0.1.0: one module that contains the program, its plain structs and its clients.
+//! 0.1.0. The file has one module, which contains the program, its clients, and the *plain structs*
+//! in which Rust code receives and passes copies of objects. The `service` module, which generates
+//! the current API, reuses parts of this one.
 
 use std::collections::BTreeSet;
 

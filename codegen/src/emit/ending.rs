@@ -1,5 +1,8 @@
-//! The end of a body or of a `try` closure, where the last statement becomes a tail expression
-//! instead of a `return`.
+//! Generates the end of a function body, where the last statement becomes a tail expression instead
+//! of a `return`.
+//!
+//! The same applies to the closure that wraps the body of a `try`. If a `return`, `break` or
+//! `continue` leaves that closure, it evaluates to a `Flow` value that describes the jump.
 
 use proc_macro2::TokenStream;
 use quote::quote;

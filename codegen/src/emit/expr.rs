@@ -1,5 +1,9 @@
-//! Expressions. Each is generated either as an owned value or as a *place*: a local variable, or a
-//! state variable in the heap, that can be read without copying it.
+//! Generates expressions. Each becomes either an owned value or a *place*: a local variable, or an
+//! attribute of an object, that can be read without copying it.
+//!
+//! Objects live in a heap that belongs to the *context* `cx`, which is passed to every generated
+//! function. A place in the heap keeps the context borrowed, so it must be copied before other code
+//! borrows the context mutably.
 
 use proc_macro2::TokenStream;
 use quote::quote;
@@ -105,8 +109,8 @@ impl BodyEmitter<'_> {
         Code::new(place.reference(), Level::Unary, cx).borrowing(borrows)
     }
 
-    /// Generates a shared reference that does not point into the heap, as required for an argument
-    /// that is followed by `cx`.
+    /// Generates a shared reference that does not point into the heap, copying the value if
+    /// necessary. This is required for an argument of a function that also borrows `cx` mutably.
     pub(super) fn borrowed_from_outside(&mut self, expr: &Expr) -> Code {
         let borrowed = self.borrowed(expr);
         if !borrowed.borrows {

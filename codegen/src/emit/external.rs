@@ -1,8 +1,9 @@
-//! Calls into the Rust code behind `extern` declarations, and the *plain structs* that carry
-//! objects to and from that code.
+//! Generates calls into the Rust code behind `extern` declarations, and the *plain structs* that
+//! carry objects to and from that code. A plain struct holds a copy of an object's attributes in
+//! ordinary Rust types, such as `String` and `Vec`.
 //!
-//! Objects are copied field by field, so sharing is not preserved. Copying a cycle raises an
-//! exception when it reaches the depth limit.
+//! Objects are copied field by field, so two references to one object become two copies. Copying a
+//! cycle of objects raises an exception when it reaches the runtime's limit on nesting depth.
 
 use std::collections::BTreeSet;
 
@@ -130,7 +131,8 @@ impl BodyEmitter<'_> {
     }
 }
 
-/// Generates a call of `extern` code through the runtime's `embedded` wrapper.
+/// Generates a call to `extern` code through the runtime's `embedded` wrapper, which converts a
+/// panic into a CMSL exception.
 fn embedded(function: TokenStream, arguments: TokenStream) -> TokenStream {
     if arguments.is_empty() {
         quote!(embedded(#function)?)
@@ -321,8 +323,8 @@ impl Emitter<'_> {
         }
     }
 
-    /// Whether a method of some server may be executed again after it has called other servers. The
-    /// results of `extern` code must then be recorded, so that each execution gets the same values.
+    /// Whether any server class calls other servers. A new leader may have to replay a method of
+    /// such a class, so the results of `extern` functions must be stored as recorded values.
     fn repeats_methods(&self) -> bool {
         let mut classes = self.program.classes.iter();
         classes.any(|class| class.kind == ClassKind::Server && class.calls_servers)
@@ -390,7 +392,7 @@ impl Emitter<'_> {
         }
     }
 
-    /// Returns the state variables that the plain struct of a class contains, inherited ones first.
+    /// Returns the attributes that the plain struct of a class contains, inherited ones first.
     pub(super) fn all_fields(&self, id: ClassId) -> Vec<FieldId> {
         let mut classes: Vec<ClassId> = self.program.ancestry(id).collect();
         classes.reverse();

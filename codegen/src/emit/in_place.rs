@@ -1,5 +1,5 @@
-//! Assignments that can use Rust's compound operators, such as `+=`, because they need no overflow
-//! check.
+//! Generates the assignments that can use Rust's compound operators, such as `+=`: floating-point
+//! and bitwise operations on local variables, which need no overflow check.
 
 use proc_macro2::TokenStream;
 use quote::quote;

@@ -1,5 +1,6 @@
-//! The `ClassInfo` of a class: the parts of its declaration that the runtime compares with stored
-//! data and with the calls of other programs.
+//! Generates the `ClassInfo` of a class: the parts of its declaration that the runtime compares
+//! with stored data, and with the calls of clients that were built from another version of the
+//! program.
 
 use proc_macro2::TokenStream;
 use quote::quote;
@@ -54,13 +55,14 @@ impl Emitter<'_> {
         quote!(ClassInfo::of::<#name>(#source)#lists)
     }
 
-    /// Returns the former names of a class as string literals.
+    /// Returns the former names of a class, declared with `was`, as string literals.
     pub(super) fn former_names(&self, id: ClassId) -> Vec<TokenStream> {
         let names = self.program.class(id).was.iter();
         names.map(|name| string(name)).collect()
     }
 
     /// Returns the name and call number of each constructor and public method of a server class.
+    /// The call number is the hash of the signature that identifies the callee in a remote call.
     fn call_names(&self, id: ClassId) -> Vec<TokenStream> {
         let program = self.program;
         let class = program.class(id);
@@ -81,9 +83,10 @@ impl Emitter<'_> {
         constructors.chain(methods).collect()
     }
 
-    /// Returns the parameter names of each call of a server class that has at least two parameters.
-    /// The names come from the override that runs, and may differ from those of the original
-    /// declaration.
+    /// Returns the parameter names of a server class's constructors and public methods. The runtime
+    /// uses them to detect that a client passes arguments in an outdated order, so callees with
+    /// fewer than two parameters are omitted. The names come from the override that runs, and may
+    /// differ from those of the original declaration.
     fn parameter_names(&self, id: ClassId) -> Vec<TokenStream> {
         let program = self.program;
         let class = program.class(id);

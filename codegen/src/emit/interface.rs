@@ -1,13 +1,13 @@
-//! The fingerprint that shows whether two versions of a program have the same classes, attributes
-//! and calls.
+//! Computes the fingerprint that shows whether two versions of a program have the same classes,
+//! attributes and remotely callable signatures.
 
 use super::Emitter;
 use crate::fingerprint::Hash;
 
 impl Emitter<'_> {
     /// Hashes the parts of the program that appear in stored state and in messages: the classes,
-    /// their attributes, and the calls of servers. Declaration order and method bodies do not
-    /// affect the hash.
+    /// their attributes, and the signatures of the constructors and public methods of servers.
+    /// Declaration order and method bodies do not affect the hash.
     pub(super) fn interface(&self) -> String {
         let mut parts: Vec<String> = Vec::new();
         for id in self.program.own_classes() {

@@ -1,4 +1,5 @@
-//! Modules, and the functions, enumerations, constants and variables declared outside classes.
+//! Generates modules, and the functions, enumerations, constants and variables declared outside
+//! classes.
 
 use proc_macro2::{Ident, TokenStream};
 use quote::quote;
@@ -106,8 +107,8 @@ impl Emitter<'_> {
         }
     }
 
-    /// Whether a module needs the prelude. It does not if it directly contains only constants of
-    /// Rust's own types or of enumerations.
+    /// Whether a module needs to import the runtime's prelude. The import is unnecessary if, apart
+    /// from submodules, the module contains only constants of Rust's own types or of enumerations.
     fn uses_the_prelude(&self, id: ModuleId) -> bool {
         let program = self.program;
         let is_plain = |index: usize| {

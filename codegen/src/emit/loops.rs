@@ -1,4 +1,4 @@
-//! Loops, `switch`, `break` and `continue`.
+//! Generates loops, `switch`, `break` and `continue`.
 
 use proc_macro2::{Span, TokenStream};
 use quote::quote;
@@ -12,9 +12,9 @@ use crate::ir::{
     Block, Conversion, Expr, ExprKind, Label, Literal, LocalId, Stmt, StmtKind, SwitchCase, Type,
 };
 
-/// Maximum number of cases in a `switch` with fall-through before the entry case is hidden from the
-/// optimiser with `black_box`. The optimiser follows each entry through all later cases, which
-/// takes minutes for a large `switch`.
+/// Maximum number of cases that a `switch` with fall-through can have without `black_box`. In a
+/// larger one, `black_box` hides the index of the selected case from LLVM, which would otherwise
+/// follow each case through all later ones and take minutes.
 const PLAIN_CASES_MAX: usize = 64;
 
 impl BodyEmitter<'_> {
@@ -401,7 +401,7 @@ impl BodyEmitter<'_> {
         named == self.program().enums[id.index()].variants.len()
     }
 
-    /// Returns the statements that must precede the `match`, and its scrutinee.
+    /// Returns the statements that must precede the `match`, and the expression that it matches on.
     fn selector(&mut self, value: &Expr) -> (TokenStream, TokenStream) {
         if value.ty != Type::String {
             return (TokenStream::new(), self.owned(value).value());
@@ -411,7 +411,8 @@ impl BodyEmitter<'_> {
             let place = self.place(value).at_least(Level::Unary);
             return (TokenStream::new(), quote!(&*#place));
         }
-        // A place in the heap must not stay borrowed while the arms run.
+        // The string may be an attribute, which is borrowed from the runtime's heap. It is copied,
+        // because the arms may modify the heap.
         let tokens = code.value();
         (quote!(let value = #tokens;), quote!(&*value))
     }
@@ -429,8 +430,9 @@ impl BodyEmitter<'_> {
     }
 }
 
-/// Generates the cases of a `switch` with fall-through. A case runs if its index is at least
-/// `entry`.
+/// Generates the cases of a `switch` with fall-through. The generated variable `entry` holds the
+/// index of the selected case. That case and the later ones run in order, until one does not fall
+/// through.
 fn steps(label: Label, cases: &[SwitchCase], bodies: Vec<TokenStream>) -> TokenStream {
     let cases = cases.iter().zip(bodies).zip(0_usize..);
     cases

@@ -1,5 +1,5 @@
 //! Chooses the Rust name of each item. A name follows Rust's conventions, is unique in its scope,
-//! and never clashes with a keyword or with the prelude.
+//! and never clashes with a keyword or with the runtime's prelude.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +12,8 @@ use crate::ir::{self, ClassId, ClassKind, EnumId, FunctionId, GlobalId, MethodId
 pub(super) struct Names {
     pub modules: Vec<Ident>,
     pub classes: Vec<Ident>,
-    /// Names of the plain structs, which all share one module.
+    /// Names of the *plain structs*, in which Rust code receives copies of objects. They all share
+    /// one module.
     plain: Vec<Ident>,
     pub enums: Vec<Ident>,
     pub variants: Vec<Vec<Ident>>,
@@ -274,7 +275,7 @@ fn module_names(program: &ir::Program, values: &mut [Scope]) -> Vec<Ident> {
 fn class_names(program: &ir::Program, types: &mut [Scope]) -> Vec<Ident> {
     let name = |class: &ir::Class| match class.kind {
         ClassKind::Predefined(_) => ident(&camel(&class.name)),
-        // The name must match the user's Rust code.
+        // The name of an `extern` class must match the user's Rust code, so it gets no suffix.
         ClassKind::External => ident(&camel(&class.name)),
         _ => unique_type(&mut types[class.module.index()], &class.name),
     };

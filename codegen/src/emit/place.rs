@@ -1,8 +1,12 @@
-//! Assignments to, and mutations of, variables, state and their parts.
+//! Generates assignments and in-place changes of collections.
 //!
-//! State is modified through `set` and `edit`, which record the change. To modify something deep
-//! inside a state variable, the code takes the element out, changes it and puts it back, so that
-//! only that element is recorded.
+//! The target is a *place*: a root, which is a local variable, a global variable or an attribute,
+//! followed by *steps* that each select a part, as in `tracks[i][j]`.
+//!
+//! Attributes are modified through `set`, which replaces the whole value, and `edit`, which changes
+//! one element of a collection. Both record the change so that it can be replicated or rolled back.
+//! To modify something deep inside a collection attribute, the code copies the element out, changes
+//! it and puts it back, so that only that element is recorded.
 
 use proc_macro2::{Ident, TokenStream};
 use quote::quote;
@@ -19,7 +23,7 @@ use crate::ir::{
 struct Prepared {
     /// The `let` statements that evaluate the object and the indexes.
     before: TokenStream,
-    /// The reference to the object that holds the state variable, as in `object.set(…)`.
+    /// The reference to the object that holds the attribute, as in `object.set(…)`.
     object: TokenStream,
     /// The index or key of each step. It is empty for the code or message of an `error`.
     steps: Vec<TokenStream>,
@@ -39,7 +43,8 @@ impl BodyEmitter<'_> {
             }
         };
         let new = match (place.steps.is_empty(), place.ty, &place.root) {
-            // An array keeps its length.
+            // An array has a fixed length, so `assigned` checks that the new value has the same
+            // one.
             (true, Type::Array(_), _) => {
                 let old = self.read(place, &prepared);
                 quote!(#old.assigned(#new)?)
@@ -242,8 +247,8 @@ impl BodyEmitter<'_> {
             };
             ty = step.ty;
         }
-        // `at` and `get` return copies. A variable, a state variable or a message is a place and
-        // must be cloned.
+        // `at` and `get` return copies. Reading a variable, an attribute or the message of an
+        // `error` only borrows the value, so it must be cloned.
         let is_place = match place
             .steps
             .iter()
@@ -334,8 +339,8 @@ impl BodyEmitter<'_> {
         let mut tokens = TokenStream::new();
         if !matches!(place.root, PlaceRoot::Local(_)) {
             let (whole, value) = (holder(0), self.read_steps(place, prepared, 0));
-            // A collection that is updated by a recorded edit is not modified through this
-            // variable.
+            // A collection attribute is updated through `edit` below, so this copy of it need not
+            // be mutable.
             let is_logged_here = matches!(place.root, PlaceRoot::Field(..))
                 && place.steps.first().is_some_and(is_logged);
             let mutable = (!is_logged_here).then(|| quote!(mut));
@@ -426,7 +431,8 @@ fn scoped(before: TokenStream, statements: TokenStream) -> TokenStream {
     }
 }
 
-/// Whether the part at this step is modified by a recorded edit of its collection.
+/// Whether this step selects an element of a collection, which `edit` can change without recording
+/// the whole collection.
 fn is_logged(step: &PlaceStep) -> bool {
     matches!(step.kind, StepKind::Index(_) | StepKind::Key(_))
 }

@@ -1,6 +1,6 @@
 //! Turns generated tokens into formatted text and a source map.
 //!
-//! TokenStream are parsed with syn and printed with prettyplease, a few items at a time. Neither
+//! The tokens are parsed with syn and printed with prettyplease, a few items at a time. Neither
 //! crate preserves ordinary comments or blank lines, so both source positions and blank lines are
 //! represented by *markers*: macro calls without arguments, such as `cmsl_blank_line!();`.
 //! prettyplease puts each on a line of its own, and a final pass over the text replaces that line
@@ -20,8 +20,9 @@ use syn::{ImplItem, Item, parse_quote};
 
 use super::literal::single_line;
 
-/// Start of the name of a position marker. The file, start and end of the span follow. They are
-/// part of the name because prettyplease could break an argument list across lines.
+/// Prefix of the name of a position marker. The rest of the name encodes the file, start and end of
+/// the span. They are not passed as macro arguments, because prettyplease could break an argument
+/// list across lines.
 const POSITION_PREFIX: &str = "cmsl_position_";
 /// Name of the marker for a blank line.
 const BLANK_LINE: &str = "cmsl_blank_line";
@@ -35,7 +36,7 @@ pub struct SourceMap {
 }
 
 impl SourceMap {
-    /// Returns the source code from which a line of the Rust file was generated.
+    /// Returns the span of the CMSL code from which a line of the Rust file was generated.
     #[must_use]
     pub fn at(&self, line: u32) -> Option<Span> {
         let entry = self.entries.iter().rfind(|entry| entry.line <= line);

@@ -1,5 +1,6 @@
-//! Server classes: the dispatch from a call number to a constructor or method, and the registration
-//! with the runtime.
+//! Generates the code that is specific to server classes: the dispatch of an incoming call to a
+//! constructor or method, and the registration with the runtime. A call identifies its callee by a
+//! *call number*, a hash of the signature.
 
 use proc_macro2::{Ident, TokenStream};
 use quote::quote;
@@ -162,7 +163,8 @@ impl Emitter<'_> {
     }
 }
 
-/// The call number of the first method in release 0.1.0, which numbered methods consecutively.
+/// The call number of the first method in release 0.1.0, which numbered methods consecutively
+/// instead of hashing their signatures. `first_calls` maps those numbers to the current ones.
 const FIRST_METHOD_CALL: usize = 1000;
 
 /// Generates a `match` on the call number that rejects unknown calls.

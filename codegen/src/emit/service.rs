@@ -1,8 +1,9 @@
-//! Generates the module that `cmsl_runtime::include!` adds to a Rust service. It contains the
-//! functions that start a host, a typed client and an error enum for each server class, and a
-//! struct for each class that the clients pass.
+//! Generates the module that `cmsl_runtime::include!` adds to a *service*, a Rust program that
+//! embeds a CMSL program. The module contains the functions that start a host, a typed client and
+//! an error enum for each server class, and a struct for each class whose objects the clients send
+//! or receive.
 //!
-//! The program itself is in a hidden submodule, so that its names cannot clash with these.
+//! The CMSL program itself is in a hidden submodule, so that its names cannot clash with these.
 
 mod client;
 mod errors;

@@ -1,4 +1,5 @@
-//! Statements.
+//! Generates statements. Each is preceded by a *marker*, from which the `print` module builds the
+//! map from Rust lines to CMSL source positions.
 
 use proc_macro2::TokenStream;
 use quote::quote;
@@ -165,7 +166,7 @@ impl BodyEmitter<'_> {
         }
     }
 
-    /// Generates the `Outcome` that `return value` yields.
+    /// Generates the `Result` that a function yields for `return value`.
     pub(super) fn result_of(&mut self, value: Option<&Expr>) -> TokenStream {
         let Some(value) = value else {
             return quote!(Ok(()));

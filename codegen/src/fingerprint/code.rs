@@ -1,8 +1,9 @@
-//! The fingerprint of a class's code, which covers its declaration and all declarations that it can
-//! reach.
+//! Computes the fingerprint of a class's code, a hash of its declaration and of all declarations
+//! that it uses, directly or indirectly.
 //!
-//! A class has two nodes in the graph. One represents the class itself with its bases. The other,
-//! its *family*, adds all derived classes, since a reference may point to an object of any of them.
+//! The hash is computed over a graph with a node for each declaration and an edge for each use. A
+//! class has two nodes. One represents the class itself with its bases. The other, its *family*,
+//! adds all derived classes, since a reference may point to an object of any of them.
 
 use cmsl_parser::{Span, ast};
 
@@ -168,8 +169,9 @@ impl<'a> Graph<'a> {
         }
     }
 
-    /// Returns the node, name and module of a declaration. Members have no nodes, because code can
-    /// reach them only through a value whose class is named somewhere.
+    /// Returns the node, name and module of a declaration. Attributes and methods have no nodes.
+    /// Code can use them only through a value whose class is named somewhere, and the node of that
+    /// class covers them.
     fn target(&self, entity: Entity) -> Option<(usize, &'a str, ModuleId)> {
         let program = self.program;
         Some(match entity {
@@ -202,8 +204,9 @@ impl<'a> Graph<'a> {
     }
 }
 
-/// Whether the class name at this position cannot bring in objects of derived classes: in `new c`,
-/// `server c`, `c (…)`, `c::member`, and in `catch (c e)`, whose objects are created elsewhere.
+/// Whether the class name at this position means exactly that class, so that its derived classes
+/// need not be hashed. This holds for `new c`, `server c`, `c (…)` and `c::member`. It also holds
+/// for `catch (c e)`, because the code that creates the exception names its class.
 fn names_one_class(tokens: &[Token<'_>], position: usize) -> bool {
     let text = |position: Option<usize>| Some(tokens.get(position?)?.text);
     let before = |start: usize, distance: usize| text(start.checked_sub(distance));

@@ -41,7 +41,8 @@ pub(super) fn of_classes(checker: &Checker<'_>, text: &Text<'_>) -> Vec<Vec<u64>
         let declared = declared.filter_map(|id| conditions.get(id.index()));
         let fingerprints = declared.flatten().map(|condition| {
             let used = condition.uses.iter();
-            // The call may be on this object or on another one.
+            // A method in the condition may be called on another object or on `this`. For the
+            // latter, also include the override that `class` has.
             let used = used.flat_map(|&node| [node, graph.overridden(node, class)]);
             let used = used.filter_map(|node| hashes.get(node));
             let mut hash = condition.hash;
@@ -84,7 +85,8 @@ impl Graph<'_> {
         Node { hash, uses }
     }
 
-    /// Returns the node that runs in place of `node` for objects of `class`.
+    /// If `node` is a method, returns the node of the override that runs for objects of `class`.
+    /// Returns any other node unchanged.
     fn overridden(&self, node: usize, class: ClassId) -> usize {
         if node >= self.program.methods.len() {
             return node;

@@ -1,7 +1,9 @@
-//! The tokens of a declaration, with the items that its names refer to.
+//! Splits a declaration into the tokens from which its fingerprint is hashed, and attaches to each
+//! name the item that it refers to.
 //!
-//! This tokenizer is deliberately separate from the parser's. It recognises no keywords and almost
-//! no operators, so additions to the language do not change how an existing program is split.
+//! This tokenizer is deliberately separate from the parser's, because fingerprints are stored and
+//! must be the same in every release. It recognises no keywords and almost no operators, so
+//! additions to the language do not change how an existing program is split.
 
 use cmsl_parser::{Sources, Span, ast};
 

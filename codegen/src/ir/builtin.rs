@@ -20,7 +20,8 @@ pub enum Builtin {
     Args,
     /// `random () : double`
     Random,
-    /// `length (x) : int` of a string, collection, array variable or group.
+    /// `length (x) : int` of a string, collection or array variable, or of a reference to several
+    /// objects.
     Length,
     /// `error (int, string) : error`
     MakeError,

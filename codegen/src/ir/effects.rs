@@ -1,4 +1,5 @@
-//! The possible effects of running code, computed by propagating them along calls to a fixed point.
+//! The possible effects of running a function, method or constructor, including the effects of
+//! everything that it calls.
 
 /// The possible effects of a method, constructor or function. The flags are conservative: `false`
 /// proves that the effect cannot occur, and `true` only means that it may.
@@ -23,7 +24,7 @@ pub struct Effects {
     pub randomness: bool,
     /// Queries its environment with `my_host`, `hosts`, `host` or `args`.
     pub surroundings: bool,
-    /// Calls the embedding Rust code.
+    /// Calls the Rust code behind an `extern` declaration.
     pub embedded: bool,
     /// Creates or uses objects of extern classes, which cannot leave their process.
     pub embedded_objects: bool,

@@ -1,4 +1,8 @@
-//! Expressions. Operands and arguments are evaluated left to right.
+//! Expressions of the intermediate representation. Operands and arguments are evaluated left to
+//! right.
+//!
+//! A *group* is a class reference that refers to several objects, such as the result of `new C
+//! [n]`.
 
 use std::sync::Arc;
 
@@ -141,8 +145,8 @@ pub enum Dispatch {
     Exact,
     /// Dynamic dispatch on the class of a local object.
     Virtual,
-    /// The reference may refer to a server. If it does, the call is sent as a command and its
-    /// arguments are passed by value. Otherwise this behaves like [`Dispatch::Virtual`].
+    /// The reference may refer to a server. If it does, the call is sent to that server with copies
+    /// of its arguments. Otherwise this behaves like [`Dispatch::Virtual`].
     MaybeServer,
 }
 
@@ -184,9 +188,9 @@ pub enum FaultModel {
 /// A replication protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Protocol {
-    /// Executive Paxos.
+    /// Based on Paxos. The leader executes each method, and the followers apply its changes.
     Executive,
-    /// Multicast ordered by logical clocks. Every replica executes every command.
+    /// Multicast ordered by logical clocks. Every replica executes every call.
     Logical,
 }
 
@@ -230,8 +234,8 @@ pub struct Timeout {
     pub block: Option<Block>,
 }
 
-/// An `accept` expression. It evaluates to the index (an `int`) of the next reply among the first
-/// `count` futures.
+/// An `accept` expression. It waits for the next reply among the first `count` futures, and
+/// evaluates to the index (an `int`) of the future that received it.
 #[derive(Clone, Debug)]
 pub struct Accept {
     /// An array of futures, a list of futures, or a single future, which is treated as an array of
@@ -285,7 +289,7 @@ pub enum StepKind {
     ErrorMessage,
 }
 
-/// `++` and `--` used as a value.
+/// A prefix or postfix `++` or `--`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StepOp {
     /// `++x`
@@ -363,7 +367,7 @@ pub enum ExprKind {
     /// `find<C> (name)` looks up a running server by name. Raises `no_such_element` if it does not
     /// exist.
     Find(ClassId, Box<Expr>),
-    /// `invoke s->m (…)`, which has type `future<T>`.
+    /// `invoke s->m (…)` sends a call without waiting for the reply. It has type `future<T>`.
     Invoke {
         /// The server, or a local object of a server class.
         object: Box<Expr>,

@@ -19,7 +19,8 @@ pub struct Module {
     pub span: Span,
     /// `None` for the root module.
     pub parent: Option<ModuleId>,
-    /// Fully qualified former names, with the oldest last.
+    /// The fully qualified names that the module had in earlier versions of the program, with the
+    /// oldest last.
     pub was: Vec<String>,
 }
 
@@ -27,7 +28,7 @@ pub struct Module {
 pub enum ClassKind {
     Ordinary,
     Server,
-    /// A class implemented by the embedding Rust code.
+    /// A class declared as `extern` and implemented in Rust.
     External,
     /// `exception` or one of the predefined errors.
     Predefined(PredefinedClass),
@@ -95,7 +96,8 @@ impl PredefinedClass {
     }
 
     /// Whether programs are forbidden to declare this name. Only the classes of the first release
-    /// are reserved. A declaration may shadow any other predefined class.
+    /// are reserved. A declaration may shadow a class that was added later, so that existing
+    /// programs still compile.
     #[must_use]
     pub fn is_reserved(self) -> bool {
         self != Self::OutcomeUnknown
@@ -135,8 +137,8 @@ pub struct Class {
     pub base: Option<ClassId>,
     /// The attributes declared by this class, in declaration order. Excludes inherited ones.
     pub fields: Vec<FieldId>,
-    /// Fully qualified former names. The last one is the oldest, and identifies the class in stored
-    /// state and in messages.
+    /// The fully qualified names that the class had in earlier versions of the program. The last
+    /// one is the oldest, and identifies the class in stored state and in messages.
     pub was: Vec<String>,
     /// Former names of this class's attributes, each with the attribute that it now maps to, or
     /// `None` if the attribute was dropped.
@@ -148,8 +150,9 @@ pub struct Class {
     /// The invariants declared by this class. Those of its bases apply as well. Only `this` is in
     /// scope in an invariant.
     pub invariants: Vec<Condition>,
-    /// The fingerprints of this class's invariants, followed by those of its bases. Empty if the
-    /// program has no server classes.
+    /// The hashes of the source code of this class's invariants, followed by those of its bases.
+    /// They reveal which invariants an upgrade adds or changes. Empty if the program has no server
+    /// classes.
     pub invariant_hashes: Vec<u64>,
     /// The direct subclasses, in declaration order.
     pub derived: Vec<ClassId>,
@@ -160,11 +163,11 @@ pub struct Class {
     pub is_created_as_server: bool,
     /// Whether any of its methods may call, create, find or delete servers.
     pub calls_servers: bool,
-    /// Whether a server of this class may run embedding Rust code. Rust code that runs in the
-    /// servers that it calls does not count.
+    /// Whether a server of this class may run the Rust code behind an `extern` declaration. Rust
+    /// code that runs in the servers that it calls does not count.
     pub calls_rust: bool,
-    /// The fingerprint of the source code of the class and of everything that it uses. Zero if the
-    /// program has no server classes.
+    /// A hash of the source code of the class and of everything that it uses. Zero if the program
+    /// has no server classes.
     pub code: u64,
     /// Whether the class is `exception` or derives from it.
     pub is_exception: bool,
@@ -293,8 +296,8 @@ pub struct Constructor {
     /// The index among the constructors of the class.
     pub overload: u32,
     pub is_public: bool,
-    /// Whether the constructor is implicit, that is, not declared in the source. It then has no
-    /// parameters and only calls the base constructor.
+    /// Whether the constructor is implicit, that is, not declared in the source. Except in a
+    /// predefined class, it then has no parameters and only calls the base constructor.
     pub is_implied: bool,
     pub pre: Vec<Condition>,
     pub post: Vec<Condition>,
@@ -319,7 +322,8 @@ pub struct Function {
     pub overload: u32,
     pub result: Type,
     pub body: Body,
-    /// Whether the embedding Rust code implements the function. The block is then empty.
+    /// Whether the function is declared as `extern` and implemented in Rust. The block is then
+    /// empty.
     pub is_external: bool,
     /// Preconditions. They can use the parameters.
     pub pre: Vec<Condition>,

@@ -39,8 +39,8 @@ pub struct Program {
     /// `None` for a library. `main` returns `void` or `int`, and takes either no parameters or one
     /// `list<string>`.
     pub main: Option<FunctionId>,
-    /// The extern functions, methods and constructors whose Rust implementation takes an `Outside`
-    /// handle before its other arguments.
+    /// The extern functions, methods and constructors whose Rust implementation takes `Outside`,
+    /// the runtime's handle for time, randomness and I/O, before its other arguments.
     pub takes_outside: BTreeSet<CallTarget>,
     /// The optimiser's result for each `for every` loop that calls servers, in source order.
     pub loops: Vec<ServerLoop>,
@@ -58,7 +58,8 @@ pub struct ServerLoop {
     pub obstacle: Option<Obstacle>,
 }
 
-/// A dependency between the iterations of a loop.
+/// The reason why a loop must wait for each reply before it sends the next call, such as a
+/// dependency between its iterations.
 #[derive(Clone, Debug)]
 pub struct Obstacle {
     /// The reason, phrased as a lower-case clause.
@@ -257,8 +258,8 @@ impl Program {
     }
 
     /// Returns the expressions outside the body of `target` that a call may also evaluate: its
-    /// contract, the arguments of the base constructor, and the invariants and initial attribute
-    /// values of its class and the bases.
+    /// preconditions and postconditions, the arguments of the base constructor, and the invariants
+    /// and initial attribute values of its class and the bases.
     pub(crate) fn conditions_of(&self, target: CallTarget) -> impl Iterator<Item = &Expr> {
         let (pre, post, class, base): (_, _, _, &[Expr]) = match target {
             CallTarget::Function(id) => {

@@ -1,4 +1,5 @@
-//! Statements.
+//! Statements of the intermediate representation. A *place* is the target of an assignment: a
+//! variable or attribute, or a part of one.
 
 use cmsl_parser::Span;
 

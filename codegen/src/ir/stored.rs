@@ -1,5 +1,9 @@
 //! The names and type strings that describe a program in stored state and to the clients of its
 //! servers.
+//!
+//! When a class, module or attribute is renamed, its `was` clause lists the former names, with the
+//! oldest last. Stored state and messages keep using the oldest name of a class, so that they stay
+//! compatible across versions of the program.
 
 use std::collections::BTreeSet;
 
@@ -48,8 +52,8 @@ impl Program {
     }
 
     /// Returns the name of a relation in stored state: the oldest name of its class, followed by
-    /// the current name of the attribute. A later program that renames the attribute must list that
-    /// name in `was`.
+    /// the current name of the attribute. A newer version of the program that renames the attribute
+    /// must list the current name in `was`.
     #[must_use]
     pub fn relation_name(&self, id: FieldId) -> String {
         let class = self.stored_class_name(self.field(id).class);
@@ -81,8 +85,8 @@ impl Program {
         })
     }
 
-    /// Returns the invariants of a class and its bases, each with its declaring class and its
-    /// fingerprint. Empty if the program has no server classes.
+    /// Returns the invariants of a class and its bases, each with its declaring class and the hash
+    /// of its source code. Empty if the program has no server classes.
     pub fn invariants(&self, id: ClassId) -> impl Iterator<Item = (ClassId, &Condition, u64)> {
         let declared = self.ancestry(id).flat_map(|owner| {
             let conditions = self.class(owner).invariants.iter();

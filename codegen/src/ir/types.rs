@@ -102,7 +102,8 @@ pub enum Type {
     Future(TypeId),
     /// The type of an erroneous expression during checking. Never occurs in a checked program.
     Poison,
-    /// The type of `null` until its context determines a class. Never occurs in a checked program.
+    /// The type of `null` until its context determines a class. In `Types`, it also marks a
+    /// future's result type that has yet to be inferred. Never occurs in a checked program.
     Null,
 }
 
@@ -179,8 +180,8 @@ impl Types {
         id
     }
 
-    /// Allocates a placeholder for a type that has yet to be inferred: the result type of a plain
-    /// `future`.
+    /// Allocates a placeholder for a type that has yet to be inferred: the result type of a
+    /// `future` that is declared without a type argument.
     pub fn unknown(&mut self) -> TypeId {
         let id = TypeId::at(self.types.len());
         self.depths.push(1);

@@ -1,4 +1,4 @@
-//! Lowers `accept` expressions.
+//! Lowers `accept` expressions, which wait for the next reply among several futures.
 
 use cmsl_parser::{Diagnostic, Span, ast};
 

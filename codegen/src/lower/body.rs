@@ -1,4 +1,5 @@
-//! Lowers functions, methods and constructors, together with their contracts.
+//! Lowers functions, methods and constructors, together with their *contracts* (preconditions and
+//! postconditions), and the invariants of classes.
 
 use cmsl_parser::{Diagnostic, Span, ast};
 
@@ -32,9 +33,10 @@ impl<'a> Checker<'a> {
         }
     }
 
-    /// Lowers the given bodies. A body that reads the result of a plain `future` is deferred until
-    /// another body has determined the result type. Once a round makes no progress, the remaining
-    /// bodies are lowered regardless.
+    /// Lowers the given bodies. A body that reads the result of a `future` without a type argument
+    /// is deferred until another body has determined the result type. Once a pass over the deferred
+    /// bodies makes no progress, they are lowered regardless, and report the unknown type as an
+    /// error.
     fn lower_bodies(&mut self, mut waiting: Vec<CallTarget>) {
         let mut may_wait = self.program.types.has_unknown();
         while !waiting.is_empty() {

@@ -1,5 +1,6 @@
-//! Checks the fault budget of a `server` expression: its constant properties, such as `replicas`,
-//! `tolerance` and `model`, must be consistent with one another.
+//! Checks that the constant properties of a `server` expression, such as `replicas`, `tolerance`
+//! and `model`, are consistent with one another. The code calls these properties the server's
+//! *fault budget*.
 //!
 //! Properties that are not constant are checked at run time, when the server is created.
 
@@ -14,7 +15,7 @@ use crate::ir::{
     Type,
 };
 
-/// Maximum number of replicas of a server, which is the protocol's maximum group size.
+/// Maximum number of replicas of a server that the runtime's replication protocols support.
 const REPLICAS_MAX: i128 = 63;
 
 /// The constant properties of a `server` expression. A value is `None` if it is not constant, or if
@@ -23,7 +24,7 @@ struct Budget<'c> {
     creation: &'c ServerCreation,
     replicas: Option<i128>,
     tolerance: Option<i128>,
-    /// The number of servers created.
+    /// The number of servers that the expression creates: `n` for `server C [n]`, otherwise 1.
     size: Option<i128>,
     span: Span,
 }

@@ -1,4 +1,4 @@
-//! Predefined functions, and methods of predefined types.
+//! Lowers calls to predefined functions, and to methods of predefined types.
 
 use cmsl_parser::diagnostic::nearest;
 use cmsl_parser::{Diagnostic, Span, ast};
@@ -104,7 +104,8 @@ const FUNCTIONS: &[(&str, Builtin, &[Type], Type)] = &[
     ),
 ];
 
-/// Functions whose types depend on their arguments.
+/// Functions that do not fit into `FUNCTIONS`, because their types depend on their arguments or
+/// because they return a list, whose type must first be interned.
 const GENERIC: [&str; 7] = ["hosts", "args", "length", "abs", "min", "max", "to_string"];
 
 /// Methods of non-generic types: receiver type, name, method, parameters, result.

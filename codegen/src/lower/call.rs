@@ -159,8 +159,9 @@ impl<'a> Lower<'_, 'a> {
         typed(ExprKind::Call(id, arguments), result, span)
     }
 
-    /// Returns a placeholder for an erroneous call. If all candidates have the same return type,
-    /// the placeholder has that type.
+    /// Returns a placeholder for an erroneous call. If all candidate overloads have the same return
+    /// type, other than `void`, the placeholder has that type. Otherwise it has `Type::Poison`,
+    /// which suppresses follow-on errors.
     fn failed_call(&mut self, candidates: &[CallTarget], span: Span) -> Expr {
         let program = &self.checker.program;
         let mut results = candidates.iter().map(|&target| match target {

@@ -14,7 +14,7 @@ use crate::resolve::Symbol;
 /// A prefix operator and its span.
 type Sign = (ast::UnaryOp, Span);
 
-/// An operand of a chain.
+/// An operand in a chain of binary operators.
 enum Operand<'a> {
     Plain(&'a ast::Expr),
     /// `(num) -x`, with any prefix operators that precede it.

@@ -86,8 +86,8 @@ impl<'a> Lower<'_, 'a> {
         }
     }
 
-    /// Whether two types are equal. Futures are compared by result type, and an unknown result type
-    /// matches any other.
+    /// Whether two types are equal. Futures are compared by result type. A result type that has yet
+    /// to be inferred is stored as `Type::Null`, and matches any other.
     fn is_same(&self, from: Type, to: Type) -> bool {
         let types = &self.checker.program.types;
         match (from, to) {
@@ -152,7 +152,8 @@ impl<'a> Lower<'_, 'a> {
         }
     }
 
-    /// Converts a constant number to the numeric type `to`, if that type can represent it.
+    /// Evaluates `expr` as a constant and converts it to the numeric type `to`, if `constant_fits`
+    /// allows it.
     fn constant_as(&mut self, expr: &Expr, to: Type) -> Option<Literal> {
         if expr.ty == Type::String {
             return None;
@@ -273,8 +274,10 @@ pub(crate) fn meet(a: Type, b: Type) -> Option<Type> {
         .find(|&ty| widens(a, ty) && widens(b, ty))
 }
 
-/// Converts a constant to the numeric type `to`. The value must be exactly representable, except
-/// that a floating-point literal is rounded to `float`, just as it is rounded to `double`.
+/// Converts a constant to the numeric type `to`, or returns `None` if it does not fit. A
+/// floating-point literal may be rounded to `float`, but any other floating-point constant must
+/// convert exactly. An integer must be in the range of an integer type, or have a magnitude of at
+/// most 2^24 for `float` and 2^53 for `double`.
 fn constant_fits(value: &Literal, to: Type, is_literal: bool) -> Option<Literal> {
     match *value {
         Literal::Integer(number) => {

@@ -34,8 +34,8 @@ impl<'a> Lower<'_, 'a> {
         typed(kind, ty, span)
     }
 
-    /// Records a `new` expression in the index, since it could be turned into a `server`
-    /// expression.
+    /// Records a `new` expression in the symbol index, so that an editor can offer to turn it into
+    /// a `server` expression.
     fn note_creation(&mut self, class: ClassId, span: Span) {
         let kind = self.checker.program.class(class).kind;
         if matches!(kind, ClassKind::Server | ClassKind::Ordinary)

@@ -143,7 +143,8 @@ impl<'a> Lower<'_, 'a> {
         self.unary_of(op, value, span)
     }
 
-    /// Applies a unary operator to an operand that is already lowered and is not a numeric literal.
+    /// Applies a unary operator to an operand that is already lowered. Negative numeric literals
+    /// are handled by `unary` instead.
     pub fn unary_of(&mut self, op: ast::UnaryOp, value: Expr, span: Span) -> Expr {
         let ty = value.ty;
         if ty == Type::Poison {

@@ -1,4 +1,6 @@
-//! Facts about the direct actions of a body, from which its effects are computed.
+//! The *facts* of a function, method or constructor body: the writes, calls and other actions that
+//! it performs directly. They are recorded during type checking. Later passes combine the facts of
+//! callers and callees, for example to find out whether a method may change state.
 
 use cmsl_parser::Span;
 

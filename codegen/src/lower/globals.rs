@@ -203,8 +203,8 @@ impl<'a> Checker<'a> {
         }
     }
 
-    /// Records the facts about a class's initial values or invariants. Constructors evaluate this
-    /// code, so the facts are also added to the first constructor.
+    /// Records the calls and effects (`facts`) of a class's initial values or invariants.
+    /// Constructors evaluate this code, so the facts are also added to the first constructor.
     pub fn add_class_facts(&mut self, class: crate::ir::ClassId, part: ClassPart, facts: Facts) {
         let of_part = self.class_facts.entry((class, part)).or_default();
         of_part.calls.extend(&facts.calls);

@@ -193,8 +193,8 @@ impl<'a> Lower<'_, 'a> {
         poison(path.span)
     }
 
-    /// Reports an error and returns true if `path` names a class member and occurs in the initial
-    /// value of an attribute.
+    /// If an attribute's initial value is being lowered and `path` names a member of the same
+    /// class, which is not allowed, reports an error and returns true.
     pub fn uses_member(&mut self, path: &ast::Path) -> bool {
         let (Some(class), Some(name)) = (self.initialised, path.single()) else {
             return false;

@@ -145,8 +145,8 @@ impl<'a> Lower<'_, 'a> {
         typed(kind, Type::Boolean, span)
     }
 
-    /// Lowers an arithmetic, bitwise or shift operator. Neither operand may have type
-    /// `Type::Poison`.
+    /// Lowers an arithmetic, bitwise or shift operator. Neither operand may have `Type::Poison`,
+    /// the type of an erroneous expression.
     pub fn compute(
         &mut self,
         op: BinaryOp,
@@ -204,8 +204,8 @@ impl<'a> Lower<'_, 'a> {
         if let Some(ty) = meet(a, b) {
             return Some((self.convert(left, ty, ""), self.convert(right, ty, "")));
         }
-        // The types have no common type, but a constant operand may still fit the type of the other
-        // operand.
+        // No type can represent all values of both types, but a constant operand may still fit the
+        // type of the other operand.
         if self.fit(&right, a).is_some() {
             let right = self.convert(right, a, "");
             return Some((left, right));

@@ -1,4 +1,5 @@
-//! Lowers places: the targets of assignments and of mutating methods.
+//! Lowers *places*: the targets of assignments and of mutating methods. A place is a root variable
+//! or attribute, followed by *steps* that each select a part, as in `tracks[i]`.
 
 use cmsl_parser::Diagnostic;
 
@@ -123,8 +124,9 @@ impl Lower<'_, '_> {
         }
     }
 
-    /// Records an assignment to a local. The local stops being fresh if the value is anything other
-    /// than `new` or `null`.
+    /// Records an assignment to a local. A local is *fresh* while it has only held `null` or the
+    /// result of `new`, so that writes through it cannot change objects that existed before the
+    /// body ran. Any other value ends this.
     pub fn note_assigned(&mut self, local: LocalId, value: Option<&Expr>) {
         let is_new = match value.map(|value| &value.kind) {
             None => true,

@@ -115,7 +115,8 @@ impl<'a> Lower<'_, 'a> {
     fn variables(&mut self, variables: &'a ast::Variables, out: &mut Vec<Stmt>) {
         let base = self.checker.value_type(&variables.ty, self.scope);
         for (position, declarator) in variables.declarators.iter().enumerate() {
-            // The result type of each plain `future` variable is inferred separately.
+            // If the type is `future` without a type argument, resolve it again for each variable,
+            // so that their result types are inferred separately.
             let mut ty = match (position, base) {
                 (0, _) => base,
                 (_, Type::Future(_)) => self.checker.value_type(&variables.ty, self.scope),

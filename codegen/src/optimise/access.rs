@@ -1,4 +1,6 @@
-//! Collects the reads, writes and calls that can create dependencies between loop iterations.
+//! Collects the reads, writes and calls that can create dependencies between loop iterations. The
+//! optimiser uses them to decide whether a loop may send its calls to servers without waiting for
+//! each reply.
 
 use std::collections::BTreeSet;
 

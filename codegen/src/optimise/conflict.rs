@@ -1,5 +1,9 @@
-//! Detects data dependencies between the calls that are hoisted out of a loop and the code that
-//! remains in it.
+//! Checks that splitting a loop breaks no data dependency.
+//!
+//! The optimiser *hoists* a loop's call to a server, with the code that computes its arguments,
+//! into a first loop that sends all calls. The *remaining* code runs in a second loop. The call of
+//! one iteration then precedes the remaining code of earlier iterations, so neither may write
+//! anything that the other uses.
 
 use std::collections::BTreeSet;
 
@@ -14,8 +18,8 @@ pub(super) struct RemainingAccesses {
 }
 
 impl RemainingAccesses {
-    /// Checks the remaining code for conflicts with the hoisted code (`moved`) and with the server
-    /// method.
+    /// Checks the remaining code for conflicts with the hoisted code (`moved`) and with the
+    /// server's `method`. `sent` holds the receiver of the call, followed by its arguments.
     pub fn against(
         &self,
         program: &Program,

@@ -1,4 +1,5 @@
-//! Decides whether the iterations of a loop are independent.
+//! Decides whether the iterations of a loop that calls a server are independent, so that the calls
+//! can be *pipelined*: sent without waiting for the earlier replies.
 //!
 //! The server call, its receiver and arguments, and the declarations that they need are hoisted
 //! into a first loop that sends all calls. The rest of each iteration remains in a second loop that

@@ -1,7 +1,9 @@
-//! Builds the loop that sends the calls, and the expressions that read their replies.
+//! The optimiser splits a loop that calls a server into one loop that sends the calls and one that
+//! processes the replies. This module builds the first loop, and the expressions with which the
+//! second reads the replies.
 //!
-//! At most [`IN_FLIGHT_MAX`] calls are outstanding. At that limit, the loop waits for the oldest
-//! reply before it sends the next call.
+//! At most [`IN_FLIGHT_MAX`] calls are outstanding. At that limit, the first loop waits for the
+//! oldest reply before it sends the next call.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +18,8 @@ use crate::ir::{
 /// Maximum number of outstanding calls of one loop.
 const IN_FLIGHT_MAX: i128 = 64;
 
-/// Whether the bounds are literals that allow all calls to be in flight at once.
+/// Whether the loop's bounds are literals that give at most `IN_FLIGHT_MAX` iterations, so that all
+/// calls can be in flight at once.
 pub(super) fn fits_in_flight(low: &Expr, high: &Expr) -> bool {
     let number = |bound: &Expr| match bound.kind {
         ExprKind::Literal(Literal::Integer(number)) => Some(number),

@@ -216,7 +216,7 @@ pub(super) fn uses(statements: &[Stmt], local: LocalId) -> bool {
     found
 }
 
-/// Removes the declarations that only the call used from the second loop.
+/// Removes from the second loop the declarations that only the call used.
 fn remove_unused_declarations(stmt: &mut Stmt, plan: &Plan) {
     let StmtKind::ForEvery { body: block, .. } = &mut stmt.kind else {
         return;

@@ -1,4 +1,5 @@
-//! Reports which `for every` loops that call servers were parallelised.
+//! Reports, for each `for every` loop that calls servers, whether the optimiser made it send its
+//! calls without waiting for each reply.
 
 use std::fmt::Write as _;
 

@@ -315,8 +315,9 @@ impl<'a> Checker<'a> {
         self.bind(&function.name.name, scope, Symbol::Functions(set));
     }
 
-    /// Binds a name in a module, or reports a duplicate. The new item shadows variants and
-    /// predefined classes that are not reserved.
+    /// Binds a name in a module, or reports a duplicate. It is not a duplicate if the name belongs
+    /// to an enumeration variant, or to a predefined class that is not reserved: the new item then
+    /// shadows it.
     fn bind(&mut self, name: &'a ast::Name, scope: Scope, symbol: Symbol) {
         let Some(module) = self.modules.get_mut(scope.module.index()) else {
             return;

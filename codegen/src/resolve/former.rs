@@ -16,7 +16,8 @@ use crate::ir::{ClassId, ClassKind, ModuleId};
 const FORMER_NAMES_MAX: usize = 64;
 
 impl<'a> Checker<'a> {
-    /// Records the `was` of one part of a module. All parts that have one must agree.
+    /// Records the `was` clause of one declaration of a module. A module can be declared several
+    /// times, and all declarations that have the clause must agree.
     pub(super) fn declare_former_module(&mut self, id: ModuleId, was: &'a [ast::FormerName]) {
         let Some(first) = was.first() else { return };
         let known = *self.former_modules.entry(id).or_insert(was);
@@ -30,7 +31,8 @@ impl<'a> Checker<'a> {
 
     /// Computes the full former names of all modules and classes.
     pub fn resolve_former_names(&mut self) {
-        // A module has a lower id than the modules inside it.
+        // A module has a lower id than the modules inside it, so its former names are computed
+        // before theirs.
         for id in (0..self.program.modules.len()).map(ModuleId::at) {
             let module = self.program.module(id);
             let (name, Some(parent)) = (module.name.clone(), module.parent) else {
@@ -117,7 +119,8 @@ impl<'a> Checker<'a> {
         found.into_iter().for_each(|found| self.report(found));
     }
 
-    /// Reports a `was` on a class declaration that stores nothing.
+    /// Reports a `was` clause on a forward declaration or an `extern` class, where it is not
+    /// allowed.
     pub(super) fn refuse_former_names(&mut self, class: &ast::Class) {
         if let Some(first) = class.was.first() {
             let message = "forward declarations and extern classes cannot have former names";

@@ -52,8 +52,9 @@ impl Checker<'_> {
         self.propagate_class_flags();
     }
 
-    /// Reports and truncates inheritance chains that exceed `BASES_MAX`. `base_problem` misses
-    /// those in which a base is declared after its subclass.
+    /// Reports and truncates inheritance chains that exceed `BASES_MAX`. The check in
+    /// `base_problem` is not enough, because it misses chains in which a base is declared after its
+    /// subclass.
     fn limit_hierarchy_depth(&mut self) {
         for index in 0..self.program.classes.len() {
             let above = self.program.ancestry(ClassId::at(index)).skip(BASES_MAX);

@@ -1,4 +1,6 @@
-//! Relations and their inverses.
+//! Resolves and checks the inverses of relations. A *relation* is an attribute that refers to one
+//! or more objects. If it has an *inverse* in the related class, the runtime keeps the two
+//! consistent: when `a` refers to `b` through the relation, `b` refers to `a` through the inverse.
 
 use cmsl_parser::{Diagnostic, Span};
 

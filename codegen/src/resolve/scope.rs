@@ -117,8 +117,8 @@ impl<'a> Checker<'a> {
         Found::Nothing
     }
 
-    /// Records a successful lookup in the index. For an overloaded function this records the first
-    /// overload, which overload resolution corrects later.
+    /// Records a successful lookup in the editor's symbol index. For an overloaded function this
+    /// records the first overload, which overload resolution corrects later.
     fn found(&mut self, name: &ast::Name, symbol: Symbol) -> Found {
         let entity = match symbol {
             Symbol::Module(id) => Some(Entity::Module(id)),

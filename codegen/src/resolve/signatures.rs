@@ -1,4 +1,5 @@
-//! Resolves function signatures, and attaches out-of-line definitions to their classes.
+//! Resolves function signatures, and attaches *out-of-line* definitions, those of methods and
+//! constructors written outside their class, to their declarations.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! Resolves type syntax to IR types.
+//! Resolves type syntax to the types of the intermediate representation. After an error, the result
+//! is `Type::Poison`, which suppresses follow-on errors.
 
 use cmsl_parser::{Diagnostic, Span, ast, diagnostic, words};
 

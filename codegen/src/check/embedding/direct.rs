@@ -1,7 +1,9 @@
-//! Finds Rust code that calls the operating system directly instead of through `Outside`.
+//! Warns if the Rust code behind `extern` declarations calls the operating system directly. Such
+//! code should use `Outside`, the runtime's handle for time, randomness, threads and I/O, because
+//! the simulator can replace only the operations that go through it.
 //!
-//! The search matches paths syntactically, so it is approximate. The same table of paths becomes
-//! the `clippy.toml` of the generated crate, where clippy can check it exactly.
+//! The search matches paths syntactically, so it is approximate. The table of disallowed paths also
+//! becomes the `clippy.toml` of the generated crate, where clippy can check them exactly.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -19,7 +21,8 @@ enum Kind {
     Function,
     /// A type whose associated functions are all disallowed.
     Type,
-    /// A path that not every program can resolve, and that is therefore left out of `clippy.toml`.
+    /// A path that is left out of `clippy.toml`, mostly because it belongs to a crate that the
+    /// program may not depend on.
     Foreign,
 }
 

@@ -1,4 +1,6 @@
-//! Collects the items that Rust files define, from their syntax alone.
+//! Collects the functions, types and methods in the Rust files that implement `extern`
+//! declarations, so that they can be compared with those declarations. Only the syntax is examined.
+//! The *root* is the module in `externs.rs`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use syn::{ImplItem, Item, UseTree, Visibility};

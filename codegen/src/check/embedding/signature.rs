@@ -132,7 +132,8 @@ fn typed(signature: &syn::Signature) -> impl Iterator<Item = &syn::Type> {
     })
 }
 
-/// Whether the first parameter after `self` is a reference to `Outside`.
+/// Whether the first parameter after `self` is a reference to `Outside`, the runtime's handle for
+/// time, randomness and I/O. The CMSL declaration does not list this optional parameter.
 pub(super) fn takes_outside(function: &Function) -> bool {
     let first = typed(&function.signature).next();
     first.is_some_and(|ty| matches!(ty, syn::Type::Reference(_)) && is_outside(ty))

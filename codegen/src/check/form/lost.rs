@@ -1,8 +1,11 @@
-//! Guesses the names that a declaration with a syntax error was meant to declare.
+//! Guesses the names that a *damaged* declaration, one with a syntax error, was meant to declare.
+//! The checker suppresses errors about those names, because they probably follow from the syntax
+//! error.
 //!
-//! The guess is based on tokens. A name that follows a type or `class` is probably declared here,
-//! so another declaration with that name may not be the one that a use refers to. Any other name in
-//! the declaration may also be declared here, if it is not declared anywhere else.
+//! The guess is based on tokens. A name that follows a type or `class` is probably declared by the
+//! damaged declaration. Even if an intact declaration has the same name, a use may then refer to
+//! the damaged one. Any other name outside parentheses is merely *mentioned*: the damaged
+//! declaration is assumed to declare it only if it is not found anywhere else.
 
 use cmsl_parser::words;
 use std::collections::BTreeSet;
@@ -15,9 +18,9 @@ const READ_BYTES_MAX: usize = 256 << 10;
 pub(super) enum Declares {
     /// Only the names that were found in it.
     These,
-    /// A name that is missing from the source code.
+    /// An unknown name, for example because the declaration's name was left out.
     Another,
-    /// All names of some file or module.
+    /// All names of some file or module, because it may be an `import` or `using`.
     Imports,
 }
 
@@ -63,7 +66,8 @@ impl Names {
             is_whole &= token != "]" || reader.brackets > 0;
             reader.step(token);
         }
-        // A lone parameter list has lost its function, and a lone string may be an import path.
+        // A parameter list on its own belongs to a function whose name is missing. A string on its
+        // own may be the path of an import.
         if is_whole && (is_known || (is_empty && !text.contains(['"', '(']))) {
             Declares::These
         } else if is_empty && text.contains('"') {

@@ -1,9 +1,12 @@
 //! Finds the code that may run inside one server, and the shortest call chain to each part of it.
+//! The determinism checks for `protocol logical` examine this code.
 //!
-//! Unlike effect inference, this search does not follow calls into other servers. A call certainly
-//! leaves the server if it is the constructor call of a `server` expression, or if it targets a
-//! server class that the program never instantiates with `new`. A `new` anywhere counts, because a
-//! local object may be passed as an argument.
+//! The search does not follow calls into other servers. However, an object of a server class is a
+//! server only if it was created with `server`; one created with `new` is *local*, and its methods
+//! run in the caller. A call therefore certainly leaves the server only if it is the constructor
+//! call of a `server` expression, or if it targets a server class that the program never
+//! instantiates with `new`. A `new` anywhere in the program counts, because a local object may be
+//! passed as an argument.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -183,7 +186,8 @@ impl<'c, 'a> Graph<'c, 'a> {
             local_by: None,
         };
         match from {
-            // The parts of a base class are reached through the base's constructor.
+            // The initial values and invariants of a base class are reached through the base's
+            // constructor.
             Node::Body(CallTarget::Constructor(id)) => {
                 let constructor = program.constructor(id);
                 let parts = [ClassPart::InitialValues, ClassPart::Invariants];

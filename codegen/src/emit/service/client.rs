@@ -1,4 +1,4 @@
-//! The typed client of a server class, with its documentation.
+//! Generates the typed client through which Rust code calls a server class, with its documentation.
 
 use proc_macro2::{Ident, TokenStream};
 use quote::quote;

@@ -1,4 +1,6 @@
-//! The error enum for the calls to a server class.
+//! Generates the error enum that the Rust client of a server class returns. It has a variant for
+//! each of the program's exception classes that the methods can raise, and four variants that every
+//! such enum has.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -18,7 +20,8 @@ impl Service<'_> {
     pub(super) fn variants(&self, class: ClassId) -> Vec<(ClassId, Ident)> {
         let methods = self.methods(class).into_iter();
         let raised: BTreeSet<ClassId> = methods.flat_map(|id| self.raises.by(id)).collect();
-        // The names of the other fixed variants are reserved, so no class can have them.
+        // Of the four fixed variants, only `Other` can clash with a class. The other three are
+        // named after predefined classes, so no class of the program gets their names.
         let mut taken = vec!["Other".to_owned()];
         let named = |id: ClassId| {
             (

@@ -17,7 +17,8 @@ type Source = Option<CallTarget>;
 #[derive(Default)]
 pub(super) struct Raises {
     classes: BTreeMap<Source, Classes>,
-    /// The bodies to analyse again when the set of a source grows.
+    /// For each source, the bodies that must be analysed again when its set of exception classes
+    /// grows.
     users: BTreeMap<Source, BTreeSet<CallTarget>>,
     open: BTreeSet<CallTarget>,
 }

@@ -1,5 +1,5 @@
-//! The Rust types that represent CMSL types in a service's API, and the structs that represent
-//! objects.
+//! Generates the types in the API through which Rust code calls servers: the Rust equivalent of
+//! each CMSL type, and the structs that hold copies of objects.
 
 use std::collections::BTreeSet;
 
