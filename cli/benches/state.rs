@@ -84,7 +84,8 @@ fn measure(objects: &str, bytes: &str) -> Outcome<()> {
     Ok(())
 }
 
-/// Returns the 99th percentile of the latencies that `touch` printed.
+/// Returns the 99th percentile of the latencies, in microseconds, that the test program's `touch`
+/// command printed, one per line.
 fn p99(printed: &[String]) -> Outcome<u64> {
     let lines = printed.iter().flat_map(|text| text.lines());
     let mut times: Vec<u64> = lines.map(str::parse).collect::<Result<_, _>>()?;

@@ -35,7 +35,8 @@ pub fn executable_for(
     let built = folder.join(platform.map_or("", Platform::target));
     let built = built.join(profile.name());
     let executable = built.join(&project.name);
-    // Cannot collide with the executable: program names never begin with a dot.
+    // The stamp file holds the fingerprint of the last build. Its name cannot collide with the
+    // executable's, because program names never begin with a dot.
     let stamp = built.join(".fingerprint");
     let fingerprint = fingerprint(generated);
     let is_current = || {

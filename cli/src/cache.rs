@@ -151,8 +151,8 @@ impl Cache {
         }
     }
 
-    /// Takes the exclusive lock on the shared target folder, calling `on_wait` repeatedly while
-    /// another process holds it. Dropping the returned file releases the lock.
+    /// Takes the build lock, which gives exclusive use of the shared target folder. Calls `on_wait`
+    /// repeatedly while another process holds the lock. Dropping the returned file releases it.
     pub fn build_lock(&self, mut on_wait: impl FnMut()) -> Result<File, Failure> {
         let path = self.root.join("build.lock");
         let cannot = |why: std::io::Error| Failure::file("lock", &path, &why);

@@ -127,7 +127,8 @@ fn attempt(job: &Job<'_>, network: Network, progress: &mut Progress) -> Result<O
         match lines.recv_timeout(progress::TICK) {
             Ok(Line::Stdout(line)) => outcome.process_line(job, &line, &mut progress.activity),
             Ok(Line::Stderr(line)) => match Status::parse(&line) {
-                // Status lines stay out of the error report: `Downloading` is no network failure.
+                // Keep status lines out of the error text. That text is searched for words such as
+                // "download" to recognise network failures, and status lines contain them too.
                 Some(status) => progress.activity.status(status),
                 None => {
                     stderr_text.push_str(&line);

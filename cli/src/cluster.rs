@@ -1,8 +1,9 @@
-//! The local cluster of `cmsl run`: one kernel process per host on a loopback address, plus main.
+//! The local cluster of `cmsl run`: one kernel process per host on a loopback address, plus the
+//! client process that runs the program's `main` function, called "main" here.
 //!
-//! No process outlives the run, however it ends. Kernels exit when their pipe to this process
-//! closes, main exits when its lifeline closes, and dropping a `Cluster` kills the remaining
-//! kernels.
+//! No process outlives the run, however it ends. Kernels exit when their stdin, a pipe from this
+//! process, closes. Main exits when its TCP connection to this process closes (see `lifeline`).
+//! Dropping a `Cluster` kills the remaining kernels.
 
 mod addresses;
 mod control;
@@ -26,7 +27,7 @@ use std::time::{Duration, Instant};
 
 /// The file in the run's folder that records the addresses of the hosts.
 const ADDRESSES: &str = "addresses";
-/// The file in the run's folder with the schema of the program that wrote release 0.1.0 data.
+/// The file in the run's folder that passes `Setup::written_by` to the kernels.
 const WRITTEN_BY: &str = "written-by.json";
 /// Time limit for the hosts to become ready.
 const READY_WITHIN: Duration = Duration::from_secs(20);
@@ -35,8 +36,8 @@ const READY_POLL: Duration = Duration::from_millis(10);
 const END_POLL: Duration = Duration::from_millis(2);
 /// Time limit for a graceful shutdown of the kernels.
 const END_WITHIN: Duration = Duration::from_secs(5);
-/// The limit if a later run may reuse the data. It is longer so that methods that call other
-/// servers can finish.
+/// Time limit for a graceful shutdown if a later run may reuse the data. It is longer than
+/// `END_WITHIN`, so that methods that call other servers can finish.
 const END_WITH_DATA_WITHIN: Duration = Duration::from_secs(30);
 
 /// The options for starting a cluster.
@@ -47,7 +48,9 @@ pub struct Setup<'a> {
     pub hosts: &'a [String],
     /// The folder given with `--data`.
     pub data: Option<Folder>,
-    /// The schema of the program that wrote release 0.1.0 data, if that was a different program.
+    /// The schema (the stored classes and their attributes) of the program given with
+    /// `--written-by`. Data from release 0.1.0 does not record its own schema, so the kernels need
+    /// this one to read it if the program has been edited since.
     pub written_by: Option<Schema>,
     /// Whether to keep the logs and data after the run.
     pub keep: bool,
@@ -84,7 +87,8 @@ impl Cluster {
             Some(folder) => folder,
             None => Folder::of_run(setup.cache.new_run(setup.name)?, setup.keep),
         };
-        // Use a private link, so that a concurrent build cannot change what a restarted host runs.
+        // Link the executable into the run's folder, so that a concurrent build cannot change what
+        // a restarted host runs.
         let executable = folder.path().join("program");
         build::install(setup.executable, &executable)?;
         let addresses = addresses::choose(&folder.path().join(ADDRESSES), setup.hosts)?;
@@ -126,7 +130,9 @@ impl Cluster {
         started.map(|()| cluster)
     }
 
-    /// Runs `kernel rollback` with `flag`, shuts the cluster down and returns the exit status.
+    /// Runs the program's `kernel rollback` command, shuts the cluster down and returns the exit
+    /// status. That command lists the data that a newer version of the program added, and drops it
+    /// if `flag` is `--yes`.
     pub fn roll_back(mut self, flag: Option<&str>) -> Result<u8, Failure> {
         let status = Command::new(&self.executable)
             .args(["kernel", "rollback", "--cluster", &self.address_list()])

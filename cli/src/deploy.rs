@@ -1,4 +1,5 @@
-//! Installs or upgrades a program on several machines, over ssh.
+//! Installs or upgrades a program on several machines, over ssh. Each machine runs one host as a
+//! systemd service, which a unit file defines.
 //!
 //! The steps are derived from the state found on the machines, so running the same command again
 //! resumes an interrupted deployment. Machines are changed one at a time, and each host must be
@@ -28,10 +29,10 @@ const READY_TIMEOUT: Duration = Duration::from_secs(600);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Number of restarts by systemd after which a host is considered unable to start.
 const RESTARTS_MAX: u32 = 3;
-/// Length of the hash prefix that identifies a version.
+/// Number of hexadecimal digits in `Build::version`.
 const VERSION_CHARACTERS: usize = 16;
 
-/// A service and the machines to run it on.
+/// The program's systemd service and the machines to run it on.
 #[derive(Debug)]
 pub struct Deployment {
     service: Service,
@@ -61,9 +62,10 @@ struct Machine {
     version: Option<String>,
     /// Whether a host's data folder exists.
     has_data: bool,
-    /// Whether the unit file shows that a host completed its setup here, and so once had data.
+    /// Whether the unit file starts the host with `kernel run`. That is only written after the host
+    /// has bootstrapped or joined a cluster, so the machine once had data.
     had_data: bool,
-    /// Whether a host that completed its setup is running.
+    /// Whether the service is active and `had_data` is true.
     is_running: bool,
 }
 
@@ -119,7 +121,8 @@ impl Deployment {
         })
     }
 
-    /// Returns a machine that lost its data, if none has any. Bootstrapping would hide the loss.
+    /// If no machine has data now, returns one that had data before. Bootstrapping a new cluster in
+    /// that situation would hide the loss.
     fn lost(&self) -> Option<&Machine> {
         let mut machines = self.machines.iter();
         let has_data = machines.clone().any(|machine| machine.has_data);
@@ -131,7 +134,7 @@ impl Deployment {
         let machines = || self.machines.iter().enumerate();
         let copies = machines().filter(|(_, machine)| !machine.is_current());
         let mut steps: Vec<_> = copies.map(|(at, _)| (at, Step::Copy)).collect();
-        // Start existing hosts first: joining may need them.
+        // Start the existing hosts first, because a new host can only join a running cluster.
         for (at, machine) in machines().filter(|(_, machine)| machine.has_data) {
             if !machine.is_running {
                 steps.push((at, Step::Start));
@@ -266,7 +269,8 @@ impl Deployment {
         Ok(())
     }
 
-    /// Activates the new version, writes the unit with these `kernel` arguments and restarts it.
+    /// Activates the new version, writes a unit file that runs `kernel` with `arguments`, and
+    /// restarts the service.
     fn install(&self, machine: &Machine, arguments: &str) -> Result<(), Failure> {
         let service = &self.service;
         let (name, data, programs) = (service.name(), service.data(), service.programs());
@@ -301,7 +305,8 @@ impl Deployment {
         format!("cat > {file}.new && mv {file}.new {file}")
     }
 
-    /// Rewrites the unit to use `kernel run`, so that later starts use the existing data folder.
+    /// Rewrites the unit file to use `kernel run` instead of `kernel init` or `kernel join`, so
+    /// that later starts use the existing data folder.
     fn switch_to_run(&self, machine: &Machine) -> Result<(), Failure> {
         let script = format!("{} && systemctl daemon-reload", self.write_unit());
         let unit = self.service.unit("run");
@@ -462,7 +467,7 @@ impl Build {
         let bytes = bytes.map_err(|why| Failure::file("read", &executable, &why))?;
         let mut hasher = blake3::Hasher::new();
         hasher.update(&bytes);
-        // A change of options also requires a restart.
+        // The options are part of the version, so that changing them also restarts the host.
         hasher.update(service.options().as_bytes());
         let hash = hasher.finalize().to_hex();
         Ok(Self {

@@ -79,7 +79,7 @@ impl Failure {
     }
 
     /// Returns the exit status for `cmsl run` and `cmsl sim`. It is never 1, which could be
-    /// mistaken for the program's own status.
+    /// mistaken for the exit status of the program's own `main`.
     pub fn status_of_run(&self) -> u8 {
         match self {
             Self::Usage(_) => STATUS_USAGE,

@@ -36,8 +36,8 @@ pub struct Generated {
     pub origin: Option<Box<Origin>>,
 }
 
-/// Whether generated `lines` use the user's Rust code. Matches fragments, because rustc may quote
-/// only part of a statement.
+/// Whether these lines of generated code call the user's Rust code. Looks for fragments that the
+/// code generator emits for such calls, because rustc may quote only part of a statement.
 fn is_use(lines: &str) -> bool {
     ["embedded(", "external.", "argument_", "ExternResult"]
         .iter()
@@ -63,8 +63,9 @@ impl Origin {
         format!("{}:{}", source.name(), self.sources.position(span))
     }
 
-    /// Renders a rustc error at `line` of the generated code as a diagnostic for the `extern`
-    /// declaration that `texts`, the lines quoted by rustc, refer to.
+    /// Restates a rustc error in generated code as a diagnostic for the program's `extern`
+    /// declaration, and renders it. `line` is the error's line in `src/main.rs`, and `texts` holds
+    /// the lines that rustc quoted. Returns `None` if they refer to no `extern` declaration.
     pub fn blame(&self, line: u32, texts: &str, message: &str) -> Option<String> {
         let mut diagnostic = cmsl_codegen::embedding_mismatch(&self.program, texts, message)?;
         if let Some(span) = self.map.at(line).filter(|_| is_use(texts)) {
@@ -99,8 +100,9 @@ impl Generated {
     }
 }
 
-/// Reports the program's diagnostics, including incompatibilities with the `deployed` schema. Fails
-/// if any is an error.
+/// Checks the program and reports its diagnostics. Fails if any is an error. `deployed` describes
+/// the stored data and the methods of an earlier version of the program; if it is given,
+/// incompatibilities with that version are reported too.
 pub fn check(
     project: &Project,
     deployed: Option<&Schema>,
@@ -114,8 +116,8 @@ pub fn check_edited(project: &Project, texts: &BTreeMap<PathBuf, String>) -> Res
     checked_with(project, None, MessageFormat::Human, texts).map(drop)
 }
 
-/// Returns the generated `src/main.rs`, which excludes the generated tables and the user's Rust
-/// code.
+/// Returns the generated `src/main.rs`. The other files of the crate, such as the user's Rust code,
+/// are omitted.
 pub fn rust_text(project: &Project) -> Result<String, Failure> {
     let mut files = emitted(project)?.files;
     files
@@ -264,7 +266,8 @@ fn report(
     Err(Failure::text())
 }
 
-/// Reads a source file, up to one byte more than the size limit so that the parser detects excess.
+/// Reads a source file. Stops one byte past the size limit, which is enough for the parser to
+/// report that the file is too large.
 pub fn read(path: &Path) -> std::io::Result<Vec<u8>> {
     let limit = cmsl_parser::SOURCE_BYTES_MAX as u64 + 1;
     let mut bytes = Vec::new();

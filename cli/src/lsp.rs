@@ -1,10 +1,10 @@
 //! `cmsl lsp`: the language server.
 //!
-//! One thread reads messages, one analyses programs, and the main thread holds the documents and
-//! answers requests. A request waits briefly for the analysis of the current text. If that is not
-//! ready in time, the request is answered from the previous analysis, with positions adjusted for
-//! the edits made since. Small programs thus get up-to-date answers, and large ones do not stall
-//! the editor.
+//! One thread reads messages, one analyses (parses and type-checks) programs, and the main thread
+//! holds the documents and answers requests. A request waits briefly for the analysis of the
+//! current text. If that is not ready in time, the request is answered from the previous analysis,
+//! with positions adjusted for the edits made since. Small programs thus get up-to-date answers,
+//! and large ones do not stall the editor.
 
 mod analysis;
 mod complete;
@@ -45,7 +45,8 @@ use watch::Files;
 
 /// Time that a request waits for the analysis of the current text.
 const TIMEOUT: Duration = Duration::from_millis(20);
-/// The longer wait that applies if there is no previous analysis or the request cannot use one.
+/// Time that a request waits if there is no previous analysis of its document, or if it cannot use
+/// an outdated one.
 const TIMEOUT_MAX: Duration = Duration::from_secs(10);
 
 /// An event for the main thread.
@@ -120,7 +121,7 @@ struct Server<W> {
     next_look: Instant,
     roots: Vec<Arc<Root>>,
     manifests: Files,
-    /// The generation that `roots` were computed from.
+    /// The value of `generation` that the analysed programs in `roots` reflect.
     analysed: u64,
     waiting: Vec<Waiting>,
     /// The version and diagnostics last published for each file.
@@ -155,7 +156,8 @@ impl<W: Write> Server<W> {
         }
     }
 
-    /// Polls the files that are not open for changes, if a poll is due.
+    /// If a poll is due, checks whether any file that was read from disk has changed, and if so
+    /// requests a new analysis.
     fn look(&mut self, now: Instant) {
         if now < self.next_look {
             return;

@@ -1,5 +1,6 @@
-//! Checks that run before the build, which can take minutes: the program must have a `main`, there
-//! must be enough hosts for its servers, and `--kill leader` needs a replicated server.
+//! Checks that `cmsl run` and `cmsl sim` make before they start a build, which can take minutes.
+//! The program must have a `main`, there must be enough hosts for its servers, and `--kill leader`
+//! needs a replicated server.
 
 use crate::failure::Failure;
 use crate::front::{Generated, Origin, shown};
@@ -27,7 +28,8 @@ pub fn preflight(
         let needed = creation.hosts.and_then(|count| usize::try_from(count).ok());
         needed.is_some_and(|needed| needed > hosts)
     };
-    // Report a creation that is certain to fail, or else the first one that might.
+    // Among the `server` expressions that need more hosts, prefer one that every run evaluates,
+    // which is an error. Otherwise warn about the first.
     let mut short = creations.iter().filter(few);
     let worst = short.clone().find(|creation| creation.is_certain);
     if let Some(creation) = worst.or_else(|| short.next()) {

@@ -26,13 +26,14 @@ pub struct Project {
     pub source: PathBuf,
     /// Absolute path of the Rust file that implements the `extern "rust"` declarations.
     pub extern_file: Option<PathBuf>,
-    /// Absolute path of the deployed program's schema. The file need not exist until it is used.
+    /// Absolute path of the `schema.json` that describes the deployed version of the program, for
+    /// compatibility checks. The file need not exist until it is used.
     pub deployed: Option<PathBuf>,
     /// The Rust crates that the program depends on.
     pub dependencies: BTreeMap<String, Dependency>,
     /// The number of hosts that `cmsl run` starts without `--hosts`.
     pub hosts: u16,
-    /// Whether `cmsl deploy` keeps `main` running.
+    /// Whether `cmsl deploy` also keeps the program's `main` running, in addition to the hosts.
     pub service: bool,
 }
 

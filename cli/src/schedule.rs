@@ -12,7 +12,8 @@ const SECONDS_MAX: f64 = 86_400.0;
 /// The target of a kill or restart.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Target {
-    /// The leader of the first replicated server.
+    /// The host of the leader of the first replicated server. For a restart, the host that was last
+    /// killed as leader.
     Leader,
     /// A host, by name.
     Host(String),
@@ -31,7 +32,7 @@ impl fmt::Display for Target {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TimedTarget {
     pub who: Target,
-    /// The delay from the start of main.
+    /// The delay from the start of the program's `main`.
     pub after: Duration,
 }
 
@@ -75,7 +76,7 @@ pub enum Step {
 }
 
 impl Step {
-    /// Returns the delay from the start of main.
+    /// Returns the delay from the start of the program's `main`.
     pub fn after(&self) -> Duration {
         match self {
             Self::Kill(act) | Self::Restart(act) => act.after,

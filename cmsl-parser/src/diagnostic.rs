@@ -129,8 +129,8 @@ pub fn nearest<'a>(name: &str, candidates: impl IntoIterator<Item = &'a str>) ->
 /// Returns the edit distance, counting a swap of adjacent characters as one edit, or `None` if it
 /// exceeds `limit`.
 ///
-/// One error can trigger thousands of calls, nearly all of which exceed the limit, so the
-/// computation stops at the first row that does.
+/// One error can trigger thousands of calls, and nearly all of them exceed the limit. The
+/// computation therefore stops as soon as a whole row of the distance table exceeds it.
 fn distance(a: &str, b: &str, limit: usize) -> Option<usize> {
     let (a, b) = (a.as_bytes(), b.as_bytes());
     if a.len().abs_diff(b.len()) > limit || a.len().max(b.len()) > NAME_BYTES_MAX {

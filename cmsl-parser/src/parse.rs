@@ -1,13 +1,14 @@
 //! Parses source code into a syntax tree, in four steps:
 //!
-//! 1. [`split`] divides the file into *pieces*, usually one per item.
-//! 2. [`scan`] checks each piece for errors that a grammar reports poorly, limits nesting, and
-//!    strips comments and whitespace.
-//! 3. The grammar `cmsl.pest` parses the stripped text.
-//! 4. [`build`] turns pest's pairs into the tree, and calls [`explain`] to diagnose the text that
-//!    the grammar skipped.
+//! - `split` divides the file into *pieces* that are parsed independently, usually one per
+//!   top-level declaration.
+//! - `scan` checks each piece for errors that a grammar reports poorly, limits nesting, and strips
+//!   comments and whitespace.
+//! - The pest grammar `cmsl.pest` parses the stripped text, and skips invalid parts.
+//! - `build` turns pest's parse tree into the syntax tree, and calls `explain` to diagnose the text
+//!   that the grammar skipped.
 //!
-//! [`again`] runs these steps incrementally for a file that is being edited.
+//! `incremental` runs these steps for a file that is being edited, on the changed pieces only.
 
 mod brackets;
 mod build;

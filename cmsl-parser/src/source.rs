@@ -1,8 +1,8 @@
 //! The source files of one compilation, and spans that point into them.
 //!
 //! Adding a file never fails. If it is too large, is not UTF-8 or contains NUL bytes, the problem
-//! is recorded as `InvalidText` and reported when the file is parsed. A byte order mark is removed, and
-//! offsets count from the first byte after it.
+//! is recorded as `InvalidText` and reported when the file is parsed. A byte order mark is removed,
+//! and offsets count from the first byte after it.
 
 use std::fmt;
 use std::ops::Range;
@@ -217,7 +217,7 @@ impl Sources {
     }
 
     /// Appends a newline and `text` to a file, and returns the offset at which `text` starts. The
-    /// line table is not updated.
+    /// line table is not updated, so line and column numbers are not valid for the appended text.
     pub(crate) fn append(&mut self, file: FileId, text: &str) -> usize {
         let Some(source) = self.files.get_mut(file.index()) else {
             return 0;

@@ -74,7 +74,8 @@ pub struct Activity {
 }
 
 impl Activity {
-    /// Records that another `cmsl` holds the build lock. Returns whether the wait has just begun.
+    /// Records that another `cmsl` process is building and holds the lock on the shared target
+    /// folder. Returns whether the wait has just begun.
     pub fn wait_for_lock(&mut self) -> bool {
         std::mem::replace(&mut self.phase, Phase::WaitingForCmsl) != Phase::WaitingForCmsl
     }

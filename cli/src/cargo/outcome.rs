@@ -116,7 +116,8 @@ impl Outcome {
             return;
         }
         let rendered = text(message, "rendered").to_owned();
-        // Only an error without a source location can be about the machine.
+        // A missing resource, such as disk space, is only reported by errors without a source
+        // location. Other errors could match by quoting the user's code.
         if list(message, "spans").next().is_none()
             && let Some(lack) = lack(&rendered)
         {
@@ -124,7 +125,8 @@ impl Outcome {
             return;
         }
         let name = text(target, "name");
-        // The generated crate is the only `bin` target, so this is one of the user's dependencies.
+        // The generated crate is the only `bin` target, so any other target except the runtime is
+        // one of the user's dependencies.
         if !target.is_null() && !is_kind(target, "bin") && name != RUNTIME {
             self.user_errors.push(rendered);
             self.broken.insert(name.to_owned());

@@ -13,12 +13,13 @@ pub const TICK: Duration = Duration::from_millis(200);
 /// Interval between progress lines if stderr is not a terminal.
 const LINE_EVERY: Duration = Duration::from_secs(15);
 
-/// The progress display of one build, including its wait for the build lock.
+/// The progress display of one build, including any wait for another `cmsl` process to finish its
+/// own build and release the build lock.
 pub struct Progress {
     pub(super) activity: Activity,
     bar: ProgressBar,
     started: Instant,
-    /// The time of the last plain line.
+    /// The time at which the last plain line was printed.
     told: Instant,
     /// Whether a `building` line was printed, which calls for a summary at the end.
     has_begun: bool,

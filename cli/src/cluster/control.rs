@@ -1,8 +1,8 @@
-//! The control socket, through which main can kill or restart a host of its own run to demonstrate
-//! fault tolerance.
+//! The control socket of `cmsl run`. Through it, the process that runs the program's `main` can
+//! kill or restart a host of its own local cluster, to demonstrate fault tolerance.
 //!
 //! A request is one line over loopback TCP: `TOKEN kill HOST` or `TOKEN restart HOST`. The token is
-//! a random secret that only main receives.
+//! a random secret that only that process receives.
 
 use crate::schedule::{Step, Target, TimedTarget};
 use std::fs::File;

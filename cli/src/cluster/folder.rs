@@ -1,4 +1,5 @@
-//! The folder of a run, which holds the logs, the data and the executable.
+//! The folder of one `cmsl run`, which holds the executable and each host's log file and data
+//! folder.
 
 use crate::failure::Failure;
 use crate::say;
@@ -6,7 +7,8 @@ use std::fs::{self, File, TryLockError};
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
-/// The folder of a run. A temporary folder is removed on drop, unless the run failed.
+/// The folder of a run. A temporary folder is removed on drop, unless the run failed or `--keep`
+/// was given.
 #[derive(Debug)]
 pub struct Folder {
     path: PathBuf,

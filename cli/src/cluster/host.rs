@@ -1,4 +1,5 @@
-//! Starts, kills, restarts and stops the kernel process of one host.
+//! Starts, kills, restarts and stops the kernel process of one host in the local cluster of `cmsl
+//! run`.
 
 use crate::failure::Failure;
 use std::ffi::OsStr;
@@ -38,15 +39,17 @@ impl Host {
         }
     }
 
-    /// Whether the host's data comes from release 0.1.0, which did not record its classes. Such
-    /// data has a `cluster` file in the old format, or a `classes` file added by an earlier start.
+    /// Whether the host's data comes from release 0.1.0, which did not record the layout of its
+    /// classes. Such data has a `cluster` file in the old format or, if a newer release has already
+    /// opened it, a `classes` file.
     fn has_legacy_data(&self) -> bool {
         let whose = fs::read_to_string(self.data.join("cluster")).unwrap_or_default();
         whose.starts_with("cluster ") || self.data.join("classes").exists()
     }
 
-    /// Passes `schema` to the kernel as `--written-by` if the data is from release 0.1.0. Returns
-    /// whether it is.
+    /// If the host's data is from release 0.1.0, arranges to start the kernel with `--written-by
+    /// schema`, where `schema` is a file that describes the classes in that data. Returns whether
+    /// the data is from that release.
     pub fn was_written_by(&mut self, schema: &Path) -> bool {
         let is_asked = self.has_legacy_data();
         self.written_by = is_asked.then(|| schema.to_owned());

@@ -1,4 +1,5 @@
-//! The lifeline: a connection that main holds and that closes when `cmsl run` exits for any reason.
+//! The lifeline: a TCP connection from main (the process that runs the program's `main`) to `cmsl
+//! run`. It closes when `cmsl run` exits for any reason, and main then exits too.
 //!
 //! Kernels watch their stdin for the same purpose, but main's stdin belongs to the user.
 

@@ -1,4 +1,6 @@
-//! Runs main, and handles signals and the requested kills and restarts until it exits.
+//! Starts main, the process that runs the program's `main` function, on the local cluster of `cmsl
+//! run`. Until main exits, handles signals, and kills and restarts hosts as requested by `--kill`,
+//! `--restart` or main itself.
 
 use super::{Cluster, control, lifeline};
 use crate::failure::{Failure, STATUS_ENVIRONMENT};
@@ -20,7 +22,7 @@ use std::time::{Duration, Instant};
 const POLL_INTERVAL_MAX: Duration = Duration::from_millis(500);
 /// Polling interval while `--kill leader` waits for a leader.
 const LEADER_POLL: Duration = Duration::from_millis(20);
-/// Time limit for that wait.
+/// Time after which `--kill leader` stops waiting for a leader.
 const LEADER_WITHIN: Duration = Duration::from_secs(20);
 /// Time limit for main to exit after a signal.
 const MAIN_ENDS_WITHIN: Duration = Duration::from_secs(10);
@@ -165,7 +167,8 @@ impl Supervisor {
         let next = self.steps.front().map(|step| self.started + step.after());
         let until = next.map(|at| at.saturating_duration_since(Instant::now()));
         match until {
-            // An overdue step is waiting for a leader to be elected.
+            // A scheduled step can only be overdue if it is a `--kill leader` that is waiting for a
+            // leader to be elected.
             Some(Duration::ZERO) => LEADER_POLL,
             Some(until) => until.min(POLL_INTERVAL_MAX),
             None => POLL_INTERVAL_MAX,
@@ -201,8 +204,8 @@ impl Supervisor {
         Ok(())
     }
 
-    /// Kills the host that `act` refers to. Returns false if it must be retried because there is no
-    /// leader yet.
+    /// Kills the host that `act` refers to. Returns false if the kill must be retried because there
+    /// is no leader yet.
     fn kill(&mut self, act: &TimedTarget) -> bool {
         let leader = match &act.who {
             Target::Host(_) => None,

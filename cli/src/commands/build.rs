@@ -1,4 +1,5 @@
-//! `cmsl build`: builds one executable that serves both as main and as the kernel of a host.
+//! `cmsl build`: builds one executable, which can either run the program's `main` or act as the
+//! kernel of a host.
 
 use crate::args::Build;
 use crate::build;
@@ -44,8 +45,8 @@ pub fn build(arguments: &Build) -> Result<(), Failure> {
     write_schema(&generated, &project, &output.with_file_name(SCHEMA))
 }
 
-/// Writes the program's schema to `path`, for `cmsl check --against`. Never overwrites the schema
-/// of the deployed program or a file that is not a schema.
+/// Writes the program's schema to `path`, for `cmsl check --against`. Warns instead of overwriting
+/// a file that is not a schema, or the different schema that `deployed` in `cmsl.toml` refers to.
 fn write_schema(generated: &Generated, project: &Project, path: &Path) -> Result<(), Failure> {
     let Some(origin) = &generated.origin else {
         return Ok(());

@@ -67,7 +67,8 @@ fn write(arguments: &Deploy, image: &str) -> Result<(), Failure> {
     let most = needs.iter().copied().max().unwrap_or_default();
     let needed = u16::try_from(most).unwrap_or(HOSTS_MAX).max(HOSTS_MIN);
     let hosts = arguments.hosts.unwrap_or(needed);
-    // Let only as many hosts stop at once as the smallest replicated server survives.
+    // Limit the hosts that may be stopped at once to the number of failures that the smallest
+    // replicated server survives, but allow at least one.
     let fewest = needs.iter().copied().filter(|count| *count > 1).min();
     let fewest = fewest.unwrap_or(HOSTS_MIN.into()).min(hosts.into());
     let manifest = Manifest {
@@ -80,7 +81,8 @@ fn write(arguments: &Deploy, image: &str) -> Result<(), Failure> {
     say::print(&manifest.text())
 }
 
-/// Returns the program's name and the host count of each server for which it is statically known.
+/// Returns the program's name, and the number of hosts that each `server` expression needs.
+/// Expressions for which that number is not known at compile time are omitted.
 fn hosts_needed(file: &Path) -> Result<(String, Vec<u32>), Failure> {
     let project = Project::open(file)?;
     let generated = front::compile(&project, &Cache::open()?.runtime()?)?;

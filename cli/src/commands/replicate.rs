@@ -39,7 +39,8 @@ pub fn replicate(arguments: &Replicate) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Returns the server properties as source code, to follow the class name.
+/// Returns the options as CMSL source code to put after `server CLASS`, such as `tolerance (1)
+/// model crash`.
 fn properties(arguments: &Replicate) -> String {
     let mut parts = vec![format!("tolerance ({})", arguments.tolerance)];
     parts.push(format!("model {}", arguments.model));

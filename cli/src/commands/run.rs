@@ -14,7 +14,8 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-/// Builds and runs the program. Returns main's exit status, or that of a failure outside main.
+/// Builds and runs the program. Returns the exit status of its `main` or, if something else fails,
+/// such as the build, the status for that failure.
 pub fn run(arguments: &Run) -> ExitCode {
     match attempt(arguments) {
         Ok(status) => exit(status),

@@ -1,4 +1,9 @@
-//! `cmsl sim`: runs a program in the simulator.
+//! `cmsl sim`: runs a program in the deterministic simulator, which injects faults.
+//!
+//! The simulator is built into the program's executable and runs as a child process. It reports a
+//! *violation* if a replica diverges or `main` does not finish successfully. This module then
+//! *shrinks* the run's faults to those needed to reproduce the violation, and writes a diagram of
+//! the run.
 
 mod replay;
 mod shrink;
@@ -53,7 +58,8 @@ fn attempt(arguments: &Sim) -> Result<u8, Failure> {
     let faults = &runs.plan.faults;
     let run = runs.run(faults, arguments.picture.as_deref(), true)?;
     if run.status == FOUND && run.found.is_some() {
-        // A replayed list with at most one fault needs no shrinking.
+        // Skip shrinking if the faults were not chosen at random (`--replay` or `--faults none`)
+        // and there is at most one.
         let is_small = faults != "all" && run.faults.len() < 2;
         let needed = if is_small {
             faults.clone()
@@ -198,7 +204,7 @@ impl Run {
     }
 }
 
-/// Formats a recording as the value of `--outside`.
+/// Formats an external address and the file that replaces it as the value of `--outside`.
 fn words_of(recording: &Recording) -> String {
     format!("{}={}", recording.address, recording.file.display())
 }

@@ -1,4 +1,5 @@
-//! The parts of a cluster's status that a deployment depends on.
+//! Reads a cluster's status during `cmsl deploy`, to find out which hosts exist and whether a host
+//! can be stopped safely for an upgrade.
 
 use serde_json::Value;
 
@@ -34,8 +35,8 @@ impl Health {
         alive == Some(&Value::Bool(true))
     }
 
-    /// Returns the reason why `host` must not stop now: a replicated server would become
-    /// unavailable.
+    /// If stopping `host` now would make a replicated server unavailable, returns a message that
+    /// explains why.
     pub fn needs(&self, host: &str) -> Option<String> {
         if !self.is_alive(host) {
             return None;

@@ -57,7 +57,8 @@ impl Service {
         }
     }
 
-    /// Returns the extra options, which are part of the deployed version.
+    /// Returns the hosts' extra command-line options. They are hashed together with the executable
+    /// to identify the deployed version.
     pub fn options(&self) -> &str {
         &self.options
     }

@@ -68,7 +68,8 @@ fn span(sources: &Sources, span: Span, label: &str, is_primary: bool) -> Value {
     })
 }
 
-/// Returns the effects of one function, method or constructor.
+/// Returns the effects of one function, method or constructor, such as whether it writes state,
+/// calls servers or reads the time. This is the output of `cmsl check --effects`.
 pub fn effects(sources: &Sources, row: &EffectRow) -> Value {
     let effects = row.effects;
     let position = sources.position(row.span);
@@ -95,7 +96,8 @@ pub fn effects(sources: &Sources, row: &EffectRow) -> Value {
     })
 }
 
-/// Returns the report on a loop that calls servers: whether it is parallel, and if not, why.
+/// Returns the report on a loop that calls servers: whether its calls are sent in parallel, and if
+/// not, why.
 pub fn server_loop(sources: &Sources, item: &ServerLoop) -> Value {
     let obstacle = item.obstacle.as_ref();
     json!({

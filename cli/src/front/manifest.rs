@@ -4,9 +4,9 @@ use crate::project::Project;
 use std::path::Path;
 use toml::{Table, Value};
 
-/// The two build profiles. Line tables suffice for source locations in messages. Overflow checks
-/// stay on even where the compiler emits none, because a replica with wrong state is worse than a
-/// stopped one.
+/// The two build profiles. Line tables are enough debug information to show source locations.
+/// Release builds keep Rust's overflow checks, for arithmetic that the CMSL compiler does not check
+/// itself, because a replica with wrong state is worse than a stopped one.
 const PROFILES: &str = "\
 [profile.dev]
 opt-level = 1
@@ -37,9 +37,10 @@ fn package_name(program: &str) -> String {
     }
 }
 
-/// Returns a package version that is unique to the program's source path, for two reasons. A lock
-/// file distinguishes the program from a path dependency with the same name only by version. And
-/// cargo would otherwise confuse programs with the same name in the shared target folder.
+/// Returns a package version that is unique to the program's source path, for two reasons. First,
+/// if the program has a path dependency with the same name, the lock file can only tell them apart
+/// by version. Second, cargo would otherwise confuse programs with the same name in the shared
+/// target folder.
 fn version(source: &Path) -> String {
     format!("0.0.0-cmsl+{}", crate::cache::identity(source))
 }

@@ -1,8 +1,12 @@
-//! Derives the schema of a program, and compares a program with the schema of the deployed one.
+//! Checks whether an edited program can replace the deployed one: whether it can read the stored
+//! data, and whether client programs that are still running can call it.
 //!
-//! The compatibility rules that hosts apply are in the runtime's `schema` module; this module turns
-//! their results into diagnostics. Classes are compared by stored name, which a rename with `was`
-//! preserves.
+//! The deployed program is known only by its *schema*, a description of its classes, methods and
+//! enumerations that `cmsl build` writes to `schema.json`. The compatibility rules that hosts apply
+//! are in the runtime's `schema` module; this module turns their results into diagnostics.
+//!
+//! Classes are matched by *stored name*, the name in stored data and in messages. It is the class's
+//! oldest name, so it does not change when a class is renamed with `class new_name was old_name`.
 
 mod attributes;
 mod calls;
@@ -15,7 +19,8 @@ use cmsl_parser::Diagnostic;
 use cmsl_runtime::schema::{Attribute, Class, Enumeration, Invariant, Method, Schema};
 use deployed::Compared;
 
-/// Returns the schema of a program: its classes, calls and enumerations, as in `schema.json`.
+/// Returns the schema of a program: its classes, with their attributes, methods and constructors,
+/// and its enumerations.
 pub fn schema(program: &Program) -> Schema {
     let storable = program.storable_classes();
     let classes = program.own_classes().map(|id| {

@@ -1,6 +1,7 @@
-//! Analyses the open documents on a worker thread.
+//! Analyses (parses and type-checks) the editor's open documents on a worker thread of the language
+//! server.
 //!
-//! Each change produces a snapshot of the documents. The worker takes the newest snapshot and
+//! Each change produces a `Snapshot` of the documents. The worker takes the newest snapshot and
 //! incrementally reanalyses the programs whose files changed. A document is analysed as part of its
 //! project if the project's main file imports it, and as a program of its own otherwise. Snapshots
 //! share the document texts instead of copying them.
@@ -91,7 +92,9 @@ impl Root {
         source_text(&self.file_of(span)?.text).get(self.range(span)?)
     }
 
-    /// Returns the span positions that correspond to a byte offset in a file.
+    /// Converts a byte offset in a file's text to the offsets that spans use. The two differ
+    /// because the incremental parser keeps the spans of unchanged declarations when they move.
+    /// There are two results at the boundary between two declarations.
     pub fn places(&self, file: FileId, offset: usize) -> impl Iterator<Item = u32> + '_ {
         let file = self.files.get(&file).into_iter();
         file.flat_map(move |file| file.map.to_source(offset))
@@ -178,7 +181,8 @@ fn all(
             Some(root) => Arc::clone(root),
             None => Arc::new(analyse((path, deployed), snapshot, programs)),
         };
-        // A root that this program imports is part of it, not a separate program.
+        // If this program imports a file that was analysed as a program of its own, discard that
+        // separate analysis.
         roots.retain(|other| root.file(&other.path).is_none());
         roots.push(root);
     }
@@ -186,10 +190,11 @@ fn all(
     roots
 }
 
-/// The paths of a project's main file and of its deployed schema.
+/// The path of a project's main file, and the path of the `schema.json` that describes its deployed
+/// version, if `cmsl.toml` names one.
 type Main = (PathBuf, Option<PathBuf>);
 
-/// Returns those paths for the project that contains `path`.
+/// Returns the `Main` paths of the project that contains `path`.
 fn main_of(path: &Path, manifests: &mut Files) -> Option<Main> {
     let mut folders = path.ancestors().skip(1);
     let folder = folders.find(|folder| manifests.note(&folder.join(MANIFEST)))?;
@@ -224,7 +229,8 @@ fn analyse(
     diagnostics.append(&mut analysis.diagnostics);
     if let Some(deployed) = deployed {
         unopened.note(deployed);
-        // The comparison needs an error-free program. `cmsl check` reports an unreadable schema.
+        // The comparison with the deployed version needs an error-free program. An unreadable
+        // schema is ignored here; `cmsl check` reports it.
         if !diagnostics.iter().any(Diagnostic::is_error)
             && let Ok(deployed) = Schema::open(deployed)
         {

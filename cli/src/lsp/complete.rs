@@ -1,4 +1,5 @@
-//! Code completion.
+//! Code completion for the language server. The tokens before the cursor determine what is
+//! proposed: members, classes, the properties of a `server` expression, or all names in scope.
 
 use super::editor::{Editor, Markup};
 use super::place::{Place, word};
@@ -207,9 +208,10 @@ fn is_visible(scope: &Scope<'_>, entity: Entity) -> bool {
     module_of(scope.program, entity).is_some_and(|module| scope.modules.contains(&module))
 }
 
-/// The part of a server's property list that the cursor is in.
+/// The part of a `server` expression that the cursor is in. In `server C tolerance (1) model
+/// crash`, the clauses after the class name are the *properties*.
 enum Property {
-    /// A property name. Holds the words that are already present.
+    /// The position of a property name. Holds the words that already follow the class name.
     Any(Vec<String>),
     /// After `model`.
     Model,
@@ -217,7 +219,8 @@ enum Property {
     Protocol,
 }
 
-/// Returns the expected part if the tokens end in the property list of a `server C` expression.
+/// Returns the kind of word that is expected next, if the tokens end among the properties of a
+/// `server C` expression.
 fn property(tokens: &[Token<'_>]) -> Option<Property> {
     let start = tokens.iter().rposition(|token| token.text == "server")?;
     let mut rest = tokens.get(start + 1..)?;

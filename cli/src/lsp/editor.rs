@@ -34,7 +34,7 @@ pub struct Editor {
     pub has_action_edits: bool,
     /// Whether diagnostics may have related locations.
     pub has_related_places: bool,
-    /// Whether the server can register for file change notifications.
+    /// Whether the language server can register for file change notifications.
     pub watches_files: bool,
 }
 
@@ -72,7 +72,7 @@ impl Editor {
         }
     }
 
-    /// Returns the response to `initialize`: the server's capabilities for this editor.
+    /// Returns the response to `initialize`: the language server's capabilities for this editor.
     pub fn capabilities(&self) -> Value {
         let rename = match self.prepares_rename {
             true => json!({ "prepareProvider": true }),

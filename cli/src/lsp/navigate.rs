@@ -1,4 +1,5 @@
-//! The hover, definition and references requests.
+//! The language server's hover, definition and references requests. Each starts from the name at
+//! the cursor and the *entity* that it refers to, such as a class, method or variable.
 
 use super::documents::uri;
 use super::editor::Markup;
@@ -12,7 +13,8 @@ use std::path::PathBuf;
 /// The result of a request: a JSON value, or an error code and message.
 pub type Answer = Result<Value, (i32, String)>;
 
-/// Returns the declaration, doc comment and effects of the name at `place`.
+/// Returns the hover text for the name at `place`: its declaration, its doc comment and, for a
+/// function, its effects, such as writing state or calling servers.
 pub fn hover(world: World<'_>, place: &Place<'_>) -> Value {
     let Some((entity, span)) = place.name() else {
         return Value::Null;
@@ -37,7 +39,8 @@ pub fn hover(world: World<'_>, place: &Place<'_>) -> Value {
     })
 }
 
-/// Returns the declaration of the name at `place` or, on the declaration itself, its definition.
+/// Returns the location of the declaration of the name at `place`. If `place` is that declaration,
+/// returns the location of the separate definition with the body, if there is one.
 pub fn definition(world: World<'_>, place: &Place<'_>) -> Value {
     let Some((entity, span)) = place.name() else {
         return Value::Null;

@@ -1,4 +1,8 @@
 //! Maps positions between the current text of a document and the text that was last analysed.
+//!
+//! The user may have typed since the last analysis, so the language server often answers from an
+//! outdated one. Spans refer to the analysed text, and LSP positions to the current text. An
+//! *entity* is anything that a name can refer to, such as a class, method or variable.
 
 use super::analysis::Root;
 use super::documents::{Documents, uri};

@@ -1,5 +1,5 @@
-//! The few Language Server Protocol structures that the server parses. Outgoing messages are built
-//! as JSON where they are needed.
+//! The few Language Server Protocol structures that the language server parses. Outgoing messages
+//! are built as JSON where they are needed.
 //!
 //! Names and fields follow version 3.17 of the protocol.
 

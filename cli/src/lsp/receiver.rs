@@ -1,5 +1,9 @@
-//! Resolves the expression before `->`, `.` or `::` in incomplete source code to its type, or to a
-//! class, enumeration or module.
+//! Resolves the expression before `->`, `.` or `::` in incomplete source code, so that completion
+//! can list its members. The result is the expression's type, or the class, enumeration or module
+//! that it names.
+//!
+//! An *item* is a declaration at the top level of a file or module. An *entity* is anything that a
+//! name can refer to.
 
 use super::place::Place;
 use super::tokens::{Token, closes_block, opener};
@@ -14,7 +18,8 @@ pub struct Scope<'p> {
     pub program: &'p Program,
     /// The class whose members are visible without qualification.
     pub class: Option<ClassId>,
-    /// The enclosing modules, innermost first, each followed by the modules that are opened in it.
+    /// The enclosing modules, innermost first, each followed by the modules that it opens with
+    /// `using`.
     pub modules: Vec<ModuleId>,
     /// The visible local variables, innermost first.
     pub variables: Vec<&'p Variable>,

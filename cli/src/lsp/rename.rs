@@ -1,4 +1,6 @@
-//! The rename request. A rename is rejected if it would change the meaning of the program.
+//! The language server's rename request. It renames an *entity*: the class, method, variable or
+//! other declaration that the name at the cursor refers to. A rename is rejected if it would change
+//! the meaning of the program.
 
 use super::analysis::Root;
 use super::navigate::Answer;
@@ -46,7 +48,8 @@ pub fn rename(world: World<'_>, place: &Place<'_>, new_name: &str) -> Answer {
             let Some(file) = root.file_of(span) else {
                 continue;
             };
-            // A parameter may have different names in the declaration and the definition.
+            // Skip a use that is spelled differently. A parameter may have different names in a
+            // function's declaration and in its definition.
             if root.text(span) != old {
                 continue;
             }
@@ -95,7 +98,8 @@ fn clash(world: World<'_>, root: &Root, places: &Places, new_name: &str) -> Opti
     } else if errors(&version.form) > errors(&root.diagnostics) {
         return Some(format!("renaming to `{new_name}` would cause an error"));
     }
-    // All renamed occurrences must resolve to one entity, and no other occurrence may.
+    // All renamed occurrences must resolve to the same entity, and no other occurrence of the new
+    // name may resolve to it.
     let mut meant = None;
     let mut count = 0;
     let mut texts = BTreeMap::new();

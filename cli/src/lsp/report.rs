@@ -1,4 +1,5 @@
-//! Diagnostics and code actions.
+//! Converts the compiler's diagnostics to LSP, and provides the only code action, which turns a
+//! `new` expression into a replicated `server`.
 
 use super::analysis::Root;
 use super::documents::uri;

@@ -23,7 +23,7 @@ const KNOWN: [&str; 8] = [
     "textDocument/rename",
 ];
 
-/// Whether the server supports `method`.
+/// Whether the language server supports `method`.
 pub fn is_known(method: &str) -> bool {
     KNOWN.contains(&method)
 }

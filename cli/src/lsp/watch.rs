@@ -1,8 +1,8 @@
-//! Detects changes made outside the editor, for example by a checkout.
+//! Detects changes to files that are made outside the editor, for example by a checkout.
 //!
 //! Editors that can watch files are asked to report changes, which then take effect immediately.
-//! Some editors do not watch files, or report only their own saves, so the server also polls the
-//! files that it has read.
+//! Some editors do not watch files, or report only their own saves, so the language server also
+//! polls the files that it has read.
 
 use serde_json::{Value, json};
 use std::collections::BTreeMap;

@@ -38,9 +38,10 @@ pub struct Settings {
     /// The Rust file that implements the `extern "rust"` declarations, relative to the project
     /// folder.
     pub extern_file: Option<String>,
-    /// The schema of the deployed program, relative to the project folder.
+    /// The `schema.json` that describes the deployed version of the program, relative to the
+    /// project folder.
     pub deployed: Option<String>,
-    /// Whether `cmsl deploy` keeps `main` running.
+    /// Whether `cmsl deploy` also keeps the program's `main` running, in addition to the hosts.
     pub service: bool,
     /// The Rust crates that the program depends on.
     pub dependencies: BTreeMap<String, Dependency>,

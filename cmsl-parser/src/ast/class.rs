@@ -10,7 +10,8 @@ pub struct Class {
     /// Span of the `server` keyword before `class`, if present.
     pub server: Option<Span>,
     pub name: Name,
-    /// Former names (`was plot`), oldest last.
+    /// Former names of the class, oldest last, as in `class track was plot`. They let the program
+    /// read objects that were stored before a rename.
     pub was: Vec<FormerName>,
     /// The base class.
     pub base: Option<Path>,
@@ -68,10 +69,11 @@ pub struct Field {
     pub keyword: FieldKeyword,
     /// The type, names and initial values. Never `const`.
     pub variables: Variables,
-    /// Former names (`was pence`) under which stored state may hold the field. Only allowed with a
-    /// single declarator.
+    /// Former names under which stored state may hold the field, as in `attribute int cents was
+    /// pence;`. Only allowed if the declaration has a single field.
     pub was: Vec<Name>,
-    /// The inverse relation, as `class::attribute`. Only allowed with a single declarator.
+    /// The relation in the other class that points back to this one, as `class::attribute`. Only
+    /// allowed if the declaration has a single field.
     pub inverse: Option<Path>,
 }
 

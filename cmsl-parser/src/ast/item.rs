@@ -1,4 +1,4 @@
-//! Files and top-level items.
+//! Files and items. An *item* is a declaration at the top level of a file or in a module.
 
 use std::sync::Arc;
 
@@ -94,7 +94,8 @@ pub struct Using {
 #[derive(Debug, Clone)]
 pub struct Module {
     pub name: Name,
-    /// Former names (`was sky`), oldest last.
+    /// Former names of the module, oldest last, as in `module airspace was sky`. They let the
+    /// program read objects that were stored before a rename.
     pub was: Vec<FormerName>,
     pub items: Vec<Arc<Item>>,
 }

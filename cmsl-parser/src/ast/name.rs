@@ -56,11 +56,12 @@ impl fmt::Display for Path {
     }
 }
 
-/// A name listed after `was` in a class or module declaration.
+/// A name that a class or module had in an earlier version of the program. It is listed after `was`
+/// in the declaration.
 #[derive(Debug, Clone)]
 pub struct FormerName {
-    /// Whether the path is resolved from the root, which is the case if it begins with `::` or has
-    /// a qualifier.
+    /// Whether the path is resolved from the top level of the program instead of the enclosing
+    /// module. That is the case if it begins with `::` or has a qualifier.
     pub is_absolute: bool,
     /// The name, without a leading `::`.
     pub path: Path,

@@ -21,7 +21,8 @@ pub struct Server {
     pub arguments: Vec<Expr>,
     /// The number of servers, if an array is created.
     pub size: Option<Expr>,
-    /// The properties as written, which may include duplicates.
+    /// The clauses that configure the server, such as `tolerance (1)`. They are kept as written,
+    /// and may include duplicates.
     pub properties: Vec<Property>,
 }
 

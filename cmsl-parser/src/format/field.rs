@@ -72,7 +72,8 @@ fn word(member: &Member, names: &Names<'_>) -> Option<&'static str> {
     }
 }
 
-/// Whether a type refers to objects, or `None` if that cannot be determined.
+/// Whether a type refers to objects, or `None` if that cannot be determined. `typedefs` is the
+/// number of typedefs that may still be followed.
 fn refers(ty: &Type, names: &Names<'_>, typedefs: usize) -> Option<bool> {
     match &ty.kind {
         TypeKind::Set(element) | TypeKind::Bag(element) | TypeKind::List(element) => {

@@ -1,4 +1,7 @@
-//! Builds the output lines: wraps long lines and aligns trailing comments.
+//! Builds the formatter's output lines: wraps long lines and aligns trailing comments.
+//!
+//! A line consists of *pieces*, each a token or a comment. Every possible line break has a cost,
+//! which grows with the bracket depth, and a long line is wrapped at the cheapest one.
 
 use super::LINE_COLUMNS;
 use super::marks::Mark;
@@ -184,6 +187,7 @@ fn fitting(pieces: &[Piece<'_>], indent: usize) -> usize {
 }
 
 /// Returns the cost of a line break between two pieces, or `None` if no break is allowed there.
+/// `depth` is the number of open brackets, each of which adds 10 to the cost.
 fn cost(before: &Piece<'_>, piece: &Piece<'_>, depth: usize) -> Option<usize> {
     let class = match (before.text, before.mark, piece.text, piece.mark) {
         // Breaking after an inline comment would turn it into a trailing comment.

@@ -1,5 +1,6 @@
 //! Marks tokens with their grammatical role, such as the `<` that opens type arguments or the `:`
-//! that ends a label.
+//! that ends a label. The formatter needs these marks where the text of a token does not determine
+//! its layout.
 
 use std::collections::BTreeMap;
 
@@ -19,15 +20,17 @@ pub(super) enum Mark {
     Generic,
     /// The `)` of a cast.
     CastEnd,
-    /// `case` or `default`. `LabelEnd` marks the `:` that follows.
+    /// `case` or `default`.
     Label,
+    /// The `:` that ends a `case` or `default` label.
     LabelEnd,
-    /// `public` or `private`. `AccessEnd` marks the `:` that follows.
+    /// `public` or `private`.
     Access,
+    /// The `:` after `public` or `private`.
     AccessEnd,
     /// `pre` or `post`.
     Contract,
-    /// The name of a server property.
+    /// The name of a property in a `server` expression, such as `tolerance`.
     Property,
     /// The `{` of a statement block.
     Block,

@@ -3,7 +3,8 @@
 use super::marks::Mark;
 use crate::parse::would_join;
 
-/// A token or comment on an output line, with its mark.
+/// A token or comment on an output line. `mark` is its grammatical role, if that affects the
+/// layout.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Piece<'a> {
     pub text: &'a str,

@@ -1,4 +1,8 @@
 //! The formatter's main pass over the tokens, which decides on line ends and indentation.
+//!
+//! Tokens and comments are buffered as *pieces* until the end of a *logical line*, such as a
+//! statement. A logical line takes several output lines if it is too long or a comment interrupts
+//! it.
 
 use super::LINE_COLUMNS;
 use super::lines::{Lines, text_of};
@@ -34,7 +38,8 @@ pub(super) struct Walk<'a> {
     brackets: usize,
     outer_brackets: Vec<usize>,
     braces: Vec<Braces>,
-    /// Index of the first token after the statements that share a line with their label.
+    /// Index of the first token after the statements that share a line with their `case` label. The
+    /// line does not end before that token.
     shared_line: usize,
     /// Whether the current line is a `pre` or `post` clause.
     in_contract: bool,

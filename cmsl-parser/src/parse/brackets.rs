@@ -1,4 +1,4 @@
-//! Bracket matching.
+//! Bracket matching, for the passes that split and scan a file before the grammar parses it.
 //!
 //! In balanced code, a closing bracket matches the innermost open one. If a brace is missing, that
 //! rule only detects the problem at the end of the file. A reader finds it sooner by looking at the

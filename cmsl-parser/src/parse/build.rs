@@ -1,8 +1,12 @@
-//! Builds the syntax tree from pest's pairs.
+//! Builds the syntax tree from pest's *pairs*, each of which is one match of a grammar rule.
 //!
 //! The grammar fixes the order of the pairs, and [`Parts`] reads them in that order. The builder
 //! also checks the rules that the grammar cannot express, for example that a number is in range and
 //! that `invoke` is followed by a method call.
+//!
+//! The builder handles one *piece* of a file, usually a single top-level declaration. Before the
+//! grammar runs, the *scanner* (see `scan`) has reported lexical errors and unmatched brackets in
+//! the piece, and has removed its comments and whitespace.
 
 mod class;
 mod damage;
@@ -38,7 +42,7 @@ pub(super) struct Builder<'a> {
     text: &'a str,
     /// Offset of the piece in `text`.
     start: usize,
-    /// The text that the grammar parsed.
+    /// The text that the grammar parsed: the piece without comments and unneeded whitespace.
     squeezed: &'a Squeezed,
     comments: Vec<Comment>,
     diagnostics: Vec<Diagnostic>,
@@ -47,8 +51,9 @@ pub(super) struct Builder<'a> {
     /// Sorted, disjoint ranges affected by scanner errors. Further errors in them are suppressed.
     damage: Vec<Span>,
     names: &'a mut Names,
-    /// Whether earlier pieces have already reached the diagnostic limit. If so, skipped text gets a
-    /// generic message, which is cheaper than a diagnosis.
+    /// Whether earlier pieces have already produced `DIAGNOSTICS_MAX` diagnostics. If so, invalid
+    /// text that the grammar skipped gets a generic message, which saves parsing it again to find
+    /// the cause.
     pub(super) is_over_error_limit: bool,
 }
 
@@ -84,8 +89,8 @@ impl<'a> Builder<'a> {
             .map_or_else(Vec::new, |file| self.items(file.parts()))
     }
 
-    /// Reports that the grammar rejected the whole piece. Because of the recovery rules, this only
-    /// happens when the stack is too small.
+    /// Reports that the grammar rejected the whole piece. The grammar normally skips invalid text,
+    /// so this only happens when the stack is too small.
     pub(super) fn refused(&mut self, error: &pest::error::Error<Rule>) {
         let message = format!("cannot parse the file: {}", error.variant.message());
         let span = super::span(self.file, 0, 0);

@@ -1,8 +1,8 @@
 //! Diagnoses text that the grammar skipped during error recovery.
 //!
-//! The text is parsed again with the strict rule for its context, while pest records what it tried
-//! at the furthest position reached. The message is built from the tokens that were expected there
-//! and the token that was found.
+//! Such a *region* is parsed again with one of the grammar's `strict_…` rules, which fail instead
+//! of skipping it. pest records what it tried at the furthest position reached. The message is
+//! built from the tokens that were expected there and the token that was found.
 
 mod expected;
 mod first_word;
@@ -24,13 +24,13 @@ use expected::Expected;
 use place::ErrorSite;
 pub(crate) use place::{skip_blank, token};
 
-/// Text that was skipped by a `bad_…` rule.
+/// Invalid text that one of the grammar's recovery rules (`bad_…` or `stray`) skipped.
 pub(super) struct Region<'a> {
     pub file: FileId,
     /// The original source.
     pub text: &'a str,
     pub squeezed: &'a Squeezed,
-    /// Range of the region in the squeezed text.
+    /// Range of the region in `squeezed`, the source without comments and unneeded whitespace.
     pub piece: Range<usize>,
     /// Start offset of the region in the source.
     pub start: usize,
@@ -45,7 +45,8 @@ impl Region<'_> {
     }
 }
 
-/// Returns the diagnostic for a region, or `None` if the next region will report the error.
+/// Returns the diagnostic for a region. Returns `None` for a `try` that is followed by `finally` or
+/// an invalid `catch`, because that clause is a region of its own and gets the diagnostic.
 pub(super) fn explain(region: &Region<'_>) -> Option<Diagnostic> {
     let piece = region.squeezed.text.get(region.piece.clone());
     let piece = piece.unwrap_or_default();

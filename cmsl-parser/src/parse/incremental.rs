@@ -1,11 +1,11 @@
-//! Incremental parsing for editors. After an edit, only the new pieces of the file are parsed (see
-//! `split`).
+//! Incremental parsing for editors. A file is split into *pieces*, usually one per top-level
+//! declaration (see `split`). After an edit, only the pieces with new text are parsed.
 //!
 //! The file's entry in `Sources` is an append-only buffer of the pieces of all versions. A piece
 //! keeps its offset in that buffer as long as its text is unchanged, even if it moves within the
-//! document. Its spans therefore stay valid, and so does any analysis of the item, until the item
-//! itself is edited. A [`Map`] translates between offsets in the buffer (the "source") and offsets
-//! in the current version (the "text").
+//! document. Its spans therefore stay valid, and so does any analysis of the declaration, until the
+//! declaration itself is edited. A [`Map`] translates between offsets in the buffer (the "source")
+//! and offsets in the current version (the "text").
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -239,8 +239,8 @@ impl Map {
         Self { places, by_source }
     }
 
-    /// Converts a source offset to a text offset. Returns `None` if the piece is no longer part of
-    /// the text.
+    /// Converts a source offset to a text offset. Returns `None` if the piece that contains the
+    /// offset is no longer part of the text.
     #[must_use]
     pub fn to_text(&self, offset: u32) -> Option<usize> {
         let offset = offset as usize;

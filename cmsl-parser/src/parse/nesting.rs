@@ -1,11 +1,12 @@
-//! Computes an upper bound on the nesting depth, token by token.
+//! Computes an upper bound on the nesting depth, token by token, so that code that would overflow
+//! the stack is rejected before the recursive parser runs.
 //!
 //! Every recursive rule of the grammar has a counter here that grows at least as fast as the
 //! recursion. The counted constructs are brackets, keywords that can be followed directly by a
 //! statement (`if`, `while`, `for`, `do`), a `?` without its `:`, and a `<` after the name of a
 //! generic type. A temporary overestimate is harmless, but an underestimate would let malicious
-//! input overflow the stack. Prefix operators are not recursive in the grammar, so the builder
-//! counts them instead.
+//! input overflow the stack. Prefix operators are not recursive in the grammar, so they are counted
+//! later, when the syntax tree is built.
 
 use crate::ast::NESTING_MAX;
 
@@ -39,7 +40,7 @@ pub(super) struct Nesting {
 }
 
 impl Nesting {
-    /// Creates the state for a piece that is nested in `modules` modules.
+    /// Creates the state for code that is nested in `modules` modules.
     pub(super) fn inside(modules: usize) -> Self {
         Self {
             outer_sum: modules,

@@ -1,4 +1,9 @@
 //! Parses the pieces of a file and assembles them into one syntax tree.
+//!
+//! A *piece* (see `split`) is one of three things: a run of items (top-level declarations, usually
+//! just one), a module's header up to its `{`, or a module's closing `}`. Each piece is first
+//! scanned, which strips comments and whitespace and measures the nesting depth, and then parsed on
+//! its own.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -17,7 +22,8 @@ use crate::{Diagnostic, FileId, Span};
 /// Maximum nesting depth that is safe to parse on any thread's stack.
 const SHALLOW: usize = 24;
 
-/// Stack size for parsing more deeply nested code. This is far more than 256 levels need.
+/// Stack size for parsing code that is nested deeper than `SHALLOW`. It is ample for the deepest
+/// nesting that the scan accepts, `NESTING_MAX`.
 const DEEP_STACK_BYTES: usize = 256 << 20;
 
 /// The result of parsing one piece.
@@ -100,7 +106,7 @@ fn no_stack(file: FileId, piece: &Piece) -> Parsed {
 
 fn scan_piece(file: FileId, text: &str, piece: &Piece) -> Scan {
     let Range { start, end } = piece.range;
-    // Exclude the brace of a module's header or end, because the matching brace is in another
+    // Leave out a module's opening `{` or closing `}`, because the matching brace is in another
     // piece.
     let end = end - usize::from(piece.kind != Kind::Items && start < end);
     scan(file, text, start..end, piece.modules)
@@ -149,7 +155,8 @@ fn apply(
     }
 }
 
-/// Creates an error item for code whose declarations are unknown.
+/// Creates an error item for code that could not be parsed reliably, so that it is unknown what the
+/// code declares.
 fn error(span: Span) -> Arc<Item> {
     Arc::new(Item {
         doc: None,

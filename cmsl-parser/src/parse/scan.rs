@@ -1,5 +1,6 @@
 //! The scanner, which runs before the grammar and handles errors that the grammar would report
-//! poorly or could not recover from.
+//! poorly or could not recover from. It is applied to one *piece* of a file at a time, usually a
+//! single top-level declaration.
 //!
 //! One pass over the bytes removes comments and reports unterminated comments and literals, unknown
 //! characters, unmatched brackets, and nesting deep enough to overflow the stack of a recursive
@@ -23,7 +24,8 @@ pub(super) struct Scan {
     /// All comments, in source order.
     pub comments: Vec<Comment>,
     pub diagnostics: Vec<Diagnostic>,
-    /// The text without whitespace, comments and invalid tokens, and with missing `}` inserted.
+    /// The text for the grammar to parse: without comments, invalid tokens and unneeded whitespace,
+    /// and with any missing `}` inserted.
     pub squeezed: Squeezed,
     /// Whether the text is nested too deeply to be passed to the grammar.
     pub fatal: bool,
@@ -114,7 +116,8 @@ struct Scanner<'a> {
     brackets: Brackets,
     lines: Lines,
     nesting: Nesting,
-    /// End of the last line with an unknown character. Only the first one on a line is reported.
+    /// End offset of the last line with an unknown character. Only the first unknown character on a
+    /// line is reported.
     unknown_until: usize,
     /// Whether an unmatched `}` was found.
     unbalanced: bool,

@@ -1,5 +1,5 @@
-//! Splits a file into *pieces* that are parsed independently: items, module headers and module
-//! ends.
+//! Splits a file into *pieces* that are parsed independently: items (declarations at the top level
+//! of a file or module), module headers and module ends.
 //!
 //! A piece ends where an item can end, at a `;` or `}` outside any brackets. It starts where the
 //! previous piece ended, so it includes the comments before its item. The tree of a piece depends
@@ -69,8 +69,9 @@ struct Splitter<'a> {
     by_column: bool,
     unbalanced: bool,
     at: usize,
-    /// Start offset of the current piece. `end` is the end offset of its last token.
+    /// Start offset of the current piece.
     start: usize,
+    /// End offset of the last token of the current piece.
     end: usize,
     /// Column of the piece's first token, or `usize::MAX` if that token does not start a line.
     column: usize,
@@ -297,7 +298,7 @@ impl<'a> Splitter<'a> {
     }
 
     /// Whether the token after a `}` continues the current item because it cannot start a new one.
-    /// A `;` is consumed as the end of the current item instead.
+    /// If that token is a `;`, adds it to the current piece and returns false.
     fn continues(&mut self) -> bool {
         let rest = self.text.get(self.at..).unwrap_or_default();
         let trimmed = rest.trim_start_matches([' ', '\t', '\r', '\n']);

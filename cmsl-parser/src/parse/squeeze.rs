@@ -10,8 +10,9 @@ pub(super) struct Squeezed {
     length: usize,
 }
 
-/// From squeezed offset `at` onwards, adding `removed` gives the source offset. `removed` is
-/// negative if more bytes were inserted than removed.
+/// A point at which the distance between the two texts changes. From squeezed offset `at` up to the
+/// next gap, adding `removed` gives the source offset. `removed` is negative if more bytes were
+/// inserted than removed.
 struct Gap {
     at: u32,
     removed: i32,

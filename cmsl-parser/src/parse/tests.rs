@@ -247,7 +247,8 @@ fn non_text_and_oversized_files_are_rejected() {
     }
 }
 
-/// Splits the sample programs at blank lines, which keeps the quadratic tests fast.
+/// Splits the sample programs at blank lines. The tests that use these parts parse them once per
+/// byte, so short parts keep them fast.
 fn parts() -> impl Iterator<Item = &'static str> {
     PROGRAM.split("\n\n").chain(CLASSES.split("\n\n"))
 }

@@ -1,7 +1,8 @@
 //! The parameters of a simulation, taken from the command line or from a replay file.
 //!
-//! A replay file is written by a run that found a violation. It has a header with the parameters of
-//! the run, followed by one fault per line in the format that the simulator prints.
+//! `cmsl sim` writes a replay file when a run finds a violation, such as diverged replicas. The
+//! file has a header with the parameters of the run, followed by one injected fault per line in the
+//! format that the simulator prints.
 
 use crate::args::{self, Recording, Sim};
 use crate::failure::Failure;
@@ -20,7 +21,8 @@ pub(super) struct Plan {
     /// Whether faults may exceed the declared tolerances.
     pub beyond: bool,
     pub at_most: u64,
-    /// The recordings that replace external addresses, with absolute paths.
+    /// The external network addresses to simulate (`--outside`), each with the absolute path of the
+    /// file whose bytes a connection to it receives.
     pub outside: Vec<Recording>,
     pub arguments: Vec<String>,
 }

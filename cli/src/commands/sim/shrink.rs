@@ -1,5 +1,8 @@
-//! Shrinks the faults of a failing run to those needed to reproduce the violation. The search
-//! removes half of the faults at a time, then ever smaller chunks.
+//! Shrinks the injected faults of a failing simulation to those needed to reproduce its violation
+//! (the failure that the simulator reported, such as diverged replicas).
+//!
+//! The search repeats the run with some faults removed: first half of them at a time, then ever
+//! smaller chunks. The result is saved in a replay file for `cmsl sim --replay`.
 
 use super::{Run, Runs};
 use crate::failure::Failure;
@@ -26,7 +29,8 @@ pub(super) fn shrink(runs: &Runs, run: &Run) -> Result<String, Failure> {
     };
     let needed = search.needed()?;
     if needed.is_empty() {
-        // Only the search needed the file.
+        // The search wrote its candidates to this file, but a run without faults needs no replay
+        // file.
         let _ = std::fs::remove_file(&path);
         println!("-- reproducible without faults: {}", runs.alone());
         return Ok("none".to_owned());

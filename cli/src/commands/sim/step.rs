@@ -1,7 +1,9 @@
-//! `cmsl sim --step`: a debugger that steps forwards and backwards through the commands of a run.
+//! `cmsl sim --step`: a debugger that steps forwards and backwards through a simulated run, one
+//! command (log entry) at a time.
 //!
-//! The simulator pauses at a given command and prints its state. It cannot run backwards, so
-//! stepping back restarts it from the beginning. Runs are deterministic, so the result is the same.
+//! The simulator is a child process that pauses at a given command and prints its state. It cannot
+//! run backwards, so stepping back restarts it from the beginning. Runs are deterministic, so the
+//! result is the same.
 
 use super::Runs;
 use crate::failure::Failure;
@@ -18,7 +20,7 @@ quit       exit";
 /// Prefix of the simulator's control lines, which are not shown to the user.
 const MARK: char = '\u{1}';
 
-/// A command of the step debugger.
+/// An instruction that the user types at the debugger's prompt.
 #[derive(Debug, PartialEq)]
 enum DebuggerCommand {
     Next(u64),
@@ -56,7 +58,7 @@ impl DebuggerCommand {
     }
 }
 
-/// Runs the debugger, reading its commands from stdin.
+/// Runs the debugger, reading the user's instructions from stdin.
 pub(super) fn walk(runs: &Runs) -> Result<(), Failure> {
     let mut walker = Stepper::start(runs, 1, true)?;
     let stdin = std::io::stdin();
@@ -97,7 +99,7 @@ struct Stepper<'a> {
     child: Child,
     to: ChildStdin,
     from: BufReader<ChildStdout>,
-    /// The number of the command after which it is paused.
+    /// The number of the command after which the simulator is paused.
     at: u64,
 }
 
@@ -133,7 +135,7 @@ impl<'a> Stepper<'a> {
         if command > self.at {
             return self.ask(&command.to_string(), true);
         }
-        // Dropping the old walker kills its simulator.
+        // Dropping the old `Stepper` kills its simulator.
         *self = Self::start(self.runs, command, false)?;
         Ok(())
     }

@@ -1,4 +1,8 @@
-//! Changes to the attributes of a class: their names, types, initial values and inverses.
+//! Compares the attributes of a class in the edited program with those in the deployed version:
+//! their names, types, initial values and inverse relations.
+//!
+//! A change can affect stored objects, and also "running programs": clients that were built from
+//! the deployed version and still exchange objects with the servers.
 
 use super::deployed::{Compared, Deployed};
 use cmsl_codegen::check::stored::{
@@ -10,7 +14,8 @@ use cmsl_parser::Diagnostic;
 use cmsl_runtime::schema::{Attribute, Misfit, Step, Type};
 
 impl Compared<'_> {
-    /// Returns the diagnostics for the attributes of the deployed class `old`, which is now `id`.
+    /// Returns the diagnostics for the attributes of the deployed class `old`, which corresponds to
+    /// class `id` of the edited program.
     pub(super) fn attributes(&self, old: &Deployed<'_>, id: ClassId) -> Vec<Diagnostic> {
         let fields = self.fields_of(id);
         let (mut found, mut new) = (Vec::new(), Vec::new());
@@ -103,7 +108,8 @@ impl Compared<'_> {
         Some(Diagnostic::new(MESSAGE_CHANGED, span, what).help(help))
     }
 
-    /// Suggests `was` for a removed attribute, if exactly one new attribute can hold its values.
+    /// Suggests that a removed attribute was renamed and needs a `was` clause, if exactly one new
+    /// attribute can hold its values.
     fn advice_to_rename(&self, change: &Change<'_>) -> Option<String> {
         let Err(Misfit::Gone { name, was, .. }) = change.step else {
             return None;
@@ -145,8 +151,8 @@ impl Compared<'_> {
         Some(Diagnostic::new(INITIAL_VALUE_UNUSED, field.span, what).help(help))
     }
 
-    /// Returns a diagnostic if the inverse of an existing relation has changed. Both sides produce
-    /// the same diagnostic, so it is reported once.
+    /// Returns a diagnostic if an existing relation has been given a new or different inverse. The
+    /// relation and its inverse produce identical diagnostics, which are later merged into one.
     fn new_inverse(
         &self,
         old: &Deployed<'_>,
@@ -177,9 +183,10 @@ impl Compared<'_> {
 struct Change<'a> {
     before: &'a Attribute,
     step: &'a Result<Step, Misfit>,
-    /// The attribute that receives its values.
+    /// The attribute of the edited program that receives the stored values, if any.
     field: Option<&'a Field>,
-    /// The class that declares it.
+    /// The class of the edited program that declares the attribute, or that declared it before its
+    /// removal.
     owner: ClassId,
     /// The attributes that were added to the class.
     new: &'a [&'a Field],

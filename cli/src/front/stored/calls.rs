@@ -1,4 +1,6 @@
-//! Changes to the interface that running programs call: methods, constructors and parameters.
+//! Compares the methods, constructors and parameters of the edited program with those of the
+//! deployed version. A change can break "running programs": clients that were built from the
+//! deployed version and still call the servers.
 
 use super::deployed::{Compared, Deployed};
 use super::{Call, constructors, methods};
@@ -9,7 +11,7 @@ use cmsl_runtime::schema::{Method, moved_parameter};
 
 impl Compared<'_> {
     /// Returns the diagnostics for the methods and constructors of the deployed class `old`, which
-    /// is now `id`.
+    /// corresponds to class `id` of the edited program.
     pub(super) fn calls(&self, old: &Deployed<'_>, id: ClassId) -> Vec<Diagnostic> {
         let mut found = self.compare(id, &old.class.methods, methods(self.program, id), signature);
         if self.program.class(id).kind == ClassKind::Server {
@@ -55,8 +57,9 @@ impl Compared<'_> {
         found
     }
 
-    /// Returns the topmost base class that also lost this method, so that the loss is reported
-    /// once.
+    /// Returns the topmost base class of `id` from which the method `was` has also been removed, or
+    /// else `id` itself. The removal is reported for that class only, instead of for each derived
+    /// class.
     fn origin(&self, id: ClassId, was: &Method) -> ClassId {
         let has_lost = |base: &ClassId| {
             let old = self.deployed.get(base).and_then(|at| self.classes.get(*at));
@@ -107,7 +110,8 @@ impl Compared<'_> {
     }
 }
 
-/// Whether two declarations have the same method number.
+/// Whether two declarations have the same name, result type and parameter types, so that a call
+/// compiled for one reaches the other. Parameter names do not matter.
 pub(super) fn is_same_call(one: &Method, other: &Method) -> bool {
     one.name == other.name && one.result == other.result && one.parameters == other.parameters
 }

@@ -1,4 +1,5 @@
-//! Changes to a class as a whole: its name, its kind, its bases and its invariants.
+//! Compares a class of the edited program, as a whole, with the deployed version: its name, whether
+//! it is a server class, its base classes and its invariants.
 
 use super::deployed::{Compared, Deployed};
 use cmsl_codegen::check::stored::{
@@ -8,7 +9,8 @@ use cmsl_codegen::ir::{ClassId, ClassKind};
 use cmsl_parser::Diagnostic;
 
 impl Compared<'_> {
-    /// Returns the diagnostics for the deployed class `old`, which is now `id`.
+    /// Returns the diagnostics for the deployed class `old`, which corresponds to class `id` of the
+    /// edited program.
     pub(super) fn class(&self, old: &Deployed<'_>, id: ClassId) -> Vec<Diagnostic> {
         let mut found = self.lost_bases(old, id);
         found.extend(self.new_invariants(old, id));
@@ -74,8 +76,8 @@ impl Compared<'_> {
         new.collect()
     }
 
-    /// Returns the diagnostic for a removed class. It points to a new class that may be the same
-    /// one renamed, or else to the start of the program.
+    /// Returns the diagnostic for a removed class, unless the removal is harmless. The diagnostic
+    /// points to a new class that may be the same one renamed, or else to the start of the program.
     pub(super) fn class_gone(&self, old: &Deployed<'_>) -> Option<Diagnostic> {
         let name = old.class.stored_name();
         let successor = self.successor(old);

@@ -1,4 +1,8 @@
-//! The classes of the deployed program, matched with those of the edited one.
+//! Matches the classes of the deployed program with those of the edited one, so that the sibling
+//! modules can report incompatible changes.
+//!
+//! The deployed program is known only by its *schema*, the description of its classes, methods and
+//! enumerations that `cmsl build` wrote.
 
 use cmsl_codegen::ir::{ClassId, ClassKind, FieldId, Program};
 use cmsl_parser::Span;
@@ -12,15 +16,18 @@ pub(super) struct Compared<'a> {
     pub program: &'a Program,
     pub schema: &'a Schema,
     pub classes: Vec<Deployed<'a>>,
-    /// The classes of the program by their present and former names.
+    /// The classes of the edited program, by their current names and by the former names in their
+    /// `was` clauses.
     pub present: BTreeMap<String, ClassId>,
-    /// The index in `classes` of each class of the program that was deployed.
+    /// For each class of the edited program that also exists in the deployed one, its index in
+    /// `classes`.
     pub deployed: BTreeMap<ClassId, usize>,
     /// The current attribute for each stored one, keyed by its `class::name` in the schema.
     pub fields: BTreeMap<String, FieldId>,
     /// The exception classes that callers of the program's servers can receive.
     pub raised: BTreeSet<ClassId>,
-    /// The classes that occur in the types of stored attributes, except dropped attributes.
+    /// The names of the classes that occur in the types of stored attributes. Attributes that the
+    /// edited program drops do not count.
     pub stored_as: BTreeSet<String>,
     /// The type names that occur in parameters, directly or through the attributes of arguments.
     pub passed_as: BTreeSet<String>,
@@ -33,7 +40,8 @@ pub(super) struct Deployed<'a> {
     pub id: Option<ClassId>,
     /// Its base classes. A schema from release 0.2.0 reveals only bases that declare attributes.
     pub bases: BTreeSet<&'a str>,
-    /// The migration step for each of its attributes; empty if the class was removed.
+    /// For each of its attributes, how the stored values are migrated to the edited class, or why
+    /// they cannot be. Empty if the class was removed.
     pub steps: Vec<Result<Step, Misfit>>,
     /// Whether callers can send its objects to servers.
     pub is_argument: bool,
@@ -62,7 +70,8 @@ impl<'a> Compared<'a> {
     pub fn new(program: &'a Program, schema: &'a Schema) -> Self {
         let all = (0..program.classes.len()).map(ClassId::at);
         let all = all.filter(|&id| program.class(id).kind != ClassKind::External);
-        // A program's class comes after a predefined class of the same name, and so replaces it.
+        // If the program declares a class with the name of a predefined class, its own comes later
+        // in `classes` and so replaces the predefined one in the map.
         let names = all.flat_map(|id| {
             let former = program.class(id).was.iter().cloned();
             let names = former.chain([program.class_name(id)]);
@@ -190,9 +199,10 @@ impl<'a> Compared<'a> {
         (names, classes)
     }
 
-    /// Whether `old` was certainly a server class. A 0.2.0 schema has no such flag, but lists
-    /// methods only for server classes and their bases. A class whose methods all occur in another
-    /// class may be just a base.
+    /// Whether `old` was certainly a server class. A schema from release 0.2.0 does not record
+    /// this, but it lists methods only for server classes and their bases. A class with methods
+    /// therefore counts as a server class, unless another class has all the same methods and so may
+    /// derive from it.
     pub fn was_server(&self, old: &Deployed<'_>) -> bool {
         let class = old.class;
         if self.schema.is_complete || class.methods.is_empty() {

@@ -1,5 +1,6 @@
-//! Warns about checks that are skipped because a schema from release 0.2.0 lacks the information.
-//! Only checks that are relevant to the edited program are mentioned.
+//! Warns about compatibility checks that are skipped because the deployed program's schema (its
+//! `schema.json`) was written by release 0.2.0, which recorded less information. Only checks that
+//! are relevant to the edited program are mentioned.
 
 use super::calls::is_same_call;
 use super::deployed::{Compared, Deployed};
@@ -65,8 +66,9 @@ impl Compared<'_> {
         Some(Diagnostic::new(SCHEMA_INCOMPLETE, self.start_of_program()?, what).help(help))
     }
 
-    /// Whether another class may have derived from `base` and no longer does. A 0.2.0 schema
-    /// reveals a base class only through the attributes that the base declares.
+    /// Whether another class may have derived from `base` in the deployed program and no longer
+    /// does. A 0.2.0 schema reveals a base class only through the attributes that the base
+    /// declares, so this cannot be ruled out for a base that declares none.
     fn may_be_lost_base(&self, base: &Deployed<'_>, id: ClassId) -> bool {
         let (name, attributes) = (base.class.stored_name(), &base.class.attributes);
         let is_used = self.stored_as.contains(name) || self.passed_as.contains(name);

@@ -29,7 +29,7 @@ impl<'a> Builder<'a> {
         }
     }
 
-    /// Builds the names after `was` in a class or module declaration.
+    /// Builds the former names of a renamed class or module, which follow `was` in its declaration.
     pub(super) fn former_names(&mut self, was: Option<Pair<'a>>) -> Vec<FormerName> {
         let names = was.into_iter().flat_map(Pair::parts);
         let names = names.filter(|part| part.rule() == Rule::former);
@@ -98,7 +98,8 @@ impl<'a> Builder<'a> {
             }
             let kind = self.member(part, class);
             if matches!(kind, MemberKind::Error) {
-                // The skipped text may have included a `public:` label.
+                // The invalid member may have included a `public:` label. Assume that it did, to
+                // avoid spurious errors about private members.
                 access = Access::Public;
             }
             members.push(Member {

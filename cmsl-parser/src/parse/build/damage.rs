@@ -1,7 +1,8 @@
-//! Computes the source ranges that are affected by scanner errors.
+//! Computes the source ranges that are affected by errors from the scanner, the pass that reports
+//! unmatched brackets and lexical errors before the grammar runs.
 //!
-//! Each error should produce one diagnostic. A grammar error near a scanner error is assumed to be
-//! a consequence of it, and is suppressed.
+//! Each mistake in the source should produce one diagnostic. A grammar error near a scanner error
+//! is assumed to be a consequence of it, and is suppressed.
 
 use crate::diagnostic::{Diagnostic, UNBALANCED, UNFINISHED_COMMENT};
 use crate::{FileId, Span};
@@ -68,8 +69,9 @@ fn line_end(text: &str, at: usize) -> usize {
     at + rest.find('\n').unwrap_or(rest.len())
 }
 
-/// Guesses where the item that contains offset `at` starts: at the nearest line, searching
-/// backwards, that begins with an unindented letter.
+/// Guesses where the top-level declaration that contains offset `at` starts: at the nearest line,
+/// searching backwards, that begins with an unindented letter. Returns `first` if there is no such
+/// line after that offset.
 fn item_start(text: &str, first: usize, at: usize) -> usize {
     let before = text.get(first..line_end(text, at)).unwrap_or_default();
     let mut end = first + before.len();

@@ -15,7 +15,7 @@ use crate::parse::grammar::Rule;
 const CHAIN_HEIGHT_MAX: u16 = 256;
 
 impl<'a> Builder<'a> {
-    /// Builds an `expr` or a `case_value`.
+    /// Builds an expression from a match of the grammar rule `expr` or `case_value`.
     pub(super) fn expr(&mut self, pair: Pair<'a>) -> Expr {
         let mut parts = pair.parts();
         let first = self.chain(&mut parts);

@@ -3,6 +3,9 @@
 //! pest's own pairs are reference-counted and count their children on every access, whereas these
 //! are cheap `Copy` handles. The nodes are stored in pre-order, and each records where its
 //! descendants end.
+//!
+//! The grammar parses the *squeezed* text, which is the source without comments and unneeded
+//! whitespace. Each node therefore has offsets in both texts.
 
 use std::ops::Range;
 

@@ -1,4 +1,4 @@
-//! Builds `new` and `server` expressions.
+//! Builds `new` and `server` expressions. The latter end in *properties*, such as `tolerance (1)`.
 
 use super::{Builder, Pair, Parts};
 use crate::Span;

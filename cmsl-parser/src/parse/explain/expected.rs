@@ -1,4 +1,5 @@
-//! Interprets the tokens that the grammar expected at the furthest position reached.
+//! Interprets the tokens that the grammar expected at the position of a syntax error, which is the
+//! furthest position that the parser reached.
 
 use pest::error::Error;
 
@@ -12,7 +13,7 @@ pub(super) struct Expected {
 /// Punctuation, in the order in which messages list it.
 const PUNCTUATION: [&str; 10] = [";", ">", ",", ")", "]", "}", "{", "(", ":", "="];
 
-/// The words of `begin_word` in the grammar.
+/// The keywords that start a declaration, as listed in the grammar rule `begin_word`.
 const BEGINNINGS: [&str; 25] = [
     "attribute",
     "boolean",

@@ -1,4 +1,9 @@
-//! Recognises syntax from other programming languages and suggests the CMSL equivalent.
+//! Diagnoses syntax errors that come from the habits of other programming languages, and suggests
+//! the CMSL equivalent.
+//!
+//! The `region` is the invalid declaration or statement that the grammar skipped, and `place` holds
+//! the tokens around the error. `piece` is the source from the start of the region to the
+//! unexpected token, and `rest` is the source from that token onwards.
 
 use super::Region;
 use super::expected::Expected;

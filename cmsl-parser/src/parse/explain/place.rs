@@ -2,7 +2,8 @@
 
 /// The tokens around the furthest position that the parser reached.
 pub(super) struct ErrorSite<'a> {
-    /// The first token of the skipped region.
+    /// The first token of the region, the invalid declaration or statement that the grammar
+    /// skipped.
     pub first: &'a str,
     /// The unexpected token; empty at the end of the file.
     pub found: &'a str,

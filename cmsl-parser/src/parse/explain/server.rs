@@ -1,4 +1,8 @@
 //! Diagnoses common syntax errors in `server` expressions, timeouts and `for every` loops.
+//!
+//! The `region` is the invalid declaration or statement that the grammar skipped, and `piece` is
+//! its source up to the error. A *property* is a clause of a `server` expression, such as
+//! `tolerance (1)`.
 
 use super::Region;
 use super::expected::Expected;
