@@ -1,9 +1,11 @@
-//! Time for the sans-io code, which receives it as an argument.
+//! The type of time for the state machines (the replication protocols and the kernel). They do no
+//! I/O, and receive the current time as an argument.
 //!
-//! Nothing here reads a clock. A driver reads the system clock **once** at startup and advances
-//! that value with the monotonic clock, so time never runs backwards within a process. `now ()` in
-//! programs adds the current offset of the system clock. No safety property may depend on either
-//! value.
+//! Nothing here reads a clock. The *driver*, which is the code that runs a state machine and
+//! performs its I/O, reads the system clock **once** at startup. It advances that value with the
+//! monotonic clock, so time never runs backwards within a process. `now ()` in CMSL programs adds
+//! the current difference between the system clock and this time. No safety property may depend on
+//! either value.
 
 use std::ops::{Add, Sub};
 use std::time::Duration;

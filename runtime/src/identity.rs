@@ -63,12 +63,12 @@ pub enum JoinState {
     Member(u128),
 }
 
-/// Id of a client's request, and the key of the exactly-once table.
+/// Id of a client's request. A server records the ids that it has executed, so that it can
+/// recognise a retry.
 ///
 /// A session numbers its requests to each server from 1 without gaps, and the server executes them
 /// in that order. Reads are outside this sequence: they are numbered above [`RequestId::READS`],
-/// may be executed several times, and are not entered in the table. [`Caller`] describes session
-/// ids.
+/// may be executed several times, and are not recorded. [`Caller`] describes session ids.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RequestId {
     /// The client's session.

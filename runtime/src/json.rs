@@ -205,7 +205,8 @@ impl Formatter for Style {
         to.write_all(json)
     }
 
-    /// Writes every control character except the line feed as `\u00XX`, the released format.
+    /// Writes every control character except the line feed as `\u00XX`, because earlier releases
+    /// did and the output must not change.
     fn write_char_escape<W: ?Sized + Write>(
         &mut self,
         to: &mut W,

@@ -1,7 +1,9 @@
 //! Messages between kernels, and between a client and a kernel.
 //!
-//! Each message is the payload of one frame and starts with a tag. Bytes from a peer are untrusted:
-//! decoding malformed input returns an error, and the receiver closes the connection.
+//! Each message is the payload of one frame (see `wire::frame`) and starts with a tag byte that
+//! identifies its variant. Data that may be too large for one frame, such as a replica's state, is
+//! fetched in *pieces*, one per request. Bytes from a peer are untrusted: decoding malformed input
+//! returns an error, and the receiver closes the connection.
 
 mod client;
 mod digest;
@@ -23,8 +25,8 @@ pub const FROM_CLIENT: u8 = KIND_MIN;
 pub const TO_CLIENT: u8 = KIND_MIN + 1;
 /// Frame kind of messages between kernels.
 pub const BETWEEN_KERNELS: u8 = KIND_MIN + 2;
-/// Frame kind of the notices that kernels exchange about their datagram carriers. The payload is a
-/// [`Sender`] followed by the notice.
+/// Frame kind of the control messages that kernels exchange about their UDP and multicast traffic.
+/// The payload is a [`Sender`] followed by a `transport::udp::Notice`.
 pub const ABOUT_CARRIERS: u8 = KIND_MIN + 3;
 
 const SESSION_NAME: &str = "session-";
@@ -57,7 +59,8 @@ pub enum ToKernel {
         /// The client needs no more replies up to this sequence number, so the server may discard
         /// them.
         acknowledged: u64,
-        /// An encoded `call::Call`: the call chain, the method number and the arguments.
+        /// An encoded `call::Call`: the chain of servers that are waiting for this call, the method
+        /// number and the arguments.
         call: Vec<u8>,
     },
     /// Asks whether a request is still in progress.
@@ -118,7 +121,7 @@ pub enum ToClient {
     Reply {
         request: ServerRequest,
         /// A status byte (0 for a result, 1 for an exception, otherwise not executed), followed by
-        /// the service's reply.
+        /// the encoded result or exception.
         reply: Vec<u8>,
     },
     /// This host cannot serve the request. The client should try the leader.
@@ -128,8 +131,9 @@ pub enum ToClient {
         leader: Option<HostId>,
         /// The hosts of the server's replicas. Empty if this host does not know them.
         hosts: Vec<HostId>,
-        /// Whether this responds to one copy of the request that no replica has accepted. If false,
-        /// the request may still be executed.
+        /// A client may send a request several times. This is true if the redirect answers one of
+        /// those copies, and no replica has accepted that copy. If false, the request may still be
+        /// executed.
         is_untaken: bool,
     },
     /// The server rejects the request's session. An earlier copy may have been executed.
@@ -197,8 +201,8 @@ pub enum Refusal {
     Forgotten,
     /// The call exceeds the maximum size of a command.
     TooLarge,
-    /// The read cannot be answered without a command. The client must resend it as a sequenced
-    /// request.
+    /// The server cannot answer this read-only call without logging a command. The client must
+    /// resend it as an ordinary request, with the next sequence number of its session.
     NeedsCommand,
     /// The client is not authorized to make this request.
     NotAllowed,
@@ -228,19 +232,21 @@ pub enum Stop {
     Drained,
 }
 
-/// A message between kernels. A replication group's message borrows from the received bytes.
+/// A message between kernels. The `Group` variant borrows from the received bytes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ToPeer<'a> {
     Heartbeat {
         /// A random number, chosen at each start of the kernel.
         incarnation: u64,
-        /// The sessions that are connected to the sender and own servers.
+        /// The sessions that are connected to the sender and have created unnamed servers. Such
+        /// servers are removed when their owner stays disconnected.
         owners: Vec<u128>,
         /// The sender's stored cluster membership.
         join_state: JoinState,
-        /// Fingerprint of the sender's program.
+        /// Fingerprint of the sender's program: a hash of its classes, attributes and method
+        /// signatures.
         program: String,
-        /// Hash of that fingerprint and of the code of the program's server classes.
+        /// A hash of `program` and the code of the program's server classes.
         code: u64,
         /// The sender's system time.
         clock: Time,
@@ -259,7 +265,7 @@ pub enum ToPeer<'a> {
     Directory(Vec<u8>),
     /// The digest of a replica's state at a log index.
     State(Box<StateMark>),
-    /// A message of a replication group.
+    /// A message of the replication protocol, between two replicas of `server`.
     Group {
         server: ServerId,
         /// Encoded by the server's replication protocol.

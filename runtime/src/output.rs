@@ -1,9 +1,9 @@
 //! Output that cannot block a host.
 //!
 //! The reader of standard output or standard error may stop reading, and a write then blocks once
-//! the pipe is full. So a host writes directly only where that cannot wait for a reader. Everything
-//! else goes into a bounded queue, from which a background thread writes it. What does not fit into
-//! the queue is dropped and counted.
+//! the pipe is full. A host therefore writes directly only as much as the destination accepts
+//! without blocking. The rest goes into a bounded queue, from which a background thread writes it.
+//! Output that does not fit into the queue is dropped and counted.
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{FileType, fstat};
@@ -48,7 +48,7 @@ struct State<T> {
     queue: VecDeque<(T, usize)>,
     /// Size of the queue and of the item that is being delivered.
     bytes: usize,
-    /// Item counts since the process started.
+    /// Number of items queued since the process started.
     queued: u64,
     delivered: u64,
     dropped: u64,
@@ -215,8 +215,8 @@ pub(crate) fn print_for_host(text: impl Display) {
     }
 }
 
-/// Writes the output of a program. `main` waits for its reader like any other program; a method
-/// that runs [`in_host`] does not.
+/// Writes the output of a CMSL program. In `main` this blocks on a full pipe, as in any other
+/// program. In a method that runs inside [`in_host`], it uses the queue.
 pub(crate) fn print(text: impl Display) {
     if IS_IN_HOST.get() {
         return print_for_host(text);

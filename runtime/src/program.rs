@@ -45,8 +45,8 @@ pub struct ServerClass {
     /// Whether its methods may block in extern Rust code. In a simulation, such methods also run on
     /// their own threads.
     pub calls_rust: bool,
-    /// A hash of the methods and all code that they use. An interrupted method is resumed only by
-    /// code with the same hash.
+    /// A hash of the methods and all code that they use. A method that a failure interrupted is
+    /// resumed from its journal only by a build with the same hash.
     pub code: u64,
     /// Whether the class holds resources that cannot be copied (extern objects). Its servers then
     /// have only one replica.
@@ -58,7 +58,8 @@ pub struct ServerClass {
     pub queries: &'static [(&'static str, u64)],
     /// The names and ids of the constructors and public methods.
     pub calls: &'static [(&'static str, u64)],
-    /// The methods that may call servers, as pairs of the id in release 0.1.0 and the current id.
+    /// Pairs of a method's id in release 0.1.0 and its current id, for the methods that may call
+    /// servers. They are used to translate calls that release 0.1.0 stored.
     pub first_calls: &'static [(u32, u64)],
 }
 

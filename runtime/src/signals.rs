@@ -1,5 +1,5 @@
-//! Signals that this process was started with as ignored. `nohup` ignores SIGHUP, for example, and
-//! a shell script ignores SIGINT in its background jobs.
+//! Detects signals that were already set to be ignored when this process started. `nohup` ignores
+//! SIGHUP, for example, and a shell script ignores SIGINT in its background jobs.
 //!
 //! Installing a handler would override that choice, so check here before you install one.
 

@@ -47,7 +47,7 @@ pub struct ReplicaStatus {
     pub outdated: bool,
     /// The reason why the replica is `outdated`.
     pub unreadable: Option<Unreadable>,
-    /// The round of the highest ballot that the replica has promised (Raft's term).
+    /// The number of the highest ballot that the replica has promised to follow (Raft's term).
     pub ballot: u64,
     /// The log index of the replica's last committed command.
     pub issued: u64,
@@ -65,10 +65,12 @@ pub struct ReplicaStatus {
     pub waiting: u64,
     /// The method that is running on this replica.
     pub running: Option<Running>,
-    /// The interrupted method that this replica's program cannot finish.
+    /// A method that another build of the program started and that was interrupted. This replica's
+    /// build cannot finish it.
     pub interrupted: Option<Running>,
-    /// The time, in RFC 3339 format, until which `now ()` is frozen because it is ahead of the
-    /// system clock.
+    /// The time, in RFC 3339 format, until which `now ()` is frozen. `now ()` never goes backwards,
+    /// so if it has returned a time that is ahead of the system clock, it waits for the clock to
+    /// catch up.
     pub stands_still_until: Option<String>,
 }
 
@@ -77,14 +79,17 @@ pub struct ReplicaStatus {
 pub struct Unreadable {
     /// A message for the operator.
     pub reason: String,
-    /// The stored attributes that the program lacks, if they are the only obstacle.
+    /// The attributes in the stored state that this program does not declare. Empty unless they are
+    /// the only reason why it cannot read the state.
     pub surplus: Vec<String>,
     /// The log index of the last command that the replica stores.
     pub stored: u64,
 }
 
 impl Unreadable {
-    /// The `reason` of a replica under `protocol logical` that waits for a snapshot.
+    /// The `reason` of a replica under `protocol logical` that waits for a snapshot, because
+    /// another build of the program executed calls that the replica's own snapshot does not
+    /// include.
     pub const OTHER_BUILD: &str =
         "another program text has executed calls that no snapshot here covers";
 }
@@ -120,7 +125,8 @@ pub struct DiskSpace {
     pub free_bytes: u64,
     /// Size of the file system.
     pub total_bytes: u64,
-    /// Free space that the host keeps for its own records, by refusing calls that change data.
+    /// Free space that the host keeps for its own records. Below this amount, it refuses calls that
+    /// change data.
     pub reserve_bytes: u64,
     /// Whether a write is waiting for space. This also happens with free space, if a quota is
     /// exhausted.

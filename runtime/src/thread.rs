@@ -17,7 +17,8 @@ thread_local! {
     static IS_OURS: Cell<bool> = const { Cell::new(false) };
     /// Whether this thread does low-priority background work.
     static IS_LOW_PRIORITY: Cell<bool> = const { Cell::new(false) };
-    /// A guard that this thread drops before it blocks on other threads or servers.
+    /// A guard that this thread drops before it blocks on other threads or servers. See
+    /// `keep_until_waiting`.
     static TURN: RefCell<Option<Box<dyn Any>>> = const { RefCell::new(None) };
     /// The host that this thread belongs to.
     static OWNER: RefCell<Option<Arc<dyn Owner>>> = const { RefCell::new(None) };
@@ -47,7 +48,8 @@ impl Drop for PanicGuard {
     }
 }
 
-/// Holds a guard until the current thread calls `waits` or exits.
+/// Holds the guard `turn` until the current thread calls `waits` or exits. The kernel passes a
+/// method's permit to run, so that a blocked method does not keep others from running.
 pub fn keep_until_waiting(turn: impl Any) {
     TURN.replace(Some(Box::new(turn)));
 }
@@ -144,9 +146,9 @@ pub fn at_low_priority<T: Send + 'static>(run: impl FnOnce() -> T + Send + 'stat
     }
 }
 
-/// Yields the CPU if this is a [background thread](at_leisure). Call it about every 0.1 ms: Linux
-/// lets a thread finish its time slice of several milliseconds even when a thread with a higher
-/// priority wakes up.
+/// Yields the CPU if this thread was started by `at_low_priority`. Call it about every 0.1 ms:
+/// Linux lets a thread finish its time slice of several milliseconds even when a thread with a
+/// higher priority wakes up.
 pub fn yield_if_low_priority() {
     if IS_LOW_PRIORITY.get() {
         std::thread::yield_now();

@@ -1,4 +1,5 @@
-//! Framed connections between hosts, clients and tools.
+//! Connections between hosts, clients and tools. They carry *frames*: messages with a kind, a
+//! length and a checksum (see `wire::frame`).
 //!
 //! A [`Transport`] listens and dials, and reports the events of each connection to a [`Handler`] in
 //! order. Any thread can send on a [`Connection`] without blocking: the bytes go directly to the

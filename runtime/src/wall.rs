@@ -1,4 +1,5 @@
-//! The operating system's clock. Only drivers read it; state machines never do.
+//! The operating system's clock. Only the code that performs I/O reads it. The state machines
+//! receive the time as an argument, so that they can be simulated.
 
 use crate::clock::Time;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};

@@ -1,8 +1,8 @@
 //! The environment of the current thread: time, randomness, sleeping, spawning threads, and client
 //! connections.
 //!
-//! Most threads get these from the operating system. A thread that has entered a [`World`] gets
-//! them from that world instead, which lets the simulator run the same code as production.
+//! In production, threads get these from the operating system. The simulator replaces them with a
+//! [`World`], which each of its threads enters, so that it can run the same code as production.
 
 use crate::client::Links;
 use crate::clock::Time;

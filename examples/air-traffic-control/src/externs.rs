@@ -1,5 +1,9 @@
-//! The Rust code that the program declares as `extern "rust"`: the feed, the journals, the final
-//! audit and the terminal.
+//! The Rust code that the air traffic program declares as `extern "rust"`.
+//!
+//! A *feed* is a stream of aircraft messages, from a radio receiver or a recording. A *sensor* is a
+//! server that reads a feed and sends reports to the replicated database. It logs those reports in
+//! a local file, its *journal*, which an audit compares with the database at the end of the run.
+//! This module also writes to the terminal and serves the web page.
 
 mod audit;
 mod avr;
@@ -36,8 +40,8 @@ pub use web::Publisher;
 use cmsl_runtime::Outside;
 use std::io::{IsTerminal, Write};
 
-/// Returns the wall-clock time in microseconds since 1970, for pacing a recording. Reports carry
-/// their own times.
+/// Returns the wall-clock time in microseconds since 1970. It is used to play a recording at the
+/// right speed, not for the times in reports, which come from the feed.
 pub fn wall_microseconds(outside: &mut Outside) -> i64 {
     source::now_microseconds(outside)
 }

@@ -55,8 +55,9 @@ impl Called {
 pub struct Cluster {
     kernels: Vec<(Vec<String>, Option<Running>)>,
     addresses: Vec<SocketAddr>,
-    /// Set if the load generator connects as if from another machine: the path of its key file, or
-    /// empty for unencrypted connections.
+    /// `None` if the load generator uses the kernel's Unix socket. Otherwise it connects over TCP,
+    /// as if from another machine, and this is the path of its key file, or empty for unencrypted
+    /// connections.
     beyond: Option<String>,
 }
 
@@ -182,7 +183,8 @@ impl Cluster {
     pub fn load(&self, called: Called, clients: usize, duration: Duration) -> Result<Load, String> {
         let mut leader = self.addresses[self.leader()?];
         if self.beyond.is_some() {
-            // No local socket has this address, so the clients use TCP.
+            // A kernel's Unix socket is named after its TCP address. None is named after this
+            // address, so the clients fall back to TCP.
             leader.set_ip([127, 0, 0, 2].into());
         }
         let arguments = [

@@ -1,6 +1,8 @@
-//! Benchmarks `protocol logical` on each carrier, against raw sockets and against `executive`.
+//! Benchmarks `protocol logical` on each carrier, against raw sockets and against `protocol
+//! executive`.
 //!
-//! Each round takes every measurement once, on freshly started hosts. All servers are in memory.
+//! The benchmark runs several rounds. Each round takes every measurement once, on freshly started
+//! hosts. All servers keep their state in memory only.
 
 mod bare;
 mod calls;
@@ -21,11 +23,14 @@ use crate::report::{Report, median};
 use calls::{LARGE, SINGLE, SMALL};
 use hosts::Hosts;
 
-/// Time after which a silent host is suspected, in milliseconds.
+/// Time after which the runtime treats a silent host as failed, in milliseconds. It is the baseline
+/// for the pauses after a failure.
 const SUSPICION: f64 = 250.0;
 
-/// The measurements. Times are in microseconds, pauses in milliseconds, and all others are rates
-/// per second.
+/// The measurements. `Time…` is a latency in microseconds. `Pause…` is the time from a host's
+/// failure to the next reply, in milliseconds. `Suspicion` is the constant `SUSPICION`. All others
+/// are rates per second: `Large…` and `Small…` name the call size, `Eight…` has eight replicas, and
+/// `Losing…` runs with packet loss.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Measured {
     TimeOfTwoRawTrips,
@@ -171,8 +176,9 @@ fn on_loopback(folder: &Path, time: Duration) -> Result<Round, String> {
     Ok(round)
 }
 
-/// Measures large calls per second in a network namespace that drops the packets matching this
-/// nftables expression. GSO is off, so packets are dropped individually.
+/// Measures large calls per second in a network namespace that drops the packets matching the
+/// nftables expression `packets`. Segmentation offload (GSO) is off, so packets are dropped
+/// individually.
 fn losing(packets: &str, folder: &Path, time: Duration) -> Result<f64, String> {
     let script = format!(
         "ip link set lo up mtu 1500 gso_max_segs 1 && nft 'add table ip loss; \

@@ -1,4 +1,5 @@
-//! Measures the time until simultaneous writes by many replicas on one host are durable.
+//! Measures the time until simultaneous writes by many replicas on one host are durable. In each
+//! *round*, every replica appends one record, and the round ends when all records are durable.
 
 use std::path::Path;
 use std::sync::Arc;

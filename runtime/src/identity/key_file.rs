@@ -1,7 +1,9 @@
-//! Reading a key file or an invitation that has passed through a clipboard, a mail or an editor.
+//! Reads the files that `kernel invite` writes: a client's key file, or the invitation with which a
+//! new host joins.
 //!
-//! Those change the encoding, the line ends and the white space around lines. The checksum covers
-//! the text as it was written, so that form is restored first. Any other change fails the checksum.
+//! Users copy these files through a clipboard, a mail or an editor, which may change the encoding,
+//! the line ends and the white space around lines. The checksum covers the text as it was written,
+//! so that form is restored first. Any other change fails the checksum.
 
 use super::Facts;
 use std::fs::File;
@@ -54,7 +56,8 @@ fn original(bytes: &[u8]) -> Result<String, Flaw> {
     let lines = text.split(['\n', '\r']);
     let lines = lines.map(|line| line.trim_matches(|c: char| c.is_whitespace() || c == '\u{feff}'));
     let lines: Vec<&str> = lines.filter(|line| !line.is_empty()).collect();
-    // A name is followed by a space even if its value is empty.
+    // Each line is `name value`. The space is written even if the value is empty, so restore it if
+    // trimming removed it.
     let end = |line: &str| if line.contains(' ') { "\n" } else { " \n" };
     let restored: String = lines.iter().flat_map(|line| [*line, end(line)]).collect();
     if Facts::of(&restored).is_some() {
@@ -68,7 +71,7 @@ fn original(bytes: &[u8]) -> Result<String, Flaw> {
     Err(match (begins, ends) {
         _ if lines.is_empty() => Flaw::Empty,
         (true, true) => Flaw::Changed,
-        // Its lines were joined.
+        // The file is complete, but its lines were joined into one.
         (true, false) if lines.len() == 1 && restored.contains(" checksum ") => Flaw::Changed,
         (true, false) => Flaw::NoEnd,
         (false, true) => Flaw::NoBeginning,
@@ -76,7 +79,8 @@ fn original(bytes: &[u8]) -> Result<String, Flaw> {
     })
 }
 
-/// Decodes UTF-8, or UTF-16 as Windows PowerShell writes it. The first character is ASCII.
+/// Decodes UTF-8, or UTF-16 as Windows PowerShell writes it. The file begins with an ASCII
+/// character, so without a byte order mark, a zero in its first two bytes reveals UTF-16.
 fn decode(bytes: &[u8]) -> String {
     let unit: fn([u8; 2]) -> u16 = match bytes {
         [0xff, 0xfe, ..] | [_, 0, ..] => u16::from_le_bytes,

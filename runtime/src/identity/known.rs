@@ -1,4 +1,5 @@
-//! The line format of files that list hosts with their addresses and keys.
+//! The text format of the files that list hosts with their addresses and keys, such as key files
+//! and invitations. Each line is a name, a space and a value, and the last line is a checksum.
 
 use super::{PublicKey, Secret};
 use crate::wire::checksum;

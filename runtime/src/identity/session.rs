@@ -1,9 +1,11 @@
-//! Session ids: the kind of caller, a generation, and 64 random bits.
+//! Session ids, which consist of the kind of caller (2 bits), a generation (62 bits) and 64 random
+//! bits.
 //!
-//! A server that forgets a session must refuse it from then on, or a repeated request would run
-//! twice. It keeps one watermark for each kind of caller, and admits an unknown session only if its
-//! id is above that. Generations are a logical clock that keeps new ids above the watermark: no
-//! wall clock is involved, and a refusal tells the caller which generation is admitted.
+//! A server that forgets a session must refuse it from then on, or a retried request would run
+//! twice. For each kind of caller, the server keeps a *watermark* that covers the ids it has
+//! forgotten, and it admits an unknown session only if its id is above the watermark. Generations
+//! are a logical clock that keeps new ids above the watermark: no wall clock is involved, and a
+//! refusal tells the caller which generation is admitted.
 
 /// The bits of an id's upper half that hold the generation.
 const GENERATION_MASK: u64 = (1 << 62) - 1;
@@ -11,13 +13,14 @@ const GENERATION_MASK: u64 = (1 << 62) - 1;
 /// The kind of caller that a session belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Caller {
-    /// Any caller of releases 0.1.0 and 0.2.0, whose ids begin with a timestamp. The construction
-    /// of a server has such an id too: the server's number.
+    /// Any caller of releases 0.1.0 and 0.2.0, whose session ids begin with a timestamp. The
+    /// request that constructs a server also falls into this range, because its session id is the
+    /// server's id.
     Legacy,
     /// A program or a host. It takes its generation from the directory when it connects.
     Program,
-    /// A replicated or durable server. Its session is in its journal, and its first generation is
-    /// its server number.
+    /// A replicated or durable server that calls other servers. It stores its session id in its
+    /// journal, and its first generation is its server id.
     Server,
 }
 

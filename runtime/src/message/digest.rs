@@ -11,8 +11,8 @@ pub struct Digest {
     pub hash: [u8; 32],
     /// Size of the encoded state, in bytes.
     pub bytes: u64,
-    /// One hash for each attribute, over all objects of its class, to locate a difference. May be
-    /// empty.
+    /// The name and hash of each attribute, computed over all objects of the attribute's class.
+    /// They show which attribute differs between two replicas. May be empty.
     pub parts: Vec<(String, u64)>,
 }
 

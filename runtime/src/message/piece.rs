@@ -1,4 +1,6 @@
-//! Pieces in which a state is transferred to a client, for a backup or for `inspect`.
+//! The transfer of a server's state to a client, for a backup or for the `inspect` command. The
+//! state may be too large for one message, so the client requests it in consecutive byte ranges,
+//! called *pieces*.
 
 use crate::wire::{Reader, Wire, WireError, Writer};
 

@@ -1,4 +1,5 @@
-//! `BIN inspect`: evaluates a method on the committed state of each replica of a server.
+//! `BIN inspect`, where `BIN` is the program's executable: evaluates a method on the committed
+//! state of each replica of a server.
 //!
 //! The command fetches the states from the kernels and runs the method on copies in this process.
 //! It does not call the server, whose answer could hide that a replica has lost data.

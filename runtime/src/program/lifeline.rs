@@ -1,8 +1,8 @@
-//! The lifeline of `main`: a TCP connection to the parent process, which closes when the parent
-//! exits.
+//! Makes the process that runs `main` exit when its parent does. It holds a TCP connection to the
+//! parent, the *lifeline*, which closes when the parent exits.
 //!
-//! Kernels watch the pipe on their standard input for this. `main` cannot, because its standard
-//! input belongs to the user.
+//! A kernel detects the exit of its parent by watching the pipe on its standard input. `main`
+//! cannot, because its standard input belongs to the user.
 
 use std::io::Read;
 use std::net::TcpStream;

@@ -1,4 +1,5 @@
-//! `BIN sim`: runs this program in the simulator.
+//! `BIN sim`, where `BIN` is the program's executable: runs the program once in the simulator.
+//! `cmsl sim` starts this command as a child process.
 
 use super::Program;
 use crate::kernel::commands::arguments::{
@@ -45,7 +46,8 @@ pub(super) struct SimOptions {
     options: Options,
     /// The file for the diagram of the run.
     picture: Option<String>,
-    /// The number of the command after which the step debugger first pauses.
+    /// The step debugger first pauses once this many commands are committed, counted over all
+    /// servers.
     step: Option<u64>,
 }
 

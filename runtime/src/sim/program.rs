@@ -5,6 +5,9 @@
 //! threads ([`crate::world`]). One thread, the *director*, processes the event queue and runs the
 //! kernels. Only one thread runs at a time, and the events decide which, so nothing depends on the
 //! operating system's scheduler.
+//!
+//! A run can keep a *record* of its recent messages and commits. The record feeds the step debugger
+//! and the *picture*, an SVG diagram of the run's last seconds.
 
 mod agreement;
 mod beyond;
@@ -77,7 +80,7 @@ pub struct Options {
     pub arguments: Vec<String>,
     /// Whether to include a picture in the report.
     pub draws_picture: bool,
-    /// Recordings that replace external network addresses.
+    /// The bytes that each external address sends to `extern` Rust code that connects to it.
     pub outside: Recordings,
     /// A newer version of the program, which each host runs after its first restart.
     pub next: Option<&'static Program>,
@@ -360,7 +363,8 @@ impl Simulation {
         let Some(host) = self.host(at) else {
             return Ok(());
         };
-        // Messages from peers have incarnation 0, and are checked against their connection instead.
+        // A message from another kernel has incarnation 0, which matches any incarnation. It is
+        // dropped later if its connection has closed.
         if host.core.is_none() || (incarnation != 0 && incarnation != host.incarnation) {
             let mut inner = shared.inner();
             let now = inner.now;

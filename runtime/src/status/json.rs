@@ -1,4 +1,5 @@
-//! Renders the status of a cluster as JSON. Released keys are never removed or reordered.
+//! Renders the status of a cluster as JSON. Scripts depend on the output, so keys that have
+//! appeared in a release are never removed or reordered.
 
 use super::{
     Availability, ClusterStatus, DiskSpace, ReplicaStatus, Running, ServerView, WriteTimes, hex,

@@ -1,9 +1,10 @@
-//! Merges the reports of the hosts, which may disagree, into one status.
+//! Merges the status reports of the hosts, which may disagree, into one status.
 //!
-//! The lists of hosts and servers come from the participating host with the highest committed index
-//! in the directory. The health of a server comes from its leader, if that has a quorum: a replica
-//! that answers the query but is unreachable from the leader does not count. For a server on
-//! `protocol logical`, it comes from the members of the highest epoch.
+//! The lists of hosts and servers come from the host whose directory replica has the highest
+//! committed index. Hosts that are not excluded from the cluster are preferred. The health of a
+//! server comes from its leader, if the leader can reach a quorum: a replica that answers the query
+//! but is unreachable from the leader does not count. For a server on `protocol logical`, the
+//! health comes from the members of the highest epoch.
 
 use super::{
     Availability, ClusterStatus, HostStatus, HostView, ReplicaStatus, ServerStatus, ServerView,
@@ -105,7 +106,8 @@ fn placed<'a>(known: &[HostInfo], reports: &'a [HostStatus]) -> (Vec<HostInfo>, 
     (hosts, placed)
 }
 
-/// Returns the participating hosts that cannot reach host `id`.
+/// Returns the hosts that cannot reach host `id`, ignoring those that are excluded from the
+/// cluster.
 fn unheard_by(id: HostId, reports: &Placed<'_>) -> Vec<HostId> {
     let others = reports.iter();
     let others = others.filter(|(other, report)| *other != id && report.absence.is_none());
@@ -189,7 +191,8 @@ fn judge_by_members(view: &mut ServerView, directory_tolerance: u32) {
         None => (Availability::Unavailable, 0),
     };
     let others = u32::try_from(others).unwrap_or(u32::MAX);
-    // A reachable spare counts as missing only if it should have become a member.
+    // A reachable spare counts as missing only while the server has too few members for its
+    // declared tolerance.
     let is_short = answering.is_some() && others < view.about.tolerance;
     let is_missing =
         |host: &HostId| view.replica(*host).is_none() || (is_short && !helping.contains(host));

@@ -1,5 +1,5 @@
-//! The readiness check of a host. In a rolling restart, a service manager waits for it before it
-//! stops the next host.
+//! The readiness check of a host. In a rolling restart, a service manager such as systemd waits for
+//! the restarted host to be ready before it stops the next one.
 
 use super::{Availability, ClusterStatus, ServerStatus, ServerView};
 use crate::identity::{HostId, Replication, ServerId};
@@ -54,8 +54,8 @@ impl ClusterStatus {
             if server.availability != Availability::Available {
                 return Some(format!("{} is not available", server.title()));
             }
-            // This replica waits until the other hosts run its build, so their upgrade must not
-            // wait for it.
+            // Under `protocol logical`, an outdated replica waits until the other hosts run the
+            // same build. Report it as ready, or the rolling upgrade would never reach those hosts.
             let is_outdated = server.replica(host).is_some_and(|replica| replica.outdated);
             if is_outdated && server.about.protocol == Replication::Logical {
                 return None;

@@ -1,9 +1,13 @@
-//! Authentication and authorization: this process's key, and the keys that it accepts.
+//! Authentication and authorization: this process's key, and the keys that it accepts (the *listed*
+//! keys).
 //!
 //! A process without a key uses only unencrypted connections, as under `cmsl run` and in clusters
-//! bootstrapped with `--peers`. A process with a key encrypts all traffic that leaves its machine.
-//! It accepts unencrypted connections only in such a cluster, and only until an operator requires
-//! keys.
+//! bootstrapped with `--peers`. A process with a key encrypts its network traffic, except to hosts
+//! that are listed as having no key. It accepts unencrypted connections only if its cluster began
+//! without keys, and only until an operator requires keys.
+//!
+//! A new host's key is not listed yet, so the host presents an *invitation*: a single-use secret
+//! that `kernel invite` created.
 
 use super::tls::{Keys, Tls};
 use super::{Closed, Identity, Role};
@@ -22,7 +26,7 @@ pub enum Rights {
     /// All requests.
     #[default]
     All,
-    /// The requests of programs, but no changes to the set of hosts.
+    /// The requests that client programs make, but none that changes the set of hosts.
     Calls,
     /// Only the request to join as this host.
     Joins(HostId),
@@ -181,8 +185,8 @@ impl Access {
     }
 
     /// Records that a host refused an unencrypted connection. The host may have gained a key since
-    /// it was listed, so the next attempt uses TLS and accepts any key. That authenticates the host
-    /// no less than an unencrypted connection does.
+    /// it was listed, so the next attempt uses TLS and accepts any key. This is no weaker than the
+    /// unencrypted connection, which would not have authenticated the host either.
     pub(super) fn was_refused(&self, address: &str) {
         if self.is_encrypted() {
             self.has_key_now().insert(address.to_owned());

@@ -154,8 +154,9 @@ impl Wire for Identity {
     }
 }
 
-/// The handshake message: an identity and an optional secret. The secret is the dialer's
-/// invitation, or the key that a host gives to a local program of the same user.
+/// The handshake message: an identity and an optional secret. From a dialer, the secret is the
+/// single-use invitation with which a new host joins. From a host, it is the host's own key, which
+/// it gives to a program of the same user on the same machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Hello {
     pub(super) identity: Identity,
@@ -220,8 +221,8 @@ pub(super) fn meet(own: &Identity, first: &Frame) -> Result<Hello, Closed> {
 
 /// Checks that the two ends are compatible.
 ///
-/// Two kernels must run the same program. Until they belong to the same cluster, they must also
-/// have been started with the same host names.
+/// They must not belong to different clusters. Two kernels must also run programs of the same name
+/// and, until they belong to the same cluster, must have been started with the same host names.
 pub(super) fn admit(own: &Identity, peer: &Identity) -> Result<(), Closed> {
     if own.role == Role::Kernel && peer.role == Role::Kernel {
         let (here, there) = (&own.host, &peer.host);

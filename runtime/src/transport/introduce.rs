@@ -1,5 +1,9 @@
-//! Runs the handshake. `HandshakeState` is a state machine without I/O. `introduce` drives it on a
-//! blocking stream, for programs, tools and the local socket.
+//! Runs the handshake at the start of a connection: TLS if it is encrypted, then the exchange of
+//! identities.
+//!
+//! `HandshakeState` is a state machine without I/O. `introduce` drives it on a blocking stream.
+//! That serves programs and tools, and the kernel's end of the *local socket*, the Unix socket for
+//! programs on the same machine.
 
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
@@ -33,7 +37,8 @@ pub(crate) struct Established {
 pub(super) enum SocketKind {
     /// TCP, possibly to this machine.
     Network,
-    /// The local socket. If the host has a key, the program runs as the same user or as root.
+    /// The local socket. A host that has a key accepts only programs of the same user or root on
+    /// it.
     Local,
 }
 
@@ -72,7 +77,8 @@ impl<'a> HandshakeState<'a> {
         if way == SocketKind::Network {
             new.tls = access.dial(address)?;
         }
-        // TLS holds the invitation back until the peer has presented an authorized key.
+        // A joining host sends its invitation, a single-use secret, only over TLS. TLS holds these
+        // bytes back until the peer has presented an authorized key.
         let invitation = access.invitation().filter(|_| new.tls.is_some());
         let hello = handshake::hello(own, invitation);
         let first = new.seal(&hello);

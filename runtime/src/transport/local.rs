@@ -22,8 +22,9 @@ use crate::thread::spawn;
 
 /// Maximum number of local connections, each of which takes two threads. Further programs use TCP.
 pub const LOCAL_CONNECTIONS_MAX: usize = 16;
-/// The limit if the host has a key. It is higher because a program needs the key for TCP, and
-/// receives it over the local socket.
+/// Replaces `LOCAL_CONNECTIONS_MAX` if the host encrypts its connections. It is higher because a
+/// program cannot simply fall back to TCP then: it needs the host's key, which it receives over the
+/// local socket.
 const KEYED_LOCAL_CONNECTIONS_MAX: usize = 4096;
 
 #[cfg(target_os = "linux")]

@@ -1,5 +1,5 @@
-//! A blocking stream from a program or tool to a kernel. It uses the local socket if the kernel is
-//! on this machine, and TCP otherwise.
+//! A blocking stream from a program or tool to a kernel. If the kernel is on this machine, it uses
+//! the kernel's Unix socket (the *local socket*), and otherwise TCP.
 
 use std::io::{self, Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
@@ -69,8 +69,9 @@ pub(crate) fn dial(
     timeout: Duration,
 ) -> Result<(Stream, Established), Closed> {
     let name = address.to_string();
-    // The local attempt fails if the kernel has no free slot or belongs to another user. A process
-    // with a key also checks who owns the socket, because any user could have bound that name.
+    // The local attempt fails if the kernel has reached its connection limit, or encrypts its
+    // connections and runs as another user. A process with a key also checks who owns the socket,
+    // because any user could have bound that name.
     if let Ok(stream) = connect_local(&name)
         && (!access.is_encrypted() || is_trusted_listener(&stream))
         && let Ok(mut met) = introduce(&stream, Origin::Dialed, (own, access), &name)
@@ -86,8 +87,8 @@ pub(crate) fn dial(
     Ok((Stream::Tcp(stream), met))
 }
 
-/// Fetches the key from a host on this machine, if one of the addresses belongs to such a host. The
-/// key gives access to all of them.
+/// Fetches the private key of a host on this machine, if one of the addresses belongs to such a
+/// host. With that key, this process can connect to all hosts of an encrypted cluster.
 pub(crate) fn find_key(addresses: &[SocketAddr], own: &Identity, access: &Access) {
     // If all hosts are on this machine, each provides the key when it is dialed.
     if access.is_encrypted() || addresses.iter().all(|address| address.ip().is_loopback()) {

@@ -34,8 +34,9 @@ impl Tcp {
 }
 
 impl Tcp {
-    /// Opens a local socket under an additional address of a listener, for programs on this
-    /// machine. Returns `None` if the system has no such sockets or the name is taken.
+    /// Opens a Unix socket through which programs on this machine reach a listener, for an
+    /// additional TCP address of that listener. Returns `None` if the system has no abstract Unix
+    /// sockets or the name is taken.
     pub fn listen_local(
         &self,
         address: &str,
@@ -63,7 +64,8 @@ impl Transport for Tcp {
             address: address.to_owned(),
             why,
         })?;
-        // If the local socket cannot be opened, local programs use TCP.
+        // Also listen on a Unix socket, which is faster for programs on this machine. If that
+        // fails, they use TCP.
         let short = local::listen(&address, identity.clone(), Arc::clone(&handler)).ok();
         let task = self.runtime.spawn(listen::run(listener, identity, handler));
         let stop = move || {

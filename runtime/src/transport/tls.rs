@@ -29,11 +29,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 pub(super) const FIRST_BYTE: u8 = 0x16;
 /// The possible first bytes of a TLS response: an alert or a handshake record.
 pub(super) const RECORDS: [u8; 2] = [0x15, FIRST_BYTE];
-/// DER prefixes for the 32 bytes of an Ed25519 key: PKCS #8 for a private key, and
-/// `SubjectPublicKeyInfo` for a public key (RFC 8410).
+/// The PKCS #8 DER prefix for the 32 bytes of an Ed25519 private key (RFC 8410).
 const PRIVATE: [u8; 16] = [
     0x30, 0x2e, 2, 1, 0, 0x30, 5, 6, 3, 0x2b, 0x65, 0x70, 4, 0x22, 4, 0x20,
 ];
+/// The `SubjectPublicKeyInfo` DER prefix for the 32 bytes of an Ed25519 public key (RFC 8410).
 const PUBLIC: [u8; 12] = [0x30, 0x2a, 0x30, 5, 6, 3, 0x2b, 0x65, 0x70, 3, 0x21, 0];
 /// Placeholder server name. Peers are identified by key, not by name.
 const NO_NAME: &str = "host.invalid";
@@ -54,7 +54,8 @@ impl fmt::Debug for Keys {
 }
 
 impl Keys {
-    /// A dialer accepts only hosts whose keys are in `listed` at the time of the handshake.
+    /// Builds the configurations for the key `own`. `dial` accepts only hosts whose keys are in
+    /// `listed` at the time of the handshake.
     pub(super) fn new(own: &Secret, listed: Arc<Mutex<Listed>>) -> Self {
         let private = PrivatePkcs8KeyDer::from([&PRIVATE[..], own.bytes()].concat());
         let public = [&PUBLIC[..], &own.public().0].concat();
@@ -233,8 +234,9 @@ fn closed(error: &Error) -> Closed {
                     .to_owned(),
             )
         }
-        // Not a refusal: the peer reports the reason itself, and may just not have seen yet that
-        // this host has joined.
+        // The peer rejected this process's key. Treat that as a network error rather than a
+        // refusal: the peer logs the reason itself, and may simply not have learned yet that this
+        // host has joined.
         Error::AlertReceived(_) => {
             Closed::Network("the peer does not accept this process's key".to_owned())
         }
@@ -242,9 +244,9 @@ fn closed(error: &Error) -> Closed {
     }
 }
 
-/// Verifies raw keys in place of certificates. With `listed`, it accepts only the keys of listed
-/// hosts. Without, it accepts any key that the peer proves to own; a dialer's rights are looked up
-/// later, once it has sent its identity.
+/// Verifies raw keys in place of certificates. If `listed` is set, it accepts only the keys of the
+/// hosts in it. Otherwise it accepts any key that the peer proves to own. A listener uses the
+/// second mode, and looks up the dialer's rights later, once the dialer has sent its identity.
 #[derive(Debug)]
 struct Verifier {
     listed: Option<Arc<Mutex<Listed>>>,

@@ -1,5 +1,6 @@
-//! Shared byte buffers for data that is too large to copy, and the sizing of the pieces in which
-//! such data is transferred.
+//! Shared byte buffers (`Part`) for data that is too large to copy, such as a snapshot. A receiver
+//! fetches such data in *pieces*, one per request, and this module also chooses the size of the
+//! pieces.
 
 use std::borrow::Borrow;
 use std::fmt;
@@ -83,15 +84,16 @@ pub fn piece_of(parts: &[Part], range: Range<usize>) -> Vec<u8> {
     piece
 }
 
-/// Size of the pieces when they are requested in quick succession. Sending one blocks the sender
-/// for less time than a call takes.
+/// Size of a piece when the receiver requests pieces in quick succession. It is small enough that
+/// sending a piece occupies the sender for less time than a method call takes.
 const PIECE_BYTES: usize = 64 << 10;
 
 /// Returns the size of the next piece of a transfer, given the time since the receiver requested
 /// the previous piece. A longer round trip gives a larger piece, up to `max`.
 #[must_use]
 pub fn piece_bytes(pause: Duration, max: usize) -> usize {
-    // Use steps of 4 ms, because even a nearby receiver needs a few milliseconds to store a piece.
+    // Add `PIECE_BYTES` for each full 4 ms. Shorter pauses do not count, because even a nearby
+    // receiver needs a few milliseconds to store a piece.
     let steps = usize::try_from(pause.as_millis() / 4).unwrap_or(usize::MAX);
     steps.saturating_add(1).saturating_mul(PIECE_BYTES).min(max)
 }

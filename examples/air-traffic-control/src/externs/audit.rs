@@ -1,4 +1,9 @@
-//! The audit at the end of a run, which compares the sensors' journals with the replicas' state.
+//! The audit at the end of a run, which checks that the database has neither lost nor duplicated a
+//! report.
+//!
+//! Each sensor numbers its reports, sends them in batches, and logs them in a file, its *journal*
+//! (see `journal.rs`). A sensor that replaces a dead one has the next *generation* and its own
+//! journal. The audit compares the journals with the state of each replica of the database.
 //!
 //! A separate process (this executable's `inspect` command) fetches the committed state of each
 //! replica, without calling the database. The audit trusts no counter that the running program kept
@@ -26,7 +31,8 @@ struct Journal {
     acknowledgements: Vec<i64>,
 }
 
-/// One sensor's account in a replica's state.
+/// The reports of one sensor that a replica holds: all sequence numbers up to `last`, plus `ahead`
+/// further reports that follow a missing one.
 #[derive(Debug, Default, Clone, PartialEq)]
 struct Held {
     last: i64,
@@ -45,7 +51,8 @@ struct Replica {
     sensors: BTreeMap<i64, Held>,
 }
 
-/// Digests are sums modulo this prime, which must equal the program's `hash_modulus`.
+/// The digest of a set of reports is the sum of their hashes modulo this prime, which must equal
+/// the program's `hash_modulus`.
 const DIGEST_MODULUS: i64 = 2_147_483_647;
 
 /// Compares the journals in `folder` with the replicas of server `name`. `alive` lists the sensors
@@ -127,7 +134,8 @@ fn lost(journal: &Journal, replica: &Replica) -> i64 {
         .get(&journal.sensor)
         .cloned()
         .unwrap_or_default();
-    // The replica may hold reports beyond a gap. Those that were never acknowledged do not count.
+    // `held.ahead` counts the reports that follow a missing sequence number. Some of them may never
+    // have been acknowledged, so they cannot stand in for acknowledged ones.
     let unacknowledged = journal.sent - journal.acknowledged;
     let ahead = (held.ahead - unacknowledged).max(0);
     let missing = (journal.acknowledged - held.last - ahead).max(0);
@@ -147,7 +155,7 @@ fn twice(held: &Held) -> i64 {
     held.twice.max(held.count - held.last - held.ahead).max(0)
 }
 
-/// An event in the life of a batch, used to compute the longest gap.
+/// The sending or acknowledgement of a batch of reports. `longest_gap` sorts these by time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Event {
     Sent,

@@ -1,11 +1,11 @@
-//! The AVR format, with one hexadecimal frame per line: `*hex;`, its timestamped variants, and
-//! `time,hex`.
+//! Parses the AVR text format of ADS-B receivers. Each line has one aircraft message (a *frame*) in
+//! hexadecimal: `*hex;`, its timestamped variants, or `time,hex`.
 
 use super::frame::{Frame, Message, Stamp};
 use super::{beast, date};
 
-/// Characters that precede the digits. `@` and `%` lines have a timestamp; `<` lines have a
-/// timestamp and a signal level.
+/// The characters that may begin a line, before the hexadecimal digits. `@` and `%` lines have a
+/// timestamp; `<` lines have a timestamp and a signal level.
 pub const MARKS: [char; 5] = ['*', ':', '@', '%', '<'];
 
 /// Parses the fields of a line. Returns `None` if the line is not in this format.
@@ -50,7 +50,8 @@ fn marked(text: &str) -> Option<Frame> {
     beast::timed(&bytes.collect::<Option<Vec<u8>>>()?, head)
 }
 
-/// Parses the time line that dump1090 prints below a frame, such as `Time: 1234.50us`.
+/// Parses the time line that the receiver program dump1090 prints below a frame, such as `Time:
+/// 1234.50us`. The result is in ticks of a 12 MHz counter.
 pub fn described_time(line: &str) -> Option<Stamp> {
     let (micros, _) = line.strip_prefix("Time:")?.split_once("us")?;
     let ticks = micros.trim().parse::<f64>().ok()? * 12.0;

@@ -1,15 +1,17 @@
-//! The Beast binary format: an escape byte, a record type, and a body in which escape bytes are
-//! doubled.
+//! Reads and writes the Beast binary format of ADS-B receivers. A record consists of an escape
+//! byte, a record type, and a body in which escape bytes are doubled. Most records hold one
+//! aircraft message (a *frame*).
 
 use super::frame::{Frame, Message, Stamp};
 
 const ESCAPE: u8 = 0x1a;
 /// Length of the header before a frame: six bytes of timestamp and one of signal level.
 const HEAD_BYTES: usize = 7;
-/// The timestamp that marks an MLAT result: 0xFF, 0, "MLAT". The same value with a different last
-/// byte marks synthetic frames of other origins.
+/// The timestamp that marks a position computed by multilateration (MLAT): 0xFF, 0, "MLAT". The
+/// same value with a different last byte marks synthetic frames of other origins.
 const MLAT: i64 = 0xff00_4d4c_4154;
-/// Type of the readsb record that identifies the receiver of the following frames.
+/// Type of the record with which the receiver program readsb identifies the receiver of the
+/// following frames.
 const RECEIVER_ID: u8 = 0xe3;
 
 /// The result of parsing the start of a buffer.

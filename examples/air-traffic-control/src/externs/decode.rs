@@ -1,10 +1,12 @@
-//! Decodes Mode S extended squitters into the facts that the database needs: identity, position,
-//! velocity and squawk.
+//! Decodes the messages that aircraft broadcast (Mode S *extended squitters*) into the facts that
+//! the database needs: identity, position, velocity and *squawk* (the transponder code).
 //!
 //! The `squitter` module parses the bits. This module adds the rules of a surveillance sensor. A
-//! position needs an even and an odd half at most ten seconds apart, and is that of the newer half.
-//! Positions more than 300 NM from the antenna are rejected. Trigonometric functions come from the
-//! runtime, so that sensors on different machines produce identical reports.
+//! message carries only one *half* of a position, either even or odd (see the `position` module).
+//! An even and an odd half at most ten seconds apart give a *fix*: the aircraft's position at the
+//! time of the newer half. Positions more than 300 nautical miles from the antenna are rejected.
+//! Trigonometric functions come from the runtime, so that sensors on different machines produce
+//! identical reports.
 
 use super::frame::Message;
 use super::position::{self, Parity};
@@ -20,7 +22,8 @@ const PAIR_MICROSECONDS_MAX: i64 = 10_000_000;
 /// transmission error.
 pub const RANGE_NM_MAX: f64 = 300.0;
 
-/// Flag that distinguishes non-ICAO addresses from ICAO addresses.
+/// Bit that is set in an aircraft address that ICAO did not assign, so that it cannot collide with
+/// a 24-bit ICAO address.
 const NOT_ICAO: u32 = 1 << 24;
 
 /// One piece of information decoded from a message.

@@ -1,4 +1,7 @@
-//! A sensor's view of a feed: numbered reports, each delivered when it is due.
+//! Turns a *feed* (aircraft messages from a receiver or a recording) into the numbered reports that
+//! a sensor sends to the database. A report from a recording is *due* when playback reaches its
+//! time. With `options.radar`, the sensor imitates a rotating radar, and derives its echoes from
+//! the positions in the feed.
 //!
 //! A given file always yields the same reports with the same sequence numbers, for any reader at
 //! any speed. This lets two sensors read one feed, and lets a sensor resume the work of one that
@@ -28,20 +31,24 @@ mod kind {
 /// Marks an unknown altitude. Must equal the program's `no_altitude`.
 const NO_ALTITUDE: i32 = -100_000;
 
-/// Span of feed time that one read covers at maximum speed, in microseconds.
+/// Length of the recording that one call of `read` plays when the speed is unlimited, in
+/// microseconds.
 const UNPACED_STEP: i64 = 2_000_000;
 
 /// Rotation period of the radar, in microseconds. It plots each aircraft once per rotation.
 const ROTATION: i64 = 5_000_000;
 
-/// Interval between the radar's sector reports, in microseconds: ten per rotation.
+/// Interval between sector reports, in microseconds. The radar sends one after each tenth of a
+/// rotation, whether or not it has seen an aircraft.
 const SECTOR: i64 = 500_000;
 
-/// The radar measures range in sixteenths of a nautical mile and bearing in 4,096 steps.
+/// The radar measures range in sixteenths of a nautical mile.
 const RANGE_STEPS_PER_NM: f64 = 16.0;
+/// Number of bearings that the radar distinguishes in a full circle.
 const BEARING_STEPS: f64 = 4096.0;
 
-/// Maximum number of frames per read. This keeps all sensors at the same pace in a dense feed.
+/// Maximum number of messages that one call of `read` decodes. This keeps all sensors at the same
+/// pace in a dense feed.
 const FRAMES_MAX: usize = 1024;
 
 /// An open feed with its decoder.
@@ -139,10 +146,10 @@ impl Feed {
         }
     }
 
-    /// Returns the notes added since the last call.
+    /// Returns the warnings about the feed that were added since the last call.
     pub fn notes(&mut self) -> Vec<Note> {
-        // The sample needs no notes: its rate is known, and its out-of-range positions are
-        // transmission errors.
+        // The built-in sample recording needs no warnings: its frame rate is known, and its
+        // out-of-range positions are transmission errors.
         if self.options.place == SAMPLE {
             return Vec::new();
         }

@@ -1,4 +1,6 @@
-//! Splits the bytes of a feed into frames, in any of the supported receiver formats.
+//! Splits the bytes from an ADS-B receiver or a recording (a *feed*) into *frames*, each of which
+//! is one aircraft message with an optional timestamp. All supported receiver formats are handled
+//! here.
 //!
 //! A `Splitter` accepts chunks of any size, from a file or a socket, and yields one item per frame.
 //! Corrupt input also yields an item, so that it can be counted and displayed; the splitter then
@@ -12,7 +14,7 @@ use super::sbs::{self, SbsMessage};
 const LINE_BYTES_MAX: usize = 1024;
 /// Maximum length of the excerpt shown for corrupt input.
 const SHOWN_BYTES: usize = 40;
-/// Prefixes of the description lines that dump1090 prints below a frame.
+/// Prefixes of the human-readable lines that the receiver program dump1090 prints below a frame.
 const DESCRIPTIONS: [&str; 6] = ["CRC:", "RSSI:", "Score:", "Time:", "DF", "hex:"];
 
 /// The encoding of the frames in a feed.
@@ -101,7 +103,8 @@ pub struct Splitter {
     line: String,
     /// Whether a line has parsed as a frame, which shows that the feed is text.
     has_lines: bool,
-    /// Whether a frame or a corrupt line has been seen, after which no header is accepted.
+    /// Whether a frame or a corrupt line has been seen. A line of column names is skipped only
+    /// before that.
     has_begun: bool,
     in_description: bool,
     /// Number of fields in the longest SBS line so far.

@@ -1,8 +1,13 @@
-//! A sensor's journal: a file on its host that records which reports were sent and acknowledged.
+//! A sensor's journal: a file on its host that records which reports were sent to the database and
+//! acknowledged. The audit reads it at the end of the run. It is unrelated to the runtime's journal
+//! of a method. A sensor that replaces a dead one has the next *generation* and starts its own
+//! file.
 //!
 //! Each line is appended with one unbuffered write, so the journal is complete even if the process
 //! is killed. The lines are `sensor NUMBER AFTER`, `sent FIRST LAST DIGEST TIME`, `resent FIRST
-//! LAST TIME`, `acknowledged LAST TIME` and `ended TIME`. Times are in microseconds since 1970.
+//! LAST TIME`, `acknowledged LAST TIME` and `ended TIME`. `FIRST` and `LAST` are the sequence
+//! numbers of a batch of reports, and `DIGEST` is the batch's hash. `AFTER` is the last report
+//! acknowledged to an earlier generation. Times are in microseconds since 1970.
 
 use super::source::now_microseconds;
 use crate::data::Tally;
@@ -43,9 +48,9 @@ pub struct Journal {
     file: FileWriter,
     outside: Outside,
     tally: Tally,
-    /// Time when the last batch was sent, in microseconds. `waits` holds the latencies of earlier
-    /// batches.
+    /// Time when the last batch was sent, in microseconds.
     left: i64,
+    /// Latencies of the most recent batches, in microseconds.
     waits: VecDeque<i64>,
 }
 

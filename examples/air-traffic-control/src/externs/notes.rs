@@ -1,4 +1,5 @@
-//! Warnings about a feed, reported to the user once per subject.
+//! Warnings (*notes*) about problems in the input data. Each subject is reported to the user only
+//! once.
 
 use crate::data::Note;
 use std::collections::BTreeSet;

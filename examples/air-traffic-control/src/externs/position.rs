@@ -1,18 +1,20 @@
-//! Compact position reporting (CPR): computes a position from the two halves that an aircraft
-//! sends.
+//! Compact position reporting (CPR): computes an aircraft's position from two of its messages. Each
+//! message carries a *half* of the position, and is either even or odd.
 //!
-//! A half gives the position within a zone, but does not identify the zone. Even and odd halves
-//! divide the earth into different zones, so two halves that are close in time and space match in
-//! exactly one pair of zones. The result is bit-identical on every machine, because zones are found
-//! with integer arithmetic and trigonometric functions come from the runtime.
+//! A half gives the position within a zone of the earth's surface, but does not identify the zone.
+//! Even and odd halves divide the earth into different zones, so two halves that are close in time
+//! and space match in exactly one pair of zones. The result is bit-identical on every machine,
+//! because zones are found with integer arithmetic and trigonometric functions come from the
+//! runtime.
 
 use cmsl_runtime::value::math;
 
-/// Number of steps per zone.
+/// Number of steps into which a zone is divided: each coordinate of a half has 17 bits.
 const STEPS: i32 = 1 << 17;
 
-/// Number of latitude zones on a full circle through the poles.
+/// Number of latitude zones on a full circle through the poles, for even halves.
 const EVEN_ZONES: i32 = 60;
+/// Number of latitude zones for odd halves.
 const ODD_ZONES: i32 = EVEN_ZONES - 1;
 
 /// Number of even longitude zones at the equator.

@@ -1,9 +1,10 @@
-//! Reads the messages of a feed and assigns a time to each. Used by sensors, by the replay, and to
-//! locate the antenna.
+//! Reads the aircraft messages of a *feed* (a receiver or a recording) and assigns a time to each.
+//! Used by sensors, by the replay, and to locate the antenna.
 //!
 //! A receiver is read in real time, so its timestamps are ignored. A recording uses the timestamps
-//! of its frames, and so does a connection opened with `once`. In a file without timestamps, the
-//! time of a frame is its index divided by the rate.
+//! of its frames. So does a TCP connection with `options.once`, which is not reopened when it
+//! closes. In a file without timestamps, the time of a frame is its index divided by
+//! `options.rate`.
 
 use super::frame::{Format, Item, Message, Splitter};
 use super::notes::Notes;
@@ -19,7 +20,7 @@ const SILENCE_MAX: i64 = 10_000_000;
 /// A message and its time in microseconds.
 pub struct Heard {
     pub time: i64,
-    /// Playback position of the message, in microseconds.
+    /// Time from the start of playback to this message, in microseconds, with long gaps shortened.
     pub played: i64,
     pub message: Message,
 }
@@ -32,7 +33,8 @@ pub struct Reader {
     source: Source,
     splitter: Splitter,
     timeline: Timeline,
-    /// Arrival time of the last bytes, incremented for each frame.
+    /// Arrival time of the last bytes. One microsecond is added for each frame, so that frames that
+    /// arrive together have distinct times.
     arrival: i64,
     /// Time and playback position of the last message.
     last: Option<(i64, i64)>,
@@ -194,7 +196,8 @@ impl Reader {
             self.facts.first_corrupted = self.facts.frames;
             self.facts.corrupted_text = shown;
         }
-        // This is normally reported at the end of the feed, but a live feed has no end.
+        // Corrupt input is normally reported at the end of the feed. A live feed has no end, so
+        // warn as soon as the first five frames are all corrupt.
         if self.is_in_real_time()
             && self.facts.corrupted == self.facts.frames
             && self.facts.frames > 4

@@ -1,4 +1,5 @@
-//! Replays a recording to other programs as a receiver's Beast stream.
+//! Plays a recording of aircraft messages to other programs, as if it came from a receiver. The
+//! output is in the Beast binary format.
 //!
 //! With `tcp://HOST:PORT` the replay connects to that address, such as the input port of a decoder.
 //! With `:PORT` or `listen://HOST:PORT` it listens for clients and plays the whole recording to

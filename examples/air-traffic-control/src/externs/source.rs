@@ -1,4 +1,5 @@
-//! The byte source of a feed: a file, the spooled copy of a pipe, or a receiver's TCP port.
+//! The byte source of a *feed* (a stream of aircraft messages): a file, a radio receiver's TCP
+//! port, or a *spool*, which is a growing file into which `main` copies a pipe.
 //!
 //! A file is read on demand. A TCP feed is read by a dedicated thread, which reconnects whenever
 //! the connection is lost and passes on each chunk with its arrival time.

@@ -1,8 +1,8 @@
 //! Parses extended squitters, the messages that aircraft broadcast without being interrogated.
 //!
 //! A squitter has 112 bits: the format, the sender's address, a 56-bit message whose first five
-//! bits give its type, and a checksum. This module is stateless, so a position is returned as the
-//! single half that a message contains.
+//! bits give its type, and a checksum. Computing a position takes two messages, each of which holds
+//! one *half* (see the `position` module). This module is stateless, so it returns only the half.
 
 use super::position::{Half, Parity};
 use super::pulses;
@@ -162,7 +162,7 @@ fn message(bits: &Bits) -> Message {
             }),
         },
         (19, 1) => velocity(bits, 1),
-        // Supersonic.
+        // Subtype 2 is for supersonic aircraft, and counts in units of 4 knots.
         (19, 2) => velocity(bits, 4),
         (28, 1) => Message::Squawk(pulses::squawk(bits.number(12, 24))),
         _ => Message::Other,

@@ -1,4 +1,6 @@
-//! Estimates where a recording was made from its first positions.
+//! Estimates where a recording was made from the first aircraft positions in it. The decoder
+//! rejects positions far from the antenna, so a recording from elsewhere needs a different antenna
+//! position.
 
 use super::decode::{Decoder, Fact, distance_nm};
 use super::reader::Reader;

@@ -1,8 +1,10 @@
-//! Puts the frames of a recording on one timeline, whichever clocks stamped them.
+//! Assigns a time to each aircraft message (*frame*) of a recording.
 //!
-//! The timeline follows the first clock and never goes backwards. When a timestamp does not fit,
-//! the following frames decide whether it is a gap, another clock or an outlier. The times depend
-//! only on the frames, so all sensors compute the same ones.
+//! A recording may merge several receivers, or span the restart of one, so its timestamps may come
+//! from unrelated clocks. They are all mapped to one *timeline*, which follows the first clock and
+//! never goes backwards. A timestamp *fits* if a known clock maps it to within `NEAR` of the latest
+//! time. When a timestamp does not fit, the following frames decide whether it is a gap, another
+//! clock or an outlier. The times depend only on the frames, so all sensors compute the same ones.
 
 use super::frame::{Frame, Message, Stamp};
 use super::notes::Notes;
@@ -17,11 +19,12 @@ const WRAP: i64 = (1 << 48) / 12;
 const NEAR: i64 = 5 * SECOND;
 /// Two timestamps within this distance are assumed to come from the same clock.
 const SAME_CLOCK: i64 = 60 * SECOND;
-/// Number of frames examined to identify a feed's clock. `NEXT_FRAMES` is the number examined to
-/// decide whether a timestamp is an outlier.
+/// Number of frames examined at the start of a recording to identify its clock.
 const FIRST_FRAMES: usize = 512;
+/// Number of following frames examined to decide whether a timestamp is an outlier.
 const NEXT_FRAMES: usize = 32;
-/// Maximum number of consecutive frames from one of several merged receivers.
+/// Maximum number of consecutive frames expected from one of several merged receivers. This many
+/// frames are searched for a return to the timeline.
 const BURST_FRAMES: usize = 4096;
 /// A clock that has stamped no frame for this long is forgotten.
 const CLOCK_SILENCE_MAX: i64 = 15 * SECOND;
@@ -70,7 +73,8 @@ impl Timeline {
         let needed = match (self.latest, stamp) {
             (None, _) => FIRST_FRAMES,
             (Some(latest), Some(stamp)) if self.fit(stamp, latest).is_none() => BURST_FRAMES,
-            // The timestamp may still follow the frame.
+            // Wait for one more frame, because in some formats a timestamp comes on a line after
+            // its frame.
             (Some(_), _) => 1,
         };
         if self.frames.len() <= needed && !self.is_finished {
@@ -92,7 +96,8 @@ impl Timeline {
         Some((*self.latest.insert(latest.max(time)), frame.message))
     }
 
-    /// Examines the first frames and returns the first timestamp that a second one confirms.
+    /// Examines the first frames and returns the start of the timeline: the first timestamp that is
+    /// within `SAME_CLOCK` of another, or 0 if there is none.
     fn begin(&mut self, notes: &mut Notes) -> i64 {
         self.is_gps = is_gps(self.frames.iter().map(|(frame, _)| frame));
         if self.is_gps {
@@ -216,8 +221,9 @@ impl Timeline {
     }
 }
 
-/// Whether the ticks encode seconds of the day and nanoseconds. An aircraft sends two positions per
-/// second; read as a 12 MHz counter, their GPS timestamps would be almost a minute apart.
+/// Whether the timestamps are GPS times (seconds of the day and nanoseconds) rather than ticks of a
+/// 12 MHz counter. An aircraft sends two positions per second. If GPS times are misread as ticks,
+/// those positions appear to be almost a minute apart.
 fn is_gps<'a>(frames: impl Iterator<Item = &'a Frame>) -> bool {
     let (mut last, mut gaps) = (BTreeMap::new(), Vec::new());
     for frame in frames {

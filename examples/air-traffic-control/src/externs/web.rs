@@ -1,8 +1,10 @@
-//! Serves the page and its data over HTTP, and writes readsb's two files to a folder.
+//! Serves the example's web page and its data over HTTP. It can also write `aircraft.json` and
+//! `receiver.json` to a folder, for map viewers made for the receiver program readsb.
 //!
-//! The CMSL program generates the documents; this module only serves them, one request per
-//! connection. Hosts can be killed only from a page served on loopback, and only with the token of
-//! the run. The token is never served: it is the `#` fragment of the printed address.
+//! The CMSL program generates the JSON documents; this module only serves them, one request per
+//! connection. The page has buttons that kill hosts. They work only if the page is served on
+//! loopback, and only with the access token that `cmsl run` created for this run. The token is
+//! never served: it is the `#` fragment of the printed address.
 
 use super::system::{self, Control};
 use cmsl_runtime::Outside;

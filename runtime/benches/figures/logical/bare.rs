@@ -65,7 +65,7 @@ pub fn udp(time: Duration) -> io::Result<()> {
         let (sender, receiver) = (UdpSocket::bind(ANY_PORT)?, UdpSocket::bind(ANY_PORT)?);
         sender.connect(receiver.local_addr()?)?;
         receiver.set_read_timeout(Some(SILENCE))?;
-        // The same buffer size as a kernel's.
+        // The same buffer size that a CMSL host requests for its UDP sockets.
         socket2::SockRef::from(&receiver).set_recv_buffer_size(4 << 20)?;
         Ok((sender, count(move |bytes| receiver.recv(bytes))))
     };

@@ -1,4 +1,5 @@
-//! Any number of kernels that use a given carrier, and servers on them.
+//! A cluster for the `protocol logical` benchmarks, with any number of hosts that use a given
+//! carrier.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -20,7 +21,8 @@ use crate::service;
 
 /// A running cluster, whose kernels are killed on drop.
 pub struct Hosts {
-    /// Owns the servers.
+    /// The client that creates the servers. They are unnamed, so it must stay connected to keep
+    /// them alive.
     client: Client,
     kernels: Vec<Running>,
     addresses: Vec<SocketAddr>,
@@ -29,7 +31,8 @@ pub struct Hosts {
 }
 
 impl Hosts {
-    /// Starts `count` kernels that use no better carrier than `best`.
+    /// Starts `count` kernels that may use `best` and the carriers after it in the order multicast,
+    /// UDP, TCP.
     pub fn start(folder: &Path, count: u32, best: Carrier) -> Result<Self, String> {
         let folder = TempDir::new_in(folder).map_err(text)?;
         let mut addresses = BTreeSet::new();
@@ -89,8 +92,8 @@ impl Hosts {
         calls.make(self.addresses[self.answering(server)?[0]], server, time)
     }
 
-    /// Applies the fault to a member other than the client's, and returns the milliseconds until
-    /// the next call is answered.
+    /// Applies `fault` to a member's kernel, and returns the milliseconds until the next call is
+    /// answered. The client is connected to a different member.
     pub fn pause(&mut self, server: ServerId, fault: fn(&mut Running)) -> Result<f64, String> {
         let members = self.answering(server)?;
         let mut client = Client::connect(&[self.addresses[members[0]]]).map_err(text)?;
@@ -102,14 +105,14 @@ impl Hosts {
         call().map_err(text)?;
         let start = Instant::now();
         fault(&mut self.kernels[members[1]]);
-        // A call could overtake the signal.
+        // Let the signal take effect, or the call could be answered before the fault.
         std::thread::sleep(Duration::from_millis(5));
         call().map_err(text)?;
         Ok(start.elapsed().as_secs_f64() * 1e3)
     }
 
-    /// Waits until the server is ready and all hosts use the chosen carrier. Returns the index of
-    /// the leader, or of all members.
+    /// Waits until the server is ready and all hosts use the chosen carrier. Returns indexes into
+    /// `addresses`: that of the leader or, under `protocol logical`, those of all members.
     fn answering(&self, server: ServerId) -> Result<Vec<usize>, String> {
         wait(
             &format!("{server} did not become ready on {}", self.best.name()),

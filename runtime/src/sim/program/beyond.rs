@@ -1,5 +1,6 @@
-//! Runs in which faults exceed the servers' tolerances. The program may then stop making progress,
-//! but must not give wrong results.
+//! Support for simulations in which faults may exceed the servers' tolerances (`Options::beyond`).
+//! The program may then stop making progress, but must not give wrong results. This module detects
+//! such a stop, so that it is not reported as a failure.
 
 use super::events::Event;
 use super::{BEGIN, Simulation};

@@ -1,7 +1,8 @@
-//! A run without `main`, controlled by a test that advances time and injects faults.
+//! A simulation without `main`, controlled by a test that advances time and injects faults.
 //!
-//! The director has its own thread, because methods need a large stack. It never runs at the same
-//! time as the test's thread.
+//! The test sends closures (*orders*) to the *director*, the thread that processes the simulation's
+//! events, and waits for each to finish. The two threads therefore never run at the same time. The
+//! director needs its own thread because it runs methods, which need a large stack.
 
 use super::faults::{Fault, Kind, ScheduledFault};
 use super::shared::{Shared, SimulatedWorld};
@@ -69,7 +70,8 @@ impl Directed {
         done.recv().map_err(|_| broken())?
     }
 
-    /// Returns the world for the test's clients, which run on a separate machine.
+    /// Returns the simulated clock and network for the test's clients, which run on a simulated
+    /// machine that is not a host.
     pub(crate) fn world(&self) -> impl World + use<> {
         let shared = Arc::clone(&self.shared);
         SimulatedWorld {

@@ -13,9 +13,9 @@ use std::collections::{BTreeMap, VecDeque};
 
 /// The id of every simulated cluster.
 pub(super) const CLUSTER: u128 = 1;
-/// Exclusive bounds for the number of pending disk operations that each log still completes during
-/// a crash. One bound is picked at random. With the lower one, the first pending write is often not
-/// synced.
+/// When a host crashes, each log still completes a random number of its pending disk operations.
+/// That number is below one of these two bounds, picked at random. With the lower bound, the first
+/// pending write is often not synced.
 const OPERATIONS: [u64; 2] = [3, 12];
 /// Bound for the number of operations that a failing disk still completes.
 pub(super) const LAST_OPERATIONS: u64 = 6;
@@ -33,7 +33,8 @@ pub(super) struct Drives {
 struct Drive {
     disk: Simulated,
     log: Option<Log>,
-    /// A started snapshot that nothing waits for. It is completed after the next write's records.
+    /// A snapshot that has been started in the background, without a write sequence number to
+    /// report. It is completed during the next write, after that write's records are appended.
     snapshot: Option<(Box<dyn Snapshot>, Vec<Part>)>,
     waiting: VecDeque<Write>,
 }
@@ -216,7 +217,8 @@ impl Drives {
     /// of its unsynced data.
     pub(super) fn mend(&mut self, random: &mut Random) {
         for drive in self.drives.values() {
-            // Otherwise only the process restarts, and reads the unsynced data from the page cache.
+            // Half of the time, skip the power cut: only the process restarts, and it reads the
+            // unsynced data from the page cache.
             if drive.disk.has_failed() && random.one_in(2) {
                 let left = |bytes: usize| random.below(bytes as u64 + 1) as usize;
                 drive.disk.power_cut(left);

@@ -1,4 +1,8 @@
-//! The events of a simulated run.
+//! The events of a simulated run, which the simulator processes in order of virtual time.
+//!
+//! In these events, `ends` is the id of a client and `link` is one of its connections. `sent`
+//! identifies a message in the *record*, the history that is kept for diagrams and the step
+//! debugger. It is 0 if the message is not recorded.
 
 use super::faults::ScheduledFault;
 use super::scheduler::Actor;
@@ -12,7 +16,8 @@ use std::time::Duration;
 
 /// An entry of the event queue.
 pub(super) enum Event {
-    /// Resumes a thread, if it is still in this wait.
+    /// Resumes a blocked thread. Each wait of a thread has its own number, and the event is ignored
+    /// unless the thread is still in the wait numbered `wait`.
     Resume { actor: Actor, wait: u64 },
     /// An event for a host's kernel, dropped if the kernel has restarted since. Incarnation 0
     /// matches any.

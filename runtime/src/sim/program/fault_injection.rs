@@ -29,7 +29,7 @@ pub struct InjectedFault {
 }
 
 /// Decides when a fault damages a disk permanently. It has its own random number generator, so that
-/// its decisions do not change the other faults.
+/// its decisions do not change the other faults that a seed produces.
 pub(super) struct DiskLoss {
     chance: Random,
     /// Number of other faults to generate before the one that damages a disk.
@@ -282,7 +282,8 @@ impl Simulation {
             host.is_gone = true;
         } else {
             host.drives.damage(fault.kind, &mut shared.inner().random);
-            // The fault has had an effect only once the kernel detects the damage.
+            // Reset the count of affected operations, which the crash incremented. This fault
+            // counts as having an effect only once the kernel detects the damage.
             host.injected = 0;
         }
         host.damaged_by_fault = Some(number);

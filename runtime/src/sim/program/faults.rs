@@ -125,7 +125,8 @@ impl Fault {
         let other = (host + 1 + any((hosts - 1).max(1))) % hosts;
         let kinds = u16::try_from(TRANSIENT_KINDS).unwrap_or(1);
         let kind = match KINDS.get(usize::from(any(kinds))) {
-            // A single host can be partitioned only from `main`.
+            // With a single host there is no other host to partition it from, so cut it off from
+            // `main` instead.
             Some((Kind::Apart(_), _)) if hosts < 2 => Kind::Cut,
             Some((Kind::Apart(_), _)) => Kind::Apart(HostId(other)),
             Some((kind, _)) => *kind,

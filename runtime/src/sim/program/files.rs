@@ -1,5 +1,6 @@
-//! The simulated file system for Rust code behind `extern`. Each host writes to its own overlay on
-//! top of this machine's real files, which are only read.
+//! The simulated file system for the program's `extern` Rust code. Each simulated host has an
+//! in-memory *overlay* that holds its changes. Reads fall through to this machine's real files,
+//! which are never modified.
 
 use super::drives::LAST_OPERATIONS;
 use super::network::{End, end};

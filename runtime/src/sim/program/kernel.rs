@@ -1,5 +1,6 @@
-//! A simulated host: drives the kernel's state machine, and performs its effects on the simulated
-//! disks and network.
+//! A simulated host. It passes events to the kernel's state machine (the *core*), which does no I/O
+//! itself but returns *effects*, such as messages to send and records to write. This module
+//! performs those effects on the simulated disks and network.
 
 mod says;
 
@@ -140,7 +141,8 @@ impl SimulatedHost {
 
     /// Kills the kernel's process. With `power`, unsynced data may be lost too.
     pub(super) fn crash(&mut self, power: bool, shared: &Arc<Shared>) {
-        // Dropping the core disconnects its clients, which takes the lock.
+        // Drop the core before locking the shared state: dropping it disconnects the clients that
+        // its methods use, which takes the same lock.
         self.core = None;
         self.injected += 1;
         let mut inner = shared.inner();
@@ -433,8 +435,9 @@ impl SimulatedHost {
         }
     }
 
-    /// Runs a background task inline, and delivers its result after a delay. The lock must not be
-    /// held, because the task may drop connections, which take it.
+    /// Runs a background task on this thread, and delivers its result after a delay. The caller
+    /// must not hold the lock of the shared state, because the task may drop connections, which
+    /// takes that lock.
     fn run_task(&mut self, background: BackgroundTask, shared: &Shared) {
         let came = ForKernel::BackgroundTask(Box::new(background.run()));
         let mut inner = shared.inner();
@@ -505,7 +508,8 @@ impl SimulatedHost {
             Effect::Close(server) => self.drives.close(server).map_err(Stop::Disk)?,
             // The set of hosts is fixed, and the simulator chooses their program.
             Effect::Peers(_) | Effect::RecordProgram(_) => {}
-            // No client requests these here: the simulator inspects the kernels directly.
+            // These effects answer status and compaction requests, which no simulated client sends:
+            // the simulator inspects the kernels directly.
             Effect::Status { .. } | Effect::Compacted { .. } => {}
             Effect::Hash(job) => inner.for_kernel(now, place, ForKernel::Hashed(job.run())),
             Effect::BackgroundTask(background) => {

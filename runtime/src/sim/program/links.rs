@@ -1,4 +1,5 @@
-//! A client's connections in a simulated network.
+//! A client's connections to the kernels in the simulated network. The state of each client is an
+//! `Ends` value, and a parameter named `ends` is the id of such a value.
 
 use super::events::{Event, ForKernel};
 use super::network::{Arrival, end};

@@ -72,7 +72,7 @@ pub(super) struct Network {
     injected: BTreeMap<usize, u64>,
 }
 
-/// Returns the machine of a location.
+/// Returns the machine on which a thread at `place` runs.
 pub(super) fn end(place: Place) -> End {
     place.map(|(host, _)| host)
 }
@@ -181,7 +181,7 @@ impl Network {
         });
     }
 
-    /// Ends now all partitions that were due to last until `until` or later.
+    /// Ends, at `now`, all partitions that were due to last until `until` or later.
     pub(super) fn heal(&mut self, until: Time, now: Time) {
         self.cuts.retain(|cut| cut.until < until);
         for last in self.last.values_mut().filter(|last| **last >= until) {

@@ -1,5 +1,5 @@
-//! A space-time diagram of the last seconds of a run. Hosts are vertical lines, time runs
-//! downwards, and messages are arrows.
+//! Draws the *picture* of a simulated run: a space-time diagram of its last seconds, in SVG. Hosts
+//! are vertical lines, time runs downwards, and messages are arrows.
 //!
 //! The time axis is not linear: idle periods are compressed and close events are spread apart, so
 //! that every arrow is distinguishable.

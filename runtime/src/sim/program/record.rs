@@ -1,6 +1,8 @@
-//! A record of the last seconds of a run, for the picture and the step debugger.
+//! A record of the last seconds of a simulated run, for the SVG diagram (see `picture`) and the
+//! step debugger. It holds messages and *marks*, which are events at one host, such as a commit or
+//! a crash.
 //!
-//! Recording does not affect the run: the trace is the same with and without it.
+//! Recording does not affect the run: the same events happen at the same times with and without it.
 
 mod commands;
 mod content;

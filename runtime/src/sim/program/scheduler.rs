@@ -1,5 +1,6 @@
-//! Schedules the threads of a simulated program: `main`, and the methods that may block. One thread
-//! runs at a time, and only the director chooses which.
+//! Schedules the threads of a simulated program: `main`, and the methods that may block. Only one
+//! thread runs at a time. The *director*, the thread that processes the simulation's events,
+//! chooses a thread and gives it a *turn*, which lasts until that thread waits or exits.
 
 use std::cell::Cell;
 use std::io;

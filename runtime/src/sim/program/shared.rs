@@ -1,5 +1,10 @@
-//! State shared by the director and the threads of a simulated program: virtual time, the event
-//! queue and the random number generator.
+//! State shared by all threads of a simulation: virtual time, the event queue and the random number
+//! generator.
+//!
+//! One thread, the *director*, processes the events and decides which other thread runs. A method
+//! that cannot block runs *inline*, on the director's own thread. Threads reach the shared state
+//! through `SimulatedWorld`, which replaces the operating system's clock, threads, files and
+//! network.
 
 use super::BEGIN;
 use super::events::{Event, ForKernel};
@@ -250,7 +255,7 @@ impl Shared {
     }
 }
 
-/// The world of the threads at one location.
+/// The simulated operating system of the threads at one location.
 #[derive(Clone)]
 pub(super) struct SimulatedWorld {
     pub shared: Arc<Shared>,
@@ -340,7 +345,7 @@ fn settings(random: &mut Random) -> Configure {
     })
 }
 
-/// The parker of a simulated thread.
+/// Blocks a simulated thread until another thread wakes it.
 struct Waiting {
     shared: Arc<Shared>,
     actor: Actor,

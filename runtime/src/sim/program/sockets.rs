@@ -1,5 +1,6 @@
-//! The simulated sockets for Rust code behind `extern`. They connect to other simulated machines,
-//! or to recordings that replace external addresses.
+//! The simulated sockets for the program's `extern` Rust code. They connect to other simulated
+//! machines, or to *recordings*. A recording stands in for an external address: it is the contents
+//! of a file, which a connection to that address receives in pieces of random size.
 //!
 //! Each end of a connection has a buffer of unread bytes. Data travels over the same simulated
 //! network as the kernels' messages.

@@ -1,4 +1,5 @@
-//! The step debugger, which pauses a run after a chosen command and describes its state.
+//! The simulator's step debugger, which pauses a run after a chosen command and describes its
+//! state.
 
 use super::record::Record;
 use super::{BEGIN, Simulation};

@@ -11,7 +11,8 @@ use crate::transport::{Closed, Connection, Handler, Introduction, Origin};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const PAUSE_MIN: Duration = Duration::from_millis(5);
-/// Short, so that a restarted host rejoins quickly.
+/// Upper bound of the exponential backoff between attempts. It is short, so that a restarted host
+/// rejoins quickly.
 const PAUSE_MAX: Duration = Duration::from_millis(200);
 
 pub(super) struct Target {

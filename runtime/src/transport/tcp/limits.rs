@@ -21,13 +21,13 @@ const HANDSHAKES_MAX: usize = 1024;
 const HANDSHAKES_OF_ONE_MAX: usize = 64;
 /// Memory budget for partly received messages.
 const UNFINISHED_KIB_MAX: usize = 128 << 10;
-/// Messages up to this size do not count against that budget.
+/// Messages up to this size do not count against `UNFINISHED_KIB_MAX`.
 const SHORT_BYTES: usize = 64 << 10;
 /// Time limit for receiving the rest of a large message.
 const MESSAGE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Memory budget for the send queues of all connections together.
 const QUEUED_BYTES_MAX: usize = 256 << 20;
-/// Capacity of each send queue while that budget is exceeded.
+/// Capacity of each send queue while `QUEUED_BYTES_MAX` is exceeded.
 const QUEUED_BYTES_OF_ONE: usize = 1 << 20;
 /// Maximum number of log lines per minute about failed connections.
 const LINES_MAX: u32 = 100;
@@ -70,7 +70,8 @@ impl Drop for Handshake {
 
 impl Limits {
     pub(super) fn new() -> Arc<Self> {
-        // Use at most half of the process's file descriptors, and leave the rest for logs.
+        // Use at most half of the process's file descriptors, and leave the rest for the replicas'
+        // log files.
         let files = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
         let files = usize::try_from(files / 2).unwrap_or(CONNECTIONS_MAX);
         Arc::new(Self {
@@ -166,7 +167,8 @@ pub(super) struct Reservation(Option<Taken>);
 struct Taken {
     _room: OwnedSemaphorePermit,
     deadline: Instant,
-    /// Position of the message within its connection.
+    /// Number of frames that preceded this message on its connection. It identifies the message
+    /// that the reservation is for.
     message: u64,
 }
 

@@ -295,7 +295,8 @@ impl Outlet for TcpOutlet {
             if !self.limits.may_queue(waiting, frames.len()) {
                 return Err(SendError::Full);
             }
-            // Encrypt only after the capacity check: a TLS record cannot be dropped.
+            // Encrypt only after the capacity check. TLS records are numbered, so the peer could
+            // not decrypt later records if an encrypted one were dropped.
             let frames = sealed(self.tls.as_deref(), frames);
             self.limits.queue(frames.len());
             queue.append(&frames);

@@ -84,7 +84,8 @@ where
 impl Socket for TcpStream {}
 
 impl Socket for UnixStream {
-    /// A blocked read on a Unix socket would also wake up whenever the peer reads.
+    /// Polls before reading, because a thread blocked in a read on a Unix socket also wakes up
+    /// needlessly whenever the peer reads.
     fn wait(&self) {
         // The read that follows reports any error.
         let _ = poll(&mut [PollFd::new(self, PollFlags::IN)], None);

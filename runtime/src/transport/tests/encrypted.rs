@@ -219,7 +219,8 @@ fn host_without_a_key_reports_that() {
     assert!(why.contains("the host has no key"), "{why}");
 }
 
-/// A host that was down while the others got keys still lists them without keys.
+/// The dialer is a host that was down while the other hosts got keys, so it still lists them as
+/// having none.
 #[test]
 fn dialer_switches_to_tls_when_a_host_has_gained_a_key() {
     let (own, host) = (Secret::generate().unwrap(), Secret::generate().unwrap());

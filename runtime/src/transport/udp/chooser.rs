@@ -1,9 +1,10 @@
 //! Chooses the carrier for each receiver.
 //!
-//! In each round the sender probes multicast and UDP. A carrier counts as working once three
-//! consecutive probes have arrived, and as failed once four of eight are lost. Each receiver gets
-//! the best working carrier, or TCP if there is none. Rounds are counted, not timed, so a pause of
-//! the sender does not make a carrier look failed.
+//! The kernel starts a new *round* at a fixed interval. In each round the sender sends a test
+//! datagram (a *probe*) by multicast and by UDP, and the receivers acknowledge those that arrive. A
+//! carrier counts as working once three consecutive probes have arrived, and as failed once four of
+//! eight are lost. Each receiver gets the best working carrier, or TCP if there is none. Rounds are
+//! counted, not timed, so a pause of the sender does not make a carrier look failed.
 
 use super::Probe;
 use crate::identity::HostId;
@@ -121,7 +122,8 @@ impl Path {
         let three_in_a_row = self.arrived & (self.arrived >> 1) & (self.arrived >> 2);
         if !self.works && three_in_a_row != 0 {
             self.works = true;
-            // Ignore the losses before the three successful probes.
+            // Mark the probes before the three successful ones as arrived, so that those old losses
+            // do not make the carrier fail again.
             self.arrived |= u16::MAX << three_in_a_row.trailing_zeros();
         }
     }

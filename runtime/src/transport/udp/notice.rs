@@ -1,4 +1,5 @@
-//! Control messages about datagrams, which kernels exchange over their connections.
+//! Control messages about datagrams, which kernels exchange over their TCP connections. A sender
+//! works in *rounds*: at a fixed interval it resends its key and tests each carrier with a probe.
 
 use crate::identity::Secret;
 use crate::transport::Carrier;

@@ -1,8 +1,8 @@
 //! UDP sockets that send and receive many datagrams in one system call.
 //!
 //! Where supported, the operating system splits sent data into datagrams and coalesces received
-//! ones (GSO and GRO). It never fragments a datagram, so a probe arrives only on a path that can
-//! carry every datagram.
+//! ones (GSO and GRO). IP fragmentation is disabled. If a full-size test datagram arrives, the path
+//! can therefore carry every datagram.
 
 use super::Datagrams;
 use crate::identity::HostId;
@@ -18,7 +18,7 @@ const GROUP_PORT: u16 = 9622;
 const BUFFER_BYTES: usize = 4 << 20;
 /// Linux's default limit for a socket buffer.
 const USUAL_BUFFER_BYTES: usize = 208 << 10;
-/// Buffer space that Linux charges for one full-size datagram.
+/// Space that one full-size datagram occupies in a Linux socket buffer, including overhead.
 const CHARGED_BYTES: usize = 2304;
 /// Maximum size of one send call: the largest UDP payload.
 const SEND_BYTES_MAX: usize = 65_507;
@@ -152,7 +152,8 @@ impl AsFd for Port {
 #[cfg(target_os = "linux")]
 fn narrow(socket: &Socket, me: HostId) {
     use socket2::SockFilter;
-    // Classic BPF, which loads numbers as big-endian.
+    // Classic BPF opcodes. The filter compares the sender's host id, which is the first two bytes
+    // of the payload. The id is little-endian and BPF loads big-endian, hence the byte swap.
     const LOAD_TWO_BYTES: u16 = 0x28;
     const JUMP_IF_EQUAL: u16 = 0x15;
     const KEEP_BYTES: u16 = 0x06;

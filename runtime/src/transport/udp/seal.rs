@@ -19,7 +19,7 @@ pub const PACKET_BYTES_MAX: usize = 1400;
 const CLEAR_BYTES: usize = 6;
 const HEAD_BYTES: usize = CLEAR_BYTES + 10;
 const TAG_BYTES: usize = 16;
-/// The server id that marks a datagram as a probe.
+/// The server id that marks a datagram as a *probe*, which tests whether a carrier works.
 const PROBE: ServerId = ServerId(u64::MAX);
 /// Number of datagrams after which a key should be replaced. The security margin of AES-GCM shrinks
 /// with the amount of data under one key.

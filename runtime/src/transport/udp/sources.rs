@@ -1,8 +1,9 @@
 //! Authenticates received datagrams and rejects replays.
 //!
-//! A datagram is accepted once, and only while its sender keeps resending the key over their
-//! connection. So an attacker cannot make a failed host look alive by delaying its datagrams, and a
-//! host whose connection is dead does not look alive either.
+//! Each sender encrypts its datagrams with its own key, which it resends over its TCP connection to
+//! this host in every *round* (a fixed interval). A datagram is accepted once, and only while the
+//! key keeps arriving. So an attacker cannot make a failed host look alive by delaying its
+//! datagrams, and a host whose connection is dead does not look alive either.
 
 use super::seal::{Content, claim, key_of, open};
 use super::window::Window;
@@ -20,7 +21,8 @@ pub struct Sources(BTreeMap<HostId, Source>);
 struct Source {
     secret: Secret,
     key: LessSafeKey,
-    /// Kept after `rounds_left` reaches zero, because the same key may be received again.
+    /// The datagram numbers already seen. It is kept when the key expires: if the same key is
+    /// received again, old datagrams must still be rejected.
     window: Window,
     rounds_left: u32,
 }

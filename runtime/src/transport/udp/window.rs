@@ -1,7 +1,8 @@
 //! The replay window, which records datagram numbers so that none is accepted twice.
 
 /// Window size in 64-bit words. It is large because a sender's numbers include its datagrams to
-/// other hosts, and one of a receiver's sockets may lag a full buffer behind the other.
+/// other hosts, and because a receiver's multicast and unicast sockets may be a full receive buffer
+/// apart.
 const WORDS: u32 = 512;
 
 /// A bitmap of the most recent numbers. All older numbers count as already seen.

@@ -8,8 +8,8 @@ use crate::storage::disk::{Disk, Simulated};
 /// Size of a disk sector.
 const BLOCK: usize = 512;
 
-/// A file is picked with a weight equal to its number of blocks. The weight is capped so that small
-/// files are picked too.
+/// The file to corrupt is picked at random, with a weight equal to its number of blocks. This caps
+/// the weight, so that small files are picked too.
 const WEIGHT_MAX: usize = 8;
 
 /// One block of a file. The last block may be shorter than `BLOCK`.

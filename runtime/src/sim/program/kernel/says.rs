@@ -1,4 +1,5 @@
-//! Sends a kernel's messages to other kernels and to clients, over connections that may break.
+//! Sends a simulated kernel's messages to other kernels and to clients, over connections that may
+//! break.
 
 use super::super::events::{Event, ForKernel};
 use super::super::network::{Arrival, Copies, end};
@@ -116,7 +117,8 @@ impl SimulatedHost {
     }
 }
 
-/// Records that a message arrived, or was lost because its connection had closed.
+/// Records, for diagrams of the run, that message number `sent` arrived or was lost because its
+/// connection had closed. Number 0 means that the message is not recorded.
 pub(super) fn note(shared: &Arc<Shared>, sent: u64, arrives: bool) {
     if sent == 0 {
         return;

@@ -1,10 +1,10 @@
-//! The time axis. Times keep their order, and the distance between two neighbours grows
-//! logarithmically with the interval between them.
+//! The vertical time axis in the diagram of a simulated run. Times keep their order, and the
+//! distance between two consecutive times grows logarithmically with the interval between them.
 
 use crate::clock::Time;
 use std::collections::BTreeMap;
 
-/// Minimum distance between two ticks.
+/// Minimum distance between two time labels, in pixels.
 const TICK: f64 = 34.0;
 
 /// The vertical position of each known time.

@@ -1,4 +1,4 @@
-//! Short descriptions of messages, for the picture.
+//! Short descriptions of messages, shown as tooltips in the diagram of a simulated run.
 
 use super::Names;
 use crate::call::Call;

@@ -1,4 +1,5 @@
-//! Short descriptions of the messages of `protocol logical`.
+//! Short descriptions of the messages of `protocol logical`, shown as tooltips in the diagram of a
+//! simulated run.
 
 use super::content::Sort;
 use crate::protocol::multicast::{Batch, Message, Traffic};

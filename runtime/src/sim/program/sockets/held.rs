@@ -195,7 +195,8 @@ impl Stream for HeldEnd {
                 return Err(why.into());
             }
             let Peer::End(peer) = socket.peer else {
-                // A recording discards all data sent to it.
+                // The peer is a recording: a file that is replayed in place of an external address.
+                // Data sent to it is discarded.
                 return Ok(Some(bytes.len()));
             };
             let room = WINDOW_BYTES.saturating_sub(socket.window);
