@@ -33,7 +33,7 @@ pub enum Refusal {
     /// Several classes have the name.
     Ambiguous(Vec<String>),
     /// The class is `extern`, so it cannot become a server class.
-    NoServer,
+    CannotBeServer,
     /// No `new` expression creates the class, or none does on the requested line.
     NoCreation,
 }
@@ -62,7 +62,7 @@ pub fn replicate(
     let class = class_named(program, &request.class)?;
     let kind = program.class(class).kind;
     if !matches!(kind, ClassKind::Ordinary | ClassKind::Server) {
-        return Err(Refusal::NoServer);
+        return Err(Refusal::CannotBeServer);
     }
     let root = loaded.files.last().map(|file| file.file);
     let wanted = |span: &Span| {
@@ -190,14 +190,14 @@ fn declarations(items: &[std::sync::Arc<Item>], name: Span, found: &mut Vec<Span
         match &item.kind {
             ItemKind::Module(module) => declarations(&module.items, name, found),
             ItemKind::Class(class) if class.server.is_none() => {
-                let announces = is_defined_here
+                let is_forward_declaration = is_defined_here
                     && class.members.is_none()
                     && items.iter().any(|other| {
                         matches!(&other.kind, ItemKind::Class(defined)
                             if defined.name.span == name
                                 && defined.name.as_str() == class.name.as_str())
                     });
-                if class.name.span == name || announces {
+                if class.name.span == name || is_forward_declaration {
                     found.push(item.span);
                 }
             }

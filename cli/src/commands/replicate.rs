@@ -77,7 +77,7 @@ fn refused(arguments: &Replicate, why: &Refusal) -> Failure {
             let names = names.join("`, `");
             format!("`{class}` is ambiguous; write one of `{names}`")
         }
-        Refusal::NoServer => {
+        Refusal::CannotBeServer => {
             format!("`{class}` is implemented in Rust and cannot be a server")
         }
         Refusal::NoCreation => match arguments.line {

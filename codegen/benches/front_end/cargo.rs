@@ -1,6 +1,6 @@
 //! Measures how long cargo takes to build the generated program.
 
-use super::round;
+use super::compile;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -38,7 +38,7 @@ pub fn rebuild_time(text: &str) -> Result<Duration, String> {
 
 /// Compiles `text` into `folder` and returns the time that cargo takes to build it.
 fn build(folder: &Path, text: &str) -> Result<Duration, String> {
-    for (name, text) in &round(text)?.files {
+    for (name, text) in &compile(text)?.files {
         write(&folder.join(name), text)?;
     }
     let start = Instant::now();

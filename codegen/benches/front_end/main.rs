@@ -88,10 +88,10 @@ fn editor() -> Result<(), String> {
 fn measure(rounds: usize, json: bool) -> Result<(), String> {
     let text = corpus::program(LINES);
     let lines = corpus::filled(&text);
-    round(&text)?;
+    compile(&text)?;
     let mut times = Vec::new();
     for _ in 0..rounds.max(1) {
-        times.push(round(&text)?);
+        times.push(compile(&text)?);
     }
     times.sort_by_key(Phases::total);
     let median = times.get(times.len() / 2).ok_or("no round was measured")?;
@@ -124,7 +124,7 @@ fn measure(rounds: usize, json: bool) -> Result<(), String> {
     Ok(())
 }
 
-fn round(text: &str) -> Result<Phases, String> {
+fn compile(text: &str) -> Result<Phases, String> {
     let start = Instant::now();
     let mut read = |_: &Path| Err(std::io::Error::from(std::io::ErrorKind::NotFound));
     let loaded = cmsl_codegen::load(Path::new("corpus.cmsl"), text.into(), &mut read);

@@ -2,7 +2,7 @@
 //!
 //! Each length runs in its own process, because Linux reports only the peak of a whole process.
 
-use super::{corpus, round};
+use super::{compile, corpus};
 use std::process::Command;
 
 /// Program lengths, in lines.
@@ -16,7 +16,7 @@ pub fn measure_one(lines: &str) -> Result<(), String> {
     let lines: usize = lines.parse().map_err(|_| "the length is not a number")?;
     let text = corpus::program(lines);
     let before = peak()?;
-    round(&text)?;
+    compile(&text)?;
     println!("{} {}", corpus::filled(&text), peak()? - before);
     Ok(())
 }

@@ -98,9 +98,9 @@ impl SyntaxDamage {
             form.collect(&file.items, &mut bodies);
         }
         bodies.sort_unstable();
-        let is_spoiled =
+        let is_outside_bodies =
             |error: &&&Diagnostic| error.code != FIELD_KEYWORD && !contains(&bodies, error.span);
-        for error in errors.iter().filter(is_spoiled) {
+        for error in errors.iter().filter(is_outside_bodies) {
             form.record_damage(sources, files, error.span);
         }
         let is_of_no_module =

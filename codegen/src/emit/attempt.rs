@@ -25,7 +25,7 @@ impl BodyEmitter<'_> {
         if !crossed {
             // A body that never completes has no final `Ok(())` from which rustc could infer the
             // closure's type.
-            let ty = self.never_ends(body).then(|| quote!(-> Outcome<()>));
+            let ty = self.block_diverges(body).then(|| quote!(-> Outcome<()>));
             return quote!(
                 if let Err(raised) = attempt(|| #ty { #code }) {
                     #catching

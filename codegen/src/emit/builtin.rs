@@ -15,7 +15,7 @@ impl BodyEmitter<'_> {
             return Code::atom(quote!(math::#function(#(#arguments),*)), cx);
         }
         match arguments {
-            [] => of_the_world(builtin),
+            [] => without_arguments(builtin),
             [object, rest @ ..] => self.of_a_value(builtin, object, rest),
         }
     }
@@ -137,7 +137,7 @@ impl BodyEmitter<'_> {
     }
 }
 
-fn of_the_world(builtin: Builtin) -> Code {
+fn without_arguments(builtin: Builtin) -> Code {
     match builtin {
         Builtin::MyHost => Code::fallible(quote!(cx.my_host()), Cx::Writes),
         Builtin::Hosts => Code::fallible(quote!(cx.hosts()), Cx::Writes),

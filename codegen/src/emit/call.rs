@@ -52,7 +52,7 @@ impl BodyEmitter<'_> {
         let plain = |name: &Ident| name.to_string().trim_start_matches('_').to_owned();
         let names = || self.locals.iter().map(plain).collect();
         let plain = plain(function);
-        super::reserved::is_printed_local(&plain)
+        super::reserved::is_reserved_local(&plain)
             || self.local_names.get_or_init(names).contains(&plain)
     }
 

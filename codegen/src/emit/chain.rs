@@ -11,7 +11,7 @@ use quote::quote;
 
 use super::body::{Attempt, BodyEmitter, Scope};
 use super::code::{Code, Cx, Level};
-use super::in_place::sign_in_place;
+use super::in_place::compound_operator;
 use super::literal::string;
 use super::ty::is_copy;
 use crate::ir::{Conversion, Expr, ExprKind, Link, LinkOp, Literal, Type};
@@ -126,7 +126,7 @@ impl BodyEmitter<'_> {
         let value = Code::atom(quote!(value), Cx::Unused);
         let value = match op {
             LinkOp::Compute(op) => {
-                if let Some(sign) = sign_in_place(op, ty).filter(|_| ty == operand_ty) {
+                if let Some(sign) = compound_operator(op, ty).filter(|_| ty == operand_ty) {
                     let operand = operand.value();
                     return quote!(value #sign #operand;);
                 }

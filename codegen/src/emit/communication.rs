@@ -144,7 +144,7 @@ impl BodyEmitter<'_> {
         match &timeout.block {
             None => Code::fallible(quote!(or_timeout(#within)), Cx::Writes),
             Some(block) => {
-                let nobody = (!self.never_ends(block)).then(|| quote!(-1));
+                let nobody = (!self.block_diverges(block)).then(|| quote!(-1));
                 let block = self.block(block);
                 // This source map marker attributes the lines after the block to the enclosing
                 // expression again.

@@ -129,7 +129,7 @@ impl BodyEmitter<'_> {
     }
 
     /// Whether rustc can tell that control never reaches the end of a block.
-    pub(super) fn never_ends(&self, block: &Block) -> bool {
+    pub(super) fn block_diverges(&self, block: &Block) -> bool {
         block.statements.iter().any(|stmt| self.diverges(stmt))
     }
 
@@ -141,12 +141,12 @@ impl BodyEmitter<'_> {
             | StmtKind::Rethrow
             | StmtKind::Break(_)
             | StmtKind::Continue(_) => true,
-            StmtKind::Block(block) => self.never_ends(block),
+            StmtKind::Block(block) => self.block_diverges(block),
             StmtKind::If {
                 then,
                 otherwise: Some(otherwise),
                 ..
-            } => self.never_ends(then) && self.never_ends(otherwise),
+            } => self.block_diverges(then) && self.block_diverges(otherwise),
             StmtKind::While {
                 label,
                 condition,
@@ -165,10 +165,10 @@ impl BodyEmitter<'_> {
             } => {
                 let stays = |case: &SwitchCase| {
                     !case.falls_through
-                        && self.never_ends(&case.body)
+                        && self.block_diverges(&case.body)
                         && !breaks(&case.body, *label)
                 };
-                (cases.iter().any(|case| case.is_default) || self.takes_all(value.ty, cases))
+                (cases.iter().any(|case| case.is_default) || self.is_exhaustive(value.ty, cases))
                     && cases.iter().all(stays)
             }
             _ => false,

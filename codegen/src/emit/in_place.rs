@@ -19,16 +19,18 @@ impl BodyEmitter<'_> {
         let (PlaceRoot::Local(id), []) = (&place.root, place.steps.as_slice()) else {
             return None;
         };
-        let is_this = |expr: &Expr| matches!(expr.kind, ExprKind::Local(other) if other == *id);
+        let is_target = |expr: &Expr| matches!(expr.kind, ExprKind::Local(other) if other == *id);
         let (op, value) = match (op, &value.kind) {
             (AssignOp::Compute(op), _) => (op, value),
-            (AssignOp::Set, ExprKind::Binary(op, left, right)) if is_this(left) => (*op, &**right),
+            (AssignOp::Set, ExprKind::Binary(op, left, right)) if is_target(left) => {
+                (*op, &**right)
+            }
             _ => return None,
         };
         if value.ty != place.ty || changes_locals(value) {
             return None;
         }
-        let sign = sign_in_place(op, place.ty)?;
+        let sign = compound_operator(op, place.ty)?;
         let value = self.owned(value).value();
         let name = &self.locals[id.index()];
         Some(quote!(#name #sign #value;))
@@ -60,7 +62,7 @@ fn changes_locals(expr: &Expr) -> bool {
 }
 
 /// Returns Rust's compound assignment operator, if it has the semantics of `op` for this type.
-pub(super) fn sign_in_place(op: BinaryOp, ty: Type) -> Option<TokenStream> {
+pub(super) fn compound_operator(op: BinaryOp, ty: Type) -> Option<TokenStream> {
     let is_float = matches!(ty, Type::Float | Type::Double);
     Some(match op {
         BinaryOp::Add if is_float => quote!(+=),

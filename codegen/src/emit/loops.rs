@@ -371,17 +371,17 @@ impl BodyEmitter<'_> {
     ) -> TokenStream {
         // `_` matches everything, so the default goes last. It is omitted if the other cases are
         // exhaustive.
-        let takes_all = self.takes_all(ty, cases);
+        let is_exhaustive = self.is_exhaustive(ty, cases);
         let default = cases.iter().position(|case| case.is_default);
         let others = (0..cases.len()).filter(|&number| Some(number) != default);
         let arms: TokenStream = others
-            .chain(default.filter(|_| !takes_all))
+            .chain(default.filter(|_| !is_exhaustive))
             .map(|number| {
                 let (pattern, arm) = (self.case_pattern(&cases[number]), arm(number));
                 quote!(#pattern => #arm)
             })
             .collect();
-        let none = (default.is_none() && !takes_all).then(|| {
+        let none = (default.is_none() && !is_exhaustive).then(|| {
             let arm = arm(cases.len());
             quote!(_ => #arm)
         });
@@ -389,7 +389,7 @@ impl BodyEmitter<'_> {
     }
 
     /// Whether the cases other than the default cover every value of an enumeration.
-    pub(super) fn takes_all(&self, ty: Type, cases: &[SwitchCase]) -> bool {
+    pub(super) fn is_exhaustive(&self, ty: Type, cases: &[SwitchCase]) -> bool {
         let Type::Enum(id) = ty else {
             return false;
         };

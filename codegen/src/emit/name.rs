@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use proc_macro2::{Ident, Span};
 
-use super::reserved::{FUNCTIONS, TYPES, is_keyword, is_printed_local};
+use super::reserved::{FUNCTIONS, TYPES, is_keyword, is_reserved_local};
 use crate::ir::{self, ClassId, ClassKind, EnumId, FunctionId, GlobalId, MethodId, ModuleId};
 
 /// The Rust names of a program's items, indexed by their ids.
@@ -361,6 +361,6 @@ fn unique_local(name: String, taken: &mut BTreeSet<String>) -> String {
     let numbered = (2..).map(|number| numbered(&name, number));
     let mut names = std::iter::once(name.clone()).chain(numbered);
     let free =
-        names.find(|name| !is_printed_local(plain(name)) && taken.insert(plain(name).to_owned()));
+        names.find(|name| !is_reserved_local(plain(name)) && taken.insert(plain(name).to_owned()));
     free.unwrap_or(name)
 }

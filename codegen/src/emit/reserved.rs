@@ -229,7 +229,7 @@ pub(super) fn is_keyword(name: &str) -> bool {
 }
 
 /// Whether generated bodies use this name themselves, so that a local must not have it.
-pub(super) fn is_printed_local(name: &str) -> bool {
+pub(super) fn is_reserved_local(name: &str) -> bool {
     let is_number = |text: &str| text.chars().all(|char| char.is_ascii_digit());
     LOCALS.contains(&name)
         || CALLED.contains(&name)

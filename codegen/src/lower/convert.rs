@@ -107,12 +107,12 @@ impl<'a> Lower<'_, 'a> {
     pub fn same(&mut self, from: Type, to: Type) -> bool {
         let same = self.is_same(from, to);
         if same {
-            self.learn(from, to);
+            self.infer_future_result(from, to);
         }
         same
     }
 
-    fn learn(&mut self, from: Type, to: Type) {
+    fn infer_future_result(&mut self, from: Type, to: Type) {
         let types = &mut self.checker.program.types;
         match (from, to) {
             (Type::Future(a), Type::Future(b)) if a != b => match (types.at(a), types.at(b)) {
@@ -124,7 +124,7 @@ impl<'a> Lower<'_, 'a> {
             },
             (Type::Array(a), Type::Array(b)) | (Type::List(a), Type::List(b)) if a != b => {
                 let (a, b) = (types.at(a), types.at(b));
-                self.learn(a, b);
+                self.infer_future_result(a, b);
             }
             _ => {}
         }
@@ -254,7 +254,7 @@ pub(crate) fn widens(from: Type, to: Type) -> bool {
 }
 
 /// Returns the smallest numeric type that can represent every value of both types.
-pub(crate) fn meet(a: Type, b: Type) -> Option<Type> {
+pub(crate) fn common_numeric_type(a: Type, b: Type) -> Option<Type> {
     const BY_SIZE: [Type; 9] = [
         Type::Octet,
         Type::Short,

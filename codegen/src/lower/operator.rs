@@ -2,7 +2,7 @@
 
 use cmsl_parser::{Diagnostic, Span, ast};
 
-use super::convert::meet;
+use super::convert::common_numeric_type;
 use super::{Lower, poison, typed};
 use crate::check::types;
 use crate::ir::{BinaryOp, Comparison, Expr, ExprKind, Link, LinkOp, Type};
@@ -201,7 +201,7 @@ impl<'a> Lower<'_, 'a> {
     /// Converts two numbers to the smallest type that can represent both.
     pub fn unify_numbers(&mut self, left: Expr, right: Expr, span: Span) -> Option<(Expr, Expr)> {
         let (a, b) = (left.ty, right.ty);
-        if let Some(ty) = meet(a, b) {
+        if let Some(ty) = common_numeric_type(a, b) {
             return Some((self.convert(left, ty, ""), self.convert(right, ty, "")));
         }
         // No type can represent all values of both types, but a constant operand may still fit the

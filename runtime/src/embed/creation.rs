@@ -32,7 +32,7 @@ pub struct Creation<C: Client> {
     start: Start<C::Class>,
     /// Whether to use the failure model `crash`, which makes the server durable by default. Cleared
     /// when the caller chooses a model with `model()`.
-    implies_model: bool,
+    defaults_to_crash: bool,
 }
 
 impl<C: Client> Creation<C> {
@@ -47,7 +47,7 @@ impl<C: Client> Creation<C> {
             options: ServerOptions::default(),
             hosts: Vec::new(),
             start: Box::new(start),
-            implies_model: false,
+            defaults_to_crash: false,
         }
     }
 
@@ -78,7 +78,7 @@ impl<C: Client> Creation<C> {
             }
         });
         creation.options.name = to_find.map(Text::from);
-        creation.implies_model = true;
+        creation.defaults_to_crash = true;
         creation
     }
 
@@ -100,7 +100,7 @@ impl<C: Client> Creation<C> {
     /// clients from [`include!`](crate::include), the default is `crash`.
     pub fn model(mut self, model: Model) -> Self {
         self.options.model = model;
-        self.implies_model = false;
+        self.defaults_to_crash = false;
         self
     }
 
@@ -160,9 +160,9 @@ impl<C: Client> Creation<C> {
             mut options,
             hosts,
             start,
-            implies_model,
+            defaults_to_crash,
         } = self;
-        if implies_model {
+        if defaults_to_crash {
             options.model = Model::Crash;
         }
         let servers = cluster.run(move |cx| {
@@ -191,7 +191,7 @@ fn find_or_create<T: Class>(
     let deadline = clock.now() + CREATE_TIMEOUT;
     // Transient errors: the cluster is unavailable, it has too few hosts so far, or another process
     // created the server first.
-    let passing = [
+    let transient = [
         Predefined::ServerFailed,
         Predefined::OutcomeUnknown,
         Predefined::ResourceExhausted,
@@ -201,10 +201,10 @@ fn find_or_create<T: Class>(
             Some(server) => Ok(server),
             None => start_encoded(call, options.clone(), client::Client::create_shared, cx),
         });
-        let may_pass = outcome
+        let is_transient = outcome
             .as_ref()
-            .is_err_and(|raised| passing.iter().any(|kind| raised.is_of(*kind)));
-        if !may_pass || clock.now() > deadline {
+            .is_err_and(|raised| transient.iter().any(|kind| raised.is_of(*kind)));
+        if !is_transient || clock.now() > deadline {
             return outcome;
         }
         world::sleep(RETRY_INTERVAL);

@@ -230,7 +230,7 @@ impl Driver {
     }
 
     /// Schedules a method to run on a separate thread, in priority order.
-    fn run_elsewhere(self: &Arc<Self>, job: Job) {
+    fn schedule_by_priority(self: &Arc<Self>, job: Job) {
         let Some(job) = self.greedy.offer(job) else {
             return;
         };

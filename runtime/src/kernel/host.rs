@@ -28,7 +28,7 @@ use super::bootstrap::Bootstrap;
 use super::clocks::Clocks;
 use super::directory::{HostIncarnation, Shared};
 pub use super::machine::Configure;
-use super::membership::{Membership, ProgramId};
+use super::membership::{FailureDetector, ProgramId};
 use super::replica::{ClientId, Done, ForHost, HostContext, Replica, Seeds};
 use crate::clock::Time;
 use crate::identity::{HostId, JoinState, Secret, ServerId};
@@ -99,10 +99,10 @@ pub struct Host {
     peers: BTreeMap<HostId, Peer>,
     /// Servers whose local leader has been told to change its set of replicas. The instruction is
     /// cancelled when it no longer applies.
-    told_members: BTreeSet<ServerId>,
+    servers_changing_members: BTreeSet<ServerId>,
     /// Time of the last request to the directory for a change of placement.
     tended: Time,
-    membership: Membership,
+    membership: FailureDetector,
     shared: Arc<Mutex<Shared>>,
     generation: u64,
     replicas: BTreeMap<ServerId, Replica>,
@@ -152,14 +152,14 @@ impl Host {
         let mut clocks = Clocks::default();
         clocks.tick(options.peers.len(), Duration::ZERO, now);
         let peers = options.peers.clone();
-        let membership = Membership::new(options.me, peers.keys().copied(), incarnation, now);
+        let membership = FailureDetector::new(options.me, peers.keys().copied(), incarnation, now);
         let seeds = Seeds(options.incarnation);
         let bootstrap = Bootstrap::new(options.me, hosts, options.join_state);
         let mut host = Self {
             record: Record::of(program, &options),
             options,
             peers,
-            told_members: BTreeSet::new(),
+            servers_changing_members: BTreeSet::new(),
             tended: now,
             membership,
             shared: Arc::default(),
@@ -184,7 +184,7 @@ impl Host {
             space: Space::default(),
             disks: Disks::default(),
         };
-        host.show_hosts();
+        host.publish_hosts();
         host.listed = host.keys();
         if host.bootstrap.cluster().is_some() {
             host.opening.insert(ServerId::DIRECTORY);
@@ -416,7 +416,7 @@ impl Host {
     /// reachability has changed.
     fn hosts_changed(&mut self, now: Time, effects: &mut Vec<Effect>) -> Result<(), String> {
         self.forget_announced_addresses();
-        self.show_hosts();
+        self.publish_hosts();
         let directory = Arc::new(self.directory_here());
         if let Some(replica) = self.replicas.get_mut(&ServerId::DIRECTORY) {
             replica.entry = directory;
@@ -457,7 +457,7 @@ impl Host {
     }
 
     /// Publishes the hosts and their reachability to the local directory replica.
-    fn show_hosts(&mut self) {
+    fn publish_hosts(&mut self) {
         let hosts = self
             .host_ids()
             .map(|id| HostIncarnation {

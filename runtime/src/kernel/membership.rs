@@ -22,7 +22,7 @@ const PAUSE_DECAY: u32 = 16;
 
 /// Whether a majority of a server's hosts run the same version of the program as this host.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Share {
+pub enum ProgramMajority {
     /// More than half of the hosts run this version.
     Majority,
     /// No version is known to run on more than half of the hosts.
@@ -77,13 +77,13 @@ impl Peer {
 
 /// One host's view of which hosts are reachable.
 #[derive(Debug)]
-pub struct Membership {
+pub struct FailureDetector {
     me: HostId,
     peers: BTreeMap<HostId, Peer>,
     beat_due: Time,
 }
 
-impl Membership {
+impl FailureDetector {
     /// Creates a view in which only `me` is reachable.
     #[must_use]
     pub fn new(
@@ -181,7 +181,7 @@ impl Membership {
     /// Returns whether a majority of `hosts` last reported this host's version of the program,
     /// another version, or neither.
     #[must_use]
-    pub fn share(&self, hosts: &[HostId]) -> Share {
+    pub fn share(&self, hosts: &[HostId]) -> ProgramMajority {
         let program = |host: &HostId| self.peers.get(host).map(|peer| &peer.program);
         let known = || {
             hosts
@@ -192,9 +192,9 @@ impl Membership {
         let has_majority =
             |one: &&ProgramId| 2 * known().filter(|other| other == one).count() > hosts.len();
         match known().find(has_majority) {
-            None => Share::Undecided,
-            most if most == program(&self.me) => Share::Majority,
-            Some(_) => Share::Minority,
+            None => ProgramMajority::Undecided,
+            most if most == program(&self.me) => ProgramMajority::Majority,
+            Some(_) => ProgramMajority::Minority,
         }
     }
 
@@ -265,7 +265,8 @@ mod tests {
 
     #[test]
     fn silence_is_suspected_and_a_message_clears_it() {
-        let mut membership = Membership::new(HostId(0), (0..2).map(HostId), (1, program(0)), at(0));
+        let mut membership =
+            FailureDetector::new(HostId(0), (0..2).map(HostId), (1, program(0)), at(0));
         assert!(membership.heard(HostId(1), at(0)));
         for ms in (0..=250).step_by(50) {
             assert_eq!(membership.tick(at(ms)), (true, false), "at {ms} ms");
@@ -279,7 +280,8 @@ mod tests {
     /// A host on a slow link is suspected at most once, after which its timeout has adapted.
     #[test]
     fn usual_pauses_are_not_suspected() {
-        let mut membership = Membership::new(HostId(0), (0..2).map(HostId), (1, program(0)), at(0));
+        let mut membership =
+            FailureDetector::new(HostId(0), (0..2).map(HostId), (1, program(0)), at(0));
         let mut suspected = 0;
         for ms in (0..20_000).step_by(50) {
             if ms % 400 == 0 {
@@ -298,7 +300,8 @@ mod tests {
 
     #[test]
     fn paused_observer_does_not_suspect_the_others() {
-        let mut membership = Membership::new(HostId(0), (0..2).map(HostId), (1, program(0)), at(0));
+        let mut membership =
+            FailureDetector::new(HostId(0), (0..2).map(HostId), (1, program(0)), at(0));
         membership.tick(at(0));
         membership.heard(HostId(1), at(40));
         assert_eq!(membership.tick(at(5000)), (true, false));
@@ -307,7 +310,8 @@ mod tests {
 
     #[test]
     fn a_closed_connection_is_suspected_at_once() {
-        let mut membership = Membership::new(HostId(0), (0..2).map(HostId), (1, program(0)), at(0));
+        let mut membership =
+            FailureDetector::new(HostId(0), (0..2).map(HostId), (1, program(0)), at(0));
         membership.heard(HostId(1), at(0));
         assert!(membership.lost(HostId(1)));
         assert!(!membership.lost(HostId(1)));
@@ -316,7 +320,8 @@ mod tests {
 
     #[test]
     fn returning_host_has_no_incarnation_before_its_heartbeat() {
-        let mut membership = Membership::new(HostId(0), (0..2).map(HostId), (1, program(0)), at(0));
+        let mut membership =
+            FailureDetector::new(HostId(0), (0..2).map(HostId), (1, program(0)), at(0));
         let other = HostId(1);
         membership.heard(other, at(0));
         membership.record_incarnation(other, 7, program(0));
@@ -331,15 +336,15 @@ mod tests {
     #[test]
     fn program_majority_counts_all_hosts_of_the_server() {
         let hosts = [HostId(0), HostId(1), HostId(2)];
-        let mut membership = Membership::new(HostId(0), hosts, (1, program(2)), at(0));
-        assert_eq!(membership.share(&hosts), Share::Undecided);
+        let mut membership = FailureDetector::new(HostId(0), hosts, (1, program(2)), at(0));
+        assert_eq!(membership.share(&hosts), ProgramMajority::Undecided);
         let mut hears = |host, code| {
             membership.record_incarnation(HostId(host), 1, program(code));
             membership.share(&hosts)
         };
-        assert_eq!(hears(1, 1), Share::Undecided);
-        assert_eq!(hears(2, 1), Share::Minority);
-        assert_eq!(hears(1, 2), Share::Majority);
-        assert_eq!(membership.share(&hosts[2..]), Share::Minority);
+        assert_eq!(hears(1, 1), ProgramMajority::Undecided);
+        assert_eq!(hears(2, 1), ProgramMajority::Minority);
+        assert_eq!(hears(1, 2), ProgramMajority::Majority);
+        assert_eq!(membership.share(&hosts[2..]), ProgramMajority::Minority);
     }
 }

@@ -29,7 +29,7 @@ pub(super) use outputs::ForHost;
 use oversized::Oversized;
 use show::Shown;
 use space::Space;
-pub(super) use unreadable::IF_PREVIOUS;
+pub(super) use unreadable::ROLLBACK_ADVICE;
 use versions::Versions;
 use work::Work;
 

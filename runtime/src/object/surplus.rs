@@ -65,13 +65,13 @@ impl Skipped {
 
 /// The placeholder for an object of a class that this program lacks.
 #[derive(Clone, Default)]
-pub(super) struct Foreign(pub Option<Arc<Definition>>);
+pub(super) struct UnknownObject(pub Option<Arc<Definition>>);
 
-impl Class for Foreign {
-    const INFO: ClassInfo = ClassInfo::of::<Foreign>("(unknown)");
+impl Class for UnknownObject {
+    const INFO: ClassInfo = ClassInfo::of::<UnknownObject>("(unknown)");
 }
 
-impl Foreign {
+impl UnknownObject {
     /// If `object` is a placeholder, returns the error to report when an attribute that is not
     /// surplus refers to it.
     pub fn refusal(object: &dyn Object) -> Option<Damaged> {

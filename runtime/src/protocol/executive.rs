@@ -334,7 +334,7 @@ impl Executive {
             }
             Message::StaleRecovery => self.handle_state_request(from),
             Message::PeerState(peer_state) => self.handle_peer_state(from, peer_state, out),
-            Message::Answered(answered) => self.handle_answered(answered, out),
+            Message::Answered(answered) => self.check_for_stale_storage(answered, out),
         }
     }
 

@@ -182,7 +182,7 @@ impl Sessions {
     ) {
         let (reply, id) = (&entry.reply, entry.id.session);
         if !self.sessions.contains_key(&id) {
-            if self.count_like(id) >= limits.count {
+            if self.count_under_same_limit(id) >= limits.count {
                 self.evict_idle(id);
             }
             self.servers += usize::from(is_server(id));
@@ -236,7 +236,7 @@ impl Sessions {
     }
 
     /// Returns the number of sessions that count against the same limit as session `id`.
-    fn count_like(&self, id: u128) -> usize {
+    fn count_under_same_limit(&self, id: u128) -> usize {
         if is_server(id) {
             self.servers
         } else {

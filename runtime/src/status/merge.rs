@@ -152,18 +152,18 @@ fn view(about: &ServerStatus, reports: &Placed<'_>) -> ServerView {
         votes && can_write && heard.is_none_or(|(_, leader)| leader.hears.contains(host))
     };
     let quorum = about.hosts.len() / 2 + 1;
-    let (helping, missing): (Vec<HostId>, Vec<HostId>) =
+    let (counting, missing): (Vec<HostId>, Vec<HostId>) =
         about.hosts.iter().partition(|id| helps(id));
     let availability = match heard {
         Some(_) => Availability::Available,
-        None if helping.len() >= quorum => Availability::NoLeader,
+        None if counting.len() >= quorum => Availability::NoLeader,
         None => Availability::Unavailable,
     };
     let most = |number: fn(&ReplicaStatus) -> u64| {
         let numbers = replicas.iter().map(|(_, replica)| number(replica));
         numbers.max().unwrap_or(0)
     };
-    let spare = helping.len().saturating_sub(quorum);
+    let spare = counting.len().saturating_sub(quorum);
     ServerView {
         about: about.clone(),
         leader: leading.map(|(host, _)| *host),
@@ -182,12 +182,12 @@ fn view(about: &ServerStatus, reports: &Placed<'_>) -> ServerView {
 fn judge_by_members(view: &mut ServerView, directory_tolerance: u32) {
     let members = || view.replicas.iter().filter(|(_, one)| view.is_member(one));
     let answering = members().find(|(_, member)| member.has_quorum);
-    let helping: Vec<HostId> = match answering {
+    let counting: Vec<HostId> = match answering {
         Some((_, member)) => member.hears.clone(),
         None => members().map(|(host, _)| *host).collect(),
     };
     let (availability, others) = match answering {
-        Some(_) => (Availability::Available, helping.len().saturating_sub(1)),
+        Some(_) => (Availability::Available, counting.len().saturating_sub(1)),
         None => (Availability::Unavailable, 0),
     };
     let others = u32::try_from(others).unwrap_or(u32::MAX);
@@ -195,7 +195,7 @@ fn judge_by_members(view: &mut ServerView, directory_tolerance: u32) {
     // declared tolerance.
     let is_short = answering.is_some() && others < view.about.tolerance;
     let is_missing =
-        |host: &HostId| view.replica(*host).is_none() || (is_short && !helping.contains(host));
+        |host: &HostId| view.replica(*host).is_none() || (is_short && !counting.contains(host));
     view.missing = view
         .about
         .hosts

@@ -134,11 +134,15 @@ impl<K: Key, V: Value> Map<K, V> {
         let has_references = K::REFERENCES || V::REFERENCES;
         self.lineage.change(has_references, NODE_LENGTH * bytes);
         let key = LookupKey(key);
-        let place = if K::PLACED { self.place_of(&key) } else { 0 };
+        let place = if K::PLACED {
+            self.assign_position(&key)
+        } else {
+            0
+        };
         self.entries.insert(IterationKey { place, key }, value);
     }
 
-    fn place_of(&mut self, key: &LookupKey<K>) -> u64 {
+    fn assign_position(&mut self, key: &LookupKey<K>) -> u64 {
         let next_place = self.next_place + 1;
         if !equal(&key.0, &key.0) {
             // A key that is not equal to itself can never be looked up, so it is not indexed.

@@ -282,14 +282,15 @@ impl Search<'_> {
             .last()
             .is_some_and(|last| last.starts_with(char::is_lowercase));
         let whole = whole.replacen("core::", "std::", 1);
-        let wall = DISALLOWED.iter().find(|(path, kind, _)| match kind {
+        let disallowed = DISALLOWED.iter().find(|(path, kind, _)| match kind {
             Function => whole == *path,
             Type | Foreign => {
                 let inside = whole.strip_prefix(path);
                 inside.is_some_and(|inside| inside.is_empty() || inside.starts_with("::"))
             }
         });
-        let Some((_, _, instead)) = wall.filter(|_| is_function && whole.contains("::")) else {
+        let Some((_, _, instead)) = disallowed.filter(|_| is_function && whole.contains("::"))
+        else {
             return;
         };
         let place = |place: usize| u32::try_from(place).unwrap_or(u32::MAX);

@@ -110,7 +110,7 @@ impl Driver {
                 Effect::Hash(job) => self.hash(job),
                 Effect::Status { to, status, jobs } => self.answer_status(to, status, jobs),
                 Effect::Run(job) if job.is_inline() => core.ready.push(*job),
-                Effect::Run(job) => self.run_elsewhere(*job),
+                Effect::Run(job) => self.schedule_by_priority(*job),
                 Effect::BackgroundTask(background) => self.run_task(*background),
                 Effect::Fail(why) => return self.fail(&why),
             }

@@ -119,7 +119,9 @@ pub(super) fn drain(driver: &Arc<Driver>) {
     loop {
         let mut is_drained = true;
         let ready = driver.handle(|host, now, effects| is_drained = host.drain(now, effects));
-        ready.into_iter().for_each(|job| driver.run_elsewhere(job));
+        ready
+            .into_iter()
+            .for_each(|job| driver.schedule_by_priority(job));
         if is_drained {
             return;
         }
@@ -155,7 +157,9 @@ fn hand_over(driver: &Arc<Driver>) {
     while !driver.ending.is_over() && Instant::now() < deadline {
         // Repeat the event, because more replicas may have started since the last one.
         let ready = driver.handle(|host, now, effects| host.handle(Event::HandOver, now, effects));
-        ready.into_iter().for_each(|job| driver.run_elsewhere(job));
+        ready
+            .into_iter()
+            .for_each(|job| driver.schedule_by_priority(job));
         if !driver.core().host.leads_any() {
             return;
         }

@@ -36,7 +36,7 @@ type Events = Box<dyn FnOnce(&mut Host, Time, &mut Vec<Effect>) + Send>;
 #[derive(Default)]
 struct State {
     /// Whether a thread is serving the core. That thread will handle the queued events.
-    is_taken: bool,
+    is_being_served: bool,
     waiting: Vec<Events>,
     /// Bytes reserved by `wait_for_room` since the last round.
     bytes: usize,
@@ -56,7 +56,7 @@ impl EventQueue {
     fn next_round(&self) -> Vec<Events> {
         let mut state = self.state();
         if state.waiting.is_empty() {
-            state.is_taken = false;
+            state.is_being_served = false;
         }
         state.bytes = 0;
         std::mem::take(&mut state.waiting)
@@ -96,7 +96,7 @@ impl Driver {
         self: &Arc<Self>,
         events: impl FnOnce(&mut Host, Time, &mut Vec<Effect>) + Send + 'static,
     ) {
-        self.run_all(self.enqueue_or_handle(events), None);
+        self.run_one_here(self.enqueue_or_handle(events), None);
     }
 
     /// Like `dispatch_and_run`, for a client connection, which is either a dedicated thread or a
@@ -108,28 +108,28 @@ impl Driver {
     ) {
         let ready = self.enqueue_or_handle(events);
         if ready.is_empty() || tokio::task::try_id().is_none() {
-            self.run_all(ready, Some(client));
+            self.run_one_here(ready, Some(client));
         } else if self.worker_runs_methods.swap(true, Ordering::Relaxed) {
             self.run_in_background(ready);
         } else {
-            self.run_all(ready, Some(client));
+            self.run_one_here(ready, Some(client));
             self.worker_runs_methods.store(false, Ordering::Relaxed);
         }
     }
 
-    /// Runs each quick method on another thread at once. Unlike `run_elsewhere`, this does not make
+    /// Runs each quick method on another thread at once. Unlike `schedule_by_priority`, this does not make
     /// it wait in `Turns`, the scheduler that orders methods by their servers' priorities.
     pub(super) fn run_in_background(self: &Arc<Self>, ready: impl IntoIterator<Item = Job>) {
         for job in ready {
             let driver = Arc::clone(self);
-            self.in_background(move || driver.run_all(vec![job], None));
+            self.in_background(move || driver.run_one_here(vec![job], None));
         }
     }
 
     /// Runs one of the `ready` jobs on this thread and the rest in the background, and then repeats
     /// that with the jobs that have become ready as a result. If `client` is given, only its calls
     /// run on this thread, so that other clients cannot block its connection.
-    fn run_all(self: &Arc<Self>, mut ready: Vec<Job>, client: Option<ClientId>) {
+    fn run_one_here(self: &Arc<Self>, mut ready: Vec<Job>, client: Option<ClientId>) {
         while let Some(job) = ready.pop() {
             self.run_in_background(ready);
             if client.is_some() && job.caller != client {
@@ -153,8 +153,8 @@ impl Driver {
     ) -> Vec<Job> {
         loop {
             let mut state = self.event_queue.state();
-            if !state.is_taken {
-                state.is_taken = true;
+            if !state.is_being_served {
+                state.is_being_served = true;
                 break;
             }
             if state.waiting.len() < WAITING_MAX {
@@ -184,7 +184,9 @@ impl Driver {
                 }
             }));
             if round >= ROUNDS_MAX {
-                ready.drain(..).for_each(|job| self.run_elsewhere(job));
+                ready
+                    .drain(..)
+                    .for_each(|job| self.schedule_by_priority(job));
             }
         }
         ready

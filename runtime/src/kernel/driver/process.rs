@@ -25,7 +25,7 @@ pub const FAILED: i32 = 125;
 /// Fails if the kernel cannot start. Nothing has changed on disk or on the network in that case.
 pub fn run(program: &'static Program, options: &KernelOptions) -> Result<(), StartError> {
     thread::mark_essential();
-    end_at_panic();
+    exit_on_panic();
     raise_open_files();
     let ending = Arc::new(Ending::of_process());
     let launched = launch(program, options, ending, LimitSettings::default());
@@ -48,7 +48,9 @@ fn rest(driver: &Arc<Driver>) {
     loop {
         let mut rests = true;
         let ready = driver.handle(|host, now, effects| rests = host.rest(now, effects));
-        ready.into_iter().for_each(|job| driver.run_elsewhere(job));
+        ready
+            .into_iter()
+            .for_each(|job| driver.schedule_by_priority(job));
         if rests {
             return;
         }
@@ -74,7 +76,7 @@ fn raise_open_files() {
 /// Installs a panic hook that exits the process if one of CMSL's own threads panics. Panics in the
 /// user's Rust code behind `extern` are exempt: inside a method they become exceptions, and on a
 /// thread spawned by that code they terminate only that thread.
-fn end_at_panic() {
+fn exit_on_panic() {
     let report = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |info| {
         if output::is_stderr_blocked() {

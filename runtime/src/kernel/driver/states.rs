@@ -19,10 +19,10 @@ const PATIENCE: Duration = Duration::from_millis(500);
 impl Driver {
     pub(super) fn hash(self: &Arc<Self>, job: HashJob) {
         let driver = Arc::clone(self);
-        self.in_background(move || driver.is_hashed(thread::at_low_priority(|| job.run())));
+        self.in_background(move || driver.report_hash(thread::at_low_priority(|| job.run())));
     }
 
-    fn is_hashed(self: &Arc<Self>, hashed: Hashed) {
+    fn report_hash(self: &Arc<Self>, hashed: Hashed) {
         self.dispatch(move |host, now, effects| host.handle(Event::Hashed(hashed), now, effects));
     }
 
@@ -43,7 +43,7 @@ impl Driver {
                     let hashed = job.run();
                     // The receiver may have timed out.
                     let _ = sender.send(hashed.clone());
-                    hashing.is_hashed(hashed);
+                    hashing.report_hash(hashed);
                 }
             });
         });

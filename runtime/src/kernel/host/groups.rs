@@ -92,7 +92,7 @@ impl Host {
 
     /// Returns the directory call that changes the target hosts of a server, if they need to
     /// change.
-    pub(super) fn place_to_ask_for(
+    pub(super) fn target_hosts_change(
         &self,
         catalogue: &Catalogue,
         entry: &Entry,

@@ -30,7 +30,7 @@ impl Host {
         if now.since(self.tended) < TEND_AGAIN {
             return Ok(());
         }
-        let calls = self.changes_to_ask_for(now);
+        let calls = self.directory_calls_due(now);
         if !calls.is_empty() {
             self.tended = now;
         }
@@ -67,12 +67,12 @@ impl Host {
             }
         }
         // An empty set cancels a target that was given earlier and no longer applies.
-        for server in std::mem::take(&mut self.told_members) {
+        for server in std::mem::take(&mut self.servers_changing_members) {
             wanted.entry(server).or_default();
         }
         for (server, replica_ids) in wanted {
             if !replica_ids.is_empty() {
-                self.told_members.insert(server);
+                self.servers_changing_members.insert(server);
             }
             self.with_replica(server, now, effects, |replica, cx| {
                 replica.step(Input::Members { replica_ids }, cx)
@@ -82,7 +82,7 @@ impl Host {
     }
 
     /// Returns the reports and requests that this host needs to send to the directory.
-    fn changes_to_ask_for(&self, now: Time) -> Vec<DirectoryCall> {
+    fn directory_calls_due(&self, now: Time) -> Vec<DirectoryCall> {
         let mut calls = Vec::new();
         let shared = self.shared();
         let catalogue = &shared.committed;
@@ -132,7 +132,7 @@ impl Host {
         now: Time,
     ) -> Option<DirectoryCall> {
         match entry.group {
-            Some(_) => self.place_to_ask_for(catalogue, entry, now),
+            Some(_) => self.target_hosts_change(catalogue, entry, now),
             None => self.move_to_make(catalogue, entry, now),
         }
     }

@@ -6,7 +6,7 @@ use crate::clock::Time;
 use crate::identity::{HostId, ServerId};
 use crate::kernel::directory::{Directory, Entry};
 use crate::kernel::machine::{MachineOptions, machine};
-use crate::kernel::replica::{IF_PREVIOUS, Replica};
+use crate::kernel::replica::{ROLLBACK_ADVICE, Replica};
 use crate::object::{Service, UnknownClassService};
 use crate::program::ServerClass;
 use crate::protocol::ReplicaId;
@@ -220,7 +220,7 @@ impl Host {
         let (server, class) = (entry.id, &entry.class);
         let why = format!("{server} is of class `{class}`, which this program does not have");
         if !stored.is_empty() && !self.record.has_run() {
-            return Err(format!("{why}. {IF_PREVIOUS}"));
+            return Err(format!("{why}. {ROLLBACK_ADVICE}"));
         }
         Ok((Box::new(UnknownClassService(why)), None))
     }

@@ -6,7 +6,7 @@
 //! the *service*, the object that holds the state, out of the replica until the task is done, so
 //! the server executes nothing in that time.
 
-use super::show::{Shown, ToShow};
+use super::show::{SerializeState, Shown};
 use super::work::Work;
 use super::{ClientId, HostContext, InternalInput, Replica};
 use crate::identity::ServerId;
@@ -30,7 +30,7 @@ pub struct BackgroundTask {
 enum TaskKind {
     Write(LogIndex, Frozen),
     Measure(Frozen),
-    Show(ClientId, ToShow),
+    Show(ClientId, SerializeState),
     Read(Reading),
     /// Drops a value, because freeing a large amount of memory is slow too.
     Drop(Box<dyn Any + Send>),
@@ -167,7 +167,7 @@ impl Replica {
     pub(super) fn show_in_background(
         &self,
         client: ClientId,
-        state: ToShow,
+        state: SerializeState,
         cx: &mut HostContext<'_>,
     ) {
         self.run_task(TaskKind::Show(client, state), cx);

@@ -12,7 +12,7 @@ use crate::status::{HostStatus, ReplicaStatus};
 pub const COMPARED_EVERY: u64 = 1000;
 /// Hashing budget per [`COMPARED_EVERY`] commands, in bytes. A state that exceeds it is compared
 /// less often.
-const BYTES_A_ROUND: u64 = 1 << 20;
+const HASH_BUDGET_BYTES: u64 = 1 << 20;
 
 /// A captured state that is ready to be hashed.
 pub struct HashJob {
@@ -142,7 +142,7 @@ impl Replica {
         let is_stale = std::mem::take(&mut self.hashes.is_stale);
         self.hashes.last = (!is_stale).then_some((*committed, digest.hash));
         self.hashes.is_hashing = false;
-        let rounds = (digest.bytes / BYTES_A_ROUND + 1).next_power_of_two();
+        let rounds = (digest.bytes / HASH_BUDGET_BYTES + 1).next_power_of_two();
         self.hashes.every = COMPARED_EVERY.saturating_mul(rounds);
         committed.is_multiple_of(COMPARED_EVERY) && self.entry.hosts.len() > 1
     }

@@ -19,7 +19,7 @@ pub(super) struct Shown {
 
 /// A closure that serialises the state as it was when the closure was created. May run on any
 /// thread.
-pub(super) type ToShow = Box<dyn FnOnce() -> Shown + Send>;
+pub(super) type SerializeState = Box<dyn FnOnce() -> Shown + Send>;
 
 impl Replica {
     /// Sends the chunk at `offset` of the state at log index `committed`. If that state is no
@@ -112,7 +112,7 @@ impl Replica {
         Some(self.service.as_ref()?.describe())
     }
 
-    fn committed_state(&self) -> Option<ToShow> {
+    fn committed_state(&self) -> Option<SerializeState> {
         if self.versions.is_outdated() || self.shown.len() + self.unwanted >= CLIENTS_MAX {
             return None;
         }

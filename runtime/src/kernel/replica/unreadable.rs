@@ -19,7 +19,7 @@ use crate::status::Unreadable;
 use std::collections::VecDeque;
 
 /// The advice at the end of the error with which a host refuses to start.
-pub(in crate::kernel) const IF_PREVIOUS: &str = "If a later version of the program stored this \
+pub(in crate::kernel) const ROLLBACK_ADVICE: &str = "If a later version of the program stored this \
                                                  data, start that version instead, or set \
                                                  CMSL_PREVIOUS_PROGRAM=1 to roll back to this one";
 
@@ -82,7 +82,7 @@ impl Replica {
         // The start is refused only if data was stored, which is not the case before a server's
         // first command.
         if self.is_loading && !cx.has_run && self.machine.status().voted.0 > 0 {
-            return Err(format!("{}: {why}. {IF_PREVIOUS}", self.entry.id));
+            return Err(format!("{}: {why}. {ROLLBACK_ADVICE}", self.entry.id));
         }
         if self.versions.fit.unfit.replace(why).is_none() && !self.is_loading {
             self.log_unreadable(cx);
@@ -137,7 +137,7 @@ impl Replica {
             && !cx.has_run
         {
             let (id, reason) = (self.entry.id, &surplus.reason);
-            return Err(format!("{id}: {reason}. {IF_PREVIOUS}"));
+            return Err(format!("{id}: {reason}. {ROLLBACK_ADVICE}"));
         }
         self.is_loading = false;
         self.log_unreadable(cx);

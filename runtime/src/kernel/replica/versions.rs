@@ -9,7 +9,7 @@
 use super::unreadable::Readability;
 use super::{HostContext, InternalInput, Replica};
 use crate::kernel::host::Effect;
-use crate::kernel::membership::Share;
+use crate::kernel::membership::ProgramMajority;
 use crate::object::Service;
 use crate::protocol::MayLead;
 use crate::status::Running;
@@ -19,7 +19,7 @@ use std::collections::VecDeque;
 #[derive(Debug, Default)]
 pub(super) struct Versions {
     /// The share of the server's hosts that run this program.
-    share: Share,
+    share: ProgramMajority,
     /// Whether the state records this program as the last one to change it.
     is_incumbent: bool,
     /// Whether the log line about replaying calls stored by release 0.2.0 has been written.
@@ -56,21 +56,21 @@ impl Versions {
     }
 
     /// Whether this program must not execute new calls yet.
-    fn is_too_new(&self) -> bool {
-        self.share != Share::Majority && !self.is_incumbent
+    fn awaits_majority(&self) -> bool {
+        self.share != ProgramMajority::Majority && !self.is_incumbent
     }
 
     fn may_lead(&self, committed: u64) -> MayLead {
         let gives_up_rollback =
-            self.is_outdated() && (self.hands_over || self.share == Share::Minority);
+            self.is_outdated() && (self.hands_over || self.share == ProgramMajority::Minority);
         let is_blocked = self.is_disk_full || self.waits_after() == Some(committed);
         if self.fit.excludes() || gives_up_rollback || is_blocked {
             MayLead::No
         } else if self.hands_over {
             MayLead::HandOver
-        } else if self.is_too_new() {
+        } else if self.awaits_majority() {
             MayLead::NotYet
-        } else if self.share == Share::Minority {
+        } else if self.share == ProgramMajority::Minority {
             MayLead::NotAgain
         } else {
             MayLead::Yes
@@ -82,7 +82,7 @@ impl Replica {
     /// Sets the share of the server's hosts that run this host's program.
     pub(in crate::kernel) fn set_share(
         &mut self,
-        share: Share,
+        share: ProgramMajority,
         cx: &mut HostContext<'_>,
     ) -> Result<(), String> {
         self.versions.share = share;
@@ -111,7 +111,7 @@ impl Replica {
     /// whether it did. A lagging replica may detect this only after it has become leader.
     pub(super) fn yields(&mut self, inner: &mut VecDeque<InternalInput>) -> bool {
         let is_excluded = self.versions.fit.excludes() && self.entry.group.is_none();
-        let yields = self.versions.is_too_new() || is_excluded;
+        let yields = self.versions.awaits_majority() || is_excluded;
         if yields {
             self.versions.told = MayLead::No;
             inner.push_back(InternalInput::MayLead(MayLead::No));

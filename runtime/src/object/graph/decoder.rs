@@ -19,7 +19,7 @@ use crate::object::definition::{
 };
 use crate::object::heap::Heap;
 use crate::object::reference::{Handle, Item, Ref, Server, Target};
-use crate::object::surplus::Foreign;
+use crate::object::surplus::UnknownObject;
 use crate::wire::{Reader, WireError, Writer};
 use std::any::TypeId;
 use std::sync::Arc;
@@ -119,7 +119,7 @@ impl<'h> Decoder<'h> {
         if object.part(class).is_some() {
             return Ok(());
         }
-        if let Some(refusal) = Foreign::refusal(object) {
+        if let Some(refusal) = UnknownObject::refusal(object) {
             return Err(refusal);
         }
         let (name, base) = (object.class_name(), self.heap.classes.name_of(class));
@@ -464,7 +464,8 @@ impl<'h> Decoder<'h> {
             types
                 .iter()
                 .try_for_each(|ty| skip_value(ty, false, self))?;
-            self.heap.fill_slot(handle, Arc::new(Foreign(definition)));
+            self.heap
+                .fill_slot(handle, Arc::new(UnknownObject(definition)));
             return Ok(());
         }
         let class = match &definition {

@@ -77,7 +77,7 @@ impl Executive {
     pub(super) fn refuse_ballot(&mut self, to: ReplicaId) {
         let message = Message::MyNextBallot {
             ballot: self.next_ballot,
-            alive: self.owner_is_alive(),
+            alive: self.promised_ballot_is_active(),
         };
         self.send_when_durable(to, &message);
     }

@@ -398,7 +398,7 @@ impl Executive {
 
     /// Whether the owner of the promised ballot has recently been seen to act as leader or
     /// candidate.
-    pub(super) fn owner_is_alive(&self) -> bool {
+    pub(super) fn promised_ballot_is_active(&self) -> bool {
         let owner = self.next_ballot.replica_id;
         if owner == self.config.replica_id {
             return !matches!(self.role, RoleState::Following);
@@ -448,7 +448,7 @@ impl Executive {
             ballot: heartbeat.promised,
             log_index: heartbeat.voted,
         };
-        self.compare_answers(from, holds, out);
+        self.report_lost_votes(from, holds, out);
         self.handle_my_next_ballot(heartbeat.promised, heartbeat.alive, out);
         self.handle_success(from, heartbeat.frontier, out);
         self.handle_advice(from, heartbeat, out);

@@ -94,7 +94,7 @@ impl Executive {
         };
         Heartbeat {
             promised: self.next_ballot,
-            alive: self.owner_is_alive(),
+            alive: self.promised_ballot_is_active(),
             stands,
             connected,
             hears: self.election.hears(self.config.election_min, self.now).0,
@@ -124,7 +124,7 @@ impl Executive {
                 }
             }
         } else {
-            for replica_id in self.others_to_ask() {
+            for replica_id in self.known_peers() {
                 self.tell(replica_id, Advice::None, out);
             }
         }

@@ -117,7 +117,7 @@ impl Link {
     /// Whether an unanswered message that was sent to the peer at time `sent` should be resent. If
     /// the peer's heartbeat echoes are overdue, the link may be congested, and retransmissions
     /// would only lengthen its backlog. The timeout is then extended.
-    fn is_due_again(&self, sent: Time, beat: Duration, now: Time) -> bool {
+    fn is_resend_due(&self, sent: Time, beat: Duration, now: Time) -> bool {
         let late = self.answered.map_or(Duration::ZERO, |answered| {
             now.since(answered).saturating_sub(beat * 4)
         });
@@ -135,7 +135,7 @@ impl Executive {
     /// Whether a replica's response to a message sent at time `sent` is overdue.
     pub(super) fn is_late(&self, replica_id: ReplicaId, sent: Time) -> bool {
         let link = self.election.link(replica_id);
-        link.is_some_and(|link| link.is_due_again(sent, self.config.heartbeat, self.now))
+        link.is_some_and(|link| link.is_resend_due(sent, self.config.heartbeat, self.now))
     }
 
     /// Returns the peers whose response to a message sent at time `sent` is overdue.
@@ -148,7 +148,11 @@ impl Executive {
 
     /// Returns the time until a quorum has responded, if this replica needs `own` and each peer
     /// needs `takes`. Returns `None` until there are measurements for a quorum.
-    fn quorum_answers(&self, own: Duration, takes: impl Fn(&Link) -> Duration) -> Option<Duration> {
+    fn time_until_quorum(
+        &self,
+        own: Duration,
+        takes: impl Fn(&Link) -> Duration,
+    ) -> Option<Duration> {
         let connected = self.election.connected(&self.config, self.now);
         let replica_ids = self.configuration().replica_ids().iter().enumerate();
         let mut times: Vec<(Duration, usize)> = replica_ids
@@ -172,7 +176,7 @@ impl Executive {
     /// Updates the round-trip time to a quorum. It is cached because every request and every vote
     /// needs it.
     pub(super) fn measure_round_trip(&mut self) {
-        self.election.round_trip = self.quorum_answers(Duration::ZERO, |link| link.round_trip);
+        self.election.round_trip = self.time_until_quorum(Duration::ZERO, |link| link.round_trip);
     }
 
     pub(super) fn quorum_round_trip(&self) -> Option<Duration> {
@@ -187,7 +191,7 @@ impl Executive {
     /// Returns the time that a quorum needs to persist a record and acknowledge it.
     pub(super) fn quorum_write_latency(&self) -> Duration {
         let own = self.write_latency();
-        self.quorum_answers(own, |link| link.answer(own))
+        self.time_until_quorum(own, |link| link.answer(own))
             .unwrap_or(own)
     }
 

@@ -76,7 +76,7 @@ impl Executive {
 
     /// Returns the replicas that a learner contacts: the known members, the target members and the
     /// configured contacts.
-    pub(super) fn others_to_ask(&self) -> BTreeSet<ReplicaId> {
+    pub(super) fn known_peers(&self) -> BTreeSet<ReplicaId> {
         let wanted = self.members.wanted.iter();
         let replica_ids = wanted.chain([self.configuration()]);
         let replica_ids = replica_ids.flat_map(|known| known.replica_ids());
@@ -231,7 +231,7 @@ impl Executive {
     /// Applies the membership change in a committed command, if it has one.
     pub(super) fn members_committed(&mut self, command: &Command, out: &mut Vec<Output>) {
         if let Some(configuration) = command.members() {
-            let others = self.others_to_ask();
+            let others = self.known_peers();
             self.follow_configuration(configuration.clone(), command.id.ballot, out);
             if matches!(self.role, RoleState::Leading(_)) {
                 // Notify all replicas immediately, including the removed ones.

@@ -113,7 +113,7 @@ impl Executive {
                 self.recover_promise(vote.ballot);
                 self.recover_vote(vote);
             }
-            Record::Committed(id) => self.recover_marker(id, out)?,
+            Record::Committed(id) => self.replay_committed_record(id, out)?,
             Record::Learnt(command) => self.recover_committed(command, out)?,
         }
         Ok(())
@@ -133,7 +133,11 @@ impl Executive {
 
     /// Replays a `Committed` record: commits the commands up to `id`, taking them from this
     /// replica's votes.
-    fn recover_marker(&mut self, id: CommandId, out: &mut Vec<Output>) -> Result<(), Damaged> {
+    fn replay_committed_record(
+        &mut self,
+        id: CommandId,
+        out: &mut Vec<Output>,
+    ) -> Result<(), Damaged> {
         let mut wanted = id;
         let mut commands: Vec<Arc<Command>> = Vec::new();
         while wanted.log_index > self.log.last().log_index {

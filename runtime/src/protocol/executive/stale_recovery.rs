@@ -215,7 +215,7 @@ impl Executive {
 
     /// Notifies a peer if the state that it reports lacks a promise or vote that it sent to this
     /// replica earlier.
-    pub(super) fn compare_answers(
+    pub(super) fn report_lost_votes(
         &mut self,
         from: ReplicaId,
         holds: Answered,
@@ -229,7 +229,7 @@ impl Executive {
 
     /// Handles a peer's record of this replica's promises and votes. If the local state lacks any
     /// of them, storage is stale.
-    pub(super) fn handle_answered(&mut self, answered: Answered, out: &mut Vec<Output>) {
+    pub(super) fn check_for_stale_storage(&mut self, answered: Answered, out: &mut Vec<Output>) {
         if !self.config.voter || self.holds().covers(answered) {
             return;
         }

@@ -60,7 +60,7 @@ impl Executive {
     /// progress.
     pub(super) fn ask_for_snapshot(&mut self, out: &mut Vec<Output>) -> bool {
         // A replica that is not a member yet may fetch from any replica that it knows of.
-        let others = self.others_to_ask();
+        let others = self.known_peers();
         let Some(incoming) = &mut self.snapshots.incoming else {
             return false;
         };

@@ -23,18 +23,18 @@ use std::time::Duration;
 /// repaired.
 pub(super) const UNTIL_REPAIRED: Time = Time::from_nanos(i64::MAX / 2);
 
-type Order = Box<dyn FnOnce(&mut Simulation) + Send>;
+type DirectorTask = Box<dyn FnOnce(&mut Simulation) + Send>;
 
 /// A simulated cluster, which shuts down when this value is dropped.
 pub(crate) struct Directed {
-    orders: Sender<Order>,
+    orders: Sender<DirectorTask>,
     shared: Arc<Shared>,
     hosts: u16,
 }
 
 impl Directed {
     pub(crate) fn start(program: &'static Program, options: Options) -> Result<Self, String> {
-        let (orders, given) = channel::<Order>();
+        let (orders, given) = channel::<DirectorTask>();
         let (tell, started) = channel();
         let hosts = options.hosts;
         thread::spawn("director", move || {
@@ -112,7 +112,7 @@ impl Directed {
     /// Restarts a host that the test has stopped.
     pub(crate) fn restart(&self, host: HostId) -> Result<(), String> {
         self.order(move |simulation| {
-            simulation.mend_all(|fault| fault.host == host && fault.restarts());
+            simulation.repair_all(|fault| fault.host == host && fault.restarts());
             Ok(())
         })
     }
@@ -135,7 +135,7 @@ impl Directed {
         self.order(|simulation| {
             simulation.shared.inner().status = Some(0);
             simulation.heal();
-            simulation.mend_all(Fault::restarts);
+            simulation.repair_all(Fault::restarts);
             let until = simulation.shared.inner().now + SETTLING;
             simulation.run_until(until, || false)?;
             simulation.check_agreement(true)
@@ -145,10 +145,10 @@ impl Directed {
     /// Returns the report for the run so far.
     pub(crate) fn report(&self, found: Option<String>) -> Result<Report, String> {
         self.order(|simulation| {
-            let lasting = simulation.lasting(|_| true);
-            lasting
+            let unrepaired = simulation.unrepaired(|_| true);
+            unrepaired
                 .into_iter()
-                .for_each(|number| simulation.has_lasted(number));
+                .for_each(|number| simulation.set_end_to_now(number));
             Ok(simulation.report(found))
         })
     }
@@ -172,7 +172,7 @@ impl Simulation {
     }
 
     /// Returns the indexes of the test's unrepaired faults that match the predicate.
-    fn lasting(&self, is_such: impl Fn(Fault) -> bool) -> Vec<usize> {
+    fn unrepaired(&self, is_such: impl Fn(Fault) -> bool) -> Vec<usize> {
         let lasts = |number: &usize| {
             let injected = self.injected.get(*number);
             injected.is_some_and(|injected| {
@@ -183,7 +183,7 @@ impl Simulation {
     }
 
     /// Sets a fault's end time to now.
-    fn has_lasted(&mut self, number: usize) {
+    fn set_end_to_now(&mut self, number: usize) {
         let until: Duration = self.shared.inner().now.since(BEGIN);
         if let Some(injected) = self.injected.get_mut(number) {
             injected.until = until;
@@ -191,16 +191,16 @@ impl Simulation {
         }
     }
 
-    fn mend_all(&mut self, is_such: impl Fn(Fault) -> bool) {
-        for number in self.lasting(is_such) {
-            self.has_lasted(number);
+    fn repair_all(&mut self, is_such: impl Fn(Fault) -> bool) {
+        for number in self.unrepaired(is_such) {
+            self.set_end_to_now(number);
             self.mend(number);
         }
     }
 
     /// Ends the partitions, and reschedules the events that they delayed.
     fn heal(&mut self) {
-        self.mend_all(|fault| !fault.restarts());
+        self.repair_all(|fault| !fault.restarts());
         let mut inner = self.shared.inner();
         let now = inner.now;
         inner.network.heal(UNTIL_REPAIRED, now);

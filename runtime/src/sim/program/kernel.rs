@@ -7,7 +7,7 @@ mod says;
 use super::drives::{CLUSTER, Content, Drives};
 use super::events::{Event, ForKernel};
 use super::links::address;
-use super::record::Happened;
+use super::record::HostEvent;
 use super::shared::{Inner, Shared};
 use crate::client::{LinkEvent, LinkId};
 use crate::clock::Time;
@@ -129,7 +129,7 @@ impl SimulatedHost {
         let now = inner.now;
         let clock = inner.skew(Some((self.me, self.incarnation))).local(now);
         self.core = Some(Host::new(options, clock));
-        inner.record.mark(self.me, now, Happened::Started);
+        inner.record.mark(self.me, now, HostEvent::Started);
         self.scheduled = Time::NEVER;
         let what = ForKernel::Open(ServerId::DIRECTORY);
         inner.for_kernel(now + OPENING, (self.me, self.incarnation), what);
@@ -147,7 +147,7 @@ impl SimulatedHost {
         self.injected += 1;
         let mut inner = shared.inner();
         let inner = &mut *inner;
-        inner.record.mark(self.me, inner.now, Happened::Ended);
+        inner.record.mark(self.me, inner.now, HostEvent::Ended);
         (self.paused_until, self.busy_until) = (Time::ZERO, Time::ZERO);
         self.drives.crash(power, &mut inner.random);
         inner.sockets_end(self.me);

@@ -1,5 +1,5 @@
 //! A client's connections to the kernels in the simulated network. The state of each client is an
-//! `Ends` value, and a parameter named `ends` is the id of such a value.
+//! `ClientLinks` value, and a parameter named `ends` is the id of such a value.
 
 use super::events::{Event, ForKernel};
 use super::network::{Arrival, end};
@@ -49,7 +49,7 @@ pub(super) struct Link {
 }
 
 /// The client's side of its connections.
-pub(super) struct Ends {
+pub(super) struct ClientLinks {
     pub place: Place,
     pub session: Option<u128>,
     pub links: BTreeMap<LinkId, Link>,
@@ -60,7 +60,7 @@ pub(super) struct Ends {
     task: Option<Waker>,
 }
 
-impl Ends {
+impl ClientLinks {
     pub(super) fn new(place: Place, session: Option<u128>) -> Self {
         Self {
             place,

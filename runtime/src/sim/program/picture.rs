@@ -11,7 +11,7 @@ use super::BEGIN;
 use super::fault_injection::InjectedFault;
 use super::faults::{Kind, ScheduledFault};
 use super::network::End;
-use super::record::{Fate, Happened, Mark, Record, RecordedMessage, Sort};
+use super::record::{Delivery, HostEvent, Mark, Record, RecordedMessage, Sort};
 use crate::clock::Time;
 use crate::identity::HostId;
 use axis::Axis;
@@ -24,7 +24,7 @@ const MESSAGES_MAX: usize = 160;
 /// Maximum time span drawn.
 const SECONDS_MAX: Duration = Duration::from_secs(10);
 /// Maximum number of earlier faults listed in the header. The most recent ones are chosen.
-const TOLD_MAX: usize = 8;
+const EARLIER_FAULTS_MAX: usize = 8;
 /// Horizontal distance between two hosts' lines.
 const LANE: f64 = 190.0;
 /// Left margin.
@@ -96,7 +96,7 @@ impl Scene<'_> {
         let mut moments = vec![from, self.end];
         for passed in self.drawn(from) {
             moments.push(passed.sent);
-            if let Fate::Arrived(at) | Fate::Lost(at) = passed.fate {
+            if let Delivery::Arrived(at) | Delivery::Lost(at) = passed.fate {
                 moments.push(at);
             }
         }
@@ -118,7 +118,7 @@ impl Scene<'_> {
             .filter(|injected| BEGIN + injected.until < from)
             .map(|injected| &injected.strike)
             .collect();
-        let skipped = before.len().saturating_sub(TOLD_MAX);
+        let skipped = before.len().saturating_sub(EARLIER_FAULTS_MAX);
         if skipped > 0 {
             svg.say("word", &format!("before: {skipped} other faults"));
         }
@@ -158,14 +158,14 @@ impl Scene<'_> {
         let mut leaders = BTreeMap::new();
         for Mark { host, what, .. } in self.record.marks.iter().filter(|mark| mark.at < from) {
             match what {
-                Happened::Leads(server, ballot) => {
+                HostEvent::Leads(server, ballot) => {
                     leaders.insert((*host, *server), *ballot);
                 }
-                Happened::Follows(server, _) => {
+                HostEvent::Follows(server, _) => {
                     leaders.remove(&(*host, *server));
                 }
-                Happened::Ended => leaders.retain(|(known, _), _| known != host),
-                Happened::Joins(..) | Happened::Committed(..) | Happened::Started => {}
+                HostEvent::Ended => leaders.retain(|(known, _), _| known != host),
+                HostEvent::Joins(..) | HostEvent::Committed(..) | HostEvent::Started => {}
             }
         }
         let mut beside = BTreeMap::new();
@@ -219,8 +219,8 @@ impl Scene<'_> {
             let mut gaps = Vec::new();
             for mark in marks {
                 match (&mark.what, gone) {
-                    (Happened::Ended, _) => gone = Some(mark.at),
-                    (Happened::Started, Some(since)) => {
+                    (HostEvent::Ended, _) => gone = Some(mark.at),
+                    (HostEvent::Started, Some(since)) => {
                         gaps.push((since, mark.at));
                         gone = None;
                     }
@@ -248,9 +248,9 @@ impl Scene<'_> {
     fn arrow(&self, passed: &RecordedMessage, place: &Placed, svg: &mut Svg) {
         let begin = (x(passed.from), place.y(passed.sent));
         let (until, told) = match passed.fate {
-            Fate::Arrived(at) => (at.min(self.end), format!("arrived {}", seconds(at))),
-            Fate::Lost(at) => (at.min(self.end), "lost".to_owned()),
-            Fate::UnderWay => (self.end, "still in flight".to_owned()),
+            Delivery::Arrived(at) => (at.min(self.end), format!("arrived {}", seconds(at))),
+            Delivery::Lost(at) => (at.min(self.end), "lost".to_owned()),
+            Delivery::UnderWay => (self.end, "still in flight".to_owned()),
         };
         let end = (x(passed.to), place.y(until));
         let late = if passed.injected {
@@ -268,10 +268,10 @@ impl Scene<'_> {
             class.push_str(" struck");
         }
         match passed.fate {
-            Fate::Arrived(at) if at <= self.end => {
+            Delivery::Arrived(at) if at <= self.end => {
                 svg.add(Shape::arrow(&class, begin, end), &title);
             }
-            Fate::Lost(at) if at <= self.end => {
+            Delivery::Lost(at) if at <= self.end => {
                 let part = |a: f64, b: f64| a + (b - a) * 0.7;
                 let end = (part(begin.0, end.0), part(begin.1, end.1));
                 svg.add(Shape::line(&class, begin, end), &title);
@@ -293,7 +293,7 @@ impl Scene<'_> {
         let beside = (at.0 + 8.0, at.1 - 3.0);
         let time = seconds(mark.at);
         match &mark.what {
-            Happened::Leads(of, ballot) => {
+            HostEvent::Leads(of, ballot) => {
                 let text = format!("{} leads", server(*of));
                 svg.text("leads", beside, &text);
                 svg.add(
@@ -301,16 +301,16 @@ impl Scene<'_> {
                     &format!("{text}, ballot {ballot}, {time}"),
                 );
             }
-            Happened::Joins(of, epoch) => {
+            HostEvent::Joins(of, epoch) => {
                 let text = format!("{}, epoch {epoch}", server(*of));
                 svg.text("leads", beside, &text);
                 svg.add(Shape::disc("leads", at, 6.0), &format!("{text}, {time}"));
             }
-            Happened::Follows(of, ballot) => {
+            HostEvent::Follows(of, ballot) => {
                 let text = format!("{} stops leading, ballot {ballot}, {time}", server(*of));
                 svg.add(Shape::disc("follows", at, 6.0), &text);
             }
-            Happened::Committed(of, first, last) => {
+            HostEvent::Committed(of, first, last) => {
                 let numbers = if first == last {
                     first.to_string()
                 } else {
@@ -319,14 +319,14 @@ impl Scene<'_> {
                 let text = format!("{}: committed {numbers}, {time}", server(*of));
                 svg.add(Shape::disc("issued", at, 2.6), &text);
             }
-            Happened::Ended => {
+            HostEvent::Ended => {
                 svg.text("ended", beside, "stops");
                 svg.add(
                     Shape::cross("ended", at),
                     &format!("the kernel stops, {time}"),
                 );
             }
-            Happened::Started => {
+            HostEvent::Started => {
                 svg.text("started", beside, "starts");
                 svg.add(
                     Shape::disc("started", at, 4.0),

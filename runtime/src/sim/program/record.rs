@@ -26,7 +26,7 @@ const MARKS_MAX: usize = 4_000;
 
 /// The delivery state of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Fate {
+pub(super) enum Delivery {
     /// Still in flight.
     UnderWay,
     /// Arrived at this time.
@@ -43,7 +43,7 @@ pub(super) struct RecordedMessage {
     pub sent: Time,
     /// Whether a partition or a lossy link affected the message.
     pub injected: bool,
-    pub fate: Fate,
+    pub fate: Delivery,
     pub content: Content,
 }
 
@@ -52,12 +52,12 @@ pub(super) struct RecordedMessage {
 pub(super) struct Mark {
     pub host: HostId,
     pub at: Time,
-    pub what: Happened,
+    pub what: HostEvent,
 }
 
 /// The kinds of event at a host.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Happened {
+pub(super) enum HostEvent {
     /// The replica became the leader in this ballot.
     Leads(ServerId, u64),
     /// The replica stopped leading, and is now in this ballot.
@@ -130,40 +130,40 @@ impl Record {
             to,
             sent,
             injected,
-            fate: Fate::UnderWay,
+            fate: Delivery::UnderWay,
             content,
         });
         self.first + self.messages.len() as u64
     }
 
     pub(super) fn arrived(&mut self, message: u64, now: Time) {
-        self.decide(message, Fate::Arrived(now));
+        self.decide(message, Delivery::Arrived(now));
     }
 
     pub(super) fn lost(&mut self, message: u64, now: Time) {
-        self.decide(message, Fate::Lost(now));
+        self.decide(message, Delivery::Lost(now));
     }
 
-    fn decide(&mut self, message: u64, fate: Fate) {
+    fn decide(&mut self, message: u64, fate: Delivery) {
         let position = message.checked_sub(self.first + 1);
         let position = position.and_then(|position| usize::try_from(position).ok());
         if let Some(passed) = position.and_then(|position| self.messages.get_mut(position))
             // For a duplicated message, the first copy counts.
-            && passed.fate == Fate::UnderWay
+            && passed.fate == Delivery::UnderWay
         {
             passed.fate = fate;
         }
     }
 
     /// Records an event at a host.
-    pub(super) fn mark(&mut self, host: HostId, at: Time, what: Happened) {
+    pub(super) fn mark(&mut self, host: HostId, at: Time, what: HostEvent) {
         if !self.on {
             return;
         }
         if self.marks.len() == MARKS_MAX {
             self.marks.pop_front();
         }
-        if what == Happened::Ended {
+        if what == HostEvent::Ended {
             self.seen.retain(|(known, _), _| *known != host);
         }
         self.marks.push_back(Mark { host, at, what });
@@ -185,12 +185,12 @@ impl Record {
             let (led, ballot, committed) = before.unwrap_or((false, 0, replica.issued));
             if *protocol == Replication::Logical {
                 if replica.leads && (!led || ballot != replica.ballot) {
-                    self.mark(host, at, Happened::Joins(server, replica.ballot));
+                    self.mark(host, at, HostEvent::Joins(server, replica.ballot));
                 }
             } else if replica.leads && !led {
-                self.mark(host, at, Happened::Leads(server, replica.ballot));
+                self.mark(host, at, HostEvent::Leads(server, replica.ballot));
             } else if led && !replica.leads {
-                self.mark(host, at, Happened::Follows(server, replica.ballot));
+                self.mark(host, at, HostEvent::Follows(server, replica.ballot));
             }
             let first = self.committed.entry(server).or_default();
             while *first < replica.issued {
@@ -202,7 +202,7 @@ impl Record {
                 self.mark(
                     host,
                     at,
-                    Happened::Committed(server, committed + 1, replica.issued),
+                    HostEvent::Committed(server, committed + 1, replica.issued),
                 );
             }
         }
@@ -259,8 +259,8 @@ mod tests {
         record.arrived(0, at(9_003));
         assert_eq!(record.messages.len(), MESSAGES_MAX);
         assert_eq!(record.messages[0].sent, at(10));
-        assert_eq!(record.messages[0].fate, Fate::Lost(at(9_001)));
-        let decided = |passed: &&RecordedMessage| passed.fate != Fate::UnderWay;
+        assert_eq!(record.messages[0].fate, Delivery::Lost(at(9_001)));
+        let decided = |passed: &&RecordedMessage| passed.fate != Delivery::UnderWay;
         assert_eq!(record.messages.iter().filter(decided).count(), 1);
     }
 
@@ -294,14 +294,14 @@ mod tests {
             let at = Time::from_nanos(i64::try_from(step).unwrap());
             record.look(HostId(1), at, std::slice::from_ref(replica));
         }
-        let what: Vec<&Happened> = record.marks.iter().map(|mark| &mark.what).collect();
+        let what: Vec<&HostEvent> = record.marks.iter().map(|mark| &mark.what).collect();
         let server = ServerId(3);
         assert_eq!(
             what,
             [
-                &Happened::Leads(server, 2),
-                &Happened::Committed(server, 1, 3),
-                &Happened::Follows(server, 4)
+                &HostEvent::Leads(server, 2),
+                &HostEvent::Committed(server, 1, 3),
+                &HostEvent::Follows(server, 4)
             ]
         );
     }

@@ -29,7 +29,7 @@ pub(super) struct Scheduler {
 struct Turn {
     running: Actor,
     is_over: bool,
-    doors: Vec<Arc<Condvar>>,
+    wakeups: Vec<Arc<Condvar>>,
 }
 
 impl Default for Turn {
@@ -37,7 +37,7 @@ impl Default for Turn {
         Self {
             running: Actor::DIRECTOR,
             is_over: false,
-            doors: vec![Arc::default()],
+            wakeups: vec![Arc::default()],
         }
     }
 }
@@ -59,8 +59,8 @@ impl Scheduler {
         run: impl FnOnce() + Send + 'static,
     ) -> io::Result<Actor> {
         let mut turn = self.turn();
-        let actor = Actor(turn.doors.len());
-        turn.doors.push(Arc::default());
+        let actor = Actor(turn.wakeups.len());
+        turn.wakeups.push(Arc::default());
         drop(turn);
         let scheduler = Arc::clone(self);
         crate::thread::spawn("simulated", move || {
@@ -89,13 +89,13 @@ impl Scheduler {
     pub(super) fn end(&self) {
         let mut turn = self.turn();
         turn.is_over = true;
-        turn.doors.iter().for_each(|door| door.notify_one());
+        turn.wakeups.iter().for_each(|door| door.notify_one());
     }
 
     fn give(&self, to: Actor) {
         let mut turn = self.turn();
         turn.running = to;
-        if let Some(door) = turn.doors.get(to.0) {
+        if let Some(door) = turn.wakeups.get(to.0) {
             door.notify_one();
         }
     }
@@ -103,7 +103,7 @@ impl Scheduler {
     fn wait(&self) {
         let me = Self::me();
         let mut turn = self.turn();
-        let Some(door) = turn.doors.get(me.0).map(Arc::clone) else {
+        let Some(door) = turn.wakeups.get(me.0).map(Arc::clone) else {
             return;
         };
         while turn.running != me {

@@ -9,7 +9,7 @@
 use super::BEGIN;
 use super::events::{Event, ForKernel};
 use super::files::{Overlays, SimulatedFiles};
-use super::links::{Ends, Simulated};
+use super::links::{ClientLinks, Simulated};
 use super::network::Network;
 use super::record::Record;
 use super::scheduler::{Actor, Scheduler};
@@ -69,7 +69,7 @@ pub(super) struct Inner {
     count: u64,
     pub random: Random,
     pub threads: BTreeMap<Actor, Thread>,
-    pub ends: BTreeMap<u64, Ends>,
+    pub ends: BTreeMap<u64, ClientLinks>,
     pub next: u64,
     pub network: Network,
     /// The files written by Rust code behind `extern`.
@@ -302,7 +302,7 @@ impl World for SimulatedWorld {
     fn links(&self, name: &str) -> Box<dyn Links> {
         let mut inner = self.shared.inner();
         let number = inner.number();
-        let ends = Ends::new(self.place, session_of(name));
+        let ends = ClientLinks::new(self.place, session_of(name));
         inner.ends.insert(number, ends);
         Box::new(Simulated::new(Arc::clone(&self.shared), number))
     }

@@ -140,7 +140,7 @@ impl Inner {
     /// Handles a socket event.
     pub(super) fn socket(&mut self, what: ForSocket) {
         match what {
-            ForSocket::Connect { from, to, port } => self.knock(from, to, port),
+            ForSocket::Connect { from, to, port } => self.handle_connect(from, to, port),
             ForSocket::Answer { end, peer } => self.answer(end, peer),
             ForSocket::Bytes { to, from, bytes } => {
                 let Some(socket) = self.sockets.ends.get_mut(&to) else {
@@ -183,7 +183,7 @@ impl Inner {
         }
     }
 
-    fn knock(&mut self, from: u64, to: End, port: u16) {
+    fn handle_connect(&mut self, from: u64, to: End, port: u16) {
         let Some(socket) = self.sockets.ends.get(&from) else {
             return;
         };

@@ -192,7 +192,7 @@ fn read_segment(
     let Some((header_owner, first)) = record::read_header(record::SEGMENT, &bytes) else {
         // A header is durable before the first record is written, so an invalid header followed by
         // a valid record is damage.
-        let unfinished = is_last && !durable_follows(&bytes, owner, segment, 0);
+        let unfinished = is_last && !later_record_proves_durable(&bytes, owner, segment, 0);
         let damaged = || StorageError::damaged(path, 0, "the file header is invalid");
         return if unfinished { Ok(()) } else { Err(damaged()) };
     };
@@ -211,7 +211,7 @@ fn read_segment(
             break;
         }
         let Some(record) = record::decode(rest, owner, |number| number == next) else {
-            if is_last && !durable_follows(rest, owner, next, next) {
+            if is_last && !later_record_proves_durable(rest, owner, next, next) {
                 break;
             }
             let why = format!("record {next} is corrupt");
@@ -233,7 +233,7 @@ fn read_segment(
 /// Whether `bytes` contain a valid record, numbered `number` or higher, that was written when
 /// record `durable` was already durable. If `durable` is 0, any valid record from `number` onwards
 /// qualifies.
-fn durable_follows(bytes: &[u8], owner: Owner, number: u64, durable: u64) -> bool {
+fn later_record_proves_durable(bytes: &[u8], owner: Owner, number: u64, durable: u64) -> bool {
     let numbers_max = number.saturating_add((bytes.len() / ALIGNMENT) as u64);
     let mut offset = 0;
     while let Some(rest) = bytes.get(offset..).filter(|rest| !rest.is_empty()) {

@@ -85,7 +85,7 @@ impl Port {
         // Other hosts may run on this machine.
         socket.set_multicast_loop_v4(true)?;
         socket.set_reuse_address(true)?;
-        narrow(&socket, me);
+        drop_own_datagrams(&socket, me);
         socket.bind(&group.into())?;
         socket.join_multicast_v4(group.ip(), &own)?;
         Self::new(socket)
@@ -150,7 +150,7 @@ impl AsFd for Port {
 /// Asks the operating system to drop this host's own datagrams, and those that arrive on other
 /// interfaces. If that fails, such datagrams only cause needless wake-ups.
 #[cfg(target_os = "linux")]
-fn narrow(socket: &Socket, me: HostId) {
+fn drop_own_datagrams(socket: &Socket, me: HostId) {
     use socket2::SockFilter;
     // Classic BPF opcodes. The filter compares the sender's host id, which is the first two bytes
     // of the payload. The id is little-endian and BPF loads big-endian, hence the byte swap.
@@ -168,7 +168,7 @@ fn narrow(socket: &Socket, me: HostId) {
 }
 
 #[cfg(not(target_os = "linux"))]
-fn narrow(_: &Socket, _: HostId) {}
+fn drop_own_datagrams(_: &Socket, _: HostId) {}
 
 #[cfg(test)]
 mod tests {

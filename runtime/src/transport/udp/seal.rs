@@ -146,7 +146,7 @@ pub(super) fn key_of(secret: &Secret) -> LessSafeKey {
 }
 
 /// Returns the sender and number in a datagram's header, without authenticating them.
-pub(super) fn claim(datagram: &[u8]) -> Option<(HostId, u32)> {
+pub(super) fn unverified_header(datagram: &[u8]) -> Option<(HostId, u32)> {
     let mut from = Reader::new(datagram);
     Some((HostId(from.u16().ok()?), from.u32().ok()?))
 }
@@ -187,7 +187,7 @@ mod tests {
         assert!(!sealed.bytes.windows(8).any(|bytes| bytes == [7; 8]));
         let datagrams = sealed.bytes.chunks_mut(sealed.each_bytes);
         for ((number, datagram), bytes) in (0..).zip(datagrams).zip([1400, 1, 1400, 900, 620]) {
-            assert_eq!(claim(datagram), Some((HostId(1), number)));
+            assert_eq!(unverified_header(datagram), Some((HostId(1), number)));
             let load = vec![7; bytes];
             assert_eq!(
                 open(&sealer.key, datagram),

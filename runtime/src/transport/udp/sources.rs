@@ -5,7 +5,7 @@
 //! key keeps arriving. So an attacker cannot make a failed host look alive by delaying its
 //! datagrams, and a host whose connection is dead does not look alive either.
 
-use super::seal::{Content, claim, key_of, open};
+use super::seal::{Content, key_of, open, unverified_header};
 use super::window::Window;
 use crate::identity::{HostId, Secret};
 use ring::aead::LessSafeKey;
@@ -65,7 +65,7 @@ impl Sources {
     /// Decrypts a datagram in place, and returns its sender and content. Returns `None` if the
     /// datagram is forged or replayed, or the sender has no valid key.
     pub fn open<'a>(&mut self, datagram: &'a mut [u8]) -> Option<(HostId, Content<'a>)> {
-        let (host, number) = claim(datagram)?;
+        let (host, number) = unverified_header(datagram)?;
         let source = self.0.get_mut(&host).filter(|one| one.rounds_left > 0)?;
         // Authenticate first: a forged number must not move the window.
         let content = open(&source.key, datagram)?;

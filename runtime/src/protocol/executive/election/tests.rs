@@ -149,11 +149,11 @@ fn ballot_owner_counts_as_alive_until_the_timeout() {
     bench.deliver(1, &Message::NextBallot { ballot, first });
     let heard = bench.now;
     let silence = bench.replica.config.election_min;
-    assert!(bench.replica.owner_is_alive());
+    assert!(bench.replica.promised_ballot_is_active());
     bench.replica.now = heard + silence - Duration::from_nanos(1);
-    assert!(bench.replica.owner_is_alive());
+    assert!(bench.replica.promised_ballot_is_active());
     bench.replica.now = heard + silence;
-    assert!(!bench.replica.owner_is_alive());
+    assert!(!bench.replica.promised_ballot_is_active());
 }
 
 /// Without contact with a leader, a replica campaigns after 150 to 300 ms. If the leader is
