@@ -70,7 +70,7 @@ fn length(rest: &str) -> usize {
         return rest.find('\n').unwrap_or(rest.len());
     }
     if rest.starts_with("/*") {
-        return rest.find("*/").map_or(rest.len(), |end| end + 2);
+        return rest[2..].find("*/").map_or(rest.len(), |end| end + 4);
     }
     if first == '"' || first == '\'' {
         return quoted(rest, first);
@@ -135,6 +135,11 @@ mod tests {
     fn texts(text: &str) -> Vec<&str> {
         let tokens = statement(text, text.len());
         tokens.into_iter().map(|token| token.text).collect()
+    }
+
+    #[test]
+    fn one_star_does_not_both_open_and_close_a_comment() {
+        assert_eq!(texts("/*/ a */ b"), ["b"]);
     }
 
     #[test]
