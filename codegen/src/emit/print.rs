@@ -162,7 +162,36 @@ fn separate<T>(items: &mut Vec<T>, kind_of: fn(&T) -> Kind, blank_line: impl Fn(
 fn unparse(attrs: Vec<syn::Attribute>, items: Vec<Item>) -> String {
     let mut file: syn::File = parse_quote!();
     (file.attrs, file.items) = (attrs, items);
-    prettyplease::unparse(&file)
+    join_type_arguments(&prettyplease::unparse(&file))
+}
+
+/// Puts `f::<A, B>(` back on one line. When the arguments of a call do not fit on its line,
+/// prettyplease also gives each type argument a line of its own, however short it is.
+fn join_type_arguments(text: &str) -> String {
+    let mut joined = String::with_capacity(text.len());
+    let mut lines = text.lines();
+    while let Some(line) = lines.next() {
+        joined.push_str(line);
+        while joined.ends_with("::<") && !line.trim_start().starts_with("//") {
+            let types: Vec<&str> = lines
+                .clone()
+                .map(str::trim_start)
+                .take_while(|line| !line.starts_with('>'))
+                .map_while(|line| line.strip_suffix(','))
+                .collect();
+            let mut ahead = lines.clone();
+            // If a type takes several lines itself, the list stays as it is.
+            let close = ahead.nth(types.len()).map(str::trim_start);
+            let Some(close) = close.filter(|line| line.starts_with('>')) else {
+                break;
+            };
+            joined.push_str(&types.join(", "));
+            joined.push_str(close);
+            lines = ahead;
+        }
+        joined.push('\n');
+    }
+    joined
 }
 
 /// A Rust file under construction.
@@ -350,6 +379,20 @@ mod tests {
             assert!(text.contains(&quote!(#lines).to_string()), "{text}");
             assert!(!text.contains('\r'), "{text}");
         }
+    }
+
+    #[test]
+    fn type_arguments_stay_on_the_line_of_the_call() {
+        let long = "x".repeat(90);
+        let (text, _) = printed(quote! {
+            /// g::<
+            fn f() { g::<A, _>(#long, 1); }
+        })
+        .unwrap();
+        assert!(
+            text.contains("/// g::<\nfn f() {\n    g::<A, _>(\n"),
+            "{text}"
+        );
     }
 
     #[test]
