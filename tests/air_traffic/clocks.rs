@@ -137,6 +137,7 @@ fn unix_seconds() -> f64 {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn a_live_feed_has_real_time_and_two_sensors_count_each_message_once() {
     // aircraft.json reports the current time, not the time of the recording. Messages that arrive
     // in one burst may be dated slightly before their arrival.
@@ -247,6 +248,7 @@ fn sensor_of_a_live_feed_is_restarted_after_its_host_dies() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn messages_with_equal_times_are_merged_only_if_identical() {
     let _turn = turn();
     let program = build_by(Cmsl::new(["build"]), "tests/air_traffic/moments.cmsl");

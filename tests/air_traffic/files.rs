@@ -181,6 +181,7 @@ fn antenna_position_is_detected_unless_given() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn all_sensors_of_a_cluster_read_a_pipe() {
     let clean = play(recording("base.beast"), &[]).hash();
     let _turn = turn();

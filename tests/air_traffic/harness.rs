@@ -12,12 +12,18 @@ pub fn turn() -> MutexGuard<'static, ()> {
     ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Returns the executable of the example. It is optimised as in a user's build, because unoptimised
-/// hosts miss heartbeats on a busy machine, which causes leader changes.
+/// Returns the executable of the example.
+///
+/// It is unoptimised by default, so that it shares the build of the runtime with the other tests.
+/// With `CMSL_TEST_OPTIMISED` set, it is built as users build it. The ignored tests need that,
+/// because unoptimised hosts cannot keep up with large feeds and miss heartbeats.
 pub fn program() -> PathBuf {
     static PROGRAM: OnceLock<PathBuf> = OnceLock::new();
     let build = || {
-        let command = Cmsl::new(["build"]).env("CARGO_PROFILE_DEV_OPT_LEVEL", "1");
+        let mut command = Cmsl::new(["build"]);
+        if std::env::var_os("CMSL_TEST_OPTIMISED").is_some() {
+            command = command.env("CARGO_PROFILE_DEV_OPT_LEVEL", "1");
+        }
         build_by(command, "examples/air-traffic-control")
     };
     PROGRAM.get_or_init(build).clone()

@@ -40,6 +40,7 @@ fn a_leader_that_comes_back_catches_up() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn on_protocol_logical_one_of_two_replicas_dies() {
     let words = [SPEED, ["--protocol", "logical"]].concat();
     let account = cluster(&["--kill", "leader@2.5"], &words);
@@ -49,6 +50,7 @@ fn on_protocol_logical_one_of_two_replicas_dies() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn two_leaders_one_after_the_other() {
     let flags = [
         "--kill",

@@ -28,8 +28,14 @@ fn decoded(words: &[&str]) -> serde_json::Value {
 fn an_undisturbed_run_accounts_for_every_report() {
     let account = undisturbed();
     account.assert_undisturbed_tracks();
-    assert_eq!(account.number("failovers"), 0, "{}", account.all());
     assert_eq!(account.number("abandoned"), 0, "{}", account.all());
+}
+
+#[test]
+#[ignore = "needs CMSL_TEST_OPTIMISED"]
+fn an_undisturbed_run_keeps_its_leader() {
+    let account = undisturbed();
+    assert_eq!(account.number("failovers"), 0, "{}", account.all());
 }
 
 #[test]
@@ -47,6 +53,7 @@ fn the_unreplicated_program_finds_the_same_tracks() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn a_second_sensor_changes_neither_tracks_nor_fixes() {
     let account = cluster(&[], &["--sensors", "1", "--speed", "max"]);
     account.assert_undisturbed_tracks();

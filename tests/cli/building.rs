@@ -23,6 +23,7 @@ fn write(folder: &Path, name: &str, text: &str) {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn dependencies_and_included_files_are_built_and_tracked() {
     // The program and its dependency have the same name.
     let settings = "name = \"mine\"\nmain = \"src/main.cmsl\"\nextern = \"src/feed.rs\"\n\
@@ -68,6 +69,7 @@ fn dependencies_and_included_files_are_built_and_tracked() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn program_name_may_be_long_or_match_a_build_folder() {
     let long = "n".repeat(240);
     for name in ["build", "fingerprint", &long] {
@@ -114,6 +116,7 @@ fn missing_linker_and_full_disk_are_reported_with_advice() {
 /// Two programs with the same name share a build folder. Each has a path dependency, so cargo runs
 /// every time.
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn programs_with_the_same_name_are_not_confused() {
     let settings = "name = \"twin\"\nmain = \"main.cmsl\"\nextern = \"own.rs\"\n\
                     [dependencies]\nown = { path = \"../own\" }\n";

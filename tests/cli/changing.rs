@@ -59,6 +59,7 @@ fn run(folder: &Path, text: &str) -> Outcome {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn an_edited_program_reads_its_data_by_name_or_is_rejected() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();
@@ -148,6 +149,7 @@ enum level { none, high, low };";
 
 /// The log of a logical server holds calls, which must not be replayed with the edited method.
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn logical_server_keeps_the_effects_of_old_methods() {
     let folder = tempfile::tempdir().unwrap();
     let former =

@@ -35,6 +35,7 @@ fn assert_refused(case: &str, reason: &str) {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn a_stored_object_whose_class_lost_its_base_is_refused() {
     let reason =
         "an object of class `square` was written as `shape`, from which it does not derive";
@@ -42,12 +43,14 @@ fn a_stored_object_whose_class_lost_its_base_is_refused() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn stored_relations_that_contradict_a_new_inverse_are_refused() {
     let reason = "`team::players` and `player::plays_for` are inverses, but disagree";
     assert_refused("league", reason);
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn a_new_invariant_and_an_unused_initial_value_are_logged_until_the_state_is_written() {
     let (data, outcome, log) = upgrade("hall");
     assert_eq!(outcome.expect_status(0).stdout, "2\n");
@@ -72,6 +75,7 @@ fn renamed_classes_and_compatible_data_open_without_warnings_in_both_directions(
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn old_client_is_rejected_if_parameters_moved_but_served_if_names_changed() {
     let (before, after) = (build(BEFORE), build(AFTER));
     let hosts = start_hosts(&after, &[]);

@@ -143,6 +143,7 @@ fn error_in_user_code_is_shown_in_rustc_format() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn extern_functions_may_take_an_outside_parameter() {
     for (wrong, instead) in [
         ("fn circle(a", "fn circle(_: &cmsl_runtime::Outside, a"),

@@ -170,6 +170,7 @@ fn nested(open: &str, middle: &str, close: &str) -> String {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn unbounded_nesting_and_literals_are_rejected() {
     for (_, open, close) in EXPRESSIONS {
         let text = nested(open, "1", close);

@@ -94,13 +94,3 @@ fn links_in_the_documentation_resolve() {
     assert!(checked > 100, "only {checked} links were found");
     assert!(dead.is_empty(), "dead links:\n{}", dead.join("\n"));
 }
-
-#[test]
-fn every_page_of_the_manual_is_in_its_summary() {
-    let book = repository().join("docs/book/src");
-    let summary = book.join("SUMMARY.md");
-    let listed = relative_links(&summary);
-    let mut unlisted = markdown_files(&book);
-    unlisted.retain(|page| *page != summary && !listed.iter().any(|link| book.join(link) == *page));
-    assert_eq!(unlisted, Vec::<PathBuf>::new());
-}

@@ -50,6 +50,7 @@ void main ()
 const RUST: &str = "pub fn sample() -> i32 { (std::process::id() % 9) as i32 }\n";
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn each_host_may_crash_while_a_method_calls_another_server() {
     let folder = tempfile::tempdir().unwrap();
     let files = [

@@ -42,6 +42,7 @@ fn talk(folder: &Path, seed: &str) -> Outcome {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn seed_determines_the_run() {
     let folder = program("", "");
     let outcomes = ["1", "2", "3"].map(|seed| talk(folder.path(), seed));
@@ -101,6 +102,7 @@ fn seed_determines_the_run() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn simulated_program_also_runs_in_production() {
     let folder = program("", "");
     let listening = std::net::TcpListener::bind("127.0.0.1:0").unwrap();

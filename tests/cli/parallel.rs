@@ -22,6 +22,7 @@ void main () {
 "#;
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn five_servers_that_take_a_second_each_answer_together() {
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("a.cmsl"), PROGRAM).unwrap();

@@ -95,6 +95,7 @@ fn ignoring_hangups(command: &Command) -> Command {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn run_survives_signals_that_it_inherited_as_ignored() {
     let data = data();
     let _ = run(&data, &[], &["create", "3", "db", "durable"])

@@ -60,6 +60,7 @@ fn faults(outcome: &Outcome) -> usize {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn program_survives_faults_within_its_tolerance() {
     let folder = tempfile::tempdir().unwrap();
     let program = folder.path().join("payments.cmsl");
@@ -171,6 +172,7 @@ int main () {
 "#;
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn failing_run_is_reduced_to_the_necessary_faults() {
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("impatient.cmsl"), IMPATIENT).unwrap();
@@ -319,6 +321,7 @@ fn views(text: &str, command: u32) -> Vec<String> {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn debugger_steps_forwards_and_backwards() {
     let forwards = walk("next\nnext\nto 4\nstate\n\n");
     let moments: Vec<&str> = forwards
@@ -365,6 +368,7 @@ fn debugger_steps_forwards_and_backwards() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn debugger_stops_at_the_end_of_the_run() {
     let over = walk("to 1000\nnext\nback\nwhat\n");
     assert!(over.contains("\ndone\n"), "{over}");
@@ -384,6 +388,7 @@ fn debugger_stops_at_the_end_of_the_run() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn invalid_faults_are_rejected() {
     let folder = tempfile::tempdir().unwrap();
     let program = folder.path().join("impatient.cmsl");
@@ -436,6 +441,7 @@ fn invalid_duration_is_rejected() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn nested_calls_of_logical_servers_run_once_under_faults() {
     let folder = tempfile::tempdir().unwrap();
     let program = folder.path().join("payments.cmsl");

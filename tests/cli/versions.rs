@@ -82,6 +82,7 @@ void main () {{
 /// A client keeps running while its host restarts with an edited program. Methods are matched by
 /// name, not by position, so the wrong method is never called.
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn a_running_client_finds_its_methods_by_name() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();
@@ -173,6 +174,7 @@ class entry { public: attribute string note; attribute level at; attribute long 
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn hosts_get_another_program_one_by_one_while_a_client_calls() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();
@@ -288,6 +290,7 @@ fn says(program: &Path, hosts: &[SocketAddr], word: &str) -> Result<String, Stri
 /// All hosts crash after a method has made the first of its two calls, and restart with a different
 /// body for that method. The new body must not complete the call, and the call must not be lost.
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn a_method_that_was_interrupted_is_ended_by_the_program_that_began_it() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();
@@ -356,6 +359,7 @@ fn pass_on(mut client: TcpStream, mut host: TcpStream, is_mute: &AtomicBool) {
 
 /// The reply to a call is lost, and the host restarts with a program that no longer has the method.
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn executed_call_is_answered_after_its_method_is_removed() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();

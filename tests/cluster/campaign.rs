@@ -78,6 +78,7 @@ fn hosts_recover_from_truncated_logs() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn logs_with_a_flipped_bit_are_rejected_and_left_unchanged() {
     shown(Some(files::changed(12)));
 }

@@ -108,6 +108,7 @@ fn a_logical_member_far_ahead_of_most_hosts_uses_their_time() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn most_reads_of_the_time_need_no_write() {
     for protocol in PROTOCOLS {
         let hosts = CompiledCluster::with_servers(protocol);

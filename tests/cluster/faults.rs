@@ -112,6 +112,7 @@ fn a_volatile_server_is_lost_when_its_host_restarts() {
 
 /// The server has three replicas in memory only, so each host that restarts loses its replica.
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn a_restarted_host_no_longer_votes_in_a_volatile_server() {
     let mut cluster = Cluster::start(3);
     let mut client = cluster.client();

@@ -140,6 +140,7 @@ fn invalid_inputs(known: &Known) -> Vec<(Vec<u8>, &'static str)> {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn invalid_peers_are_rejected_without_affecting_others() {
     let mut cluster = Cluster::start(3);
     cluster.wait_until_connected();

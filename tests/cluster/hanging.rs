@@ -43,6 +43,7 @@ fn others_go_on(hanging: &ServerSpec) {
 
 /// Each replica runs the method, triggered by a message from another host or by its own disk.
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn a_method_hangs_at_every_replica() {
     for durable in [true, false] {
         others_go_on(&ServerSpec {

@@ -90,6 +90,7 @@ fn a_call_that_is_too_large_is_refused_with_its_method_and_size() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn a_call_that_exceeds_a_limit_raises_and_stops_no_host() {
     let limits = [("CMSL_CALL_MIB", "16"), ("CMSL_CALL_SECONDS", "2")];
     let mut cluster = Cluster::start_with(3, &limits);

@@ -60,6 +60,7 @@ fn a_host_with_an_empty_folder_does_not_vote() {
 /// The same scenario with a stale copy of the folder, which either replaces the folder or is copied
 /// into it.
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn a_host_with_a_stale_folder_catches_up_before_it_votes() {
     for in_place in [false, true] {
         let (mut cluster, mut client, server) = with_ledger();
@@ -133,6 +134,7 @@ fn a_replica_without_its_folder_has_no_vote() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn a_cluster_bootstraps_only_when_all_its_hosts_are_up() {
     let mut cluster = Cluster::prepare(free_addresses(HOSTS), Vec::new());
     cluster.restart(0);

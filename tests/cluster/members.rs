@@ -196,6 +196,7 @@ fn a_cluster_grows_from_one_host_to_three() {
 /// The second host is down for long enough that its replica moves to a spare host. Then the first
 /// host is removed.
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn replicas_go_to_a_spare_host_by_themselves_and_when_a_host_is_removed() {
     let folder = TempDir::new().unwrap();
     let at = |name: &str| folder.path().join(name);

@@ -91,6 +91,7 @@ fn reads_continue_when_the_leader_is_killed() {
 /// The leader is paused while its successor commits writes. When it resumes, it receives reads from
 /// a client that still considers it the leader, together with the messages of the new leader.
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn a_paused_leader_returns_no_stale_reads() {
     let cluster = Cluster::start(3);
     let server = cluster.client().create(&ledger(3)).unwrap()[0];

@@ -76,6 +76,7 @@ fn assert_refused(hosts: &CompiledCluster, reason: &str) {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn a_rollback_lists_and_drops_the_additions() {
     for protocol in PROTOCOLS {
         let mut hosts = upgraded(protocol, &LATER);
@@ -128,6 +129,7 @@ fn a_rollback_lists_and_drops_the_additions() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn a_large_state_is_rolled_back_and_compact_reports_it_until_then() {
     for protocol in PROTOCOLS {
         let mut hosts = upgraded(protocol, &LATER);
@@ -145,6 +147,7 @@ fn a_large_state_is_rolled_back_and_compact_reports_it_until_then() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn a_host_that_missed_the_rollback_catches_up_and_a_backup_has_it() {
     for protocol in PROTOCOLS {
         let mut hosts = upgraded(protocol, &LATER);
@@ -173,6 +176,7 @@ fn a_host_that_missed_the_rollback_catches_up_and_a_backup_has_it() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn new_values_in_old_attributes_are_refused_until_the_later_program_has_replaced_them() {
     for protocol in PROTOCOLS {
         let mut hosts = upgraded(protocol, &LATER);
@@ -212,6 +216,7 @@ fn calls_that_only_the_later_program_can_replay_are_not_dropped() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn a_host_with_the_previous_program_votes_for_a_server_of_a_new_class() {
     let mut hosts = upgraded("executive", &LATER);
     assert_eq!(says(&hosts, &LATER, "stock executive"), "");
@@ -223,6 +228,7 @@ fn a_host_with_the_previous_program_votes_for_a_server_of_a_new_class() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn a_program_that_is_new_to_a_folder_is_refused_until_it_is_declared_previous() {
     let folder = tempfile::tempdir().unwrap();
     let command = |program: &Path, words: &str| {

@@ -55,6 +55,7 @@ fn answers_under_one_leader(
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn hosts_with_slow_disks_find_a_leader_and_keep_it() {
     let folder = TempDir::new().unwrap();
     let (source, library) = (folder.path().join("slow.c"), folder.path().join("slow.so"));
@@ -123,6 +124,7 @@ fn delay(mut from: TcpStream, mut to: TcpStream) {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn hosts_far_from_each_other_find_a_leader_and_keep_it() {
     let mut cluster = Cluster::prepare(free_addresses(HOSTS), Vec::new());
     let detours = cluster.addresses.iter().map(|to| far(*to)).collect();

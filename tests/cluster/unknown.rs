@@ -33,6 +33,7 @@ fn without_followers(cluster: &mut Cluster, server: ServerId) -> (usize, Vec<usi
 
 /// The leader has the call in its log, and is part of the only possible quorum.
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn a_timed_out_call_that_is_executed_later_settles_with_its_reply() {
     let (mut cluster, mut client, server) = with_ledger();
     append(&mut client, server, 0);
@@ -55,6 +56,7 @@ fn a_timed_out_call_that_is_executed_later_settles_with_its_reply() {
 
 /// The leader is paused with the call in its socket buffer, and resumes after the call is settled.
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn a_call_settled_as_never_executed_is_never_executed() {
     let (mut cluster, mut client, server) = with_ledger();
     append(&mut client, server, 0);

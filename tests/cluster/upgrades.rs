@@ -40,6 +40,7 @@ fn interrupted_and_edited() -> CompiledCluster {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn a_host_with_the_old_program_starts_and_completes_its_interrupted_method() {
     let mut hosts = interrupted_and_edited();
     // A second change makes sure that the first is known to be committed at a restart.
@@ -123,6 +124,7 @@ fn an_endless_logical_method_is_abandoned_after_a_restart() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn hosts_that_all_get_sigterm_let_a_nested_call_finish() {
     for protocol in PROTOCOLS {
         let mut hosts = CompiledCluster::with_servers(protocol);
@@ -195,6 +197,7 @@ fn a_host_that_drains_lets_others_lead_its_idle_servers() {
 
 /// The method takes longer than `cmsl run` would wait for hosts with temporary data.
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn a_run_that_keeps_its_data_lets_a_nested_call_finish() {
     let folder = tempfile::tempdir().unwrap();
     let run = |program: &std::path::Path, words: &str| {

@@ -107,6 +107,7 @@ fn names_of(
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn incremental_analysis_matches_analysis_from_scratch() {
     for (seed, (path, text)) in (1..).zip(programs()) {
         let path = Path::new(&path);

@@ -106,6 +106,7 @@ fn programs() -> Vec<PathBuf> {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn every_program_of_the_repository_keeps_its_tree_and_its_comments() {
     let mut count = 0;
     for path in programs() {

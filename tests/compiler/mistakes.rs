@@ -47,6 +47,7 @@ fn inspect(path: &str, text: &str) {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn diagnostics_for_mutated_programs_have_valid_spans_and_help() {
     let programs = short();
     let (programs, workers) = (&programs, 4);
@@ -126,6 +127,7 @@ fn meaning(path: &str, text: &str) -> Option<Vec<Diagnostic>> {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn syntax_error_causes_no_spurious_semantic_errors() {
     let (mut broken, mut spoken_of) = (0, 0);
     let mut blamed: Vec<String> = Vec::new();

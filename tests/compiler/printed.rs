@@ -18,6 +18,7 @@ fn printed(name: &str, text: impl Into<Vec<u8>>) -> Option<(Sources, cmsl_codege
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn generated_rust_parses_and_is_deterministic() {
     let root = cmsl_tests::repository();
     let mut programs = vec![("corpus.cmsl".to_owned(), corpus::program(400).into_bytes())];

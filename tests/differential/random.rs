@@ -30,6 +30,7 @@ fn assert_match_interpreter(seeds: Range<u64>) {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn random_programs_match_the_interpreter() {
     assert_match_interpreter(0..12);
 }

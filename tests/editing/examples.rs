@@ -25,6 +25,7 @@ fn run(program: &Path) -> String {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn supply_chain_keeps_its_data_after_an_edit() {
     let folder = tempfile::tempdir().unwrap();
     let program = folder.path().join("supply-chain");

@@ -66,6 +66,7 @@ fn seeds(target: &str) -> Vec<Vec<u8>> {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn mutated_inputs_never_panic() {
     std::thread::scope(|scope| {
         for target in TARGETS {

@@ -55,7 +55,7 @@ pub fn mistakes_in_fragments() -> String {
 /// Reports the excerpts in `rust` blocks that do not occur in the generated code.
 pub fn outdated_rust() -> String {
     let mut report = String::new();
-    for page in pages() {
+    for page in pages().into_iter().chain([repository().join("README.md")]) {
         let mut printed = String::new();
         for block in blocks(&page) {
             match &*block.kind {

@@ -36,6 +36,7 @@ fn each_program_prints_its_expected_output() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn each_program_prints_the_same_under_protocol_logical() {
     let report: String = BUILT
         .iter()

@@ -130,6 +130,7 @@ fn assert_completes(seeds: std::ops::Range<u64>) {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn ledger_with_two_logical_replicas_completes_under_faults() {
     for seed in 0..3 {
         let showed = book_under("logical", seed, &[]);
@@ -203,6 +204,7 @@ fn permanent_loss_of_servers_is_reported_as_a_stop() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn faults_beyond_tolerance_can_be_replayed_from_a_schedule() {
     let drawn = book(1, &["--beyond", "yes"]);
     assert!(

@@ -26,6 +26,7 @@ fn hosts_change(seeds: std::ops::Range<u64>) {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn hosts_upgrade_under_faults() {
     hosts_change(0..3);
 }

@@ -16,6 +16,7 @@ fn replace(path: &Path, text: &str) {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn changes_on_disk_are_detected_without_a_file_watcher() {
     let (_folder, path) = folder();
     let mut client = Client::start();

@@ -37,11 +37,13 @@ fn crash_in_part(part: usize, parts: usize) {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn even_scenarios_survive_a_crash_at_every_effect() {
     crash_in_part(0, 2);
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn odd_scenarios_survive_a_crash_at_every_effect() {
     crash_in_part(1, 2);
 }

@@ -69,6 +69,7 @@ fn waits_for_build(cluster: &Cluster, host: usize) -> bool {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn seeds_cover_all_kinds_of_fault_without_a_violation() {
     let mut all = Counters::default();
     for seed in 0..SEEDS {

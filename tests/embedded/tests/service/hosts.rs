@@ -36,6 +36,7 @@ async fn ready(node: &Node) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 async fn hosts_stop_and_start_in_turn_and_no_call_fails() {
     let (at, data) = (addresses(), tempfile::tempdir().unwrap());
     let mut nodes = Vec::new();

@@ -17,6 +17,7 @@ async fn trace(seed: u64) -> (u64, Vec<i64>) {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 async fn a_seed_gives_the_same_run_of_many_tasks() {
     let first = trace(7).await;
     assert_eq!(first, trace(7).await);

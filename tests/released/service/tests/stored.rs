@@ -107,7 +107,7 @@ fn killed_servers_of_both_protocols_finish_their_interrupted_methods() {
             start_embedded(&mut hosts);
             let expected = text(&release.join(format!("{name}.txt")));
             assert_eq!(client(&hosts, "read"), expected, "{name}");
-            assert!(hosts.logs().contains("assumes that the program text"));
+            assert!(hosts.logs().contains("assuming that the source code"));
             // The old and the new calls are both there after another crash.
             hosts.kill_all();
             start_embedded(&mut hosts);
