@@ -69,8 +69,8 @@ fn length(rest: &str) -> usize {
     if rest.starts_with("//") {
         return rest.find('\n').unwrap_or(rest.len());
     }
-    if rest.starts_with("/*") {
-        return rest[2..].find("*/").map_or(rest.len(), |end| end + 4);
+    if let Some(body) = rest.strip_prefix("/*") {
+        return body.find("*/").map_or(rest.len(), |end| end + 4);
     }
     if first == '"' || first == '\'' {
         return quoted(rest, first);

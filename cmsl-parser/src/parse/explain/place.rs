@@ -51,9 +51,8 @@ pub(crate) fn skip_blank(text: &str, mut at: usize) -> usize {
         at += rest.len() - trimmed.len();
         let comment = if trimmed.starts_with("//") {
             trimmed.find('\n').unwrap_or(trimmed.len())
-        } else if trimmed.starts_with("/*") {
-            // The search starts after the opening `/*`, whose star cannot also close the comment.
-            trimmed[2..].find("*/").map_or(trimmed.len(), |end| end + 4)
+        } else if let Some(body) = trimmed.strip_prefix("/*") {
+            body.find("*/").map_or(trimmed.len(), |end| end + 4)
         } else {
             return at;
         };
