@@ -3,7 +3,7 @@
 //! A [`Writer`] appends values to a byte vector, and a [`Reader`] reads them back in the same
 //! order. There are no field tags and no padding, so the layout of a type is exactly the sequence
 //! of values that its [`Wire`] implementation writes. Integers are little-endian; lengths and
-//! counts are LEB128 varints. [`frame`] wraps an encoded message for a byte stream, and
+//! counts are LEB128 varints. `frame` wraps an encoded message for a byte stream, and
 //! [`FrameDecoder`] extracts the frames again, however the stream is split into chunks.
 //!
 //! Invariants:
