@@ -290,6 +290,17 @@ impl<'a> Lower<'_, 'a> {
         let outcome = self.compute(op, symbol, op_span, target, value, span);
         match outcome.kind {
             ExprKind::Binary(_, _, value) if outcome.ty == ty => Some(*value),
+            // `timestamp -= timestamp` and the like. Released versions accepted and skipped such a
+            // statement, so it cannot become an error.
+            ExprKind::Binary(..) if outcome.ty != Type::Poison => {
+                let (result, target) = (self.show(outcome.ty), self.show(ty));
+                let message = format!(
+                    "this statement is skipped: `{symbol}` cannot store its `{result}` result in a `{target}`"
+                );
+                let help = format!("assign the result to a variable of type `{result}`");
+                self.report(Diagnostic::new(types::NO_EFFECT, span, message).help(help));
+                None
+            }
             _ => None,
         }
     }
