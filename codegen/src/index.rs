@@ -1,10 +1,10 @@
 //! The symbol index for editors, which maps each name in the source code to its declaration.
 //!
 //! Name resolution and type checking record every name that they resolve, and every `new`
-//! expression (a *creation*). Declarations and the spans of bodies, classes and modules are added
-//! afterwards from the program's tables. For a program with errors, the index covers the valid
-//! parts. An ordinary compilation with [`crate::check()`] records names only to compute the source
-//! code hashes (fingerprints) of server classes.
+//! expression (called a *creation* in this module). Declarations and the spans of bodies, classes
+//! and modules are added afterwards from the program's tables. For a program with errors, the index
+//! covers the valid parts. An ordinary compilation with [`crate::check()`] also records names, but
+//! uses them only for the source code hashes (fingerprints) of server classes.
 
 mod describe;
 mod gather;
@@ -170,8 +170,8 @@ impl Index {
         self.variables.get(place.ok()?)
     }
 
-    /// Returns the span of the name in an entity's definition, if the definition is separate from
-    /// the declaration at `declared`.
+    /// For an entity whose body is written apart from its declaration at `declared`, as C++ allows
+    /// for methods, returns the span of the name in the body's header.
     #[must_use]
     pub fn body_of(&self, entity: Entity, declared: Span) -> Option<Span> {
         let is_other = |code: &&Area<Code>| code.of.name != declared;

@@ -45,8 +45,9 @@ pub fn build(arguments: &Build) -> Result<(), Failure> {
     write_schema(&generated, &project, &output.with_file_name(SCHEMA))
 }
 
-/// Writes the program's schema to `path`, for `cmsl check --against`. Warns instead of overwriting
-/// a file that is not a schema, or the different schema that `deployed` in `cmsl.toml` refers to.
+/// Writes the program's schema to `path`, for `cmsl check --against`. Leaves an existing file
+/// unchanged, with a warning, in two cases: the file is not a readable schema, or it is the
+/// `deployed` schema of `cmsl.toml` and its contents would change.
 fn write_schema(generated: &Generated, project: &Project, path: &Path) -> Result<(), Failure> {
     let Some(origin) = &generated.origin else {
         return Ok(());

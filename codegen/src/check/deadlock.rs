@@ -137,8 +137,8 @@ impl Search<'_, '_> {
         found
     }
 
-    /// Extends the steps at the indexes `starts` and returns the shortest path that ends in a
-    /// remote call to `class`.
+    /// Searches onward from the calls in `steps[starts]`, and returns the shortest path that ends
+    /// in a remote call to `class`.
     fn path_back(
         &mut self,
         class: ClassId,
@@ -215,7 +215,8 @@ fn path(steps: &[Step]) -> Vec<Step> {
         .copied()
         .collect();
     path.reverse();
-    // A method that calls itself on another server is shown once.
+    // If a method calls the same method on another server, that call both starts and ends the
+    // cycle. Keep one copy.
     path.dedup_by_key(|step| (step.from, step.to, step.span));
     path
 }

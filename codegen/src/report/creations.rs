@@ -16,8 +16,8 @@ pub struct Creation {
     pub replicas: Option<u32>,
     /// The number of hosts that the cluster needs, if known at compile time.
     pub hosts: Option<u32>,
-    /// Whether every run of the program evaluates the expression, unless an exception ends the run
-    /// first.
+    /// True if the expression is in `main` itself, and every run is known to evaluate it unless an
+    /// exception comes first. False means unknown.
     pub is_certain: bool,
 }
 
@@ -79,8 +79,9 @@ fn each_expr(program: &Program, each: &mut dyn FnMut(&Expr)) {
     }
 }
 
-/// Calls `each` for the expressions that every run of a block evaluates: those outside any branch
-/// and before any statement that might leave the block.
+/// Calls `each` for the unconditional expressions in a block's top-level declarations, assignments
+/// and expression statements. Stops at the first statement that is or contains a `return` or
+/// `throw`.
 fn each_certain(block: &Block, each: &mut dyn FnMut(&Expr)) {
     for stmt in &block.statements {
         if matches!(

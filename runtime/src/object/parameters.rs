@@ -10,10 +10,10 @@
 //! | 2 | the number of checksums |
 //! | 8 | [`MARK`] |
 //!
-//! Calls stored by releases 0.1.0 and 0.2.0 have no trailer. Replaying them must produce the same
-//! bytes as before. Their execution therefore appends no trailer to its own calls to other servers,
-//! and does not record the program's [rules](super::rules) (invariants and inverse relations) in
-//! the state.
+//! Calls stored by releases 0.1.0 and 0.2.0 have no trailer. Replaying such a call must produce the
+//! same delta and outgoing calls as in those releases. The replay therefore omits two later
+//! additions: it appends no trailer to outgoing calls, and it does not record the program's
+//! [rules](super::rules) (invariants and inverse relations) in the state.
 
 use super::class::ClassInfo;
 use crate::call::read_only;
@@ -28,9 +28,11 @@ const MARK: [u8; 8] = [0xe7, 0x4a, 0x91, 0xd3, 0x0c, 0xb8, 0x5f, 0xa6];
 #[derive(Clone, Copy)]
 pub(super) struct Names<'a>(&'a [u8]);
 
-/// Returns the parameter names of method `number`, or an empty slice if it has fewer than two.
+/// Returns the parameter names of method `number`, or an empty slice if `class` does not list it.
+/// Only methods with two or more parameters are listed.
 fn declared(class: &ClassInfo, number: u64) -> &'static [&'static str] {
-    // The programs may disagree on whether the method is read-only.
+    // Ignore the read-only flag in the method number: the caller's version of the program may set
+    // it differently.
     let mut calls = class.parameters.iter();
     let call = calls.find(|(known, _)| read_only(*known) == read_only(number));
     call.map_or(&[], |(_, names)| names)

@@ -22,7 +22,8 @@ pub(super) struct Compared<'a> {
     /// For each class of the edited program that also exists in the deployed one, its index in
     /// `classes`.
     pub deployed: BTreeMap<ClassId, usize>,
-    /// The current attribute for each stored one, keyed by its `class::name` in the schema.
+    /// Maps each deployed attribute, written `class::name`, to the attribute of the edited program
+    /// that receives its value.
     pub fields: BTreeMap<String, FieldId>,
     /// The exception classes that callers of the program's servers can receive.
     pub raised: BTreeSet<ClassId>,
@@ -70,8 +71,8 @@ impl<'a> Compared<'a> {
     pub fn new(program: &'a Program, schema: &'a Schema) -> Self {
         let all = (0..program.classes.len()).map(ClassId::at);
         let all = all.filter(|&id| program.class(id).kind != ClassKind::External);
-        // If the program declares a class with the name of a predefined class, its own comes later
-        // in `classes` and so replaces the predefined one in the map.
+        // User classes follow predefined classes in `program.classes`, so the user class wins in
+        // `present` if both have the same name.
         let names = all.flat_map(|id| {
             let former = program.class(id).was.iter().cloned();
             let names = former.chain([program.class_name(id)]);
@@ -175,8 +176,8 @@ impl<'a> Compared<'a> {
     }
 
     /// Returns the type names reachable from `names` through attributes, and the indexes of the
-    /// classes whose objects are copied with such values. Servers are passed by reference, so they
-    /// are not followed.
+    /// classes with those names and of their subclasses. Server classes are not followed or
+    /// indexed, because servers are passed by reference.
     fn reached(&self, names: impl Iterator<Item = String>) -> (BTreeSet<String>, BTreeSet<usize>) {
         let mut families: BTreeMap<&str, Vec<(usize, &Class)>> = BTreeMap::new();
         for (index, old) in self.classes.iter().enumerate() {
@@ -200,9 +201,8 @@ impl<'a> Compared<'a> {
     }
 
     /// Whether `old` was certainly a server class. A schema from release 0.2.0 does not record
-    /// this, but it lists methods only for server classes and their bases. A class with methods
-    /// therefore counts as a server class, unless another class has all the same methods and so may
-    /// derive from it.
+    /// this, but it lists methods only for server classes and their bases. If no other class has
+    /// all the methods of `old`, then `old` is not a base, so it must be a server class.
     pub fn was_server(&self, old: &Deployed<'_>) -> bool {
         let class = old.class;
         if self.schema.is_complete || class.methods.is_empty() {

@@ -1,4 +1,4 @@
-//! Starting and stopping replicas to match the committed directory.
+//! Starting and stopping replicas to match the committed catalogue (the directory's state).
 
 use super::{Effect, Host, Kept, Stored};
 use crate::call::FirstCalls;
@@ -107,7 +107,7 @@ impl Host {
         self.options.volatile || !entry.durable
     }
 
-    /// Whether the server's store is kept in memory only. True for unknown servers.
+    /// Like `is_volatile`, but takes a server id. True for unknown servers.
     #[must_use]
     pub fn keeps_in_memory(&self, server: ServerId) -> bool {
         if server == ServerId::DIRECTORY {
@@ -243,8 +243,9 @@ impl Host {
         }
     }
 
-    /// Returns the entry for the local directory replica. It lists all hosts as redirect targets,
-    /// because even a non-voting directory replica knows the leader.
+    /// Returns the entry for the local directory replica. Unlike `directory_entry`, it lists all
+    /// hosts and not only the voters, because any host can redirect a client to the directory's
+    /// leader.
     pub(super) fn directory_here(&self) -> Entry {
         Entry {
             hosts: self.peers.keys().copied().collect(),

@@ -51,8 +51,10 @@ impl Backup {
     }
 
     /// Returns the initial stable storage for the first replica of a server restored from this
-    /// backup. The restored server refuses the old sessions, and admits client programs only in
-    /// generations far above `generation`. Pass the `next_generation()` of the directory's backup.
+    /// backup. The restored server refuses the old sessions. To exclude those opened after the
+    /// backup too, it admits a client program's session only if the session's generation exceeds
+    /// `generation` by more than `GENERATIONS_SKIPPED`. Pass the `next_generation()` of the
+    /// directory's backup, because new sessions get their generation from the directory.
     #[must_use]
     pub fn bootstraps(mut self, replica_id: ReplicaId, generation: u64) -> Vec<Part> {
         let shared = &mut self.0;

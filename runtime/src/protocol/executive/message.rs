@@ -28,8 +28,8 @@ pub enum Message {
         /// The first index for which the sender lacks the committed command.
         first: LogIndex,
     },
-    /// Step 2: the sender promises `ballot` and reports its state. The candidate can tell from
-    /// `frontier` which committed commands the sender lacks (X in the patent).
+    /// Step 2: the sender promises `ballot` and reports its state. From `frontier`, the candidate
+    /// derives the patent's X: the committed commands that the sender lacks.
     BallotInfo {
         ballot: Ballot,
         /// D in the patent: the committed commands from the `first` index of the `NextBallot` on,
@@ -51,14 +51,16 @@ pub enum Message {
     BeginBallot {
         ballot: Ballot,
         command: Arc<Command>,
-        /// Serves as the `Success` of step 5 for all commands up to this one.
+        /// All commands up to `frontier` are committed. This saves a separate `Success` message.
         frontier: Frontier,
     },
     /// Step 4: the sender has voted for command `id` in `ballot`.
     Voted { ballot: Ballot, id: CommandId },
     /// Step 5: all commands up to `frontier` are committed.
     Success { frontier: Frontier },
-    /// Steps 5 and 6, and catch-up: consecutive committed commands, in full.
+    /// Consecutive committed commands, in full, for a replica that may lack them. Sent during
+    /// catch-up and elections, in response to a proposal that conflicts with a committed command,
+    /// and in place of `Success` under `Announce::InFull`.
     Commands {
         commands: Vec<Arc<Command>>,
         /// The sender's frontier, which may lie beyond `commands`.
@@ -106,8 +108,8 @@ pub enum Message {
     StaleRecovery,
     /// Response to `StaleRecovery`.
     PeerState(PeerState),
-    /// The highest promise and vote that the sender has received from the receiver. Sent when the
-    /// receiver appears to have lost them.
+    /// Reminds a replica of the highest promise and vote that it gave the sender. Sent when that
+    /// replica appears to have lost them.
     Answered(Answered),
 }
 

@@ -1,8 +1,9 @@
 //! The mark: a small file that stores the number of the last record known to be durable.
 //!
-//! It is overwritten after each sync of the log, but is not synced itself. So any version that
-//! survives a crash is correct, an update costs only a write to the page cache, and it reaches the
-//! disk whenever the operating system writes it back. An invalid mark is ignored.
+//! The mark is overwritten after each sync of the log, so after a crash it may lag behind the log
+//! but is never ahead of it. The mark itself is not synced: an update costs only a write to the
+//! page cache, and reaches the disk when the operating system writes it back. An invalid mark is
+//! ignored.
 
 use super::record::{self, MARK};
 use crate::storage::disk::{Disk, DiskFile};
