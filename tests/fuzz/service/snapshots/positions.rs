@@ -39,6 +39,6 @@ pub const POSITIONS: &[(u32, &str)] = &[
     (692, "tests/fuzz/service/service.cmsl:77:9"),
     (704, "tests/fuzz/service/service.cmsl:80:21"),
     (802, "tests/fuzz/service/service.cmsl:107:11"),
-    (806, "tests/fuzz/service/service.cmsl:108:5"),
-    (807, "tests/fuzz/service/service.cmsl:109:5"),
+    (803, "tests/fuzz/service/service.cmsl:108:5"),
+    (804, "tests/fuzz/service/service.cmsl:109:5"),
 ];

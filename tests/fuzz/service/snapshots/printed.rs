@@ -799,10 +799,7 @@ impl Served for Store {
 }
 
 pub fn program_main(cx: &mut Context) -> Outcome<()> {
-    let s = start_server::<
-        Store,
-        _,
-    >(Store::CALL_NEW, (Text::from("a"), 3), ServerOptions::default(), cx)?;
+    let s = start_server::<Store, _>(Store::CALL_NEW, (Text::from("a"), 3), ServerOptions::default(), cx)?;
     Store::add(&s.one()?, Text::from("b"), 1.5, cx)?;
     println(format!("{}", show(&Store::all(&s.one()?, cx)?.length())), cx);
     Ok(())
