@@ -260,6 +260,7 @@ fn all_traffic_between_hosts_with_keys_is_encrypted() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn the_udp_port_is_bound_on_demand_and_tcp_is_used_if_it_is_taken() {
     let (mut cluster, mut client, executive) = with_ledger();
     append(&mut client, executive, 1);

@@ -57,6 +57,7 @@ fn a_method_hangs_at_every_replica() {
 
 /// A host with more than sixteen clients shares threads among them.
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn methods_hang_for_more_clients_than_there_are_threads() {
     others_go_on(&ServerSpec {
         count: 20,
@@ -66,6 +67,7 @@ fn methods_hang_for_more_clients_than_there_are_threads() {
 
 /// The thread of a busy client also handles the requests of other clients.
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn methods_hang_while_another_client_is_busy() {
     let cluster = Cluster::start(1);
     let mut busy = cluster.client();

@@ -94,6 +94,7 @@ fn a_paused_member_returns_no_stale_results() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn all_hosts_are_killed_and_one_member_loses_its_data() {
     under_load(&spec(), |cluster, server| {
         for round in 0..3 {
@@ -112,6 +113,7 @@ fn all_hosts_are_killed_and_one_member_loses_its_data() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn losing_all_members_of_a_volatile_server_is_reported() {
     let (mut cluster, server) = start(&ServerSpec {
         durable: false,
@@ -131,6 +133,7 @@ fn the_directory_needs_its_own_majority() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn calls_of_all_replicas_run_once_also_when_they_are_executed_again() {
     let (mut cluster, target) = start(&spec());
     let mut client = cluster.client();
@@ -207,6 +210,7 @@ fn a_host_that_is_removed_gives_its_replica_to_another() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn a_restored_server_regains_its_second_member() {
     const NUMBERS: u64 = 400_000;
     let (cluster, server) = start(&spec());

@@ -197,6 +197,7 @@ fn new_values_in_old_attributes_are_refused_until_the_later_program_has_replaced
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn a_renamed_attribute_is_not_dropped() {
     let mut hosts = upgraded("executive", &RENAMED);
     restart(&mut hosts, &PREVIOUS);

@@ -76,6 +76,7 @@ fn the_status_shows_a_running_method() {
 
 /// The third replica stores a wrong number.
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn a_diverged_replica_shuts_down() {
     let (mut cluster, mut client, server) = with_ledger();
     cluster.kill(2);

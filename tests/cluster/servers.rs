@@ -129,6 +129,7 @@ fn programs_share_servers_by_name() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn replies_are_accepted_in_the_order_of_their_arrival() {
     let cluster = Cluster::start(2);
     assert_eq!(

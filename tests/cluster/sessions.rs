@@ -17,6 +17,7 @@ fn overflow_the_replies(hosts: &CompiledCluster) {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn a_server_calls_again_after_its_callee_has_dropped_old_replies() {
     for protocol in PROTOCOLS {
         let hosts = one_host(protocol);

@@ -50,6 +50,7 @@ fn logs_and_snapshots_are_written_when_the_process_can_open_no_more_files() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn the_past_commands_of_all_servers_share_one_memory_budget() {
     let cluster = Cluster::start(1);
     let mut client = cluster.client();

@@ -29,6 +29,7 @@ fn files_with_secret(folder: &Path) -> Vec<PathBuf> {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn a_server_that_was_emptied_gives_its_disk_space_back() {
     let cluster = Cluster::start(1);
     let mut client = cluster.client();
@@ -46,6 +47,7 @@ fn a_server_that_was_emptied_gives_its_disk_space_back() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn compact_erases_removed_data_on_all_hosts_and_keeps_the_rest() {
     let mut cluster = Cluster::start(3);
     cluster.wait_until_connected();

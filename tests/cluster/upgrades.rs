@@ -10,6 +10,7 @@ const ALL: [usize; 3] = [0, 1, 2];
 
 /// The upgraded host has never reached the third host, so it sees one host with each program.
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn a_new_program_on_one_host_of_three_executes_nothing() {
     let mut hosts = CompiledCluster::with_servers("executive");
     assert_eq!(hosts.says("add"), "1");
@@ -87,6 +88,7 @@ fn an_operator_abandons_an_interrupted_method() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn an_operator_abandons_an_endless_method() {
     for protocol in PROTOCOLS {
         let mut hosts = CompiledCluster::with_servers(protocol);
@@ -140,6 +142,7 @@ fn hosts_that_all_get_sigterm_let_a_nested_call_finish() {
 
 /// The last host with the old program is the last member of both logical servers.
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn the_last_member_of_caller_and_callee_finishes_its_method_at_sigterm() {
     let mut hosts = CompiledCluster::with_servers("logical");
     let members = |hosts: &CompiledCluster, class: &str| -> Vec<usize> {

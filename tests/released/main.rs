@@ -105,6 +105,7 @@ fn interrupted_methods_of_a_release_finish_exactly_once() {
 
 /// The hosts are killed repeatedly, each time at a later point of their startup.
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn a_conversion_that_is_interrupted_loses_nothing() {
     for release in releases() {
         let mut hosts = Hosts::new(3);
@@ -143,6 +144,7 @@ fn edited_program() -> TempDir {
 
 /// The first program to open the data is assumed to have written it, and may be edited afterwards.
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn an_edited_program_reads_the_data_of_a_release() {
     let edited = edited_program();
     for release in releases() {
@@ -163,6 +165,7 @@ fn an_edited_program_reads_the_data_of_a_release() {
 /// Alternatively, `--written-by` names the original program, either at the first start or after an
 /// edited program was mistaken for it. The hosts store that information.
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn an_edited_program_reads_the_data_of_a_release_with_written_by() {
     let edited = edited_program();
     let former = repository().join("tests/released/program");
@@ -326,6 +329,7 @@ fn a_released_schema_is_still_read_and_none_of_its_keys_is_gone() {
 
 /// The teller of the edited program makes two calls where the stored journals have one debit.
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn a_replay_that_contradicts_the_data_of_a_release_stops_and_harms_nothing() {
     let source = repository().join("tests/released/service/src/ledger.cmsl");
     let folder = tempfile::tempdir().unwrap();
