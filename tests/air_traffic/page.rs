@@ -58,7 +58,7 @@ fn the_leader_is_killed_by_keyboard_and_only_the_twin_loses_anything() {
         browser.press(&format!("[aria-label='Restart {host}']"), ENTER);
         browser.sees("#log", &format!("{host} is back"));
     }
-    browser.sees("#log", "has issued its first commands");
+    browser.sees("#log", "has committed its first commands");
     browser.sees("#twin-state.alarm", &format!("On {twin}"));
     assert_eq!(browser.text("#missing"), "0");
 

@@ -76,7 +76,7 @@ function followLeader(leader, { protocol }) {
     failover = { until: performance.now() + FAILOVER_MS, longest: 0, after: leading.issued };
   }
   if (failover?.after < leader.issued) {
-    log(`${leader.host} has issued its first commands, up to ${leader.issued}`, "good");
+    log(`${leader.host} has committed its first commands, up to ${leader.issued}`, "good");
     delete failover.after;
   }
   leading = leader;
