@@ -230,7 +230,10 @@ fn replicas_go_to_a_spare_host_by_themselves_and_when_a_host_is_removed() {
     // No host is left to take over a replica.
     let refused = output(&["remove", "c", "--data", at("c").to_str().unwrap()]);
     let why = String::from_utf8(refused.stderr).unwrap();
-    assert!(why.contains("has 3 replicas, one of them on c"), "{why}");
+    assert!(
+        why.contains("no other host can take over the one on c"),
+        "{why}"
+    );
     append(&mut client, server, 20);
     assert_eq!(all(&mut client, server), (0..=20).collect::<Vec<_>>());
 }

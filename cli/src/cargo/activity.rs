@@ -115,17 +115,15 @@ impl Activity {
         crates(self.finished.len())
     }
 
+    /// Names the unfinished packages that cargo began last. Older ones are not counted, because
+    /// many have only run their build script and now wait for a dependency.
     fn compiling(&self) -> String {
-        let active = self.started.iter();
-        let active = active.filter(|package| !self.finished.contains(package));
-        let mut names: Vec<&str> = active.map(|(name, _)| name.as_str()).collect();
-        let more = names.len().saturating_sub(NAMES_MAX);
-        names.truncate(NAMES_MAX);
-        match (names.join(", ").as_str(), more) {
-            ("", _) => "compiling".to_owned(),
-            (names, 0) => format!("compiling {names}"),
-            (names, more) => format!("compiling {names} and {more} more"),
-        }
+        let unfinished = |package: &&Package| !self.finished.contains(package);
+        let latest = self.started.iter().rev().filter(unfinished).take(NAMES_MAX);
+        let names: Vec<&str> = latest.map(|(name, _)| name.as_str()).collect();
+        format!("compiling {}", names.join(", "))
+            .trim_end()
+            .to_owned()
     }
 }
 
@@ -211,10 +209,10 @@ mod tests {
         after(&mut activity, "   Compiling syn v2.0.0");
         after(&mut activity, "   Compiling own v0.1.0 (/my folder/own)");
         let all = after(&mut activity, "   Compiling a-b v0.0.0-cmsl+1f (/c/crate)");
-        assert_eq!(all, "compiling syn, syn, own and 1 more");
+        assert_eq!(all, "compiling a-b, own, syn");
         activity.finish(&format!("{REGISTRY}#syn@1.0.0"));
         activity.finish("path+file:///my%20folder/own#0.1.0");
-        assert_eq!(activity.to_string(), "compiling syn, a-b (2 crates done)");
+        assert_eq!(activity.to_string(), "compiling a-b, syn (2 crates done)");
         activity.finish("git+https://example.com/syn?branch=a/b#2.0.0");
         activity.finish("path+file:///c/crate#a-b@0.0.0-cmsl+1f");
         assert_eq!(activity.to_string(), "compiling (4 crates done)");

@@ -306,7 +306,7 @@ impl<'a> Lower<'_, 'a> {
                 Diagnostic::new(
                     servers::TOLERANCE_OF_CORRECT,
                     place,
-                    "`model correct` assumes that no replica fails",
+                    "`model correct`, the default, assumes that no replica fails",
                 )
                 .note("but this asks to tolerate failures")
                 .help("add `model crash`"),

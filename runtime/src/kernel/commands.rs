@@ -291,7 +291,8 @@ fn first_host(matches: &ArgMatches) -> Result<KernelOptions, String> {
     if owner(&data)?.is_some() {
         let data = data.display();
         return Err(format!(
-            "{data} is already a host's data folder: start the host with `run`"
+            "{data} is already a host's data folder; use an empty folder, or start that host with \
+             `run`"
         ));
     }
     let (listen, at) = addresses(matches, None)?;

@@ -130,11 +130,13 @@ fn check_name(name: &str, members: &Members) -> Result<(), DirectoryReply> {
     let is_odd = |c: char| c.is_control() || c.is_whitespace() || "=,".contains(c);
     if name.is_empty() || name.len() > NAME_BYTES_MAX || name.contains(is_odd) {
         return invalid(format!(
-            "\"{name}\" cannot be the name of a host or a program"
+            "\"{name}\" is not a valid name for a host or a client"
         ));
     }
     if members.programs.contains_key(name) {
-        return invalid(format!("there is a program {name}: `remove {name}` first"));
+        return invalid(format!(
+            "a client named {name} already exists; run `remove {name}` first"
+        ));
     }
     Ok(())
 }
@@ -204,7 +206,8 @@ impl Directory {
                 None => return invalid(format!("there is no host {old} to replace")),
                 Some(id) if self.is_reachable(id) => {
                     return invalid(format!(
-                        "host {old} is there: `remove {old}` lets it go in order, after another joined"
+                        "host {old} is still reachable; to retire it, add another host and then \
+                         run `remove {old}`"
                     ));
                 }
                 Some(id) => Some(id),
@@ -215,12 +218,12 @@ impl Directory {
         hosts.retain(|_, member| member.name != name || !member.address.is_empty());
         if members.named(name).is_some_and(|id| Some(id) != replaces) {
             return invalid(format!(
-                "there is a host {name}: is it lost? Then `invite {name} --replaces {name}`"
+                "host {name} already exists; if it is lost, run `invite {name} --replaces {name}`"
             ));
         }
         let id = HostId(members.next);
         let Some(next) = members.next.checked_add(1) else {
-            return invalid("no number is left for another host".to_owned());
+            return invalid("the cluster has used up all host numbers".to_owned());
         };
         members.next = next;
         let member = Member {
@@ -241,7 +244,7 @@ impl Directory {
         let mut members = self.members();
         check_name(name, &members)?;
         if members.named(name).is_some() {
-            return invalid(format!("there is a host {name}"));
+            return invalid(format!("a host named {name} already exists"));
         }
         members.programs.insert(name.to_owned(), key);
         Ok((DirectoryReply::Done, members))
@@ -283,7 +286,8 @@ impl Directory {
         let has_other_key = member.key.is_some() && key.is_some() && member.key != key;
         if has_other_key || member.folder != 0 && member.folder != folder {
             return invalid(format!(
-                "another data folder has joined as {}: an invitation is for one host, once",
+                "another data folder has joined as {}, and an invitation can be used only once; \
+                 run `invite` again, and join with an empty data folder",
                 member.name
             ));
         }
@@ -305,7 +309,7 @@ impl Directory {
             return Ok((DirectoryReply::Done, members));
         }
         let Some(id) = members.named(name) else {
-            return invalid(format!("there is no host {name}, and no program"));
+            return invalid(format!("there is no host or client named {name}"));
         };
         for entry in self
             .live
@@ -319,8 +323,8 @@ impl Directory {
                 let (server, class) = (entry.id, &entry.class);
                 let replicas = entry.hosts.len();
                 return Err(DirectoryReply::Exhausted(format!(
-                    "{server} ({class}) has {replicas} replicas, one of them on {name}, and no other \
-                     host is there to take it: `invite` one first"
+                    "{server} ({class}) has {replicas} replicas, and no other host can take over \
+                     the one on {name}; add a host with `invite` first"
                 )));
             }
         }
@@ -512,7 +516,7 @@ mod tests {
         let again = directory.join(HostId(4), 8, ("other:4000", None));
         assert!(is_refused(
             &decide(&mut directory, again),
-            "for one host, once"
+            "can be used only once"
         ));
         for gone in [2, 3] {
             let gone = directory.join(HostId(gone), 1, ("h2:4000", None));
@@ -528,11 +532,11 @@ mod tests {
             assert!(is_refused(&reply, why), "{reply:?}");
             assert!(change.is_empty());
         };
-        refused("new", Some("h0"), "host h0 is there");
+        refused("new", Some("h0"), "host h0 is still reachable");
         refused("new", Some("h7"), "there is no host h7");
-        refused("h1", None, "there is a host h1");
-        refused("a b", None, "cannot be the name");
-        refused("", None, "cannot be the name");
+        refused("h1", None, "host h1 already exists");
+        refused("a b", None, "is not a valid name");
+        refused("", None, "is not a valid name");
     }
 
     #[test]

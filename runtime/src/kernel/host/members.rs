@@ -284,10 +284,13 @@ impl Host {
         }
         for (id, peer) in &self.peers {
             if !ids.contains(id) {
-                effects.push(Effect::Note(format!(
-                    "host {} was removed from the cluster",
-                    peer.name
-                )));
+                let name = &peer.name;
+                let is_replaced = joined.values().any(|new| new.name == *name);
+                effects.push(Effect::Note(if is_replaced {
+                    format!("the previous host {name} was replaced by a new host of that name")
+                } else {
+                    format!("host {name} was removed from the cluster")
+                }));
             }
         }
         self.membership.follow(&ids, now);
