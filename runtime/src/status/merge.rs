@@ -83,7 +83,8 @@ fn placed<'a>(known: &[HostInfo], reports: &'a [HostStatus]) -> (Vec<HostInfo>, 
         let Some(own) = report.hosts.iter().find(|host| host.id == report.me) else {
             continue;
         };
-        // Two processes may have been started under one name.
+        // Two processes may have been started under one name. The first report marks the host as
+        // alive, so the second finds no match and is listed as a separate host.
         let same = |host: &&mut HostInfo| host.name == own.name && !host.alive;
         let id = match hosts.iter_mut().find(same) {
             Some(host) => {

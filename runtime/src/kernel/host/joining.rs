@@ -42,7 +42,8 @@ impl Host {
         self.membership.is_alive(host)
     }
 
-    /// Records the join state that another host reports as stored.
+    /// Records another host's *join state*: whether that host is new, bootstrapping or a member of
+    /// a cluster, according to its data folder.
     pub(super) fn on_peer_join_state(&mut self, from: HostId, join_state: JoinState) {
         self.told.name_taken = false;
         self.bootstrap.heard(from, join_state);

@@ -145,8 +145,8 @@ impl Snapshot for Waiting {
     }
 }
 
-/// Other stores continue while a snapshot is written. The snapshot's own store continues only if
-/// nothing depends on the snapshot.
+/// Other stores continue while a snapshot is written. Later writes to the snapshot's own store
+/// wait for the snapshot only if it was requested with a `write_sequence`.
 #[test]
 fn snapshot_delays_only_dependent_writes() {
     for write_sequence in [None, Some(2)] {
@@ -459,8 +459,9 @@ fn write_all(
     true
 }
 
-/// Simulates a power failure after each operation in turn, and more in later incarnations, and
-/// reopens all logs each time.
+/// Cuts the power after 0 disk operations, then after 1, and so on, until the workload completes.
+/// Each run then restarts twice, with another power cut at a random point each time. Finally, it
+/// reopens all logs and checks them against what was written.
 #[test]
 fn group_commits_survive_power_failure_after_any_operation() {
     let mut random = Xorshift(0x2545_f491_4f6c_dd1d);

@@ -58,7 +58,8 @@ fn recovers(snapshot: Option<Part>, records: &[Record]) -> Result<Executive, Dam
     Executive::recover(config, 1, Time::ZERO, &recovered, &mut Vec::new())
 }
 
-/// The ballot from a stale recovery survives even when a snapshot replaces all records.
+/// `peer_state` is the highest ballot that the replica or any peer had promised when the replica
+/// last recovered from stale storage. It survives even when a snapshot replaces all records.
 #[test]
 fn peer_state_is_restored_from_a_snapshot() {
     for peer_state in [Ballot::ZERO, ballot(3, 0)] {
