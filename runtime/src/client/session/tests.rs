@@ -372,7 +372,7 @@ fn changes_wait_until_the_reads_before_them_are_answered() {
     session.handle(HERE, reply(read(1)), at(1), &mut out);
     assert_eq!(sent(&mut out), []);
     session.handle(HERE, reply(read(2)), at(1), &mut out);
-    // The read that follows the change is sequenced.
+    // A read behind a pending write is numbered like a write, so that it runs after that write.
     assert_eq!(sent(&mut out), [(0, 1, 0), (0, 2, 0)]);
     session.handle(HERE, reply(1), at(1), &mut out);
     session.handle(HERE, reply(2), at(1), &mut out);
@@ -441,7 +441,7 @@ fn reads_and_held_requests_fail_without_leader() {
     assert_eq!(answered(&session, &tickets), [true, true]);
 }
 
-/// An unreachable server may still report the outcome later.
+/// `settle` asks whether a call was executed. If it times out, a later attempt may still succeed.
 #[test]
 fn outcome_stays_unknown_if_server_is_unreachable() {
     let (mut session, mut out) = (session(), Vec::new());
@@ -452,7 +452,8 @@ fn outcome_stays_unknown_if_server_is_unreachable() {
     assert!(unknown(&session, ticket).is_some());
 }
 
-/// A method keeps its session after a call with an unknown outcome.
+/// Unlike a client program, a server method reuses its session after an unknown outcome. A `settle`
+/// and a later call can then be in flight together, and each must get its own reply.
 #[test]
 fn replies_after_a_settled_call_go_to_their_own_requests() {
     let (mut session, mut out) = (session(), Vec::new());

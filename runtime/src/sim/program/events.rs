@@ -72,7 +72,7 @@ pub(super) enum ForKernel {
         /// The message's number in the record.
         sent: u64,
     },
-    /// The other kernel closed that connection.
+    /// The kernel `from` closed `connection`.
     PeerLost { from: HostId, connection: u64 },
     /// A client has connected.
     ClientJoined {
