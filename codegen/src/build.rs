@@ -93,7 +93,7 @@ impl Options {
 }
 
 fn write_modules(path: &Path, options: Options) {
-    let folder = PathBuf::from(std::env::var_os("OUT_DIR").expect("cargo should set OUT_DIR"));
+    let folder = PathBuf::from(std::env::var_os("OUT_DIR").expect("call this from a build script"));
     let name = path.file_stem().unwrap_or_default().to_string_lossy();
     let mut read = |path: &Path| {
         println!("cargo::rerun-if-changed={}", path.display());

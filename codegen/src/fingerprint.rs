@@ -1,6 +1,6 @@
 //! Source code fingerprints: hashes of the tokens of a declaration and of everything that it uses.
-//! They show whether the code of a class, or one of its invariants, differs between two versions of
-//! a program.
+//! Fingerprints show whether the code of a class, or one of its invariants, differs between two
+//! versions of a program.
 //!
 //! Hosts store these values and compare them after an upgrade, so they are part of the data format:
 //! a program must have the same fingerprints in every release of the compiler. They are therefore

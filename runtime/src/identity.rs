@@ -1,6 +1,6 @@
 //! Ids of servers, hosts and requests, which all parts of the runtime share.
 //!
-//! They are plain numbers that mean the same on every host of a cluster. They appear inside
+//! Ids are plain numbers that mean the same on every host of a cluster. They appear inside
 //! arguments, replies and replicated state, so their width must never change.
 
 mod key_file;

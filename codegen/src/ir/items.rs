@@ -151,8 +151,8 @@ pub struct Class {
     /// scope in an invariant.
     pub invariants: Vec<Condition>,
     /// The hashes of the source code of this class's invariants, followed by those of its bases.
-    /// They reveal which invariants an upgrade adds or changes. Empty if the program has no server
-    /// classes.
+    /// The hashes reveal which invariants an upgrade adds or changes. Empty if the program has no
+    /// server classes.
     pub invariant_hashes: Vec<u64>,
     /// The direct subclasses, in declaration order.
     pub derived: Vec<ClassId>,

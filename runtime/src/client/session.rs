@@ -1,8 +1,8 @@
 //! A client's session: tracks the requests in flight, routes them and retries them.
 //!
 //! This is a state machine without sockets or a clock. The requests to one server form a *stream*.
-//! They are numbered from 1 without gaps and always sent in order. Whenever a stream switches hosts
-//! it resends all of them, and the server deduplicates them by number.
+//! A stream numbers its requests from 1 without gaps and sends them in order. After switching hosts
+//! it resends its pending requests, and the server deduplicates them by number.
 //!
 //! Reads are numbered outside that sequence. To preserve program order, a read bypasses the
 //! sequence only while no sequenced request is unanswered, and sequenced requests are held back

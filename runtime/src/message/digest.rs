@@ -12,7 +12,7 @@ pub struct Digest {
     /// Size of the encoded state, in bytes.
     pub bytes: u64,
     /// The name and hash of each attribute, computed over all objects of the attribute's class.
-    /// They show which attribute differs between two replicas. May be empty.
+    /// These hashes show which attribute differs between two replicas. May be empty.
     pub parts: Vec<(String, u64)>,
 }
 

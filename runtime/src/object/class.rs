@@ -111,7 +111,7 @@ pub struct ClassInfo {
     /// bases.
     pub invariants: &'static [(u64, &'static str)],
     /// For a server class, the parameter names of its constructors and methods, by method number.
-    /// They serve to detect swapped parameters, so methods with fewer than two are omitted.
+    /// The names detect swapped parameters, so methods with fewer than two are omitted.
     pub parameters: &'static [(u64, &'static [&'static str])],
     /// For a server class, the names of its constructors and public methods, with their numbers.
     pub calls: &'static [(&'static str, u64)],

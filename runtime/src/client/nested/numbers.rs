@@ -1,5 +1,5 @@
 //! The session and the sequence numbers under which a method calls other servers (*nested calls*).
-//! They are stored in the journal, whose entries are called *steps*, so that a replay of the method
+//! Both are stored in the journal, whose entries are called *steps*, so that a replay of the method
 //! sends the same calls under the same numbers.
 //!
 //! A server uses one long-lived session for all its callees, so that they rarely need to evict it

@@ -1,5 +1,5 @@
 //! Replicas whose version of the program cannot read the state, because another version wrote it.
-//! They vote and store commands, but do not lead.
+//! Such a replica votes and stores commands, but does not lead.
 //!
 //! If the state merely has a [`Surplus`] (stored attributes that this version does not declare),
 //! the replica keeps the rest of the state up to date. When an operator runs `kernel rollback`,
