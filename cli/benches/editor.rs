@@ -135,7 +135,8 @@ impl Editor {
         self.send(&json!({ "jsonrpc": "2.0", "method": method, "params": params }))
     }
 
-    /// Returns the line and column of the end of a word, a different one for each pair of rounds.
+    /// Returns the line and column of the end of a word to edit. Two consecutive rounds use the
+    /// same word: the first appends a character and the second removes it.
     fn place(&self, round: usize) -> Option<(usize, usize)> {
         let lines: Vec<&str> = self.text.lines().collect();
         let mut line = (round / 2).wrapping_mul(7_919) % lines.len();

@@ -62,8 +62,9 @@ struct Machine {
     version: Option<String>,
     /// Whether a host's data folder exists.
     has_data: bool,
-    /// Whether the unit file starts the host with `kernel run`. That is only written after the host
-    /// has bootstrapped or joined a cluster, so the machine once had data.
+    /// Whether the machine has ever had data, judging by whether its unit file uses `kernel run`.
+    /// The unit file is switched to that command only after the host has bootstrapped or joined a
+    /// cluster.
     had_data: bool,
     /// Whether the service is active and `had_data` is true.
     is_running: bool,

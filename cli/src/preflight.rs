@@ -28,8 +28,8 @@ pub fn preflight(
         let needed = creation.hosts.and_then(|count| usize::try_from(count).ok());
         needed.is_some_and(|needed| needed > hosts)
     };
-    // Among the `server` expressions that need more hosts, prefer one that every run evaluates,
-    // which is an error. Otherwise warn about the first.
+    // Report one `server` expression that needs more hosts than the cluster has. If every run
+    // evaluates such an expression, report it as an error. Otherwise warn about the first one.
     let mut short = creations.iter().filter(few);
     let worst = short.clone().find(|creation| creation.is_certain);
     if let Some(creation) = worst.or_else(|| short.next()) {

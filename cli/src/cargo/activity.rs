@@ -115,8 +115,9 @@ impl Activity {
         crates(self.finished.len())
     }
 
-    /// Names the unfinished packages that cargo began last. Older ones are not counted, because
-    /// many have only run their build script and now wait for a dependency.
+    /// Returns the progress text, which names up to `NAMES_MAX` of the most recently started
+    /// packages that are unfinished. It gives no count of the other unfinished packages, because
+    /// many of them are idle: they have run their build script and are waiting for a dependency.
     fn compiling(&self) -> String {
         let unfinished = |package: &&Package| !self.finished.contains(package);
         let latest = self.started.iter().rev().filter(unfinished).take(NAMES_MAX);

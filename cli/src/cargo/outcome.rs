@@ -116,8 +116,9 @@ impl Outcome {
             return;
         }
         let rendered = text(message, "rendered").to_owned();
-        // A missing resource, such as disk space, is only reported by errors without a source
-        // location. Other errors could match by quoting the user's code.
+        // Look for a missing resource, such as disk space, only in errors without a source
+        // location. The other errors quote the user's code, which could contain the phrases that
+        // `lack` searches for.
         if list(message, "spans").next().is_none()
             && let Some(lack) = lack(&rendered)
         {

@@ -46,7 +46,8 @@ impl Health {
             .find_map(|server| {
                 let is_in = |list| names(server, list).any(|one| one == host);
                 let serves = is_in("hosts") && !is_in("missing");
-                // With one or two replicas, waiting would never make it safe to stop the host.
+                // A server with one or two replicas never blocks the deployment, because no amount
+                // of waiting would make it safe to stop one of its hosts.
                 let has_others = names(server, "hosts").count() > 2;
                 let tolerates = server.get("effective_tolerance").and_then(Value::as_u64);
                 let is_available = text(server, "state") == "available";

@@ -35,7 +35,8 @@ const NAMES_IN_USE: [&str; 17] = [
 /// Returns the symlinks for a project's crate, as a map from path in the crate to target.
 pub fn links(project: &Project, rust: &Path) -> BTreeMap<String, PathBuf> {
     let mut links = BTreeMap::new();
-    // Rust modules are copied into the crate, so only the other files among them need links.
+    // The `.rs` files in the folder of submodules are copied into the crate, so link only the other
+    // files in that folder.
     let mut folders = vec![(rust.with_extension(""), PathBuf::from(MODULE))];
     while let Some((folder, inside)) = folders.pop() {
         for (path, inside) in entries(&folder, &inside) {

@@ -25,7 +25,8 @@ const SNIPPET: u8 = 15;
 const ENUM_MEMBER: u8 = 20;
 const CONSTANT: u8 = 21;
 
-/// The highest kind that every editor supports.
+/// The highest `CompletionItemKind` in the first version of LSP. Every editor supports the kinds up
+/// to this value.
 const LAST_OF_FIRST_KINDS: u8 = 18;
 
 /// The completion items, deduplicated by name.

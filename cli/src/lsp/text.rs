@@ -183,8 +183,9 @@ fn moved(offset: usize, prefix: usize, tail: usize, new_tail: usize) -> Option<u
     Some(new_tail + offset.checked_sub(tail)?)
 }
 
-/// Returns the length of the common prefix or suffix. `part(bytes, at, count)` returns the `count`
-/// bytes at distance `at` from the end being compared.
+/// Returns the length of the common prefix or suffix of `one` and `two`. `part(bytes, at, count)`
+/// must skip `at` bytes and return the next `count`, working from the start for a prefix and from
+/// the end for a suffix.
 fn equal<'a>(
     one: &'a [u8],
     two: &'a [u8],

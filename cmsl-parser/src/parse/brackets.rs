@@ -162,9 +162,9 @@ impl Brackets {
         }
     }
 
-    /// Handles a `{`, and returns the brackets that it shows to be unclosed. Inside parentheses or
-    /// square brackets, a block is only valid directly after a `)`. Call this before `Lines::token`
-    /// records the brace.
+    /// Handles a `{`. Inside parentheses or square brackets, a block is only valid directly after a
+    /// `)`. After any other token, those brackets must be unclosed, so they are popped and
+    /// returned. Call this before `Lines::token` records the brace.
     pub fn block(&mut self, lines: &Lines) -> Vec<Bracket> {
         if lines.last == b')' {
             return Vec::new();
@@ -175,7 +175,8 @@ impl Brackets {
         unclosed
     }
 
-    /// Handles a `;`, and returns the brackets that it shows to be unclosed.
+    /// Handles a `;`. Pops and returns the brackets that should have been closed before it: those
+    /// opened since the innermost `{` or `for (`.
     pub fn semicolon(&mut self) -> Vec<Bracket> {
         let continues = |open: &Bracket| open.byte == b'{' || open.of_for;
         let kept = self.open.iter().rposition(continues).map_or(0, |at| at + 1);

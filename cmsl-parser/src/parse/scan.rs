@@ -328,8 +328,8 @@ impl Scanner<'_> {
 
     fn next_is_else(&self) -> bool {
         let rest = self.text.get(self.at..).unwrap_or_default().trim_start();
-        // A comment may be followed by `else`. Assuming that it is can only overestimate the
-        // nesting depth temporarily.
+        // If a comment comes next, assume that `else` follows the comment. A wrong guess is
+        // harmless: it only overestimates the nesting depth temporarily.
         rest.starts_with("else") || rest.starts_with('/')
     }
 

@@ -34,7 +34,8 @@ struct CachedBody {
     uses: Vec<Use>,
     creations: Vec<Area<ClassId>>,
     replicated: Vec<Replicated>,
-    /// Spans outside the body that this entry refers to. The entry is dropped if one disappears.
+    /// Spans outside the body that this entry refers to. The entry is dropped if an edit changes or
+    /// removes the code at any of them.
     elsewhere: Vec<Span>,
 }
 

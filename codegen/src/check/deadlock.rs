@@ -114,7 +114,8 @@ impl Search<'_, '_> {
                 }
             }
         }
-        // Most classes have no path back, so first search from all remote calls at once.
+        // Most classes have no path back. A single search that starts from all remote calls at once
+        // detects that case, and saves a separate search for each call.
         let ends = begun.values().filter_map(|path| path.last().copied());
         let any = ends
             .map(|step| Step {

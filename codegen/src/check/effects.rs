@@ -37,8 +37,9 @@ impl Nodes {
     }
 }
 
-/// A node that inherits the effects of another, and the call through which it does so. `None` marks
-/// a method that inherits the effects of its override.
+/// An edge of the call graph, as seen from the callee: the caller's node number and the call. The
+/// call is `None` for the edge from an override to its base method, which inherits the override's
+/// effects without calling it.
 type Caller = (usize, Option<Call>);
 
 /// Returns the effects that `call` has on the caller, given the effects of the callee.
@@ -159,9 +160,11 @@ fn set(program: &mut Program, target: CallTarget, effects: Effects) {
     }
 }
 
-/// Marks the classes that call servers. Rejects a replicated class if it holds `extern` objects,
-/// which cannot be copied to other replicas, or if it both uses such objects and calls servers,
-/// because a new leader could not replay the results of those objects.
+/// Marks the classes that call servers, and rejects two kinds of replicated class:
+///
+/// - A class that holds `extern` objects, because they cannot be copied to other replicas.
+/// - A class that both uses `extern` objects and calls servers. A new leader reruns an interrupted
+///   method that calls servers, and could not reproduce the results that those objects returned.
 fn classes(checker: &mut Checker<'_>) {
     for id in checker.base_first() {
         let base = checker.program.class(id).base;

@@ -46,8 +46,9 @@ const NONE_FITS: [Code; 3] = [
 /// damaged.
 const ANOTHER_IS_CALLED: [Code; 2] = [types::MISMATCH, types::NARROWING];
 
-/// Codes that can appear merely because the damaged code contains the `invoke` that gives a future
-/// its type, or a part of the class hierarchy.
+/// Codes that are suppressed while any declaration is damaged. The damaged code may contain what
+/// the checker is missing: the `invoke` that determines a future's type, or a base class that
+/// decides between two overloads.
 const UNSURE: [Code; 2] = [types::UNKNOWN_FUTURE, types::OVERLOAD_TIE];
 
 /// The syntax errors of a program and the declarations that they damage.

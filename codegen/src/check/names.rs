@@ -110,7 +110,8 @@ pub(crate) fn unknown_member<'n>(
     }
 }
 
-/// Returns the error for a duplicate name. `first` is the default span if the name is predefined.
+/// Returns the error for a duplicate name. `first` is the span of the earlier declaration, or
+/// `Span::default()` if the name is predefined.
 pub(crate) fn duplicate(name: &str, span: Span, first: Span) -> Diagnostic {
     let message = format!("`{name}` is declared twice");
     let diagnostic = Diagnostic::new(DUPLICATE_NAME, span, message);

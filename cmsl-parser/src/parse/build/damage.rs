@@ -69,9 +69,9 @@ fn line_end(text: &str, at: usize) -> usize {
     at + rest.find('\n').unwrap_or(rest.len())
 }
 
-/// Guesses where the top-level declaration that contains offset `at` starts: at the nearest line,
-/// searching backwards, that begins with an unindented letter. Returns `first` if there is no such
-/// line after that offset.
+/// Guesses where the top-level declaration that contains offset `at` starts. Searches backwards
+/// from `at` to `first` for a line that begins with an unindented letter, and returns `first` if
+/// there is none.
 fn item_start(text: &str, first: usize, at: usize) -> usize {
     let before = text.get(first..line_end(text, at)).unwrap_or_default();
     let mut end = first + before.len();

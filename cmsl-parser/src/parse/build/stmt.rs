@@ -90,8 +90,8 @@ impl<'a> Builder<'a> {
             .unwrap_or_else(|| super::expr::error(span))
     }
 
-    /// Builds a declaration, assignment or expression statement that starts with a path. The span
-    /// excludes the `;`.
+    /// Builds a declaration, assignment or expression statement that starts with a possibly
+    /// qualified name, such as `a` or `m::a`. The span excludes the `;`.
     fn plain(&mut self, pair: Pair<'a>, span: Span) -> Stmt {
         let mut parts = pair.parts();
         let path = parts.required();

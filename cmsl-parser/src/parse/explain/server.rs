@@ -48,9 +48,11 @@ fn is_name_of_server(piece: Option<&str>) -> bool {
     word.is_some_and(|rest| rest.ends_with(char::is_whitespace) && rest.contains("server "))
 }
 
-/// Returns the previous token and the unexpected token. If a keyword was used where a name is
-/// required, the parser only fails after it, having tried it as the start of a longer name. In that
-/// case the keyword is the unexpected token.
+/// Returns the token before the error and the unexpected token.
+///
+/// If a keyword is used where a name is required, the parser tries to read it as the start of a
+/// longer name, and so fails just after it. In that case this function steps back one token and
+/// returns the keyword as the unexpected token.
 fn tokens<'a>(
     region: &Region<'a>,
     place: &ErrorSite<'a>,

@@ -60,8 +60,9 @@ impl Names {
                 is_known |= declares && reader.braces == 0 && !is_nameless;
                 is_whole &= !(is_nameless && reader.braces == 0);
             }
-            // After an unterminated literal, code and string contents may be swapped. An unmatched
-            // `]` suggests that an array length has merged into a name.
+            // The names found are unreliable in three cases. An enumeration value has no name. A
+            // literal is unterminated, so string contents may be read as code and vice versa. Or a
+            // `]` is unmatched, as in `int a5]`, where the lost `[` has changed the name.
             is_whole &= !reader.lacks_name(token) && !matches!(token, "\"" | "'");
             is_whole &= token != "]" || reader.brackets > 0;
             reader.step(token);
