@@ -74,7 +74,7 @@ fn check_class(checker: &mut Checker<'_>, class: ClassId, touching: &BTreeSet<Ca
             found.entry(global).or_insert((span, from));
         }
         for call in facts.calls.iter().rev() {
-            // Uses in other server classes are reported for those classes.
+            // Do not follow calls into server classes, because each of them is checked separately.
             if !is_of_server(checker, call.target) {
                 stack.push((call.target, Some(from.unwrap_or(call.span))));
             }

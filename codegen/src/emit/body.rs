@@ -31,8 +31,9 @@ pub(super) struct BodyEmitter<'a> {
 pub(super) enum Scope {
     Loop {
         label: Label,
-        /// Whether the body is a labelled block that `continue` breaks out of. This is needed when
-        /// a step or condition runs after each iteration.
+        /// Whether the loop body is a labelled block that `continue` breaks out of. This is needed
+        /// when the step of a `for` or the condition of a `do … while` must run after each
+        /// iteration.
         has_rounds: bool,
         /// Whether a generated jump refers to the loop's label.
         is_named: bool,

@@ -204,8 +204,8 @@ impl BodyEmitter<'_> {
                 self.place(argument)
             };
             let cx = code.cx;
-            // A reference to a number in the heap would keep the context borrowed, so the block
-            // copies the number.
+            // A reference to a number in the heap would keep the context borrowed. `&{ x }` copies
+            // the number and borrows the copy instead.
             let value = if later == Cx::Writes && super::ty::is_copy(argument.ty) {
                 let tokens = code.value();
                 quote!(&{ #tokens })

@@ -422,8 +422,8 @@ impl Emitter<'_> {
             .into_iter()
             .map(|(derived, own)| {
                 let path = self.class_path(derived, class.module);
-                // If the method is overridden again further down, the override's entry continues
-                // the dispatch.
+                // If a further subclass overrides the method again, call this override's entry
+                // function, which continues the dispatch.
                 let target = if self.has_entry(own) && !self.program.method(own).is_overridden {
                     self.names.exact(own)
                 } else {

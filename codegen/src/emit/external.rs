@@ -183,8 +183,8 @@ impl Emitter<'_> {
             Type::String => quote!(String),
             Type::Timestamp | Type::Interval | Type::Time => quote!(i64),
             Type::Date => quote!(i32),
-            // A crate that includes the program can name its enumerations; the `extern` code of a
-            // standalone program cannot.
+            // In a crate that includes the program, Rust code can use the generated enums. The
+            // `extern` code of a standalone program cannot, and uses an `i32` instead.
             Type::Enum(id) if self.module.is_some() => self.enum_path(id, elsewhere()),
             Type::Enum(_) => quote!(i32),
             Type::Class(id) if self.is_external(id) => self.class_path(id, elsewhere()),

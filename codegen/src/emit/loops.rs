@@ -12,9 +12,9 @@ use crate::ir::{
     Block, Conversion, Expr, ExprKind, Label, Literal, LocalId, Stmt, StmtKind, SwitchCase, Type,
 };
 
-/// Maximum number of cases that a `switch` with fall-through can have without `black_box`. In a
-/// larger one, `black_box` hides the index of the selected case from LLVM, which would otherwise
-/// follow each case through all later ones and take minutes.
+/// Maximum number of cases in a `switch` with fall-through that is generated without `black_box`.
+/// In a larger `switch`, `black_box` hides the index of the selected case from LLVM, which would
+/// otherwise spend minutes tracing each case through all later cases.
 const PLAIN_CASES_MAX: usize = 64;
 
 impl BodyEmitter<'_> {

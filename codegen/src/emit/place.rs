@@ -25,7 +25,8 @@ struct Prepared {
     before: TokenStream,
     /// The reference to the object that holds the attribute, as in `object.set(…)`.
     object: TokenStream,
-    /// The index or key of each step. It is empty for the code or message of an `error`.
+    /// The index or key of each step. The tokens are empty for a step that selects the `code` or
+    /// `message` of an `error` value.
     steps: Vec<TokenStream>,
 }
 

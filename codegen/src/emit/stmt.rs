@@ -154,8 +154,8 @@ impl BodyEmitter<'_> {
                 ] = block.statements.as_slice()
                 {
                     let chained = self.unplaced(&block.statements[0]);
-                    // The next condition is on the line that closes this branch, so its marker goes
-                    // at the end of the branch.
+                    // The next condition is printed on the line that closes this branch (`} else if
+                    // …`), so the marker for that condition goes at the end of this branch.
                     let position = marker(block.statements[0].span);
                     let position = (!then.is_empty()).then_some(position);
                     return quote!(if #condition { #then #position } else #chained);

@@ -41,8 +41,8 @@ pub(super) fn of_classes(checker: &Checker<'_>, text: &Text<'_>) -> Vec<Vec<u64>
         let declared = declared.filter_map(|id| conditions.get(id.index()));
         let fingerprints = declared.flatten().map(|condition| {
             let used = condition.uses.iter();
-            // A method in the condition may be called on another object or on `this`. For the
-            // latter, also include the override that `class` has.
+            // The condition may call a method on another object or on `this`. To cover a call on
+            // `this`, also hash the override that runs for objects of `class`.
             let used = used.flat_map(|&node| [node, graph.overridden(node, class)]);
             let used = used.filter_map(|node| hashes.get(node));
             let mut hash = condition.hash;

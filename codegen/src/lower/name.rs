@@ -166,8 +166,8 @@ impl<'a> Lower<'_, 'a> {
                     Symbol::Enum(_) => "an enumeration",
                     _ => "a type",
                 };
-                // The parser cannot distinguish types from values, so it reads `(num) -5` as a
-                // subtraction.
+                // The user may have meant a cast. The parser cannot distinguish types from values,
+                // so it reads `(num) -5` as a subtraction.
                 let help = format!("to convert a value, put it in parentheses: `({path}) (…)`");
                 self.not_a_value(path, what, Some(&help))
             }

@@ -124,9 +124,9 @@ impl Lower<'_, '_> {
         }
     }
 
-    /// Records an assignment to a local. A local is *fresh* while it has only held `null` or the
-    /// result of `new`, so that writes through it cannot change objects that existed before the
-    /// body ran. Any other value ends this.
+    /// Records an assignment to a local. A local is *fresh* if it has only ever held `null` or the
+    /// result of `new`. Writes through a fresh local cannot change objects that existed before the
+    /// body ran.
     pub fn note_assigned(&mut self, local: LocalId, value: Option<&Expr>) {
         let is_new = match value.map(|value| &value.kind) {
             None => true,

@@ -290,8 +290,9 @@ impl<'a> Lower<'_, 'a> {
         let outcome = self.compute(op, symbol, op_span, target, value, span);
         match outcome.kind {
             ExprKind::Binary(_, _, value) if outcome.ty == ty => Some(*value),
-            // `timestamp -= timestamp` and the like. Released versions accepted and skipped such a
-            // statement, so it cannot become an error.
+            // The result has a different type than the target, as in `timestamp -= timestamp`.
+            // Earlier releases accepted and skipped such a statement, so this must remain a
+            // warning.
             ExprKind::Binary(..) if outcome.ty != Type::Poison => {
                 let (result, target) = (self.show(outcome.ty), self.show(ty));
                 let message = format!(

@@ -4,6 +4,10 @@
 //! server that reads a feed and sends reports to the replicated database. It logs those reports in
 //! a local file, its *journal*, which an audit compares with the database at the end of the run.
 //! This module also writes to the terminal and serves the web page.
+//!
+//! *Mode S* is the radio format of aircraft transponders. *ADS-B* messages are the Mode S messages
+//! in which an aircraft broadcasts its identity, position and velocity. *Multilateration* (MLAT)
+//! computes a position from the times at which one message reaches several receivers.
 
 mod audit;
 mod avr;
@@ -134,6 +138,6 @@ pub fn on_terminal() -> bool {
 /// Clears the terminal and prints `screen`.
 pub fn show(screen: &str) {
     let mut out = std::io::stdout().lock();
-    // Ignore errors: if the terminal is gone, the program is terminated elsewhere.
+    // Ignore write errors: if the terminal is gone, there is nowhere to show the screen.
     let _ = write!(out, "\x1b[H\x1b[J{screen}").and_then(|()| out.flush());
 }

@@ -44,8 +44,8 @@ pub(super) struct Step {
     pub from: Node,
     pub to: Node,
     pub span: Span,
-    /// The `new` expression that makes a local callee possible. Without it, the call would
-    /// certainly go to another server.
+    /// For a call to another server class, a `new` expression that creates a local object of that
+    /// class, on which the call may run inside this server. `None` for all other steps.
     pub local_by: Option<Span>,
 }
 

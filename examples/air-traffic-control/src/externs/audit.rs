@@ -6,8 +6,8 @@
 //! journal. The audit compares the journals with the state of each replica of the database.
 //!
 //! A separate process (this executable's `inspect` command) fetches the committed state of each
-//! replica, without calling the database. The audit trusts no counter that the running program kept
-//! about itself.
+//! replica, without calling the database. The audit relies on this state and the journals, not on
+//! the statistics that the running program reports.
 
 use crate::data::AccountResult;
 use cmsl_runtime::Outside;

@@ -38,7 +38,8 @@ fn marked(text: &str) -> Option<Frame> {
         '@' | '%' => 6,
         '<' => 7,
         '*' | ':' => 0,
-        // Without a mark, any four digits would parse as a Mode A/C frame.
+        // A line without one of the `MARKS` must be long enough for a Mode S frame (14 digits).
+        // Otherwise any four digits would parse as a frame of the older Mode A/C format.
         _ if digits.len() < 14 => return None,
         _ => 0,
     };

@@ -75,7 +75,7 @@ pub fn timed(bytes: &[u8], head: usize) -> Option<Frame> {
 /// represent the message.
 pub fn write(time: i64, message: &Message) -> Option<Vec<u8>> {
     let (ticks, payload) = match message {
-        // A timestamp of 0 would mean that there is none.
+        // Use at least 1 tick, because the format uses 0 for a missing timestamp.
         Message::ModeS(payload) => (time.saturating_mul(12).max(1), payload),
         Message::Mlat(payload) => (MLAT, payload),
         Message::Sbs(_) | Message::Other => return None,

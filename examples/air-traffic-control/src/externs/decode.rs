@@ -65,7 +65,7 @@ pub struct Counts {
     pub out_of_range: Option<(f64, f64)>,
 }
 
-/// The newest half of one parity, and the time when it was received.
+/// An aircraft's newest even half, or its newest odd half, with the time of reception.
 type Half = Option<(i64, position::Half)>;
 
 /// The decoder of one feed.

@@ -31,7 +31,7 @@ mod kind {
 /// Marks an unknown altitude. Must equal the program's `no_altitude`.
 const NO_ALTITUDE: i32 = -100_000;
 
-/// Length of the recording that one call of `read` plays when the speed is unlimited, in
+/// Amount of recorded time that one call of `read` plays when the playback speed is unlimited, in
 /// microseconds.
 const UNPACED_STEP: i64 = 2_000_000;
 

@@ -22,11 +22,11 @@ const DESCRIPTIONS: [&str; 6] = ["CRC:", "RSSI:", "Score:", "Time:", "DF", "hex:
 pub enum Format {
     /// Detected from the first frame.
     Any,
-    /// Frames as hexadecimal text; port 30002.
+    /// Frames as hexadecimal text, which receivers usually serve on TCP port 30002.
     Avr,
-    /// Binary with the receiver's time; port 30005.
+    /// Binary frames with the receiver's timestamp, usually on TCP port 30005.
     Beast,
-    /// Decoded messages as comma-separated values; port 30003.
+    /// Decoded messages as comma-separated values, usually on TCP port 30003.
     Sbs,
 }
 
@@ -54,7 +54,8 @@ pub enum Message {
     Mlat(Vec<u8>),
     /// A message that the receiver has decoded already.
     Sbs(SbsMessage),
-    /// A frame of another kind (Mode A/C, heartbeat, receiver status).
+    /// A frame that the sensor does not use: a reply in the older Mode A/C format, a heartbeat, or
+    /// a receiver status.
     Other,
 }
 

@@ -17,7 +17,7 @@ const EVEN_ZONES: i32 = 60;
 /// Number of latitude zones for odd halves.
 const ODD_ZONES: i32 = EVEN_ZONES - 1;
 
-/// Number of even longitude zones at the equator.
+/// Number of longitude zones at the equator, for even halves.
 const ZONES_MAX: i32 = 59;
 
 /// Latitude beyond which there is only one longitude zone.
@@ -88,12 +88,13 @@ fn latitude(zones: i32, zone: i32, step: i32) -> Option<f64> {
     (-90.0..=90.0).contains(&latitude).then_some(latitude)
 }
 
-/// Returns the number of even longitude zones at a latitude. There is one odd zone fewer, but at
-/// least one.
+/// Returns the number of longitude zones at a latitude, for even halves. Odd halves have one zone
+/// fewer, with a minimum of one.
 ///
-/// The number keeps zones about equally wide everywhere: n zones fit if sin (180° / n) · cos
-/// latitude is at least sin 3°. No encodable latitude is close enough to a change of n for rounding
-/// to matter, except 87° itself, which has two zones.
+/// The number keeps zones about equally wide everywhere: it is the largest n, up to 59, for which
+/// `sin(180° / n) · cos(latitude) ≥ sin(3°)`. Rounding errors cannot change n, because no encodable
+/// latitude is close enough to a boundary between two values of n. The exception is 87°, which lies
+/// on a boundary and has two zones.
 fn zones_at(latitude: f64) -> i32 {
     let latitude = latitude.abs();
     if latitude > POLAR {

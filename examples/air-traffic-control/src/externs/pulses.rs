@@ -10,7 +10,7 @@ const DIGITS: [[u32; 3]; 4] = [[7, 9, 11], [1, 3, 5], [8, 10, 12], [0, 2, 4]];
 /// The pulses that count steps of 500 ft: D2 D4 A1 A2 A4 B1 B2 B4.
 const FIVE_HUNDREDS: [u32; 8] = [2, 0, 11, 9, 7, 5, 3, 1];
 
-/// The pulses that count the steps of 100 ft between them: C1 C2 C4.
+/// The pulses that count steps of 100 ft within a step of 500 ft: C1 C2 C4.
 const HUNDREDS: [u32; 3] = [12, 10, 8];
 
 /// The Q bit, at the position of D1. If it is set, the other eleven bits of an altitude are a

@@ -1,5 +1,5 @@
 //! Reads the aircraft messages of a *feed* (a receiver or a recording) and assigns a time to each.
-//! Used by sensors, by the replay, and to locate the antenna.
+//! It is used by sensors, by the `replay` module, and to find the position of the antenna.
 //!
 //! A receiver is read in real time, so its timestamps are ignored. A recording uses the timestamps
 //! of its frames. So does a TCP connection with `options.once`, which is not reopened when it

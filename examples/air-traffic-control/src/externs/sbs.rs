@@ -56,7 +56,8 @@ pub fn parse(fields: &[&str]) -> Option<Frame> {
                 None => (kind, None),
             }
         }
-        // The times in these lines come from a display program, not from the receiver.
+        // Ignore the times in these lines, which come from a display program and not from the
+        // receiver.
         "ID" | "SEL" => (0, None),
         "AIR" | "STA" | "CLK" => return Some(Frame::OTHER),
         _ => return None,

@@ -146,7 +146,8 @@ fn listen(outside: &Outside, address: &str, once: bool, pieces: &Sender<Piece>) 
     loop {
         if let Ok(mut stream) = outside.connect(address, TIMEOUT) {
             pause = RECONNECT_MIN;
-            // If this fails, the only effect is that a receiver that loses power goes unnoticed.
+            // Ignore errors. Without the timeout, reading still works, but a receiver that loses
+            // power is not detected.
             let _ = stream.set_timeout((!once).then_some(SILENCE_MAX));
             if pieces.send(Piece::Connected).is_err() {
                 return;

@@ -98,7 +98,8 @@ pub fn squitter(frame: &[u8]) -> Option<Squitter> {
         (Some(5), _) => Origin::TisbOther,
         (Some(6), false) => Origin::AdsrIcao,
         (Some(6), true) => Origin::AdsrOther,
-        // Coarse TIS-B and ground station management messages have different layouts.
+        // The remaining kinds of squitter, such as low-resolution radar targets (coarse TIS-B) and
+        // management messages of ground stations, have different bit layouts.
         (Some(_), _) => Origin::Other,
     };
     Some(Squitter {
