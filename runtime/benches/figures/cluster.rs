@@ -183,8 +183,8 @@ impl Cluster {
     pub fn load(&self, called: Called, clients: usize, duration: Duration) -> Result<Load, String> {
         let mut leader = self.addresses[self.leader()?];
         if self.beyond.is_some() {
-            // A kernel's Unix socket is named after its TCP address. None is named after this
-            // address, so the clients fall back to TCP.
+            // A kernel's Unix socket is named after its TCP address. No Unix socket exists for
+            // 127.0.0.2, so the clients fall back to TCP.
             leader.set_ip([127, 0, 0, 2].into());
         }
         let arguments = [

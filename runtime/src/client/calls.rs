@@ -142,8 +142,9 @@ impl Client {
                 "{} bytes of arguments are more than a call may have",
                 call.len()
             );
-            // Under `protocol logical`, replicas replay logged calls and must get the same message
-            // as in earlier releases, so leave out the limit there.
+            // Under `protocol logical`, a replica may replay a call that an earlier release logged,
+            // and must then produce the same error message. Earlier releases did not mention the
+            // limit.
             if !self
                 .nested
                 .as_ref()

@@ -93,8 +93,8 @@ impl Connector {
         }
     }
 
-    /// Returns a connector that shares this client, for a method for whose reply the servers in
-    /// `chain` are waiting.
+    /// Returns a connector for a method call, which shares this connector's client. `chain` lists
+    /// the servers that are waiting for the method to return.
     #[must_use]
     pub fn for_chain(&self, chain: &[ServerId]) -> Self {
         Self {

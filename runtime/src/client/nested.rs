@@ -228,7 +228,8 @@ impl Nested {
         bytes: Vec<u8>,
     ) -> Result<Ticket, CallError> {
         if self.ordered.is_some() {
-            // No step is committed before this call is sent, so check the limit here.
+            // When all replicas execute the method, no step is committed before a call is sent, so
+            // the size limit of the recorded values must be checked here.
             self.check_size()?;
         }
         let number = if construction {

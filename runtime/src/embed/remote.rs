@@ -161,9 +161,10 @@ fn decode<V, T: FromValue<V>, E: Exceptions>(
             return Err(own);
         }
         let failure = Failure::of(&raised, cx);
-        // A `server_failed` in a reply, unless it reports that the method could not be started,
-        // comes from another server that the method called. The variant `ServerFailed` would
-        // wrongly mean that this call was not executed.
+        // A `server_failed` in a reply normally means that the method ran, and that its call to
+        // another server failed. The variant `ServerFailed` would then wrongly claim that this call
+        // was not executed. `is_refusal` detects the exception to this rule: a reply which reports
+        // that the method could not be started.
         let is_inner =
             is_answered && raised.is_of(Predefined::ServerFailed) && !is_refusal(&failure.message);
         Err(if is_inner {

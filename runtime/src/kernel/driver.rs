@@ -117,8 +117,8 @@ struct Core {
     stores: BTreeMap<ServerId, StoreId>,
     /// Servers whose stores are being closed. Reopening a store waits for that.
     closing: BTreeSet<ServerId>,
-    /// Per server, the size of a snapshot that did not fit on the disk since its last compaction
-    /// began.
+    /// For each server, the size of a snapshot that did not fit on the disk. The entry is removed
+    /// when the server's next compaction begins.
     without_room: BTreeMap<ServerId, u64>,
     /// Bytes of log records submitted to the disk since a completed write last triggered a
     /// measurement of the free space.

@@ -156,7 +156,8 @@ impl Timeline {
         let fits = |stamp: &i64| self.fit(*stamp, latest).is_some();
         let returns =
             |pair: &[i64]| matches!(pair, [from, to] if (to - from).abs() > NEAR && fits(to));
-        // Require two fitting timestamps, since a single one is only a delayed line.
+        // Require two fitting timestamps, because a single one may just belong to a frame that
+        // arrived late.
         stamps.windows(2).any(returns) && stamps.iter().filter(|stamp| fits(stamp)).nth(1).is_some()
     }
 

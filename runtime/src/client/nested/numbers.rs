@@ -15,7 +15,8 @@ use std::sync::Arc;
 
 /// A server that has called this many others begins a new session, to keep its journal small.
 pub(super) const SERVERS_MAX: usize = 4096;
-/// Session lifetime in release 0.2.0, in nanoseconds. A replay of its calls must use the same rule.
+/// Time after which release 0.2.0 replaced a server's session, in nanoseconds. A replay of methods
+/// that ran under that release must do the same.
 pub(super) const LEGACY_LIFETIME: u128 = 600_000_000_000;
 
 /// The identity of one nested call.

@@ -63,7 +63,7 @@ fn replay_gets_same_values_and_makes_same_calls() {
     again.call(4, false, b"two".to_vec()).unwrap();
     assert_eq!(again.step(), Ok(None), "the step is already in the journal");
     let numbers = again.take_outgoing().into_iter().map(|call| call.number);
-    // The earlier leader may have sent them.
+    // The earlier leader may have sent both replayed calls, so they are marked `is_shared`.
     let first = Some(Numbered {
         session: 7,
         sequence: 1,
@@ -204,7 +204,8 @@ fn new_session_begins_after_too_many_callees() {
     assert_eq!(again.numbers.session, 5, "a replay keeps its session");
 }
 
-/// Release 0.2.0 used this rule, so a replay of its calls must use it too.
+/// Release 0.2.0 replaced a server's session after a fixed lifetime. A replay of methods that ran
+/// under that release must do the same.
 #[test]
 fn legacy_session_is_renewed_between_methods_after_its_lifetime() {
     let step = {

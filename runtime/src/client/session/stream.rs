@@ -236,8 +236,8 @@ impl Stream {
         seq
     }
 
-    /// Whether a reply to this request arrives in order. If not, an earlier read will be resent,
-    /// and this one with it.
+    /// Whether a reply to this request can be accepted now. False for a read while an earlier read
+    /// is unanswered: that read will be resent, and this one with it.
     pub(super) fn may_be_answered(&self, seq: u64) -> bool {
         let first = self.reads.keys().next();
         !self.reads.contains_key(&seq) || first == Some(&seq)
@@ -324,8 +324,8 @@ impl Stream {
         true
     }
 
-    /// Fails all requests. Later requests use a new session of this generation if any of these may
-    /// have been executed and the stream numbers its own requests.
+    /// Fails all requests. If any of them may have been executed, and the stream numbers its own
+    /// requests, later requests use a new session of this generation.
     pub(super) fn fail_all(&mut self, generation: u64) -> Vec<GivenUp> {
         // A later leader may send a nested call that this leader has numbered but not sent.
         self.give_up(generation, self.settled.is_some())

@@ -249,7 +249,7 @@ fn unsent_request_fails_with_known_outcome() {
     assert!(out.is_empty());
     let outcome = session.outcome(ticket).unwrap().unwrap().1;
     assert!(matches!(outcome, Err(CallError::ServerFailed(_))));
-    // Its sequence number is reused.
+    // The failed request was never sent, so the next request reuses its sequence number.
     session.connected(HERE, at(20_000), &mut out);
     invoke(&mut session, &mut out);
     session.tick(at(20_100), &mut out);

@@ -29,7 +29,7 @@ const HASH_BYTES: u64 = 32;
 /// Size of the magic number, the cluster id and the length of the program's name.
 const HEAD_BYTES: usize = 8 + 16 + 2;
 
-/// A server, with the offset and length of its part.
+/// A server, with the offset and length of its *part*: the bytes in the file that hold its state.
 type Place = (ServerId, u64, u64);
 
 /// A backup that is being written.

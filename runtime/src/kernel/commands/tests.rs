@@ -194,7 +194,7 @@ fn status_output_is_selected_by_the_last_switch() {
         ("status --data f", Shown::Text),
         ("status --json --data f", Shown::Json),
         ("status --data f --ready", Shown::Ready),
-        // Release 0.2.0 accepts both, and the last one applies.
+        // As in release 0.2.0, `--json` and `--ready` may both be given, and the last one applies.
         ("status --data f --json --ready", Shown::Ready),
         ("status --data f --ready --json", Shown::Json),
     ] {

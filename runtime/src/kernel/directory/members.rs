@@ -562,7 +562,7 @@ mod tests {
             ..Change::default()
         });
         let alone = before.alone(HostId(0), &[ServerId(1), ServerId(2)]);
-        // The target also survives a second restore before any host was added.
+        // The target number of replicas also survives a second restore before any host was added.
         let again = alone.alone(HostId(0), &[ServerId(1), ServerId(2)]);
         for catalogue in [alone, again] {
             let replicas = |entry: &Arc<Entry>| (entry.hosts.clone(), catalogue.replicas(entry));

@@ -1,9 +1,9 @@
 //! Batches consecutive replies to one client into a single write.
 //!
 //! The driver handles events in *rounds*, and after a round it may run a *quick* method, one whose
-//! recent runs were very short. A reply is delayed only if the same client has called that method,
-//! so that both replies can be sent together. If the method hangs, the reply is sent after the next
-//! round, which the heartbeat timer triggers at the latest.
+//! recent runs were very short. A reply is delayed only if its client is also the caller of that
+//! method, so that it can be sent together with the method's reply. If the method hangs, the
+//! delayed reply is sent after the next round, which the heartbeat timer triggers at the latest.
 
 use crate::clock::Time;
 use crate::kernel::replica::ClientId;

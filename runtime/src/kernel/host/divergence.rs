@@ -129,7 +129,8 @@ impl Host {
             replica.leave(effects);
             effects.push(Effect::Close(server));
         }
-        // Marking the server as opening keeps this process from starting the replica again.
+        // `opening` lists the servers whose stores are being opened. Leaving the server in that set
+        // keeps this process from starting the replica again.
         self.opening.insert(server);
         Ok(())
     }

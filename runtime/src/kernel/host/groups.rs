@@ -71,8 +71,8 @@ impl Host {
                 ForHost::Differs(host, number, methods) => {
                     let (host, methods) =
                         (self.name_of(host), Vec::from_iter(methods).join(" or "));
-                    // The list is empty if the commands arrived in a snapshot, which does not
-                    // record their methods.
+                    // `methods` is empty if the commands whose results differ arrived in a
+                    // snapshot, which does not record the methods that produced them.
                     let methods = if methods.is_empty() {
                         "a method"
                     } else {

@@ -41,7 +41,7 @@ fn shared_call_always_fails_with_unknown_outcome() {
         let (mut session, ticket) = nested_call(false);
         fail(&mut session);
         // A later leader may still send the call. That makes its outcome unknown only if the called
-        // server still exists, which is the first case.
+        // server still exists, which is true only for `wait_in_vain` (index 0).
         assert_eq!(fails_plainly(&session, ticket), index > 0);
     }
 }
