@@ -105,8 +105,8 @@ impl fmt::Display for Exceeded {
 const OBJECT_BYTES: usize = 160;
 /// Granularity with which the total of allocated bytes is checked against the limit.
 const PORTION_BYTES: usize = 1 << 18;
-/// Maximum number of garbage collections while a call's held bytes grow by the size of its limit.
-/// It bounds their cost, because each collection visits the whole heap.
+/// Limits the frequency of garbage collections, each of which visits the whole heap. Between two
+/// collections, a call's held bytes must grow by at least its memory limit divided by this number.
 const COLLECTIONS_PER_LIMIT_MAX: usize = 64;
 /// Number of loop iterations between two reads of the clock.
 const ROUNDS: u32 = 64;
@@ -209,9 +209,10 @@ pub(crate) fn collect_under_pressure(collect: impl FnOnce()) {
     }
 }
 
-/// A collection element that adds the size of a `W` to the held bytes for as long as it exists.
-/// Collections clone shared elements before an edit, and those clones are counted too. It has the
-/// same layout as `T`.
+/// Wraps a collection element of type `T`, and has the same layout. While it exists, the size of
+/// the type `W` is added to the held bytes. `W` can be larger than `T` to cover the collection's
+/// overhead per element. Collections clone shared elements before an edit, and those clones are
+/// counted too.
 pub struct Held<T, W = T> {
     pub(crate) value: T,
     _weight: Weight<W>,

@@ -114,7 +114,8 @@ pub enum ToClient {
         me: HostId,
         /// All hosts, ordered by id.
         hosts: Vec<HostInfo>,
-        /// The generation for new sessions of programs, according to this host's directory.
+        /// The generation that client programs (as opposed to calling servers) should use for new
+        /// sessions, according to this host's directory.
         generation: u64,
     },
     /// The reply to a request, sent once its command is committed.
@@ -131,9 +132,9 @@ pub enum ToClient {
         leader: Option<HostId>,
         /// The hosts of the server's replicas. Empty if this host does not know them.
         hosts: Vec<HostId>,
-        /// A client may send a request several times. This is true if the redirect answers one of
-        /// those copies, and no replica has accepted that copy. If false, the request may still be
-        /// executed.
+        /// Whether this redirect answers one transmission of the request, and no replica has
+        /// accepted that transmission. Other transmissions of the same request may have been
+        /// accepted. If false, even this one may still be executed.
         is_untaken: bool,
     },
     /// The server rejects the request's session. An earlier copy may have been executed.

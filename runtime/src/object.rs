@@ -270,7 +270,8 @@ pub trait Service: Send {
     /// execution.
     ///
     /// # Errors
-    /// [`Damaged`] with `is_unfit` set if the state would mean something else in this program.
+    /// [`Damaged`] with `is_unfit` set if this program newly requires two attributes to refer to
+    /// each other, and the stored objects do not.
     fn review(&mut self) -> Result<(), Damaged> {
         Ok(())
     }

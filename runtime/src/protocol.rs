@@ -279,8 +279,8 @@ pub enum MayLead {
     No,
 }
 
-/// The reason why a request was not run. No refusal implies that an *earlier* attempt of the same
-/// request did not run.
+/// The reason why a request was not run. A refusal applies only to this attempt: an *earlier*
+/// attempt of the same request may have run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Refusal {
     /// This replica is not the leader. Try the hinted replica, or any other.

@@ -83,8 +83,9 @@ pub(super) struct Journal {
     pub(super) is_stamped: bool,
 }
 
-/// First byte of the reply to a call that its client gave up (with `SETTLE`) before it was
-/// executed. In other replies the first byte is 1 if the method raised an exception, and 0 if not.
+/// First byte of the reply to a call that was never executed, because its client cancelled it first
+/// by sending the no-op `SETTLE` under the same sequence number. In other replies the first byte is
+/// 1 if the method raised an exception, and 0 if not.
 const NEVER: u8 = 2;
 
 /// Distinguishes a replica from an earlier replica of the same server on this host, whose work may
@@ -176,7 +177,8 @@ impl Job {
         }
     }
 
-    /// Produces the result of a call that its client gave up, without running the method.
+    /// Produces the `NEVER` reply for a call that its client has cancelled, without running the
+    /// method.
     fn skip(mut self) -> Finished {
         // Every execution must push one undo record. Applying an empty delta does that, and cannot
         // fail.

@@ -252,8 +252,9 @@ fn begun(class: &'static ClassInfo, before: &str, after: &str) -> Vec<DefaultAtt
     begun.collect()
 }
 
-/// Applies the looser rules for messages to a mismatch that a state would be rejected for. An
-/// unknown attribute is dropped, and a number of a wider type is accepted if its value fits.
+/// Resolves a mismatch between the sender's class and this program's class in a message. The rules
+/// are looser than for a state: an unknown attribute is dropped, and a number of a wider type is
+/// accepted if its value fits.
 fn in_message(misfit: Misfit) -> Result<Step, String> {
     let known = |ty: &str| Type::parse(ty).ok_or_else(|| format!("`{ty}` is no type"));
     match misfit {

@@ -2,16 +2,17 @@
 //! changes and restarts.
 //!
 //! The header holds an upper bound on the times that `now ()` has returned, and the id of the
-//! program that last changed the state. It is prefixed to snapshots and to the deltas that change
-//! it.
+//! program that last changed the state. It is prefixed to snapshots, and to each delta that writes
+//! the header.
 //!
-//! Invariant: `now ()` never decreases, and never exceeds the bound in the state on which the reply
-//! depends.
+//! Invariant: `now ()` never decreases, and a reply never depends on a time beyond the bound that
+//! is stored in the replicated state.
 //!
-//! Only the replica that wrote the bound has the latest time actually returned. That replica
-//! continues from this time, and can answer read-only calls without a command until the clock
-//! passes the bound. Any other replica continues from the bound itself and writes the bound again,
-//! which invalidates the previous writer's latest time.
+//! The last time that `now ()` actually returned is kept only in the memory of the replica that
+//! wrote the bound. That replica uses it as the minimum for `now ()`, and can answer read-only
+//! calls without a command until the clock passes the bound. Any other replica must use the bound
+//! itself as the minimum. It then writes the bound again, which makes the previous writer discard
+//! the time that it kept in memory.
 
 use super::heap::DEFINED;
 use super::{Damaged, Environment};
@@ -30,7 +31,8 @@ pub struct Timing {
     /// The bound to use if the state has none: the time of the last command stored by release 0.2.0
     /// or 0.1.0.
     pub inherited_bound: i64,
-    /// Nanoseconds to add to the system clock if it is far ahead of the clocks of most hosts.
+    /// Nanoseconds to add to the system clock. Negative if that clock is far ahead of the clocks of
+    /// most hosts, and otherwise 0.
     pub correction: i64,
     /// The time by which a read-only call sets the bound ahead of the clock, so that further
     /// read-only calls within this time need no command.
@@ -40,8 +42,9 @@ pub struct Timing {
 /// The replicas that execute a call.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Executors {
-    /// The time is used as given, and the bound is not updated. This applies to a call that is
-    /// replayed from the log of an earlier release, and to executions outside a cluster.
+    /// Unspecified: `now ()` returns the supplied time unchanged, and the bound is not updated.
+    /// This applies to a call that is replayed from the log of an earlier release, and to
+    /// executions outside a cluster.
     #[default]
     Any,
     /// Only this replica, such as the leader under `protocol executive`.

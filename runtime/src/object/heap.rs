@@ -63,8 +63,8 @@ pub struct Heap {
     pub(super) classes: Arc<Classes>,
     /// The state's class definitions. While a command runs, its encoder holds them.
     pub(super) definitions: Definitions,
-    /// The classes of the program that wrote the data of release 0.1.0, by class number. Empty if
-    /// this program wrote it.
+    /// The classes of the program version that stored this server's data under CMSL release 0.1.0,
+    /// by class number. Empty if the program has not been edited since.
     pub(super) first: Arc<[Arc<Definition>]>,
     /// Cache of the last class lookup. Consecutive edits mostly concern the same class.
     last: (&'static str, u32),
@@ -492,7 +492,8 @@ impl Heap {
         self.undo.pop_front();
     }
 
-    /// Sets the classes of the program that wrote the data of release 0.1.0.
+    /// Sets the classes of the program version that stored this server's data under CMSL release
+    /// 0.1.0.
     pub(super) fn set_legacy_classes(&mut self, classes: &[String]) {
         let definitions = classes
             .iter()

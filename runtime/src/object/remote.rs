@@ -557,7 +557,8 @@ fn class_number<T: Class>(cx: &Context) -> Outcome<u32> {
     }
 }
 
-/// `delete s`: stops the servers that the reference points to. Ignores other local objects.
+/// `delete s`: stops the servers that the reference points to. A reference to the running server's
+/// own root object counts as that server. Other local objects are ignored.
 ///
 /// # Errors
 /// `null_reference`, `server_failed`.

@@ -144,8 +144,8 @@ impl Heap {
         )))
     }
 
-    /// Returns the lines of the recorded rules, plus a copy of each inverse line with the relation
-    /// names that this program uses.
+    /// Returns the lines of the recorded rules. Relations may have been renamed since, so each line
+    /// that describes an inverse is also included with this program's names for the two relations.
     fn with_present_names(&self, recorded: &str) -> BTreeSet<String> {
         let inverses = recorded.lines().filter_map(|line| {
             let (class, relations) = line.split_once(" inverse ")?;

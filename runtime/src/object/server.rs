@@ -126,7 +126,9 @@ impl<T: Served> ServerObject<T> {
         if let Some(id) = id
             && bytes > EFFECT_BYTES_MAX
         {
-            // The method has run and may have called other servers, so the id is used up.
+            // The result is too large, so an exception replaces it. That exception is stored under
+            // the request id, because the method may have called other servers and a retry must not
+            // run it again.
             self.context.heap_mut().undo_newest();
             self.context.heap_mut().push_empty_record();
             execution = Execution {

@@ -36,8 +36,8 @@ impl Record {
 }
 
 impl Host {
-    /// Treats this program as one that has run on this data. Returns its id if that still has to be
-    /// stored.
+    /// Treats this version of the program as one that has already run on this data folder. Returns
+    /// the program's id if the caller still has to add it to the stored record.
     pub fn declare_previous(&mut self) -> Option<u64> {
         let before = std::mem::replace(&mut self.record, Record::Recorded);
         (before != Record::Recorded).then_some(self.program)

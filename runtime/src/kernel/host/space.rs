@@ -21,8 +21,8 @@ const HISTORY_BYTES_MAX: usize = 64 << 20;
 const RELEASES_MAX: usize = 16;
 /// Memory budget for requests that are waiting to execute.
 const WAITING_BYTES_MAX: usize = 256 << 20;
-/// A replica with fewer bytes of waiting requests than this always accepts another request, because
-/// the requests that use up the budget may depend on that one.
+/// A replica whose waiting requests total less than this accepts a new request even if the host's
+/// budget is used up. The requests that fill the budget may be waiting for the new request.
 const WAITING_BYTES_MIN: usize = 64 << 10;
 /// Memory budget for records that are waiting to be written.
 const UNWRITTEN_BYTES_MAX: usize = 256 << 20;

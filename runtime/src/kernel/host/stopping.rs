@@ -70,8 +70,9 @@ impl Host {
         self.stopping.is_over
     }
 
-    /// While it drains, this host rejects clients of servers that call other servers. Transfers the
-    /// leadership of such servers, if they are idle, to hosts that keep running.
+    /// Hands the leadership of each idle server that can call other servers to a host that keeps
+    /// running. A draining host rejects the clients of such servers, so they need a leader
+    /// elsewhere.
     fn hand_over_idle(&mut self, now: Time, effects: &mut Vec<Effect>) -> Result<(), String> {
         let stays = |host: HostId| self.stop_of(host) == Some(Stop::Running);
         let idle = self.replicas.values().filter(|replica| {

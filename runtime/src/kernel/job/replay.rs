@@ -46,8 +46,9 @@ impl Wire for Fingerprint {
 }
 
 impl Job {
-    /// Whether this program could have the same source code as the one with which release 0.2.0
-    /// accepted `call`.
+    /// Whether this program's source code may be unchanged since release 0.2.0 accepted `call`.
+    /// That is assumed if the operator has declared it, or if the method still exists and the
+    /// stored classes are unchanged.
     pub(super) fn fits_legacy_call(&self, call: &Call<'_>) -> bool {
         let method = read_only(call.method());
         let mut calls = self.environment.calls.iter();

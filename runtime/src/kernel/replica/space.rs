@@ -20,7 +20,8 @@ const WASTE_BYTES_MIN: usize = 1 << 20;
 const IDLE: Duration = Duration::from_secs(2);
 /// Average rate at which a replica may encode its state in order to measure it.
 const MEASURED_BYTES_PER_SECOND: f64 = (2 << 20) as f64;
-/// Number of measurements that an idle replica may make ahead of that rate.
+/// Number of extra measurements that an idle replica may make before `MEASURED_BYTES_PER_SECOND`
+/// would allow them.
 const IDLE_CREDIT: u32 = 2;
 
 /// The compaction state of one replica.
@@ -35,8 +36,8 @@ pub(super) struct Space {
     is_measuring: bool,
     /// No measurement begins before this time.
     paused_until: Time,
-    /// The time until which the replica would have to pause for its past measurements to average
-    /// `MEASURED_BYTES_PER_SECOND`.
+    /// The earliest time at which the rate limit `MEASURED_BYTES_PER_SECOND` allows the next
+    /// measurement. Each measurement postpones it by the size of the state divided by that rate.
     paid_until: Time,
     /// The amount that the last measurement added to `paid_until`.
     cost: Duration,

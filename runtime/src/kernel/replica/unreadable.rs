@@ -79,8 +79,8 @@ impl Replica {
             Err(why) if !why.is_unfit => return Err(format!("{}: {why}", self.entry.id)),
             Err(why) => why.what,
         };
-        // The start is refused only if data was stored, which is not the case before a server's
-        // first command.
+        // Refuse to start only if this replica has stored at least one command. Otherwise there is
+        // no data that the program could have failed to read.
         if self.is_loading && !cx.has_run && self.machine.status().voted.0 > 0 {
             return Err(format!("{}: {why}. {ROLLBACK_ADVICE}", self.entry.id));
         }

@@ -45,12 +45,14 @@ impl Versions {
         self.fit.is_outdated()
     }
 
-    /// Returns the log index after which an interrupted method was waiting for another program.
+    /// Returns the commit index at which this replica found an interrupted method that only another
+    /// version of the program can finish. The replica must not lead until the commit index
+    /// advances.
     pub(super) fn waits_after(&self) -> Option<u64> {
         self.waits_after.as_ref().map(|(committed, _)| *committed)
     }
 
-    /// Returns the interrupted method that was waiting for another program.
+    /// Returns the interrupted method that only another version of the program can finish.
     pub(super) fn interrupted(&self) -> Option<&Running> {
         self.waits_after.as_ref()?.1.as_ref()
     }
@@ -161,8 +163,9 @@ impl Replica {
         self.update_may_lead(inner);
     }
 
-    /// Checks the state against this program's rules, because another version may have written it.
-    /// For example, stored relations may contradict an inverse that is new in this version.
+    /// Checks the state against this program's invariants and inverse relations, because another
+    /// version may have written it. For example, this version may newly require two attributes to
+    /// refer to each other, and the stored objects may not do so.
     pub(super) fn review(
         &mut self,
         cx: &mut HostContext<'_>,

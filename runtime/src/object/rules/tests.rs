@@ -1,4 +1,4 @@
-//! Tests of `review` on a state with a one-sided relation.
+//! Tests of `review` on a state in which an owner refers to a pet that does not refer back.
 
 use super::*;
 use crate::object::class::{Attribute, Class};
@@ -56,8 +56,8 @@ impl Class for Pet {
     }
 }
 
-/// Whether the state is accepted if it records this relation of `owner` as the inverse of
-/// `pet::of`.
+/// Whether `review` accepts such a state if its recorded rules name `relation` as the inverse of
+/// the attribute `pet::of`.
 fn is_accepted(relation: &str) -> bool {
     const CLASSES: &[ClassInfo] = &[Keeper::INFO, Owner::INFO, Pet::INFO];
     let mut heap = Heap::new(CLASSES);
