@@ -1,9 +1,10 @@
 //! Executive Paxos: a method runs once, on the leader, and the replicas vote on and apply its
 //! result.
 //!
-//! The protocol follows US patent 10,135,929 B2 (Wojciechowski, Kobus, Kokociński). Steps 1 to 6,
-//! the claims and the conditions B1 to B3 in the comments refer to the patent, which is also the
-//! source of names such as `last_tried`, `next_ballot`, `prev_vote`, BallotInfo and InitHistProc.
+//! The protocol follows US patent 10,135,929 B2 (Wojciechowski, Kobus, Kokociński). The tables
+//! below map its words and steps to ours. It is also the source of names such as `last_tried`,
+//! `next_ballot`, `prev_vote` and `init_hist_proc`.
+//!
 //! One [`Executive`] is one replica. A *group* is the set of replicas of one server. The *service*
 //! is the replicated object whose methods clients call.
 //!
@@ -34,8 +35,19 @@
 //! obtains missing commands and votes from its quorum.
 //!
 //! # Modules
-//! - `candidate`: steps 1 and 3. `acceptor`: steps 2 and 4. `leader`: steps 3′, 3″ and 5.
-//!   `learner`: step 6 and catch-up.
+//!
+//! | step in the patent | action | module |
+//! | --- | --- | --- |
+//! | 1 | start a ballot | `candidate` |
+//! | 2 | promise a ballot | `acceptor` |
+//! | 3 | collect promises | `candidate` |
+//! | 3, InitHistProc, condition B3 | select the commands to propose again | `history` |
+//! | 3′ | propose those commands again | `leader` |
+//! | 3″ | execute calls and propose new commands | `execution`, `leader` |
+//! | 4 | vote for a proposal | `acceptor` |
+//! | 5 | count votes and commit | `leader` |
+//! | 6 | learn committed commands, and catch up | `learner` |
+//!
 //! - `execution`: request groups, the single execution in progress, and batching. `journal`:
 //!   methods that call other servers. `reads`: requests that are answered without a command.
 //! - `election`: failure detection and election timers. `pre_vote`: permission to campaign.
@@ -47,8 +59,8 @@
 //! confirmation round.
 //!
 //! # Invariants
-//! These hold after every step. All are asserted then, except that a leader asserts the last one
-//! only when it steps down.
+//! These hold after every *step*, the handling of one input. All are asserted then, except that a
+//! leader asserts the last one only when it steps down.
 //! - The committed log is a contiguous prefix in which each command is the precedent of the next.
 //! - The proposals continue the committed log without a gap, each being the precedent of the next.
 //! - A leader's ballot is the highest ballot that it has promised.
@@ -131,15 +143,14 @@ pub struct Executive {
     config: Config,
     random: Random,
     now: Time,
-    /// The highest ballot that this replica has started (`lastTried` in the patent). Persistent.
+    /// The highest ballot that this replica has started. Persistent.
     last_tried: Ballot,
-    /// The highest ballot that this replica has promised (`nextBal` in the patent). Persistent.
+    /// The highest ballot that this replica has promised. Persistent.
     next_ballot: Ballot,
     /// The latest vote for each index that is not known to be committed. Persistent, and kept even
     /// if a leader has dropped the command.
     prev_vote: BTreeMap<LogIndex, Vote>,
-    /// The committed log (L in the patent). Persistent, together with the snapshot that it
-    /// continues.
+    /// The committed log. Persistent, together with the snapshot that it continues.
     log: Log,
     /// The session table as of the last command in `log`.
     sessions: Sessions,
@@ -157,8 +168,8 @@ pub struct Executive {
     peer_state: Ballot,
     members: Members,
     may_lead: MayLead,
-    /// Until this time the replica may lead despite `MayLead::NotAgain`, because no other replica
-    /// became leader.
+    /// Until this time the replica may lead although its host has asked it not to
+    /// (`MayLead::NotAgain`), because no other replica became leader.
     leads_until: Time,
     /// Proposals that arrived before their precedents.
     early: BTreeMap<LogIndex, (Ballot, Arc<Command>)>,
@@ -351,11 +362,12 @@ impl Executive {
         }
     }
 
-    /// Emits this step's write, releases the actions that need not wait for it, and schedules the
-    /// next tick.
+    /// Ends a step (the handling of one input): emits its records as one write, releases the
+    /// actions that need not wait for it, and schedules the next tick.
     fn end_step(&mut self, ticked: bool, out: &mut Vec<Output>) {
         self.stable.end_step(self.now, out);
-        // Held actions that depend on no pending write are released in the same step.
+        // Actions that wait for durability are released in this step if no write is pending for
+        // them.
         self.handle_durable(out);
         self.stable.end_step(self.now, out);
         self.set_wake(ticked, out);
@@ -476,7 +488,7 @@ impl Protocol for Executive {
             Input::MayLead(may_lead) => self.may_lead = may_lead,
             Input::Members { replica_ids } => self.handle_members(replica_ids, out),
             // These inputs do not apply: membership is decided by this protocol's own commands, and
-            // only the leader executes.
+            // only the leader executes methods.
             Input::Group(_) | Input::Clock(_) | Input::Abandon(_) | Input::Contradicted(_) => {}
         }
         self.step_down_if_required(out);

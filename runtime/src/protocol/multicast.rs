@@ -24,9 +24,9 @@
 //! The *source* of a batch is the member that stamped it. A replica *holds* a batch once it has
 //! stored it, and holds an epoch if it has that epoch's cut and every batch that it acknowledged in
 //! the epoch. A *build* is a fingerprint of the behaviour of the server's methods, and a replica
-//! executes only requests that its own build stamped. The *service* is the replicated object whose
-//! methods clients call. The *driver* is the kernel or simulator that performs the protocol's I/O
-//! and runs methods.
+//! executes only requests stamped by a member with the same build. The *service* is the replicated
+//! object whose methods clients call. The *driver* is the kernel or simulator that performs the
+//! protocol's I/O and runs methods.
 
 #[macro_use]
 mod encode;

@@ -145,7 +145,8 @@ impl Snapshot {
 mod tests {
     use super::*;
 
-    /// A replica that cannot decode a snapshot requests a new one with at least the same log index.
+    /// A replica that cannot decode a snapshot starts over, asking for at least the same log index.
+    /// It must then get the latest snapshot, not the same one again.
     #[test]
     fn former_snapshot_serves_running_transfers_but_not_new_ones() {
         let (mut offered, now) = (Offered::default(), Time::ZERO);

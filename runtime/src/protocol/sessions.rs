@@ -218,8 +218,8 @@ impl Sessions {
     /// since the backup. New sessions of client programs are admitted only in generations far above
     /// `generation`. Pass the next session generation recorded in the directory's backup.
     pub fn end_all(&mut self, generation: u64) {
-        // Keep the sessions with 64-bit ids, under which servers were constructed. The sessions of
-        // calling servers are handled below.
+        // Keep the sessions with 64-bit ids: a server's constructor call uses the server's id as
+        // its session id. The sessions of calling servers are handled below.
         let is_kept = |id: u128| id <= u128::from(u64::MAX) || is_server(id);
         let ended: Vec<u128> = self.sessions.keys().copied().collect();
         let ended = ended.into_iter().filter(|id| !is_kept(*id));

@@ -116,7 +116,7 @@ impl Schema {
     /// Parses the contents of the file. Skips a byte order mark, which an editor may have added.
     ///
     /// # Errors
-    /// The problem, worded to follow the name of the file.
+    /// A message such as "is not a schema". The caller puts the name of the file before it.
     pub fn read(bytes: &[u8]) -> Result<Self, String> {
         let none = || "is not a schema: `cmsl build` writes one next to the executable".to_owned();
         let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);

@@ -1,13 +1,12 @@
-//! Steps 2 and 4: promising and voting.
+//! The acceptor role of Paxos: promising ballots and voting for commands.
 //!
 //! A replica never votes in a ballot below its promise. It also votes only in order: it must either
 //! know that the command's precedent is committed, or have voted for the precedent in the same
 //! ballot. A quorum for one index is therefore also a quorum, in that ballot, for every uncommitted
 //! index below it.
 //!
-//! Step numbers refer to the Executive Paxos patent, which the parent module cites. Steps 2 and 4
-//! correspond to the receiving side of Raft's RequestVote and AppendEntries. An *early* proposal is
-//! one that arrives before its precedent.
+//! Promising and voting correspond to the receiving side of Raft's RequestVote and AppendEntries.
+//! An *early* proposal is one that arrives before its precedent.
 
 #[cfg(test)]
 mod tests;
@@ -29,8 +28,8 @@ pub(super) const CATCH_UP_BYTES: usize = 1 << 20;
 const EARLY_MAX: u64 = 256;
 
 impl Executive {
-    /// Step 2: promises the requested ballot and reports this replica's votes, or rejects the
-    /// ballot if a higher one has been promised.
+    /// Promises the requested ballot and reports this replica's votes, or rejects the ballot if a
+    /// higher one has been promised.
     pub(super) fn handle_next_ballot(
         &mut self,
         from: ReplicaId,
@@ -82,8 +81,7 @@ impl Executive {
         self.send_when_durable(to, &message);
     }
 
-    /// Step 4: handles a leader's proposal, and votes for it if the promise and the precedent allow
-    /// that.
+    /// Handles a leader's proposal, and votes for it if the promise and the precedent allow that.
     pub(super) fn handle_begin_ballot(
         &mut self,
         from: ReplicaId,
@@ -201,8 +199,8 @@ impl Executive {
         }
     }
 
-    /// Step 4, for an index that is already committed: responds with the committed command instead
-    /// of a vote.
+    /// Responds to a proposal for an index that is already committed, with the committed command
+    /// instead of a vote.
     fn answer_committed(&mut self, to: ReplicaId, proposed: CommandId, out: &mut Vec<Output>) {
         let frontier = self.log.frontier();
         let message = match self.log.command(proposed.log_index) {

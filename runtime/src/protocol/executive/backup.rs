@@ -43,8 +43,8 @@ impl Backup {
         self
     }
 
-    /// Returns the generation that a new session of a client program (as opposed to a calling
-    /// server) would have had when the backup was taken.
+    /// Returns the next session generation for client programs at the time of the backup. Servers
+    /// that call this server have separate generations.
     #[must_use]
     pub fn next_generation(&self) -> u64 {
         self.0.sessions.next_generation(Caller::Program)

@@ -198,7 +198,7 @@ impl Harness {
         }))
     }
 
-    /// Completes the execution that `asked` requested.
+    /// Completes the execution that the replica requested in the outputs `asked`.
     pub(super) fn executed(
         &mut self,
         asked: &[Output],

@@ -1,12 +1,11 @@
-//! Steps 1 and 3: starting a ballot and collecting promises.
+//! The candidate role: starting a ballot and collecting promises.
 //!
 //! A candidate becomes leader once a quorum, including itself, has promised its ballot *and* it has
 //! caught up to the highest frontier in those promises. Only then is its last committed command the
-//! correct starting point for InitHistProc, the procedure that selects the uncommitted commands
-//! that it must propose again (the *initial history*).
+//! correct starting point for selecting the uncommitted commands that it must propose again (the
+//! *initial history*).
 //!
-//! A replica's *frontier* is the last command that it knows to be committed. Step numbers refer to
-//! the Executive Paxos patent, which the parent module cites.
+//! A replica's *frontier* is the last command that it knows to be committed.
 
 #[cfg(test)]
 mod tests;
@@ -70,7 +69,7 @@ impl Candidate {
 }
 
 impl Executive {
-    /// Step 1: starts a ballot higher than any that this replica has seen.
+    /// Starts a ballot higher than any that this replica has seen.
     pub(super) fn campaign(&mut self, reason: Reason, out: &mut Vec<Output>) {
         self.depose(out);
         let seen = self.next_ballot.max(self.election.highest_seen());
@@ -139,7 +138,7 @@ impl Executive {
         }
     }
 
-    /// Step 3: handles one peer's promise.
+    /// Handles one peer's promise.
     pub(super) fn handle_ballot_info(
         &mut self,
         from: ReplicaId,
@@ -162,10 +161,9 @@ impl Executive {
         candidate.promised.insert(position);
         candidate.infos.insert(from, Info { votes, frontier });
         candidate.deadline = candidate.deadline.max(deadline);
-        // Adopt the peer's committed commands (D in the patent). They may complete the candidate's
-        // catch-up.
+        // Adopt the peer's committed commands. They may complete the candidate's catch-up.
         self.learn_all(committed, out);
-        // Send the committed commands that the peer lacks (X in the patent).
+        // Send the committed commands that the peer lacks.
         if frontier.log_index < self.log.last().log_index {
             self.send_committed(from, frontier.log_index.next(), out);
         }
@@ -182,7 +180,7 @@ impl Executive {
         }
     }
 
-    /// Step 3: becomes leader if a quorum has promised and no committed command is missing.
+    /// Becomes leader if a quorum has promised and no committed command is missing.
     fn try_to_lead(&mut self, out: &mut Vec<Output>) {
         let RoleState::Trying(candidate) = &self.role else {
             return;
@@ -212,7 +210,8 @@ impl Executive {
         self.lead(begun, history, out);
     }
 
-    /// Runs InitHistProc on the votes of a quorum.
+    /// Selects, from the votes of a quorum, the uncommitted commands that this replica must propose
+    /// again as leader.
     fn init_hist_proc(&self, votes: &[&Vote]) -> Vec<Arc<Command>> {
         let last = self.log.last();
         let history = initial_history(last, votes);
@@ -240,9 +239,8 @@ impl Executive {
         self.start_election_timer();
     }
 
-    /// Steps 2 and 3, on the candidate or leader: handles the report that a peer has promised a
-    /// higher ballot. `alive` is whether the peer has recently seen the owner of that ballot
-    /// campaign or lead.
+    /// Handles, on a candidate or leader, the report that a peer has promised a higher ballot.
+    /// `alive` is whether the peer has recently seen the owner of that ballot campaign or lead.
     pub(super) fn handle_my_next_ballot(
         &mut self,
         ballot: Ballot,

@@ -12,8 +12,7 @@ use crate::protocol::sessions::{Answer, Eviction, SessionLimits, Sessions};
 use crate::protocol::{Bytes, LogIndex, ReplicaId, RequestId, Step};
 use crate::wire::{Reader, Wire, WireError, Writer};
 
-/// Identifies an attempt to lead. Ballots are totally ordered, and each is owned by one replica
-/// (condition B1 of the Executive Paxos patent).
+/// Identifies an attempt to lead. Ballots are totally ordered, and each is owned by one replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Ballot {
     /// The numeric part of the ballot. Ballots are ordered by round, and then by owner.

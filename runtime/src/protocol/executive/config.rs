@@ -2,8 +2,7 @@
 //!
 //! A *group* is the set of replicas of one server. A *batch* is the finished executions that the
 //! leader collects into one command. A *request group* is a set of queued requests that the leader
-//! executes together, retrying at the end those whose precondition failed. Step and claim numbers
-//! refer to the Executive Paxos patent, which the parent module cites.
+//! executes together, retrying at the end those whose precondition failed.
 
 use std::time::Duration;
 
@@ -11,12 +10,12 @@ use super::configuration::Configuration;
 use crate::protocol::ReplicaId;
 use crate::protocol::sessions::SessionLimits;
 
-/// How the leader announces that a command is committed (step 5).
+/// How the leader announces that a command is committed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Announce {
     /// By including its index in the next proposal or heartbeat.
     Piggybacked,
-    /// Immediately, to all replicas and with the full command, as the patent describes.
+    /// Immediately, to all replicas and with the full command.
     InFull,
 }
 
@@ -41,7 +40,7 @@ pub struct Config {
     pub election_min: Duration,
     /// Maximum election timeout.
     pub election_max: Duration,
-    /// Maximum number of uncommitted proposals (α in claim 5).
+    /// Maximum number of uncommitted proposals.
     pub window: usize,
     /// No further command is proposed while the uncommitted proposals total this many bytes or
     /// more, so that the votes for them fit in one message.

@@ -1,8 +1,7 @@
 //! The membership of a group (the replicas of one server), and its quorums.
 //!
-//! A quorum is a majority, so any two quorums have a replica in common (condition B2 of the
-//! Executive Paxos patent). A group starts with the configuration with which it was created, and
-//! commands [change it](super::members).
+//! A quorum is a majority, so any two quorums have a replica in common. A group starts with the
+//! configuration with which it was created, and commands [change it](super::members).
 
 use crate::protocol::ReplicaId;
 use crate::wire::{Reader, Wire, WireError, Writer};

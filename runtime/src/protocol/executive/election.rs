@@ -364,8 +364,8 @@ impl Executive {
             let (least, most) = self.election_range();
             let is_news = self.election.knows_a_leader(least, self.now);
             if self.election.pre_vote.is_asking() && !is_news {
-                // The evidence is old. Peers are only confirming that there has been no leader,
-                // which is the reason for the pre-vote in progress.
+                // No leader has been active within the minimum election timeout. That is why the
+                // pre-vote was started, so let it continue.
                 return;
             }
             self.election.pre_vote.stop();
@@ -522,8 +522,9 @@ impl Executive {
         }
     }
 
-    /// Returns the effective `MayLead`: `NotAgain` counts as `Yes` until `leads_until`, which is
-    /// set when no other replica has become leader.
+    /// Returns whether this replica may lead. The host's request to leave leadership to others
+    /// (`NotAgain`) is ignored until `leads_until`, which is set if no other replica becomes leader
+    /// for a long time.
     pub(super) fn may_lead(&self) -> MayLead {
         match self.may_lead {
             MayLead::NotAgain if self.now < self.leads_until => MayLead::Yes,

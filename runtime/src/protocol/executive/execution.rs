@@ -1,5 +1,4 @@
-//! Executing methods on the leader, one at a time, and batching their results into commands (step
-//! 3″ of the Executive Paxos patent).
+//! Executing methods on the leader, one at a time, and batching their results into commands.
 //!
 //! The *service* is the replicated object whose methods clients call. It may be slow, or hang in a
 //! method, so the executor never blocks on it. The executor counts the executions that it has
@@ -105,8 +104,9 @@ impl Executor {
         !self.batch.is_empty()
     }
 
-    /// Returns the next deadline: either for proposing a batch that an execution in progress is
-    /// delaying (if the window has `room`), or for the final attempt of the deferred requests.
+    /// Returns the next deadline: the time at which a batch stops waiting for the execution in
+    /// progress, or at which the deferred requests get their final attempt. `room` is whether the
+    /// window allows another proposal.
     pub(super) fn deadline(&self, config: &Config, room: bool) -> Time {
         match (&self.executing, self.batch.is_empty()) {
             // With a full window no timer is needed, because the next commit resumes the work.

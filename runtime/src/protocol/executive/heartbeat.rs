@@ -33,7 +33,8 @@ pub struct Heartbeat {
     pub voted: LogIndex,
     /// Whether the sender is allowed to vote.
     pub votes: bool,
-    /// The latency measurements. The echo in them differs for each receiver.
+    /// The latency measurements. They echo the receiver's last heartbeat, so they differ for each
+    /// receiver.
     pub timing: Timing,
     /// The request or permission for this particular receiver.
     pub advice: Advice,

@@ -1,10 +1,8 @@
 //! Selects the uncommitted commands that a new leader must propose again, its *initial history*.
-//! The Executive Paxos patent calls this procedure InitHistProc.
 //!
-//! It implements the patent's condition B3(I, β), and is where the protocol differs from plain
-//! Paxos. A vote for an index counts only if the precedent of its command is the command selected
-//! for the previous index. A vote for a command whose precedent can no longer be committed is
-//! ignored.
+//! This selection is where the protocol differs from plain Paxos. A vote for an index counts only
+//! if the precedent of its command is the command selected for the previous index. A vote for a
+//! command whose precedent can no longer be committed is ignored.
 
 use std::cmp::Reverse;
 use std::sync::Arc;

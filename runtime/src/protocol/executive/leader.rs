@@ -1,12 +1,12 @@
-//! Steps 3′, 3″ and 5: proposing, counting votes, committing and stepping down.
+//! The leader role: proposing, counting votes, committing and stepping down.
 //!
 //! The proposals continue the committed log without a gap, each being the precedent of the next. A
-//! proposal is sent only while fewer than α (`Config::window`) sent proposals are uncommitted.
+//! proposal is sent only while fewer than `Config::window` sent proposals are uncommitted.
 //! Proposals are committed strictly in order.
 //!
-//! That limit is the *window*. The *leader state* is the committed state plus the leader's
-//! uncommitted executions. The *service* is the replicated object whose methods clients call. Step
-//! numbers refer to the Executive Paxos patent, which the parent module cites.
+//! The *window* is the limit on uncommitted proposals. The *leader state* is the committed state
+//! plus the leader's uncommitted executions. The *service* is the replicated object whose methods
+//! clients call.
 
 #[cfg(test)]
 mod tests;
@@ -76,8 +76,8 @@ impl Leader {
         }
     }
 
-    /// Whether another command may be proposed: there are fewer than α proposals, they are below
-    /// the size limit, and none of them changes the membership.
+    /// Whether another command may be proposed: there are fewer than `Config::window` proposals,
+    /// they are below the size limit, and none of them changes the membership.
     pub(super) fn has_room(&self, config: &Config) -> bool {
         let changes = |proposal: &Proposal| proposal.command.members().is_some();
         self.proposals.len() < config.window
@@ -128,9 +128,8 @@ impl Leader {
 }
 
 impl Executive {
-    /// The end of step 3: becomes leader. Applies `history`, the uncommitted commands of earlier
-    /// leaders, to the leader state and proposes them again (3′). Queued requests start executing
-    /// at the same time (3″).
+    /// Becomes leader. Applies `history`, the uncommitted commands of earlier leaders, to the
+    /// leader state and proposes them again. Queued requests start executing at the same time.
     pub(super) fn lead(
         &mut self,
         (ballot, promised): (Ballot, ReplicaSet),
@@ -174,7 +173,7 @@ impl Executive {
         out.push(Output::Apply { log_index, delta });
     }
 
-    /// Step 3″: creates a command from `entries` and proposes it.
+    /// Creates a command from `entries` and proposes it.
     pub(super) fn propose(&mut self, entries: Vec<Entry>, time: Time, out: &mut Vec<Output>) {
         let RoleState::Leading(leader) = &self.role else {
             return;
@@ -289,7 +288,7 @@ impl Executive {
         self.count_vote(position, ballot, log_index, None, out);
     }
 
-    /// Step 5: handles one peer's vote.
+    /// Handles one peer's vote.
     pub(super) fn handle_voted(
         &mut self,
         from: ReplicaId,
@@ -343,8 +342,8 @@ impl Executive {
             .is_some_and(|proposal| self.is_quorum(proposal.voted))
     }
 
-    /// Step 5: commits, in order, the proposals that have a quorum, then resumes the work that was
-    /// waiting for room in the window.
+    /// Commits, in order, the proposals that have a quorum, then resumes the work that was waiting
+    /// for room in the window.
     pub(super) fn commit_chosen(&mut self, out: &mut Vec<Output>) {
         while self.is_chosen(0) {
             self.commit_first(out);
@@ -353,7 +352,7 @@ impl Executive {
         self.run_waiting(out);
     }
 
-    /// Step 5: commits the first proposal, whose precedent is already committed.
+    /// Commits the first proposal, whose precedent is already committed.
     pub(super) fn commit_first(&mut self, out: &mut Vec<Output>) {
         let RoleState::Leading(leader) = &mut self.role else {
             return;

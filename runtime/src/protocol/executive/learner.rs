@@ -1,12 +1,11 @@
-//! Step 6 and catch-up: learning committed commands from any replica.
+//! Learning which commands are committed, and fetching missing ones from any replica (catch-up).
 //!
 //! A committed command stays committed forever, regardless of ballots. A replica may therefore
 //! learn it from any peer, late, more than once and in any role, but appends it strictly in log
 //! order. A replica that forgets a commit in a crash can learn it again, so the records of commits
 //! are written lazily, with the next write.
 //!
-//! A replica's *frontier* is the last command that it knows to be committed. Step numbers refer to
-//! the Executive Paxos patent, which the parent module cites.
+//! A replica's *frontier* is the last command that it knows to be committed.
 
 #[cfg(test)]
 mod tests;
@@ -43,8 +42,8 @@ impl CatchUp {
 const BACKOFF_EXPONENT_MAX: u32 = 5;
 
 impl Executive {
-    /// Step 6: all commands up to `frontier` are committed. Takes them from this replica's own
-    /// proposals or votes if possible, and requests them otherwise.
+    /// Handles the report that all commands up to `frontier` are committed. Takes the commands from
+    /// this replica's own proposals or votes if possible, and requests them otherwise.
     pub(super) fn handle_success(
         &mut self,
         from: ReplicaId,
@@ -130,8 +129,8 @@ impl Executive {
         self.enter_committed(command, out);
     }
 
-    /// Adds a committed command to the log and the session table. Its undo records must already
-    /// have been discarded.
+    /// Adds a committed command to the log and the session table. The data for rolling back the
+    /// command's changes must already have been discarded.
     pub(super) fn enter_committed(&mut self, command: Arc<Command>, out: &mut Vec<Output>) {
         let log_index = command.log_index();
         self.check(

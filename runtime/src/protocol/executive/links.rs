@@ -146,8 +146,9 @@ impl Executive {
         late.copied().collect()
     }
 
-    /// Returns the time until a quorum has responded, if this replica needs `own` and each peer
-    /// needs `takes`. Returns `None` until there are measurements for a quorum.
+    /// Returns the time until a quorum has responded, given this replica's response time `own` and
+    /// a function `takes` that returns each peer's. Returns `None` until there are measurements for
+    /// a quorum.
     fn time_until_quorum(
         &self,
         own: Duration,

@@ -265,8 +265,9 @@ impl Executive {
         }
         self.recover_configuration(configuration);
         if proposed_in <= self.peer_state && self.config.voter && self.is_member() {
-            // Recovery from stale storage consulted only the old members, but this replica may also
-            // have sent promises or votes to the new ones.
+            // This change may predate the replica's last recovery from stale storage. That recovery
+            // consulted only the old members, but the replica may also have sent promises or votes
+            // to the new ones, so recover again.
             self.start_stale_recovery(out);
         }
     }

@@ -1,7 +1,7 @@
 //! The messages that replicas exchange.
 //!
-//! The names and step numbers come from the Executive Paxos patent, which the parent module cites.
-//! Decoding accepts arbitrary bytes, and returns an error instead of panicking.
+//! The header of the parent module maps the main messages to those of Raft. Decoding accepts
+//! arbitrary bytes, and returns an error instead of panicking.
 
 use std::sync::Arc;
 
@@ -22,24 +22,24 @@ pub struct Frontier {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Message {
-    /// Step 1: the sender campaigns in `ballot`. It has all committed commands below `first`.
+    /// The sender campaigns in `ballot`. It has all committed commands below `first`.
     NextBallot {
         ballot: Ballot,
         /// The first index for which the sender lacks the committed command.
         first: LogIndex,
     },
-    /// Step 2: the sender promises `ballot` and reports its state. From `frontier`, the candidate
-    /// derives the patent's X: the committed commands that the sender lacks.
+    /// The sender promises `ballot` and reports its state. From `frontier`, the candidate derives
+    /// the committed commands that the sender lacks.
     BallotInfo {
         ballot: Ballot,
-        /// D in the patent: the committed commands from the `first` index of the `NextBallot` on,
-        /// up to a size limit.
+        /// The committed commands from the `first` index of the `NextBallot` on, up to a size
+        /// limit.
         committed: Vec<Arc<Command>>,
-        /// V in the patent: the sender's latest votes for uncommitted indexes.
+        /// The sender's latest votes for uncommitted indexes.
         votes: Vec<Vote>,
         frontier: Frontier,
     },
-    /// Steps 2 and 4: a rejection, because the sender has promised a higher ballot.
+    /// A rejection, because the sender has promised a higher ballot.
     MyNextBallot {
         /// The higher ballot.
         ballot: Ballot,
@@ -47,16 +47,16 @@ pub enum Message {
         /// candidate.
         alive: bool,
     },
-    /// Steps 3′ and 3″: the leader proposes a command and requests a vote.
+    /// The leader proposes a command and requests a vote.
     BeginBallot {
         ballot: Ballot,
         command: Arc<Command>,
         /// All commands up to `frontier` are committed. This saves a separate `Success` message.
         frontier: Frontier,
     },
-    /// Step 4: the sender has voted for command `id` in `ballot`.
+    /// The sender has voted for command `id` in `ballot`.
     Voted { ballot: Ballot, id: CommandId },
-    /// Step 5: all commands up to `frontier` are committed.
+    /// All commands up to `frontier` are committed.
     Success { frontier: Frontier },
     /// Consecutive committed commands, in full, for a replica that may lack them. Sent during
     /// catch-up and elections, in response to a proposal that conflicts with a committed command,
@@ -80,7 +80,7 @@ pub enum Message {
     Confirmed { ballot: Ballot, round: u64 },
     /// Reports the sender's liveness, ballot and connectivity.
     Heartbeat(Heartbeat),
-    /// Catch-up (claim 4 of the patent): requests the committed commands from `first` on.
+    /// Catch-up: requests the committed commands from `first` on.
     CatchUp {
         /// The first index that the sender lacks.
         first: LogIndex,

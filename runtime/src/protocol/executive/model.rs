@@ -24,8 +24,9 @@ impl Executive {
         self.next_ballot
     }
 
-    /// Flushes the lazy records, and resets the state that has no effect while the clock is frozen:
-    /// peer contact times, event counters, and the numbers of completed writes and executions.
+    /// Writes the records that were deferred until the next write, and resets the state that has no
+    /// effect while the clock is frozen: peer contact times, event counters, and the numbers of
+    /// completed writes and executions.
     pub fn forget_incidentals(&mut self, out: &mut Vec<Output>) {
         self.stable.flush_lazy();
         self.stable.end_step(self.now, out);

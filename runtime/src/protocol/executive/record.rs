@@ -2,8 +2,6 @@
 //!
 //! Replaying the records in the order of writing restores the persistent state. Replaying a record
 //! twice, or replaying one that a later snapshot covers, has no effect.
-//!
-//! Step numbers refer to the Executive Paxos patent, which the parent module cites.
 
 use std::sync::Arc;
 
@@ -12,16 +10,15 @@ use crate::wire::{Reader, Wire, WireError, Writer};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Record {
-    /// Step 1: the replica started a ballot of its own, and promised it.
+    /// The replica started a ballot of its own, and promised it.
     Tried(Ballot),
-    /// Step 2: the replica promised a ballot.
+    /// The replica promised a ballot.
     Promised(Ballot),
-    /// Step 4: the replica voted, which also promises the vote's ballot.
+    /// The replica voted, which also promises the vote's ballot.
     Voted(Vote),
-    /// Steps 5 and 6: all commands up to this one are committed. Their contents are in the
-    /// replica's votes.
+    /// All commands up to this one are committed. Their contents are in the replica's votes.
     Committed(CommandId),
-    /// Step 6: this command is committed, and the replica has no vote for it.
+    /// This command is committed, and the replica has no vote for it.
     Learnt(Arc<Command>),
     /// Recovery from stale storage is complete: the replica has adopted the state of all its peers,
     /// none of which had promised a ballot above this one.

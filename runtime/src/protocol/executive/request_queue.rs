@@ -83,8 +83,8 @@ impl RequestQueue {
         self.second_round
     }
 
-    /// Appends a request. A retry replaces the waiting copy and still gets a slot, because it may
-    /// report that earlier requests have been given up.
+    /// Appends a request. A retry replaces the waiting copy and still gets a slot, because the
+    /// retry may report that the client has given up on earlier requests, which makes it runnable.
     ///
     /// Returns the requests that are dropped because the client has given up on them. A late copy
     /// of such a request must not block the later ones.

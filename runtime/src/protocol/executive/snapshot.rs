@@ -338,8 +338,8 @@ impl Executive {
             log_index: last.log_index,
             state: shared.state.clone(),
         });
-        // Emit this step's records first, so that none of them counts as covered by the snapshot's
-        // write sequence number.
+        // Write the pending records first, so that the actions waiting for them get the sequence
+        // number of that write, not that of the snapshot's write.
         self.stable.end_step(self.now, out);
         self.stable.covered_by_snapshot();
         let write_sequence = self.stable.write_sequence(self.now);

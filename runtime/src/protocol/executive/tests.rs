@@ -67,7 +67,7 @@ fn leader_changes_are_counted() {
     assert_eq!(changes, [0, 0, 1, 1, 2]);
 }
 
-/// Whether a step fails an assertion after `damage` has been applied to the replica.
+/// Whether handling an input fails an assertion after `damage` has been applied to the replica.
 fn stops(mut bench: Harness, damage: fn(&mut Executive)) -> bool {
     damage(&mut bench.replica);
     catch_unwind(AssertUnwindSafe(|| bench.step(Input::Tick))).is_err()

@@ -9,9 +9,9 @@
 //! A *batch* is a set of requests that one member, its *source*, stamps and multicasts as one
 //! message. To *deliver* a batch is to commit it as the next command of the *history*, the log of
 //! this protocol. A *build* is a fingerprint of the behaviour of the server's methods, and a
-//! replica executes only requests that its own build stamped. A *legacy* request is one that
-//! release 0.2.0 stamped, whose build cannot be checked in advance. The *driver* is the kernel or
-//! simulator that performs the protocol's I/O and runs methods.
+//! replica executes only requests stamped by a member with the same build. A *legacy* request is
+//! one that release 0.2.0 stamped, whose build cannot be checked in advance. The *driver* is the
+//! kernel or simulator that performs the protocol's I/O and runs methods.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -369,9 +369,9 @@ impl Executor {
         self.commands.pop_front();
         self.place = 0;
         self.bytes += batch.size();
-        // Only the program that stamped a legacy command can replay it, and a later start could not
-        // verify that it runs that program. Take a snapshot, so that the command need not be
-        // replayed again.
+        // Only the program that stamped a legacy command can replay it, and after a restart this
+        // replica could not verify that it runs that program. Take a snapshot, so that the command
+        // need not be replayed again.
         self.wants_snapshot |= batch.rules == Rules::Legacy;
         (self.executed.mark.number, self.executed.last) = (log_index, batch.stamp);
         self.executed.mark.hash = self.hash;

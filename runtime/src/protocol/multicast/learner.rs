@@ -167,8 +167,9 @@ impl Logical {
         }
     }
 
-    /// Sends a piece of a snapshot whose log index is at least `has.0`. If there is no such
-    /// snapshot, requests that one be taken.
+    /// Sends the next piece of a snapshot. `has` describes the prefix that the receiver has: the
+    /// snapshot's log index, the prefix's length and its checksum. If no snapshot reaches that
+    /// index, requests that one be taken.
     pub(super) fn send_snapshot(
         &mut self,
         to: ReplicaId,

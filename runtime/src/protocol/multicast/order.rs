@@ -170,8 +170,8 @@ impl Order {
     /// Whether the message can be delivered as far as `member` is concerned.
     fn allows(member: &Source, (stamp, place, count): (Stamp, usize, u64)) -> bool {
         let holds = at(&member.ack.holds, place) >= count;
-        // Any message that the member stamps after it holds this one has a greater time. So only
-        // messages that it stamped earlier and that are still in flight could precede this one.
+        // Once the member holds this message, all its new messages get greater stamps. So only its
+        // earlier messages that are still in flight could precede this message.
         let is_complete = member.received() >= member.ack.sent || member.time >= stamp.time;
         holds && is_complete
     }

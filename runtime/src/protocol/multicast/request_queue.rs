@@ -148,8 +148,8 @@ impl Logical {
         let stays =
             group.active.members.contains(&self.me) && group.latest().members.contains(&self.me);
         // Accept nothing until the requests stamped by release 0.2.0 have been executed. If they
-        // turn out to need the old program, that program could not execute a request that this one
-        // had stamped after them.
+        // turn out to need the old program, the host must return to it, and the old program cannot
+        // execute requests that the new program has stamped.
         stays && !self.stops && !self.is_in_doubt() && !self.has_legacy_requests()
     }
 

@@ -7,7 +7,7 @@
 //! The *history* is the log of committed commands. The *store* holds it, along with the batches
 //! that are not committed yet. The *service* is the replicated object whose methods clients call. A
 //! *build* is a fingerprint of the behaviour of the server's methods, and a replica executes only
-//! requests that its own build stamped.
+//! requests stamped by a member with the same build.
 
 use super::batch::Stamp;
 use super::config::Storage;
@@ -167,8 +167,9 @@ impl Logical {
         self.executor.wants_snapshot |= (is_due || is_last) && self.executor.taking.is_none();
     }
 
-    /// Whether no final snapshot is needed before shutdown: either a different build could resume
-    /// from the stored data, or nothing depends on that.
+    /// Whether the replica can shut down without a final snapshot: the saved snapshot already
+    /// covers all its batches, it has no stable storage, it holds no epoch, or its program cannot
+    /// execute the remaining requests or read the state.
     pub(super) fn is_ready_to_stop(&self) -> bool {
         self.config.storage == Storage::Volatile
             || self.store.epoch == 0

@@ -3,7 +3,7 @@
 //!
 //! A *batch* is a set of requests that one member stamped, and the *history* is the log of
 //! committed batches. A *build* is a fingerprint of the behaviour of the server's methods, and a
-//! replica executes only requests that its own build stamped.
+//! replica executes only requests stamped by a member with the same build.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -164,7 +164,7 @@ impl Logical {
             },
             (None, None) => Awaited::default(),
         };
-        // A replica that is itself being waited for does not exclude others.
+        // If this replica is itself among the members that block progress, it excludes no others.
         if awaited != self.awaited.0
             || awaited
                 .members

@@ -33,8 +33,8 @@ pub(super) struct Drives {
 struct Drive {
     disk: Simulated,
     log: Option<Log>,
-    /// A snapshot that has been started in the background, without a write sequence number to
-    /// report. It is completed during the next write, after that write's records are appended.
+    /// A snapshot that is being saved in the background, and whose completion the replica does not
+    /// wait for. It is completed during the next write, after that write's records are appended.
     snapshot: Option<(Box<dyn Snapshot>, Vec<Part>)>,
     waiting: VecDeque<Write>,
 }

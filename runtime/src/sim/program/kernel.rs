@@ -27,7 +27,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// An unnamed server is removed after its program has been disconnected for this long.
+/// An unnamed server is removed after the client program that created it has been disconnected for
+/// this long.
 const ORPHAN_AFTER: Duration = Duration::from_secs(60);
 /// Capacity of a host's receive buffer, in packets.
 const RECEIVE_PACKETS: usize = 1024;

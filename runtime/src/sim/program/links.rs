@@ -1,4 +1,4 @@
-//! A client's connections to the kernels in the simulated network. The state of each client is an
+//! A client's connections to the kernels in the simulated network. The state of each client is a
 //! `ClientLinks` value, and a parameter named `ends` is the id of such a value.
 
 use super::events::{Event, ForKernel};

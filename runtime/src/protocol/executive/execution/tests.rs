@@ -278,7 +278,8 @@ fn batch_is_closed_at_count_or_size_limit() {
     let limits: [(Limit, &[&[u64]]); 3] = [
         (|_| (), &[&[1], &[2, 3, 4, 5]]),
         (|config| config.batch_max = 2, &[&[1], &[2, 3], &[4, 5]]),
-        // An execution counts as 64 bytes plus "change" and "answer".
+        // An execution counts as 64 bytes plus the 12 bytes of its delta ("change") and reply
+        // ("answer").
         (
             |config| config.command_bytes_max = 2 * (64 + 12),
             &[&[1], &[2, 3], &[4, 5]],

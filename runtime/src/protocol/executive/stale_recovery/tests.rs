@@ -102,8 +102,8 @@ fn evidence_of_a_lost_vote_starts_recovery() {
     assert_eq!(bench.deliver(1, &answered(1)), []);
 }
 
-/// Only promises and votes that were durable when sent count as evidence. Heartbeats report
-/// promises before they are durable.
+/// A peer has lost data if its heartbeat reports less than it has promised or voted for. An earlier
+/// heartbeat is no such evidence, because heartbeats report promises before they are durable.
 #[test]
 fn heartbeat_behind_an_earlier_vote_triggers_a_notice() {
     let reminds = |message: &Message| matches!(message, Message::Answered(_));
