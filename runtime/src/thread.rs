@@ -48,8 +48,9 @@ impl Drop for PanicGuard {
     }
 }
 
-/// Holds the guard `turn` until the current thread calls `waits` or exits. The kernel passes a
-/// method's permit to run, so that a blocked method does not keep others from running.
+/// Holds the guard `turn` until the current thread calls `waits` or exits. The kernel's scheduler
+/// gives each running method such a guard, and methods of lower priority may have to wait while it
+/// is held. A method that blocks must not keep them waiting.
 pub fn keep_until_waiting(turn: impl Any) {
     TURN.replace(Some(Box::new(turn)));
 }

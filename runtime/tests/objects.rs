@@ -269,7 +269,7 @@ fn followers_reach_the_leaders_state_from_deltas_alone() {
     let (mut leader, mut follower) = (replica(), replica());
     both(&mut *leader, &mut *follower, &opening());
     assert_ne!(leader.hash(), replica().hash());
-    // Swap the roles: the new leader continues with the ids that follow those in the deltas.
+    // Swap the roles. The new leader must not reuse the object ids that it received in deltas.
     both(
         &mut *follower,
         &mut *leader,
@@ -436,7 +436,8 @@ fn garbage_cycles_are_collected_and_referenced_objects_survive() {
         most = most.max(cx.objects());
     }
     assert!(most < 15_000, "{most} objects at once");
-    // Only a Rust local holds the list now, but it shares nodes with the list that the heap had.
+    // Only a Rust local variable holds the list now. The garbage collector must still have kept the
+    // account in it.
     let account = list.at(0).unwrap();
     assert_eq!(account.read(&cx).unwrap().owner, Text::from("ann"));
 }

@@ -208,8 +208,9 @@ fn bursts_of_merged_receivers_and_a_silence_after_a_restart_keep_their_lengths()
     play(merged.iter().map(line).collect::<String>(), &[])
         .has_both(191)
         .says("several clocks");
-    // Measured with the clock from before the restart, the silence would be too short to end a
-    // track.
+    // The receiver's clock restarts at second 20, and jumps ahead by 70 s at second 40. That
+    // silence must end the tracks. Measured with the clock from before the restart, it would be too
+    // short to do so.
     let restarted = stamped(|ticks| match ticks / TICKS {
         ..20 => ticks + 30 * TICKS,
         20..40 => ticks,

@@ -42,8 +42,8 @@ pub fn alone<S: AsRef<std::ffi::OsStr>>(words: impl IntoIterator<Item = S>) -> O
     cmsl_tests::run(command)
 }
 
-/// Runs the program on the sample with `cmsl run`, and prints the longest service gap. `flags` go
-/// to `cmsl run`, and `words` to the program.
+/// Runs the program on the sample with `cmsl run`, and prints the longest wait for the database
+/// (`Audit::gap_s`). `flags` go to `cmsl run`, and `words` to the program.
 pub fn cluster(flags: &[&str], words: &[&str]) -> Audit {
     let _turn = turn();
     let data = tempfile::tempdir().unwrap();
@@ -70,7 +70,8 @@ pub fn undisturbed() -> &'static Audit {
     ACCOUNT.get_or_init(|| cluster(&[], &["--speed", "max"]))
 }
 
-/// The audit that the program prints as a JSON object at the end of a run.
+/// The summary that the program prints as a JSON object at the end of a run. It counts the decoded
+/// frames, and the reports that were sent, acknowledged, lost or duplicated.
 #[derive(Debug, Clone)]
 pub struct Audit {
     object: Value,
@@ -93,7 +94,8 @@ impl Audit {
             .unwrap_or_else(|| panic!("{key} is not a number: {}", self.all))
     }
 
-    /// Returns the longest service gap, in seconds.
+    /// Returns the longest *service gap*, in seconds: a period during which reports were waiting
+    /// and the database acknowledged none.
     pub fn gap_s(&self) -> f64 {
         self.object["longest_gap_s"].as_f64().unwrap()
     }

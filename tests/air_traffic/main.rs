@@ -1,5 +1,10 @@
 //! End-to-end tests of the air-traffic-control example: decoding, tracking, and identical tracks
 //! whichever host is killed.
+//!
+//! The example's *sensors* read a *feed*, a recorded or live stream of transponder messages
+//! (*frames*) in AVR, Beast or SBS format. They send reports to a replicated database, which keeps
+//! a *track* for each aircraft. An *extended squitter* is a 112-bit frame that carries ADS-B data,
+//! such as a position.
 
 mod browser;
 mod clocks;

@@ -39,8 +39,8 @@ fn the_leader_is_killed_by_keyboard_and_only_the_twin_loses_anything() {
     browser.press("#scope", "n+");
     browser.sees("#selected", " kt");
 
-    // The twin runs on the host of the first leader. On a busy machine, the leader may have changed
-    // since.
+    // The twin, an unreplicated copy of the database, runs on the host of the first leader. On a
+    // busy machine, the leader may have changed since.
     let twin = browser.text("#twin-state")[3..8].to_owned();
     let leader = until("leader", || {
         Some(browser.text("#hosts .good td")).filter(|host| !host.is_empty())
@@ -85,7 +85,8 @@ fn five_hundred_aircraft_are_drawn_and_markup_is_escaped() {
     browser.sees("#alerts", "EMERGENCY imgsrcx");
     let markup = "import('/system.js').then((page) => page.item('<b>x</b>').children.length)";
     assert_eq!(browser.value(markup), 0);
-    // Reports the time between screen frames, for ten seconds and at least five pictures.
+    // Measures the time between the browser's animation frames. It runs for ten seconds, or longer
+    // until the page has shown five different updates (`pictures`) of the traffic.
     let measured = browser.value(
         "import('/page.js').then(async ({ scope }) => {
             const [gaps, pictures] = [[], new Set()];

@@ -13,8 +13,8 @@ pub fn recording(name: &str) -> Vec<u8> {
     std::fs::read(repository().join("tests/air_traffic/recordings").join(name)).unwrap()
 }
 
-/// Returns the frames of the scene in hexadecimal, with their timestamps in ticks. The scene starts
-/// at second 10.
+/// Returns the frames of the scene in hexadecimal, with their timestamps in ticks of a 12 MHz
+/// clock. The scene starts at second 10.
 pub fn frames() -> Vec<(i64, String)> {
     let mut splitter = Splitter::new(Format::Beast);
     splitter.push(&recording("base.beast"));

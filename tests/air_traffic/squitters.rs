@@ -225,8 +225,8 @@ fn halves_that_decode_beyond_a_pole_give_no_position() {
     assert_eq!(place(even, odd), None);
 }
 
-/// Builds a 12-bit altitude code from pulses in the order of published tables: D2 D4 A1 A2 A4 B1 B2
-/// B4 C1 C2 C4.
+/// Builds a 12-bit Gillham altitude code. `table` has one digit per bit (*pulse*), in the order
+/// that published code tables use: D2 D4 A1 A2 A4 B1 B2 B4 C1 C2 C4.
 fn with_pulses(table: &str) -> i32 {
     let places = [2, 0, 10, 8, 6, 5, 3, 1, 11, 9, 7];
     let pulses = table.bytes().zip(places);

@@ -76,7 +76,8 @@ fn an_edited_program_reads_its_data_by_name_or_is_rejected() {
     let refuses = |text: &str, expected: &str| {
         let outcome = run(folder, text).expect_status(125);
         assert!(outcome.stderr.contains(expected), "{}", outcome.stderr);
-        // The data holds several versions of a class, but the schema only describes the last.
+        // `cmsl check` must reject the edit too. Its message may differ, because the data holds
+        // several versions of a class and the schema describes only the last.
         let said = check(folder, text).expect_status(1).stderr;
         assert!(said.contains("class `store` was stored with"), "{said}");
     };
@@ -113,7 +114,8 @@ enum level { none, high, low };";
     let shown = "format (\" {} {}\", sizes[4], last->mood)";
     let edited = program(&types, &wider(attributes), shown);
     prints(&edited, "9 ann 50 text 5 2 0 none\n");
-    // A restarted host may be unaware that its last command was committed, so add another.
+    // A restarted host checks only the commands that it knows to be committed, which may exclude
+    // the last one. Run again, so that the checks below cover the previous run's writes.
     prints(&edited, "10 ann 50 text 6 2 0 none\n");
     // An incompatible edit is rejected before any data is changed.
     let other = wider(attributes).replace("string owner", "int owner");

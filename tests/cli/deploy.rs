@@ -4,7 +4,7 @@ use cmsl_tests::Cmsl;
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 
-/// A program that needs five hosts, and whose smaller server tolerates the loss of one.
+/// A program with two servers: one needs five hosts, and the other tolerates only one host failure.
 const PROGRAM: &str = "
 server class store {
   public:
@@ -50,7 +50,8 @@ fn file_that_is_not_a_program_is_rejected() {
     }
 }
 
-/// A replacement for ssh that runs scripts locally. The machine's name is also its architecture.
+/// A replacement for ssh that runs scripts locally. Each machine has a folder of fake commands,
+/// whose `uname` prints the machine's name as its architecture.
 const MACHINE: &str = "#!/bin/sh
 [ \"$1\" = -G ] && { echo 'hostname 127.0.0.1'; exit; }
 machine=$2

@@ -10,7 +10,8 @@ use std::process::Command;
 const BEFORE: &str = "tests/cli/edited/before/club.cmsl";
 const AFTER: &str = "tests/cli/edited/after/club.cmsl";
 
-/// Runs a case on one host with the data in this folder, and returns the host's log of that run.
+/// Runs `program` on one host with the data folder `data`. `case` is the argument that selects a
+/// scenario in `main`. Returns the outcome and the host's log of that run.
 fn run(program: &str, data: &Path, case: &str) -> (Outcome, String) {
     let log = data.join("host1.log");
     let _ = std::fs::remove_file(&log);

@@ -141,7 +141,7 @@ fn beyond_its_tolerance_a_program_may_stop() {
         stopped += usize::from(says);
     }
     assert!(stopped > 0, "no program stopped");
-    // The program's assertions must still hold beyond its tolerance.
+    // `--beyond` allows a program to stop, but a failed assertion is still reported.
     let wrong =
         simulate(&program, &["--beyond", "--faults", "none", "--", "wrong"]).expect_status(1);
     assert!(
@@ -191,7 +191,7 @@ fn failing_run_is_reduced_to_the_necessary_faults() {
     assert!(found.stdout.ends_with(again), "{}", found.stdout);
     assert!(self::faults(&found) > 1, "{}", found.stdout);
 
-    // The file fully determines the run, whatever the working folder.
+    // The saved `.faults` file fully determines the run, whatever the working folder.
     let elsewhere = tempfile::tempdir().unwrap();
     let file = folder.path().join("sim-4.faults");
     let replay = Cmsl::new(["sim", "--replay"]).arg(&file);

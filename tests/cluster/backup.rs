@@ -12,7 +12,8 @@ use std::path::Path;
 use std::process::Output;
 
 const FILL: u64 = method("fill");
-/// Numbers per command, enough to make the state larger than one transfer chunk.
+/// The count of numbers that one `fill` call appends to the ledger. It makes the state too large to
+/// transfer in one piece.
 const NUMBERS: u64 = 400_000;
 
 pub fn backup(file: &Path, more: &[&str]) -> Output {

@@ -1,6 +1,10 @@
 //! Fault campaigns against real kernels. Each campaign injects one kind of fault for a number of
 //! rounds, under load, and checks the history of all clients.
 //!
+//! The server under test is a *ledger*, a replicated list of numbers. Clients send *appends*, which
+//! add a number, and *counts*, which read the length. Labels such as F11 identify the faults, as
+//! listed in `docs/book/src/testing.md`.
+//!
 //! Every campaign panics unless all of the following hold:
 //!
 //! - No acknowledged write is lost or executed twice.
@@ -200,7 +204,8 @@ impl Scene {
     /// Checks that new requests are answered after a fault is removed.
     pub fn assert_recovered(&mut self) {
         (0..NEW_REQUESTS).for_each(|_| self.probe.append_and_count());
-        // The next partition needs live connections to affect.
+        // Wait for the hosts to reconnect, or the next partition would have no connections to
+        // break.
         self.cluster.wait_until_connected();
     }
 

@@ -152,7 +152,7 @@ fn calls_in_datagrams(packets: &[Vec<u8>]) -> usize {
 fn each_host_gets_the_best_working_carrier_and_no_call_is_lost() {
     let network = network();
     let (cluster, mut caller) = started(&network);
-    // The second rule lets small datagrams pass, as a tunnel does.
+    // The second rule drops only large datagrams, as a tunnel with a small MTU does.
     for (blocked, left) in [
         (Some("ip daddr 224.0.0.0/4"), Udp),
         (Some("udp length > 1300"), Tcp),
@@ -328,7 +328,8 @@ fn an_embedded_host_releases_its_udp_port() {
     });
     assert!(UdpSocket::bind(addresses[2]).is_err());
     finished(nodes[2].stop()).unwrap();
-    // A process that another test is starting holds all our sockets for a moment.
+    // If another test is starting a process, that child holds copies of all our sockets until it
+    // calls `exec`.
     until("the port", || UdpSocket::bind(addresses[2]).ok());
     drop(client);
     for node in &nodes[..2] {

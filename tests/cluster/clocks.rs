@@ -1,6 +1,7 @@
 //! `now ()` in a server follows the system clock and never goes back.
 //!
-//! The clocks are offset by an hour, so a result identifies its clock however slow the machine is.
+//! The hosts' clocks are offset by an hour, so even on a slow machine it is clear which clock a
+//! returned time came from.
 
 use crate::compiled::{CompiledCluster, ORIGINAL, PROTOCOLS, shift, shifted_clock};
 use cmsl_harness::until;
@@ -62,7 +63,8 @@ fn calls_that_do_not_read_the_time_leave_no_trace_of_a_wrong_clock() {
 fn time_is_frozen_across_a_restart_until_the_operator_resets_it() {
     for protocol in PROTOCOLS {
         let (mut hosts, files) = hosts_with_clocks(protocol, ["+1h"; 3]);
-        // The counter has returned this time in a read only.
+        // The counter returns the future time only from a read-only call, which must also prevent
+        // `now ()` from going back after the restart.
         assert_eq!(hours_ahead(&hosts, "peek"), 1);
         assert_eq!(hours_ahead(&hosts, "relay-stamp"), 1);
         hosts.kill_all();
@@ -115,7 +117,8 @@ fn most_reads_of_the_time_need_no_write() {
         assert_eq!(hosts.says("peeks"), "");
         let replicas = hosts.view("counter").replicas.into_iter();
         let commands = replicas.map(|(_, replica)| replica.issued).max().unwrap();
-        // The construction, and at least one bound.
+        // One command constructs the server. At least one more stores an upper bound on the times
+        // that `now ()` has returned, but most of the 500 reads need no command.
         assert!((2..250).contains(&commands), "{protocol}: {commands}");
     }
 }

@@ -2,6 +2,8 @@
 //! times into real kernels, and prints one table row of results per fault. `--fault F11` selects a
 //! single fault. A violation stops the run, and prints its description and the kernels' logs.
 //! Network namespaces, small disks and failing system calls need root.
+//!
+//! `docs/book/src/testing.md` lists the faults and their labels.
 
 use std::process::ExitCode;
 use std::time::Duration;

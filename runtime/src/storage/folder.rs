@@ -106,7 +106,8 @@ impl Folder {
         };
         let join_state = match found {
             None => JoinState::New,
-            // A copy made during bootstrap may be older than votes that its host has cast since.
+            // Treat a copy made during bootstrap as new, because the host may have voted since the
+            // copy was made.
             Some(stored)
                 if matches!(stored.join_state, JoinState::Bootstrap(_))
                     && stored.fingerprint != Some(fingerprint) =>
@@ -115,9 +116,9 @@ impl Folder {
             }
             Some(stored) => stored.join_state,
         };
-        // The first release did not store its classes, so an earlier start assumed that the program
-        // then running had written the data. That is wrong if the program had been edited. If the
-        // operator now names the right program, replace the stored classes.
+        // The first release did not store its classes, so the conversion stores those of the
+        // program that is running. They are wrong if that program was edited after it wrote the
+        // data. The operator can correct them on a later start, by naming the right program.
         let node_identity = folder.node_identity().clone();
         let renames = || Ok(node_identity.is_named && !folder.first_classes()?.is_empty());
         if converts || renames()? {

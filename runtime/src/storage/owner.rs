@@ -190,8 +190,8 @@ impl NodeIdentity {
                 expected,
             });
         }
-        // The first release voted as soon as it had started writing the folder, so the host counts
-        // as a member.
+        // A host of the first release could vote as soon as it had started writing the folder, so
+        // treat it as a member of the cluster.
         Ok(Stored {
             join_state: JoinState::Member(cluster),
             fingerprint: None,

@@ -2,8 +2,8 @@
 //! identities.
 //!
 //! `HandshakeState` is a state machine without I/O. `introduce` drives it on a blocking stream.
-//! That serves programs and tools, and the kernel's end of the *local socket*, the Unix socket for
-//! programs on the same machine.
+//! Programs and tools use `introduce`, and so does the kernel on its *local socket*, the Unix
+//! socket for programs on the same machine.
 
 use std::io::{self, Read, Write};
 use std::net::TcpStream;

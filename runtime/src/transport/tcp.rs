@@ -34,9 +34,9 @@ impl Tcp {
 }
 
 impl Tcp {
-    /// Opens a Unix socket through which programs on this machine reach a listener, for an
-    /// additional TCP address of that listener. Returns `None` if the system has no abstract Unix
-    /// sockets or the name is taken.
+    /// Opens a Unix socket for programs on this machine that dial the TCP address `address`. Used
+    /// when a host advertises an address other than the one it listens on. Returns `None` if the
+    /// system has no abstract Unix sockets or the socket's name is taken.
     pub fn listen_local(
         &self,
         address: &str,

@@ -148,7 +148,8 @@ pub fn full(rounds: u32, hosts: usize) -> Option<CampaignResults> {
         (0..hosts).for_each(|host| cluster.restart(host));
         let mut scene = Scene::with(cluster, None, hosts);
         scene.load(LoadOptions { depth: 64, ..LIGHT });
-        // Once a majority waits, the last host may have nothing to write.
+        // Once a majority of the hosts wait for disk space, nothing is committed, so the remaining
+        // host may never fill its disk.
         let expected = small.len().min(hosts - hosts / 2);
         until("hosts with a full disk", || {
             let waits = |host: &&usize| scene.cluster.log(**host).contains("the disk is full");

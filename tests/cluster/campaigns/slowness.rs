@@ -62,8 +62,8 @@ pub fn slow_link(rounds: u32) -> Option<CampaignResults> {
 /// The number of sequential requests in a measurement without other load.
 const ALONE: usize = 300;
 
-/// F16, at rest: a follower is behind a slow link, and a single client sends requests. Reports the
-/// 99th percentile of the latency, with the same goal as [`slow_link`].
+/// F16 without background load: a follower is behind a slow link, and a single client sends
+/// requests. Reports the 99th percentile of the latency, with the same goal as [`slow_link`].
 #[must_use]
 pub fn slow_link_at_rest(rounds: u32) -> Option<CampaignResults> {
     let mut scene = Scene::on_network(HOSTS, 0)?;

@@ -133,8 +133,9 @@ impl<F: FnMut(Completed)> Writer<F> {
         Ok(true)
     }
 
-    /// Returns the store to report as lacking room. Returns `None` if a compaction is queued behind
-    /// the snapshot, because the compaction may fit.
+    /// Returns `id` if the caller should report that this store's snapshot does not fit on the
+    /// disk. Returns `None` if a compaction is queued behind the snapshot, because the compaction
+    /// may fit.
     pub(super) fn lacks_room(&self, id: StoreId) -> Option<StoreId> {
         self.saving.get(&id)?.compaction.is_none().then_some(id)
     }

@@ -399,7 +399,7 @@ fn write_rounds(
             .insert(StoreId(replica), (u128::from(replica), store));
     }
     let is_whole = write_all(&mut writer, all, random, incarnation);
-    // No thread of this incarnation may touch the disk after the power failure.
+    // Wait for the snapshot threads, which must not touch the disk after the power failure.
     let mut running = writer.saving.len();
     while running > 0 {
         running -= writer.shared.take(true).unwrap().len();

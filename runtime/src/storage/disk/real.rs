@@ -160,8 +160,9 @@ impl DiskFile for RealFile {
         Ok(())
     }
 
-    /// Does not keep an idle file open until the next sync, because this method is used for a log's
-    /// mark (the file that holds its last durable record number), whose updates are never synced.
+    /// Unlike other writes, this leaves an idle file idle, so its descriptor may be closed before
+    /// the next sync. The method updates a log's mark (the file that holds its last durable record
+    /// number), and those updates are never synced.
     fn replace(&mut self, bytes: &[u8]) -> io::Result<()> {
         let is_idle = self.unsynced.is_none();
         self.change(|file| file.write_all_at(bytes, 0))?;

@@ -181,7 +181,8 @@ impl Simulated {
         state.files.insert(file, Content::durable(bytes));
     }
 
-    /// Makes the folder entries durable whose names `which` accepts, including their removal.
+    /// Like a sync of the folder, but only for the file names that `which` accepts: their creation
+    /// or removal becomes durable.
     ///
     /// # Errors
     /// Fails if the disk has failed.

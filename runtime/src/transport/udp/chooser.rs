@@ -13,7 +13,8 @@ use std::collections::BTreeMap;
 
 /// Number of recent rounds whose acknowledgements may still be in flight.
 const PENDING_ROUNDS: u32 = 2;
-/// A carrier fails when this many of the eight probes before the pending rounds are lost.
+/// A carrier fails when this many of its last eight probes are lost. The probes of the last
+/// `PENDING_ROUNDS` rounds are not among the eight.
 const LOST_MAX: u32 = 4;
 /// Number of rounds for which the probes of a failed carrier are ignored, to prevent flapping.
 const RETRY_AFTER_ROUNDS: u64 = 10;

@@ -1,8 +1,8 @@
 //! The replay window, which records datagram numbers so that none is accepted twice.
 
-/// Window size in 64-bit words. It is large because a sender's numbers include its datagrams to
-/// other hosts, and because a receiver's multicast and unicast sockets may be a full receive buffer
-/// apart.
+/// Window size in 64-bit words. It is large for two reasons. A sender uses one sequence of numbers
+/// for all receivers, so each receiver sees gaps. Also, a receiver reads separate multicast and
+/// unicast sockets, and one may lag behind the other by a full receive buffer.
 const WORDS: u32 = 512;
 
 /// A bitmap of the most recent numbers. All older numbers count as already seen.
