@@ -202,7 +202,7 @@ fn a_snapshot_that_does_not_fit_leaves_the_disk_usable_at_a_stop_and_a_start() {
     let mut client = cluster.client();
     let server = client.create(&greedy(1, Replication::Logical)).unwrap()[0];
     put(&mut client, server, &"a".repeat(900_000));
-    // A start writes the last command again, so that one must be small.
+    // At startup the host writes the last command again, so make that command a small one.
     assert_eq!(add(&mut client, server), Ok(1));
     fs::write(cluster.data(0).join("filler"), vec![0; 6600 << 10]).unwrap();
     cluster.signal(0, Signal::TERM);

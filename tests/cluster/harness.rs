@@ -118,7 +118,8 @@ impl Cluster {
         self.detours = addresses;
     }
 
-    /// Returns the value of `--peers` for one host, with its detours.
+    /// Returns the value of `--peers` for one host, with proxy addresses for the hosts that it
+    /// reaches through a proxy.
     fn peers_of(&self, host: usize) -> String {
         let mut addresses = self.addresses.clone();
         for (index, detour) in self.detours.iter().enumerate().skip(host + 1) {
@@ -220,7 +221,7 @@ impl Cluster {
     }
 }
 
-/// The `server` expression of a ledger.
+/// Returns the options for creating a durable ledger with this many replicas.
 pub fn ledger(replicas: u32) -> ServerSpec {
     ServerSpec {
         class: "ledger".to_owned(),

@@ -40,7 +40,7 @@ struct Former(Ledger);
 
 struct Later(Ledger);
 
-/// Refuses what the later program wrote.
+/// Returns the data unchanged, or an error if the later version wrote it.
 fn former(bytes: &[u8]) -> Result<&[u8], Damaged> {
     if bytes.starts_with(MARK) {
         UNREAD.fetch_add(1, Relaxed);

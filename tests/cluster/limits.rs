@@ -12,7 +12,7 @@ pub const ADD: u64 = method("long add()");
 pub const PUT: u64 = method("void put(string)");
 pub const PROTOCOLS: [Replication; 2] = [Replication::Executive, Replication::Logical];
 
-/// The `server` expression of the class `greedy`.
+/// Returns the options for creating a server of the class `greedy`.
 pub fn greedy(replicas: u32, protocol: Replication) -> ServerSpec {
     ServerSpec {
         class: "greedy".to_owned(),

@@ -57,8 +57,8 @@ fn a_host_with_an_empty_folder_does_not_vote() {
     assert_eq!(all(&mut client, server).len(), 101);
 }
 
-/// The same scenario with a stale copy of the folder, which either replaces the folder or is copied
-/// into it.
+/// Like the previous test, but the second host restarts with a stale copy of its folder. The copy
+/// either replaces the folder or overwrites the files in it.
 #[test]
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn a_host_with_a_stale_folder_catches_up_before_it_votes() {

@@ -116,7 +116,8 @@ fn a_rollback_lists_and_drops_the_additions() {
         let again = hosts.operate(&PREVIOUS, "rollback").expect_status(0);
         assert_contains(&again.stdout, &["nothing to drop"]);
 
-        // The previous program has changed nothing itself.
+        // The rollback has dropped the added data, even though the previous program has executed no
+        // write since.
         restart(&mut hosts, &LATER);
         assert_eq!(says(&hosts, &LATER, "show"), "3 3 low 0 true 0");
         assert_contains(&says(&hosts, &LATER, "audit"), &["raised"]);

@@ -2,14 +2,16 @@
 
 use crate::compiled::{CompiledCluster, ORIGINAL, PROTOCOLS, shifted_clock};
 
-/// One host, because large replies would disturb the elections of several on a busy machine.
+/// Starts a cluster with a single host. With several hosts, the large replies would disturb leader
+/// elections on a busy machine.
 fn one_host(protocol: &str) -> CompiledCluster {
     let mut hosts = CompiledCluster::prepare(1);
     hosts.start_and_create(&format!("single-{protocol}"));
     hosts
 }
 
-/// Leaves more unacknowledged replies at the counter than it keeps.
+/// Makes the `counter` server produce more unacknowledged replies than it can keep, so that it
+/// drops the old ones.
 fn overflow_the_replies(hosts: &CompiledCluster) {
     for _ in 0..20 {
         assert_eq!(hosts.says("report"), "3670016");

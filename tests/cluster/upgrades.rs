@@ -44,7 +44,8 @@ fn interrupted_and_edited() -> CompiledCluster {
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn a_host_with_the_old_program_starts_and_completes_its_interrupted_method() {
     let mut hosts = interrupted_and_edited();
-    // A second change makes sure that the first is known to be committed at a restart.
+    // A restarting host may not know that its last command is committed. Call `add` twice, so that
+    // it knows at least the first call to be committed.
     assert_eq!(hosts.says("add"), "3");
     assert_eq!(hosts.says("add"), "4");
     hosts.stop(&[0], Signal::TERM);
@@ -198,7 +199,8 @@ fn a_host_that_drains_lets_others_lead_its_idle_servers() {
     drop(client);
 }
 
-/// The method takes longer than `cmsl run` would wait for hosts with temporary data.
+/// The method runs for longer than `cmsl run` would wait for its hosts to stop if their data
+/// folders were temporary.
 #[test]
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn a_run_that_keeps_its_data_lets_a_nested_call_finish() {

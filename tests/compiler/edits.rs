@@ -225,7 +225,8 @@ fn an_invariant_changes_with_the_overrides_that_it_calls() {
     assert_eq!(found, ["W0804", "W0804"]);
 }
 
-/// The next version may declare only this name: `c was b` can follow `b was a`.
+/// The current name is stored because the next version may list only that name in `was`: an
+/// attribute declared as `b was a` may become `c was b`.
 #[test]
 fn a_renamed_relation_is_recorded_under_its_present_name() {
     let program = edited(&[

@@ -163,7 +163,8 @@ fn generated_rust_matches_its_snapshots() {
     assert!(failures.is_empty(), "these cases failed: {failures:#?}");
 }
 
-/// This keeps a change to the translation of one construct out of unrelated snapshots.
+/// Each construct may appear only in the cases listed for it, so that a change to its translation
+/// does not affect unrelated snapshots.
 #[test]
 fn each_construct_is_printed_in_one_case() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("compiler/cases/rust");
@@ -183,7 +184,7 @@ fn each_construct_is_printed_in_one_case() {
         ("module", &["module"]),
         ("relation", &["relation"]),
         ("do", &["loops"]),
-        // A loop that calls servers at once is a construct of its own.
+        // A loop that calls servers concurrently is translated differently, so it has its own case.
         ("every", &["loops", "parallel_loops"]),
     ];
     let mut strays = Vec::new();

@@ -1,5 +1,6 @@
-//! A fake receiver that streams the sample to each sensor, and withholds the last part until the
-//! test is ready.
+//! A fake radio receiver for the air-traffic-control example. It streams the example's sample data
+//! to each of the example's sensors that connects, and withholds the last tenth until the test is
+//! ready.
 
 use crate::machines::Machines;
 use std::io::{self, Read as _, Write as _};
@@ -36,7 +37,7 @@ impl Receiver {
         thread::spawn(move || {
             thread::scope(|scope| {
                 for sensor in listener.incoming().flatten() {
-                    // A sensor may be lost at any time.
+                    // Errors are ignored, because a sensor may disconnect at any time.
                     scope.spawn(|| play(&sample, sensor, &finishes));
                 }
             });
@@ -50,7 +51,7 @@ impl Receiver {
     }
 }
 
-/// The sample as the program replays it.
+/// Returns the sample data, captured by running the program with `--replay`.
 fn sample(program: &Path) -> Vec<u8> {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let to = format!("tcp://{}", listener.local_addr().unwrap());

@@ -229,8 +229,8 @@ impl State {
             let values = program.attributes(thing.class).map(|attribute| {
                 let stored = thing.values.get(&attribute.id).cloned();
                 let zero = Value::zero(program, &attribute.ty);
-                // A value of an incompatible type was never written, or the data would have been
-                // refused above.
+                // If the model's value has an incompatible type, use the default. That value cannot
+                // have been stored, or the data would have been refused above.
                 let value = stored.filter(|value| value.is_like(&zero)).unwrap_or(zero);
                 (attribute.id, value.kept(program, &attribute.ty))
             });

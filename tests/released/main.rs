@@ -149,7 +149,8 @@ fn an_edited_program_reads_the_data_of_a_release() {
     let edited = edited_program();
     for release in releases() {
         let data = copy_of_data(&release, "stopped");
-        // The one test that uses the ports of a release.
+        // Only this test keeps the addresses stored in a release's data, so no other test competes
+        // for those ports.
         if release != first_release() {
             forget_addresses(&data);
         }
@@ -327,7 +328,8 @@ fn a_released_schema_is_still_read_and_none_of_its_keys_is_gone() {
     }
 }
 
-/// The teller of the edited program makes two calls where the stored journals have one debit.
+/// In the stored journals, the teller's first nested call is a debit. The edited program makes
+/// another call before that debit, so its replay contradicts the journals.
 #[test]
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn a_replay_that_contradicts_the_data_of_a_release_stops_and_harms_nothing() {

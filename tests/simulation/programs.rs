@@ -110,8 +110,8 @@ fn program_survives_a_damaged_or_lost_disk() {
             let showed = with_faults(seed, &fault, &[]);
             showed.holds(&fault);
             assert!(showed.says("\nbooked\n"), "{fault}: {}", showed.stdout);
-            // Damage counts as effective only if the kernel detected it and stopped. A corrupt mark
-            // is harmless.
+            // Damage counts as effective only if the kernel detected it and stopped. Damage to the
+            // log's mark, the file that records how much of the log is durable, is harmless.
             let refused = showed.says(" is permanently lost: simulated/");
             let effects = showed.effects()[kind];
             assert_eq!(effects, u64::from(refused || kind == "lost disk"));

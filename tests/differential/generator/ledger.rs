@@ -32,8 +32,9 @@ impl Generator {
         ));
         self.line("return total;");
         self.close();
-        // Loops that the compiler may split call `tally`, which never raises. If it did, the calls
-        // of later iterations might already have been sent.
+        // `tally` is called from loops in which the compiler may send all calls before it awaits
+        // any reply. It must never raise, because the calls of later iterations might already have
+        // been sent.
         self.line("int tally (int by) { if (total < 60) total += by; return total; }");
         self.open(&format!("{thing} keep ({thing} given)"));
         self.line(&format!("{thing} former = kept;"));
@@ -172,8 +173,7 @@ impl Generator {
         self.close();
     }
 
-    /// Writes a loop that the compiler may split, so that it sends all calls before it awaits the
-    /// replies.
+    /// Writes a loop that the compiler may optimise to send all calls before it awaits any reply.
     fn every_server(&mut self) {
         let (sum, by) = (self.fresh("sum"), self.random.between(1, 6));
         self.line(&format!("int {sum} = 0;"));

@@ -91,7 +91,8 @@ impl Payout {
             calls: Vec::new(),
             total: 0,
         };
-        // `last` already counts the calls in the journal, which the replay numbers again.
+        // `last` is the sequence number of the last call in the journal. Rewind it, so that the
+        // replay gives those calls the same numbers again.
         payout.last -= payout.steps as u64;
         let act = payout.next_call(0, random);
         (payout, act)

@@ -1,11 +1,13 @@
-//! FIG. 6 of US 10,135,929 B2: the command that a new ballot must propose.
+//! Tests which commands the leader of a new ballot must propose, given the votes that a quorum
+//! reports. The example is FIG. 6 of the patent US 10,135,929 B2.
 //!
 //! The committed command a is followed by the log indices m and n = m + 1. The commands b and b′
-//! depend on a, c depends on b, and c′ depends on b′. The ballots and votes are those of the
-//! patent. Where its text names no quorum, we use one that is consistent with it. In ballot 43,
-//! plain Paxos would choose c.
+//! compete for m, and both have a as their precedent. The commands c and c′ compete for n; the
+//! precedent of c is b, and that of c′ is b′. The ballots and votes are those of the patent. Where
+//! its text names no quorum, we use one that is consistent with it. In ballot 43, plain Paxos would
+//! choose c, although its precedent can no longer be committed.
 //!
-//! The numbers in the comments are ballots, and the capital letters are the patent's replicas.
+//! In the comments, the capital letters A to E are replicas.
 
 use std::sync::Arc;
 
@@ -51,7 +53,7 @@ fn vote(round: u64, command: CommandId) -> Vote {
     }
 }
 
-/// Returns the commands that InitHistProc selects to follow `last`, given the latest votes of a
+/// Returns the commands that a new leader must propose after `last`, given the latest votes of a
 /// quorum.
 fn chosen(last: CommandId, votes: &[Vote]) -> Vec<CommandId> {
     let votes: Vec<&Vote> = votes.iter().collect();
@@ -63,37 +65,37 @@ fn chosen(last: CommandId, votes: &[Vote]) -> Vec<CommandId> {
 
 #[test]
 fn ballots_for_m_follow_the_highest_vote() {
-    // 2 and 5: no replica in the quorum has voted.
+    // Ballots 2 and 5: no replica in the quorum has voted.
     assert_eq!(chosen(A, &[]), []);
-    // 14: D voted in 2.
+    // Ballot 14: D voted for b in ballot 2.
     assert_eq!(chosen(A, &[vote(2, B)]), [B]);
-    // 36: E voted in 5, and no other replica in the quorum has voted.
+    // Ballot 36: E voted for b′ in ballot 5, and no other replica in the quorum has voted.
     assert_eq!(chosen(A, &[vote(5, B_PRIME)]), [B_PRIME]);
-    // 51: C voted in 36, which is the latest vote in the quorum.
+    // Ballot 51: C voted for b′ in ballot 36, which is the latest vote in the quorum.
     assert_eq!(chosen(A, &[vote(36, B_PRIME), vote(14, B)]), [B_PRIME]);
 }
 
 #[test]
 fn ballots_for_n_follow_the_command_chosen_for_m() {
-    // 27: D's vote for b in 14 determines m; no replica has voted for n.
+    // Ballot 27: D's vote for b in ballot 14 determines index m; no replica has voted at index n.
     assert_eq!(chosen(A, &[vote(14, B)]), [B]);
-    // 29: E voted for b′.
+    // Ballot 29: E voted for b′.
     assert_eq!(chosen(A, &[vote(5, B_PRIME)]), [B_PRIME]);
-    // 32: A and D voted for c in 27, and b can still be committed.
+    // Ballot 32: A and D voted for c in ballot 27, and b can still be committed.
     assert_eq!(chosen(A, &[vote(14, B), vote(27, C), vote(27, C)]), [B, C]);
 }
 
 #[test]
 fn ballot_43_chooses_differently_from_plain_paxos() {
-    // b′ is committed at m. The latest vote is D's for c in 32; E voted for c′ in 29. The precedent
-    // of c can no longer be committed.
+    // b′ is committed at index m. The latest vote is D's for c in ballot 32, but c's precedent b
+    // can no longer be committed. The leader therefore chooses c′, for which E voted in ballot 29.
     assert_eq!(
         chosen(B_PRIME, &[vote(32, C), vote(29, C_PRIME)]),
         [C_PRIME]
     );
     // If all votes are for c, the leader is free to propose any command at n.
     assert_eq!(chosen(B_PRIME, &[vote(32, C), vote(27, C)]), []);
-    // 54: C and E voted for c′ in 43.
+    // Ballot 54: C and E voted for c′ in ballot 43.
     let votes = [vote(43, C_PRIME), vote(43, C_PRIME), vote(32, C)];
     assert_eq!(chosen(B_PRIME, &votes), [C_PRIME]);
 }

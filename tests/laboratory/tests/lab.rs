@@ -1,4 +1,5 @@
-//! A test harness with named replicas that run the patent's supply chain service.
+//! A test harness with named replicas of a supply chain service, which moves goods between
+//! warehouses.
 //!
 //! Heartbeats between running replicas are delivered automatically. Every other message waits until
 //! the test delivers or drops it.
@@ -203,7 +204,8 @@ fn is_heartbeat(wired: &InFlight) -> bool {
     wired.message.first() == Some(&Message::HEARTBEAT)
 }
 
-/// Formats a message in the patent's notation.
+/// Formats a message as its name and main fields, such as `Voted(1, 17)` for a vote at log index 1
+/// in ballot 17.
 fn show(wired: &InFlight) -> String {
     let message = Message::from_bytes(&wired.message).unwrap();
     match &message {

@@ -122,7 +122,7 @@ fn first_of_two_mutually_suspecting_members_continues_with_the_spare() {
     let mut cluster = cluster(3, 2, Storage::Volatile);
     assert_eq!(deposit(&mut cluster, 0, 0xa), Some(1));
     cluster.network.cut_both(0, 1);
-    // This cut prevents the spare from joining as a third member.
+    // Cutting this link prevents the spare from joining as a third member.
     cluster.network.cut_both(0, 2);
     cluster.want(&[0, 1, 2]);
     assert_eq!(deposit(&mut cluster, 0, 0xb), None);

@@ -70,7 +70,8 @@ async fn dropped_call_completes_only_if_it_was_sent() {
     let account = account(&cluster).await;
     account.add(1).await.unwrap();
     drop(account.add(100));
-    // With the leader dead, the next call succeeds only if it is retried after being dropped.
+    // With the leader dead, the next call is still unanswered when its future is dropped. It
+    // completes only if the client keeps retrying it.
     cluster.kill(&cluster.leader("account").await);
     tokio::select! {
         _ = account.add(10) => panic!("there is no leader yet"),

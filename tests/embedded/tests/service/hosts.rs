@@ -203,8 +203,8 @@ async fn stopping_host_finishes_the_running_call() {
 #[tokio::test]
 #[ignore = "takes long"]
 async fn a_server_without_a_name_stays_with_its_idle_creator_when_hosts_restart() {
-    // The default timeout of one minute can be shortened only for a whole process, so the test runs
-    // itself again in a child process.
+    // An unnamed server is kept for one minute after its creator is gone. That timeout can be
+    // shortened only for a whole process, so the test runs itself again in a child process.
     const ORPHAN_SECONDS: &str = "CMSL_ORPHAN_SECONDS";
     if std::env::var_os(ORPHAN_SECONDS).is_none() {
         let mut again = std::process::Command::new(std::env::current_exe().unwrap());

@@ -30,9 +30,10 @@ impl Property for Promises {
                 is_copied: true,
             } => {
                 self.voted.retain(|(voter, _), _| voter != replica_id);
-                // The replica recovers its promises from the membership that it has stored. It
-                // recovers a promise made in a later membership only when that membership reaches
-                // it, and before it votes there.
+                // Stale recovery asks only the members of the configuration that the replica has
+                // stored. If the membership has changed, the replica recovers a promise made in a
+                // later configuration only once it receives that configuration, but still before it
+                // votes in it. So stop comparing with its old promise.
                 if history
                     .committed
                     .values()

@@ -152,8 +152,8 @@ impl Cluster {
         payout.post.id.sequence += 1;
         payout.total += payout.post.amount;
         self.checkers.record_nested_call(payout.post);
-        // If a value is already ordered, the method may receive it before or after it obtains its
-        // own.
+        // The protocol may already have ordered another replica's reply to this call. The method
+        // then either uses that reply at once, or first waits for its own call to finish.
         let methods = &mut self.hosts[index].methods;
         let is_ordered = methods.ordered.iter().any(|(of, _)| *of == payout.ticket);
         payout.has_recorded_value = is_ordered && !self.random.one_in(4);

@@ -112,10 +112,11 @@ async fn read(branches: &[Branch]) -> Outcome<()> {
             teller,
         } = branch;
         println!("{name} teller {}", teller.report().await?);
-        // The credit of an interrupted transfer has the time of its completion.
+        // `statement (n)` shows the times of only the first n entries. Omit the time at which an
+        // interrupted transfer credits `to`, because it differs between runs.
         println!("{name} from {}", from.statement(3).await?);
         println!("{name} to {}", to.statement(1).await?);
-        // Where the slow transfer was begun, this only fetches its result.
+        // If `begin` has already started the slow transfer, this call only fetches its result.
         let slow = teller.transfer(from, to, 100, 1.0).request_id("slow");
         slow.await?;
         teller.transfer(from, to, 1, 0.0).await?;

@@ -1,6 +1,9 @@
 //! One history: the batches that any replica has delivered, even an expelled replica, are a prefix
-//! of one common history. Stamps increase along that history, and each command is executed by the
-//! build that stamped it.
+//! of one common history. Stamps increase along that history. A replica executes a command only if
+//! it runs the same build of the program as the member that stamped the command.
+//!
+//! A *batch* is a set of requests that one member stamps and multicasts. A replica *delivers* a
+//! batch by making it the next command of its history.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -16,7 +16,7 @@ pub struct Epochs {
     group: Group,
     /// All epochs that have ever been active, by number.
     active: BTreeMap<u64, Epoch>,
-    /// The epochs and replicas for which the replica has acknowledged the cut.
+    /// The (epoch, replica) pairs for which the replica has acknowledged that epoch's cut.
     installed: BTreeSet<(u64, ReplicaId)>,
     /// `spoke` is the last epoch in which each replica sent traffic, and `sealed` is the last epoch
     /// in which it must send no more.

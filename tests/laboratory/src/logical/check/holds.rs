@@ -1,8 +1,9 @@
-//! Holds: a batch is delivered only when all members hold it. A member with a disk acknowledges
-//! only batches that are durable. Within an epoch, no counter in a member's acknowledgements
-//! decreases.
+//! Holds: a batch of requests is delivered (committed) only when all members hold it, that is, have
+//! stored it. A member with a disk acknowledges only batches that are durable. Within an epoch, no
+//! counter in a member's acknowledgements decreases.
 //!
-//! Batches are identified by their random seed, because a stamp that is in no cut may be reused.
+//! Batches are identified by their random seed rather than their stamp: if a batch is not carried
+//! over into a new epoch, its stamp may be reused.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
