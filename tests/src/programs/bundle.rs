@@ -70,7 +70,7 @@ fn make_logical(class: &str, options: &mut ServerOptions) {
         return;
     }
     options.protocol = Replication::Logical;
-    // As many as under `executive`, and at least two. Impossible numbers stay impossible.
+    // Use as many replicas as `executive` would, and at least two. Leave any other count alone.
     if options.replicas == 1 {
         options.replicas = if options.tolerance == 1 { 3 } else { 2 };
     }
