@@ -341,8 +341,8 @@ impl<'a> Lower<'_, 'a> {
     }
 }
 
-/// Returns the type of an integer literal: the first of `int`, `long` and `unsigned long` that can
-/// represent it.
+/// Returns the type of an integer literal: `int` or `long` if the number fits, and otherwise
+/// `unsigned long`. The caller checks the range of the latter.
 fn integer_type(number: i128) -> Type {
     [Type::Int, Type::Long]
         .into_iter()

@@ -1,5 +1,5 @@
 //! The subcommands of `BIN kernel` (`init`, `run`, `join`, `invite`, ...), with which an operator
-//! bootstraps a cluster, changes its hosts and backs it up.
+//! bootstraps a cluster, changes its hosts and backs it up. `BIN` is the program's executable.
 //!
 //! `syntax` defines the command line for clap. This module validates the parsed arguments and
 //! converts them to a [`Command`]. `running` implements the commands that send a request to a
@@ -95,14 +95,15 @@ pub enum Command {
     },
     /// Compact the data folders of a cluster.
     Compact(Box<Contact>),
-    /// Abandon the method that blocks a server.
+    /// Abort the method that blocks a server, and roll back its changes to that server.
     Abandon {
         /// The name, class or id of the server.
         server: String,
         /// The cluster of the server.
         cluster: Box<Contact>,
     },
-    /// Reset `now ()` in the servers where it is frozen.
+    /// Set the time of servers back to the system clock. A server's `now ()` never goes backwards,
+    /// so it stands still after clocks that were ahead have been corrected.
     ResetClock(Box<Contact>),
     /// Roll back an upgrade: drop the data that a newer version of the program has added.
     Rollback(Box<Contact>, Confirmation),

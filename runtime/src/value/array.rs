@@ -84,7 +84,8 @@ impl<T: Value> Array<T> {
 }
 
 impl<T: 'static> Array<Ref<T>> {
-    /// Combines the elements, including nulls, into one reference to several objects.
+    /// Combines the elements, including nulls, into one reference. In CMSL, a reference can denote
+    /// several objects, which `x[i]` selects, much as a C++ pointer can point to an array.
     #[must_use]
     pub fn group(&self) -> Ref<T> {
         Ref::group(self.items.iter().map(|item| item.first().clone()).collect())

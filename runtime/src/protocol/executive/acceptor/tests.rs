@@ -155,7 +155,7 @@ fn early_proposals_are_bounded_in_bytes() {
     assert_eq!(kept, [LogIndex(4), LogIndex(5)]);
 }
 
-/// An early proposal is dropped once its index is committed or its ballot is superseded.
+/// An early proposal is dropped once its ballot is superseded.
 #[test]
 fn obsolete_early_proposal_is_dropped() {
     let mut bench = Harness::new(3);

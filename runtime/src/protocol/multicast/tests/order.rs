@@ -1,4 +1,5 @@
-//! Tests of message delivery and epoch confirmation.
+//! Tests of the order in which messages are delivered, and of the round in which the other members
+//! confirm that an epoch is still current, before a member answers a read.
 
 use super::stamp;
 use crate::protocol::ReplicaId;
