@@ -17,7 +17,7 @@ pub struct Document {
 /// All open documents, by path.
 pub type Documents = BTreeMap<PathBuf, Document>;
 
-/// Converts a URI to a path. A URI that is not a `file:` URI is used verbatim as a pseudo-path.
+/// Converts a URI to a path. One that does not start with `file://` is used verbatim as a path.
 pub fn path(uri: &str) -> PathBuf {
     let Some(rest) = uri.strip_prefix("file://") else {
         return PathBuf::from(uri);

@@ -26,7 +26,7 @@ pub type Handle = Arc<Cell>;
 #[derive(Debug, Clone, Copy)]
 pub struct Server {
     pub(crate) id: ServerId,
-    /// The class number.
+    /// The index of the server's class in the running program's table of classes.
     pub(crate) class: u32,
 }
 

@@ -146,7 +146,7 @@ impl Reader {
                     return timed;
                 }
                 None => {
-                    // A stream of corrupt data must not hold the caller past the deadline either.
+                    // The deadline also applies while data arrives, if most frames so far were corrupt.
                     let has_more =
                         self.read(deadline) && self.facts.corrupted * 2 <= self.facts.frames;
                     if !has_more && self.outside.monotonic() >= deadline {

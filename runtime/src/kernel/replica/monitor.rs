@@ -32,7 +32,7 @@ impl Watched {
         self.calls.clear();
     }
 
-    /// Records the servers that the running method calls in `step`.
+    /// Records the servers that the running method is about to call.
     pub(super) fn calls(&mut self, step: &Step) {
         let calls = step
             .calls

@@ -9,8 +9,8 @@ const PIECE_BYTES: usize = 1 << 20;
 /// Maximum number of concurrent inspections. Each holds a copy of the state.
 const CLIENTS_MAX: usize = 4;
 
-/// A serialised state that is being sent to a client. It is kept until the client has received the
-/// last chunk or disconnects.
+/// A serialised state that is being sent to a client. It is kept until the last chunk has been sent
+/// or the client disconnects.
 pub(super) struct Shown {
     committed: u64,
     hash: [u8; 32],
@@ -23,8 +23,8 @@ pub(super) type SerializeState = Box<dyn FnOnce() -> Shown + Send>;
 
 impl Replica {
     /// Sends the chunk at `offset` of the state at log index `committed`. If that state is no
-    /// longer held, sends the first chunk of the current state instead. While a method runs, the
-    /// response contains no state.
+    /// longer held, sends the first chunk of the current state instead. The response is empty if the
+    /// current state is not available, as while a method runs.
     pub(in crate::kernel) fn show(
         &mut self,
         client: ClientId,

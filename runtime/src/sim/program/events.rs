@@ -1,7 +1,7 @@
 //! The events of a simulated run, which the simulator processes in order of virtual time.
 //!
-//! In these events, `ends` is the id of a client and `link` is one of its connections. `sent`
-//! identifies a message in the *record*, the history that is kept for diagrams and the step
+//! In these events, `ends` is the id of a client and `link` is the client's id for one of its
+//! connections. `sent` identifies a message in the *record*, the history that is kept for diagrams and the step
 //! debugger. It is 0 if the message is not recorded.
 
 use super::faults::ScheduledFault;
@@ -30,8 +30,8 @@ pub(super) enum Event {
     Join { pair: (HostId, HostId) },
     /// A client tries to connect.
     Dial { ends: u64, link: LinkId },
-    /// An event for a client on this connection. `connection` is `None` for events about attempts
-    /// to connect.
+    /// An event for a client's connection `link`. `connection` is the id under which the kernel at
+    /// the other end knows that connection, or `None` for events about attempts to connect.
     Client {
         ends: u64,
         link: LinkId,
@@ -109,6 +109,6 @@ pub(super) enum ForKernel {
         ticket: Ticket,
         step: Step,
     },
-    /// A state was hashed.
+    /// A background task has computed the hash of a replica's state.
     Hashed(Hashed),
 }
