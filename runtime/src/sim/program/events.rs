@@ -1,8 +1,8 @@
 //! The events of a simulated run, which the simulator processes in order of virtual time.
 //!
 //! In these events, `ends` is the id of a client and `link` is the client's id for one of its
-//! connections. `sent` identifies a message in the *record*, the history that is kept for diagrams and the step
-//! debugger. It is 0 if the message is not recorded.
+//! connections. `sent` identifies a message in the *record*, the history that is kept for
+//! diagrams and the step debugger. It is 0 if the message is not recorded.
 
 use super::faults::ScheduledFault;
 use super::scheduler::Actor;
