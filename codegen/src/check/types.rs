@@ -71,7 +71,8 @@ rules! {
     WRONG_RETURN = "E0315" Error "the return statement does not match the function";
 
     /// The target of an assignment, of `++` or `--`, or of a method that modifies a collection must
-    /// be a variable. Here it is a constant, a copy, or the result of a computation.
+    /// be a variable. Constants, the characters of a string, and computed values such as the
+    /// result of a call cannot be changed.
     NOT_ASSIGNABLE = "E0316" Error "the target cannot be changed";
 
     /// The value must be known at compile time, so it can consist only of literals, constants and

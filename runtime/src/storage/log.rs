@@ -315,7 +315,7 @@ fn rewrite_tail(
     Ok((file, bytes.len()))
 }
 
-/// Opens the last segment and truncates it after its valid records. Stale bytes left there could
+/// Opens a segment and truncates it after the records that are kept. Stale bytes left there could
 /// otherwise line up with future records and be accepted as valid.
 fn reopen(
     disk: &mut dyn Disk,

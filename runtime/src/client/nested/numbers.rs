@@ -13,7 +13,8 @@ use crate::protocol::{Journaled, Step};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// A server that has called this many others begins a new session, to keep its journal small.
+/// A server begins a new session once it keeps more than this many request numbers (about one per
+/// server that it has called), to keep its journal small.
 pub(super) const SERVERS_MAX: usize = 4096;
 /// Time after which release 0.2.0 replaced a server's session, in nanoseconds. A replay of methods
 /// that ran under that release must do the same.

@@ -4,11 +4,12 @@
 //! whether it is leader or candidate, and the time since its last contact with a leader. Two
 //! replicas are *connected* if each receives the other's messages.
 //!
-//! A replica campaigns only if it is connected to a quorum, and only if, for a randomised timeout,
-//! neither it nor any reachable peer has had contact with a leader that is itself connected to a
-//! quorum. As a result, one replica with working links to a quorum is enough for progress,
-//! whichever other links are down, and a replica that sees the leader only through its peers does
-//! not disrupt that leader. Safety depends on nothing in this file.
+//! The election timer starts a campaign only on a replica that is connected to a quorum, and only
+//! if, for a randomised timeout, neither that replica nor any reachable peer has had contact with a
+//! leader that is itself connected to a quorum. As a result, one replica with working links to a
+//! quorum is enough for progress, whichever other links are down, and a replica that sees the
+//! leader only through its peers does not disrupt that leader. Safety depends on nothing in this
+//! file.
 //!
 //! The *members* are the replicas in the current configuration of a server's *group*, its set of
 //! replicas. To *campaign* is to start a ballot. `MayLead` is the host's instruction on whether

@@ -25,7 +25,7 @@ use crate::protocol::{LogIndex, Output, ReplicaId};
 pub(super) struct CatchUp {
     /// The time of the last request.
     asked: Option<Time>,
-    /// Number of requests since the last response.
+    /// Number of requests since the last response that extended the log.
     questions: u32,
     /// The highest index that a peer has reported as committed.
     heard: LogIndex,
