@@ -174,7 +174,7 @@ fn known(ty: &syn::Type) -> Option<String> {
             let inner = match known(&reference.elem)?.as_str() {
                 "String" => "str".to_owned(),
                 inner => match inner.strip_prefix("Vec<") {
-                    Some(item) => format!("[{}]", item.trim_end_matches('>')),
+                    Some(item) => format!("[{}]", item.strip_suffix('>')?),
                     None => inner.to_owned(),
                 },
             };
@@ -300,4 +300,17 @@ pub(super) fn text(tokens: &TokenStream) -> String {
     TOGETHER.iter().fold(apart, |text, (apart, together)| {
         text.replace(apart, together)
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::differ;
+    use quote::quote;
+
+    #[test]
+    fn reference_to_nested_vectors_matches_a_slice() {
+        let wanted = quote!(&[Vec<i32>]);
+        assert_eq!(differ(&wanted, &syn::parse_quote!(&Vec<Vec<i32>>)), None);
+        assert!(differ(&wanted, &syn::parse_quote!(&Vec<Vec<i64>>)).is_some());
+    }
 }
