@@ -17,6 +17,7 @@ pub mod stored;
 pub mod types;
 pub mod unsupported;
 
+mod construction;
 mod consts;
 mod deadlock;
 mod effects;
@@ -87,11 +88,17 @@ pub(crate) fn run<'a>(checker: &mut Checker<'a>, files: &'a [ast::File]) -> Vec<
     // In that case no semantic diagnostics are reported.
     let is_unknown = checker.program.types.has_unknown() && !checker.form.is_error_free();
     checker.lower();
+    construction::include_in_first(checker);
     effects::follow(checker);
+    effects::check_replicated(checker);
     consts::check(checker);
-    sharing::check(checker);
-    deadlock::check(checker);
+    let rejected = sharing::check(checker);
     repeatable::check(checker);
+    if construction::include_in_all(checker) {
+        effects::follow(checker);
+    }
+    sharing::warn(checker, &rejected);
+    deadlock::check(checker);
     recursion::mark(checker);
     checker.program.types.settle();
     let mut diagnostics = std::mem::take(&mut checker.diagnostics);

@@ -57,6 +57,26 @@ fn the_table_of_effects_says_what_each_method_may_do() {
     insta::assert_snapshot!(said(EFFECTS, &["--effects"], 0));
 }
 
+/// Otherwise these methods would count as read-only, and a retry would repeat their changes.
+#[test]
+fn initial_values_count_for_every_constructor() {
+    let program = r#"
+server class counter { public: int next () { return ++n; } private: attribute int n; }
+class ticket {
+  public:
+    ticket () { }
+    ticket (int kind) { }
+    attribute int number = find<counter> ("c")->next ();
+}
+server class office { public: int take () { return (new ticket (1))->number; } }
+void main () { }
+"#;
+    let text = said(program, &["--effects", "--message-format", "json"], 0);
+    let take = text.lines().find(|line| line.contains("office::take ()"));
+    let take: serde_json::Value = serde_json::from_str(take.unwrap()).unwrap();
+    assert_eq!(take["read_only"], false);
+}
+
 #[test]
 fn effects_as_json_are_one_object_per_line() {
     let text = said(EFFECTS, &["--effects", "--message-format", "json"], 0);

@@ -67,8 +67,8 @@ fn direct(facts: &Facts) -> Effects {
     effects
 }
 
-/// Computes the effects of all functions, methods and constructors, then checks the rules that
-/// depend on the effects of whole classes.
+/// Computes the effects of all functions, methods and constructors, and marks the classes that call
+/// servers.
 pub(super) fn follow(checker: &mut Checker<'_>) {
     let nodes = Nodes::of(checker);
     let all: Vec<CallTarget> = targets(checker).collect();
@@ -109,7 +109,7 @@ pub(super) fn follow(checker: &mut Checker<'_>) {
             }
         }
     }
-    classes(checker);
+    mark_classes(checker);
 }
 
 pub(super) fn targets(checker: &Checker<'_>) -> impl Iterator<Item = CallTarget> + use<> {
@@ -160,12 +160,8 @@ fn set(program: &mut Program, target: CallTarget, effects: Effects) {
     }
 }
 
-/// Marks the classes that call servers, and rejects two kinds of replicated class:
-///
-/// - A class that holds `extern` objects, because they cannot be copied to other replicas.
-/// - A class that both uses `extern` objects and calls servers. A new leader reruns an interrupted
-///   method that calls servers, and could not reproduce the results that those objects returned.
-fn classes(checker: &mut Checker<'_>) {
+/// Marks the classes that call servers.
+fn mark_classes(checker: &mut Checker<'_>) {
     for id in checker.base_first() {
         let base = checker.program.class(id).base;
         let calls = base.is_some_and(|base| checker.program.class(base).calls_servers)
@@ -174,6 +170,14 @@ fn classes(checker: &mut Checker<'_>) {
             class.calls_servers = calls;
         }
     }
+}
+
+/// Rejects two kinds of replicated class:
+///
+/// - A class that holds `extern` objects, because they cannot be copied to other replicas.
+/// - A class that both uses `extern` objects and calls servers. A new leader reruns an interrupted
+///   method that calls servers, and could not reproduce the results that those objects returned.
+pub(super) fn check_replicated(checker: &mut Checker<'_>) {
     // Classes with `protocol logical` are skipped, because the `repeatable` module applies stricter
     // rules to them.
     let replicated = checker.replicated.clone().into_iter();

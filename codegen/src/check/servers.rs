@@ -168,6 +168,14 @@ rules! {
     ///
     /// This warning is reported once per class.
     LOGICAL_OUTPUT = "W0510" Warning "every replica prints";
+
+    /// A server class may use a global variable indirectly: through a method that overrides the one
+    /// it calls, or through the initial values or invariants of an object that it creates. Servers
+    /// share no variables with each other or with their clients, so the server cannot see the value
+    /// that `main` sees. The use may raise an exception.
+    ///
+    /// Make the variable an attribute, pass it as an argument, or declare it `const`.
+    MAY_SHARE_STATE = "W0511" Warning "a server class may use a shared variable";
 }
 
 /// Returns the error for two expressions in one `hosts` list that refer to the same host.

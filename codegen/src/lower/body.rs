@@ -192,10 +192,7 @@ impl<'a> Checker<'a> {
             constructor.base_call = base_call;
         }
         if let Some(slot) = self.constructor_facts.get_mut(id.index()) {
-            let attributes = std::mem::replace(slot, facts);
-            slot.effects = slot.effects.union(attributes.effects);
-            slot.globals.extend(attributes.globals);
-            slot.calls.extend(attributes.calls);
+            *slot = facts;
         }
     }
 

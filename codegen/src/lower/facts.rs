@@ -80,6 +80,13 @@ pub(crate) struct Facts {
 }
 
 impl Facts {
+    /// Adds the effects, the calls and the uses of global variables of `other`.
+    pub fn include(&mut self, other: &Facts) {
+        self.effects = self.effects.union(other.effects);
+        self.calls.extend(&other.calls);
+        self.globals.extend(&other.globals);
+    }
+
     /// Replaces every `Receiver::Local` with `Fresh` if the local only ever refers to objects
     /// created by the body, and with `Other` otherwise.
     pub fn settle(&mut self, fresh: &[bool]) {

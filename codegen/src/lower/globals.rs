@@ -204,18 +204,10 @@ impl<'a> Checker<'a> {
     }
 
     /// Records the calls and effects (`facts`) of a class's initial values or invariants.
-    /// Constructors evaluate this code, so the facts are also added to the first constructor.
     pub fn add_class_facts(&mut self, class: crate::ir::ClassId, part: ClassPart, facts: Facts) {
         let of_part = self.class_facts.entry((class, part)).or_default();
-        of_part.calls.extend(&facts.calls);
+        of_part.include(&facts);
+        of_part.writes.extend(facts.writes);
         of_part.varying.extend(facts.varying);
-        let Some(&first) = self.program.class(class).constructors.first() else {
-            return;
-        };
-        if let Some(all) = self.constructor_facts.get_mut(first.index()) {
-            all.effects = all.effects.union(facts.effects);
-            all.globals.extend(facts.globals);
-            all.calls.extend(facts.calls);
-        }
     }
 }
