@@ -127,3 +127,35 @@ fn an_invalid_backup_is_rejected_and_leaves_no_files() {
         assert!(!data.exists());
     }
 }
+
+#[test]
+fn a_server_that_is_deleted_during_a_backup_is_left_out() {
+    let (mut cluster, mut client, kept) = with_ledger();
+    append(&mut client, kept, 1);
+    let deleted = client.create(&ledger(1)).unwrap()[0];
+    // Without its only host, the server cannot be copied, so the backup waits for it.
+    let lost = cluster.leader(deleted);
+    cluster.kill(lost);
+    let folder = tempfile::tempdir().unwrap();
+    let (file, data) = (folder.path().join("backup"), cluster.data((lost + 1) % 3));
+    let made = std::thread::scope(|scope| {
+        let making = scope.spawn(|| backup(&file, &["--data", data.to_str().unwrap()]));
+        until("the backup to have listed the servers", || {
+            file.with_extension("new").exists().then_some(())
+        });
+        client.delete(&[deleted]).unwrap();
+        making.join().unwrap()
+    });
+    assert!(
+        said(&made).starts_with("backed up 1 server to "),
+        "{}",
+        said(&made)
+    );
+    drop(cluster);
+
+    let (data, address) = (folder.path().join("a"), free_addresses(1)[0]);
+    let restored = restore(&file, &data, address);
+    assert!(restored.status.success(), "{}", said(&restored));
+    let _host = start_host(&["run"], &data, address);
+    assert_eq!(all(&mut self::client(&[address]), kept), [1]);
+}

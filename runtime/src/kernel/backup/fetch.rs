@@ -24,6 +24,8 @@ const NAME: &str = "backup";
 const PATIENCE: Duration = Duration::from_secs(60);
 /// Polling interval while no chunk is available.
 const AGAIN: Duration = Duration::from_millis(50);
+/// Interval between checks that a server without a leader still exists.
+const CHECK_EVERY: Duration = Duration::from_secs(1);
 
 /// Writes the servers of a cluster to a file. Each of `names` selects servers by name or, failing
 /// that, by class. An empty list selects all servers. Returns a summary line.
@@ -36,14 +38,7 @@ pub fn backup(
     names: &[String],
 ) -> Result<String, Failed> {
     let mut hosts = Hosts::find(&cluster.addresses, cluster.access())?;
-    let mut directory = Vec::new();
-    let keep = |bytes: &[u8]| {
-        directory.extend_from_slice(bytes);
-        Ok(())
-    };
-    if !hosts.copy(ServerId::DIRECTORY, |_| Ok(()), keep)? {
-        return Err(Failed::new("the cluster has no directory"));
-    }
+    let directory = hosts.directory()?;
     let servers = chosen(&directory, names)?;
     let mut file = BackupWriter::create(path, hosts.cluster, program.name)?;
     file.begin(ServerId::DIRECTORY, directory.len() as u64)?;
@@ -66,11 +61,16 @@ pub fn backup(
     ))
 }
 
-/// Returns the servers that `names` selects. In-memory servers are never backed up.
-fn chosen(directory: &[u8], names: &[String]) -> Result<Vec<Arc<Entry>>, Failed> {
+/// Decodes a snapshot of the directory.
+fn catalogue(directory: &[u8]) -> Result<Catalogue, Failed> {
     let damaged = |error| Failed::new(format_args!("cannot read the directory: {error}"));
     let directory = Backup::read(&directory.to_vec().into()).map_err(damaged)?;
-    let catalogue = Catalogue::from_bytes(directory.state()).map_err(damaged)?;
+    Catalogue::from_bytes(directory.state()).map_err(damaged)
+}
+
+/// Returns the servers that `names` selects. In-memory servers are never backed up.
+fn chosen(directory: &[u8], names: &[String]) -> Result<Vec<Arc<Entry>>, Failed> {
+    let catalogue = catalogue(directory)?;
     let all: Vec<&Arc<Entry>> = catalogue.entries().filter(|entry| entry.durable).collect();
     if names.is_empty() {
         return Ok(all.into_iter().map(Arc::clone).collect());
@@ -112,8 +112,19 @@ impl Hosts {
         })
     }
 
+    /// Downloads a current snapshot of the directory.
+    fn directory(&mut self) -> Result<Vec<u8>, Failed> {
+        let mut directory = Vec::new();
+        let keep = |bytes: &[u8]| {
+            directory.extend_from_slice(bytes);
+            Ok(())
+        };
+        self.copy(ServerId::DIRECTORY, |_| Ok(()), keep)?;
+        Ok(directory)
+    }
+
     /// Downloads a server's snapshot from its leader. Passes the total length to `begin`, and then
-    /// each chunk to `append`. Every failure is an error, so the result is never `Ok(false)`.
+    /// each chunk to `append`. Returns false, without calling either, if the server has been deleted.
     fn copy(
         &mut self,
         server: ServerId,
@@ -122,14 +133,20 @@ impl Hosts {
     ) -> Result<bool, Failed> {
         let mut last = Instant::now();
         let (mut number, mut offset) = (0, 0);
-        let mut turn = 0;
+        let (mut turn, mut checked) = (0, last);
         while last.elapsed() < PATIENCE {
             let Some(piece) = self.ask(server, number, offset) else {
                 if offset > 0 {
                     let why = format_args!(
-                        "the host that leads {server} failed during the backup; try again"
+                        "{server} lost its leader or was deleted during the backup; try again"
                     );
                     return Err(Failed::new(why));
+                }
+                if server != ServerId::DIRECTORY && checked.elapsed() > CHECK_EVERY {
+                    if catalogue(&self.directory()?)?.entry(server).is_none() {
+                        return Ok(false);
+                    }
+                    checked = Instant::now();
                 }
                 (number, turn) = (0, turn + 1);
                 self.turn_to(turn);
