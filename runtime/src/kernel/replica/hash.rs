@@ -92,6 +92,19 @@ impl Hashes {
     pub(super) fn forget(&mut self) {
         (self.last, self.is_stale) = (None, self.is_hashing);
     }
+
+    /// Records a finished hash. Returns whether it is due for comparison.
+    fn record(&mut self, hashed: &Hashed) -> bool {
+        let Hashed {
+            committed, digest, ..
+        } = hashed;
+        let is_stale = std::mem::take(&mut self.is_stale);
+        self.last = (!is_stale).then_some((*committed, digest.hash));
+        self.is_hashing = false;
+        let rounds = (digest.bytes / HASH_BUDGET_BYTES + 1).next_power_of_two();
+        self.every = COMPARED_EVERY.saturating_mul(rounds);
+        !is_stale && committed.is_multiple_of(COMPARED_EVERY)
+    }
 }
 
 impl Replica {
@@ -136,15 +149,7 @@ impl Replica {
 
     /// Records a finished hash. Returns whether to send it to the other replicas.
     pub(in crate::kernel) fn hashed(&mut self, hashed: &Hashed) -> bool {
-        let Hashed {
-            committed, digest, ..
-        } = hashed;
-        let is_stale = std::mem::take(&mut self.hashes.is_stale);
-        self.hashes.last = (!is_stale).then_some((*committed, digest.hash));
-        self.hashes.is_hashing = false;
-        let rounds = (digest.bytes / HASH_BUDGET_BYTES + 1).next_power_of_two();
-        self.hashes.every = COMPARED_EVERY.saturating_mul(rounds);
-        committed.is_multiple_of(COMPARED_EVERY) && self.entry.hosts.len() > 1
+        self.hashes.record(hashed) && self.entry.hosts.len() > 1
     }
 
     /// Returns the hash of the committed state, computing it synchronously unless it is cached or
@@ -157,5 +162,26 @@ impl Replica {
         let hash = self.service.as_ref()?.hash();
         self.hashes.last = Some((self.committed, hash));
         Some(hash)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn hash_of_a_replaced_state_is_not_compared() {
+        let hashed = Hashed {
+            server: ServerId(1),
+            committed: COMPARED_EVERY,
+            digest: Digest::default(),
+        };
+        let mut hashes = Hashes {
+            is_hashing: true,
+            ..Hashes::default()
+        };
+        hashes.forget();
+        assert!(!hashes.record(&hashed));
+        assert!(hashes.record(&hashed));
     }
 }
