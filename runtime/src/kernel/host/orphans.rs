@@ -67,6 +67,16 @@ impl Presence {
             .filter(|entry| entry.owner.as_ref().is_some_and(gone));
         orphans.map(|entry| entry.id).collect()
     }
+
+    /// Restarts the timeouts that have expired, so that the request to delete the orphans is not
+    /// repeated while it commits.
+    fn postpone(&mut self, patience: Duration, now: Time) {
+        let expired = self
+            .seen
+            .values_mut()
+            .filter(|at| now.since(**at) > patience);
+        expired.for_each(|at| *at = (*at).max(now - HEARTBEAT));
+    }
 }
 
 impl Host {
@@ -96,11 +106,7 @@ impl Host {
         if orphans.is_empty() || !self.leads(ServerId::DIRECTORY) {
             return Ok(());
         }
-        // Restart the timeouts, so that the request is not repeated while the deletion commits.
-        self.presence
-            .seen
-            .values_mut()
-            .for_each(|at| *at = (*at).max(now - HEARTBEAT));
+        self.presence.postpone(self.options.orphan_after, now);
         let call = DirectoryCall::Delete(orphans).to_bytes();
         self.ask_directory(call, now, effects)
     }
@@ -165,6 +171,15 @@ mod tests {
         assert_eq!(look(&mut presence, &[7], &[8], (900, 1500)), [4]);
         assert_eq!(look(&mut presence, &[], &[8], (1500, 2200)), [4]);
         assert_eq!(look(&mut presence, &[], &[8], (2200, 3000)), [2, 4]);
+    }
+
+    #[test]
+    fn deleting_one_orphan_does_not_delay_the_next() {
+        let mut presence = Presence::default();
+        assert_eq!(look(&mut presence, &[7], &[8], (0, 500)), [0_u64; 0]);
+        assert_eq!(look(&mut presence, &[7], &[], (500, 1200)), [4]);
+        presence.postpone(TIMEOUT, Time::ZERO + Duration::from_millis(1150));
+        assert_eq!(look(&mut presence, &[7], &[], (1200, 1700)), [3]);
     }
 
     #[test]
