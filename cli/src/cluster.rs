@@ -79,6 +79,7 @@ pub struct Cluster {
 impl Cluster {
     /// Starts the kernels and waits until all of them are ready.
     pub fn start(setup: Setup<'_>) -> Result<Self, Failure> {
+        let is_temporary = setup.data.is_none();
         let end_within = match setup.data {
             Some(_) => END_WITH_DATA_WITHIN,
             None => END_WITHIN,
@@ -104,6 +105,9 @@ impl Cluster {
             .zip(&addresses)
             .map(|(name, address)| Host::new(name, *address, &peers.join(","), folder.path()));
         let mut hosts: Vec<Host> = hosts.collect();
+        if is_temporary {
+            hosts.iter_mut().for_each(Host::set_temporary);
+        }
         if let Some(schema) = &setup.written_by {
             let file = folder.path().join(WRITTEN_BY);
             cache::write(&file, &schema.text())?;

@@ -71,3 +71,38 @@ fn each_host_may_crash_while_a_method_calls_another_server() {
     assert_eq!(outcome.stdout, "100 true true\n", "{}", outcome.stderr);
     assert_eq!(outcome.stderr.matches("\nkilled: ").count(), 3);
 }
+
+/// `main` exits while a server is in a method that calls another server and never returns.
+const ENDLESS: &str = r#"
+server class counter {
+  public:
+    int next () { return ++n; }
+    int value () const { return n; }
+  private:
+    attribute int n;
+}
+
+server class worker {
+  public:
+    void run (counter c) { while (true) { c->next (); sleep (0.01); } }
+}
+
+void main () {
+    counter c = server counter name ("c");
+    worker w = server worker name ("w");
+    future<void> running = invoke w->run (c);
+    while (c->value () == 0) { sleep (0.01); }
+}
+"#;
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn hosts_with_temporary_data_do_not_wait_for_a_running_method() {
+    let folder = tempfile::tempdir().unwrap();
+    fs::write(folder.path().join("endless.cmsl"), ENDLESS).unwrap();
+    let outcome = Cmsl::new(["run", "endless.cmsl"])
+        .current_dir(&folder)
+        .run()
+        .expect_status(0);
+    assert!(!outcome.stderr.contains("killed: "), "{}", outcome.stderr);
+}

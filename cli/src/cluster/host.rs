@@ -22,6 +22,8 @@ pub struct Host {
     data: PathBuf,
     log: PathBuf,
     written_by: Option<PathBuf>,
+    /// Whether no later run will use the data.
+    is_temporary: bool,
     child: Option<Child>,
 }
 
@@ -35,8 +37,15 @@ impl Host {
             data: folder.join(name),
             log: folder.join(format!("{name}.log")),
             written_by: None,
+            is_temporary: false,
             child: None,
         }
+    }
+
+    /// Declares that no later run will use the data, so that the kernel stops without waiting for
+    /// running methods.
+    pub fn set_temporary(&mut self) {
+        self.is_temporary = true;
     }
 
     /// Whether the host's data comes from release 0.1.0, which did not record the layout of its
@@ -90,6 +99,7 @@ impl Host {
             .arg("--data")
             .arg(&self.data)
             .arg("--with-parent")
+            .args(self.is_temporary.then_some("--temporary"))
             .args(written_by)
             .stdin(Stdio::piped())
             .stdout(log)

@@ -315,6 +315,7 @@ fn first_host(matches: &ArgMatches) -> Result<KernelOptions, String> {
         written_by: None,
         main: is_set(matches, "main").then(|| values(matches, "ARGUMENTS")),
         with_parent: is_set(matches, "with-parent"),
+        is_temporary: false,
         watching: Watching::parse(value(matches, "log"), value(matches, "metrics"))?,
     })
 }
@@ -414,6 +415,7 @@ fn host(
         written_by: None,
         main: is_set(matches, "main").then(|| values(matches, "ARGUMENTS")),
         with_parent: is_set(matches, "with-parent"),
+        is_temporary: false,
         watching: Watching::parse(value(matches, "log"), value(matches, "metrics"))?,
     })
 }

@@ -50,6 +50,9 @@ pub struct KernelOptions {
     pub main: Option<Vec<String>>,
     /// Whether to stop when standard input closes.
     pub with_parent: bool,
+    /// Whether the host's data is discarded when it stops. It then has no reason to let running
+    /// methods finish.
+    pub is_temporary: bool,
     /// The logging and metrics settings.
     pub watching: Watching,
 }
@@ -109,6 +112,7 @@ impl KernelOptions {
             written_by,
             main: None,
             with_parent: is_set(matches, "with-parent"),
+            is_temporary: is_set(matches, "temporary") || is_set(matches, "volatile"),
             watching: Watching::parse(value(matches, "log"), value(matches, "metrics"))?,
         };
         Ok(options.with_known_keys())

@@ -43,7 +43,6 @@ pub(super) fn kernel() -> Command {
     let kernel = command("kernel", about, &forms)
         .args_conflicts_with_subcommands(true)
         .subcommand_negates_reqs(true)
-        .disable_help_subcommand(true)
         .arg(option("name", "NAME", "The name of this host").required(true))
         .arg(listen().required(true))
         .arg(option("peers", "NAME=ADDRESS,…", peers))
@@ -52,6 +51,10 @@ pub(super) fn kernel() -> Command {
         .arg(switch(
             "volatile",
             "Store nothing on disk. Only for a host that runs alone",
+        ))
+        .arg(switch(
+            "temporary",
+            "The data will not be used again, so do not wait for running\nmethods when stopping",
         ))
         .args(monitoring())
         .arg(with_parent())

@@ -37,6 +37,7 @@ fn each_subcommand_has_its_own_help() {
         let name = command.get_name();
         let text = help(&format!("{name} --help"));
         assert_eq!(text, help(&format!("{name} -h")));
+        assert_eq!(text, help(&format!("help {name}")));
         assert!(
             text.contains(&format!("Usage: BIN kernel {name} ")),
             "{text}"

@@ -32,7 +32,9 @@ pub fn run(program: &'static Program, options: &KernelOptions) -> Result<(), Sta
     let (runtime, running) = launched.inspect_err(|_| logger::flush())?;
     output::print_for_host(format_args!("listening {}\n", running.listening.address()));
     runtime.block_on(shutdown_requested(options.with_parent));
-    drain(&running.driver);
+    if !options.is_temporary {
+        drain(&running.driver);
+    }
     rest(&running.driver);
     finish_folder_writes(&running.driver);
     drop(running);
