@@ -11,9 +11,8 @@ use toml::{Spanned, Table, Value};
 /// The name of the settings file.
 pub const MANIFEST: &str = "cmsl.toml";
 
-/// The maximum number of hosts in a cluster. Each has a replica of the directory, and a server has
-/// at most this many replicas.
-pub const HOSTS_MAX: u16 = 63;
+/// The maximum number of hosts that `cmsl run` starts on one machine.
+pub const HOSTS_MAX: u16 = 64;
 
 const KEYS: [&str; 7] = [
     "name",
@@ -239,7 +238,7 @@ mod tests {
             ("hosts = 3", "`main` is missing"),
             (
                 "main = 'm'\n\nhosts = 0",
-                "/p/cmsl.toml:3: `hosts` must be a number from 1 to 63",
+                "/p/cmsl.toml:3: `hosts` must be a number from 1 to 64",
             ),
             ("main = 3", "/p/cmsl.toml:1: `main` must be a string"),
             ("main = 'm'\nextern = ['a.rs']", "`extern` must be a string"),

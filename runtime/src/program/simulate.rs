@@ -108,8 +108,8 @@ fn sim_options(matches: &ArgMatches) -> Result<SimOptions, String> {
         outside: Recordings::new(),
         next: None,
     };
-    if !(1..=63).contains(&options.hosts) {
-        return Err("--hosts must be from 1 to 63".to_owned());
+    if !(1..=64).contains(&options.hosts) {
+        return Err("--hosts must be from 1 to 64".to_owned());
     }
     for outside in values(matches, "outside") {
         let (address, bytes) = recording(&outside)?;
