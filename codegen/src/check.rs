@@ -90,6 +90,9 @@ pub(crate) fn run<'a>(checker: &mut Checker<'a>, files: &'a [ast::File]) -> Vec<
     checker.lower();
     construction::include_in_first(checker);
     effects::follow(checker);
+    for method in &mut checker.program.methods {
+        method.checks_invariants = method.is_public && method.effects.writes_state();
+    }
     effects::check_replicated(checker);
     consts::check(checker);
     let rejected = sharing::check(checker);

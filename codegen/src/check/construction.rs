@@ -2,9 +2,10 @@
 //! constructor evaluates them.
 //!
 //! This takes two steps. Releases up to 0.2.0 considered only the first constructor of a class, and
-//! a program that they accepted must still compile. The checks that report errors therefore run
-//! after [`include_in_first`]. Warnings, the optimiser and the generated code use the complete
-//! facts, after [`include_in_all`].
+//! a program that they accepted must still compile and pass its contracts. The passes that can
+//! report errors, and the choice of the methods that check invariants, therefore use the facts as
+//! they are after [`include_in_first`]. Everything else uses the complete facts, after
+//! [`include_in_all`].
 
 use crate::resolve::Checker;
 

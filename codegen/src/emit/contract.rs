@@ -96,7 +96,7 @@ pub(super) fn method_code(
     method: &Method,
 ) -> TokenStream {
     let pre = conditions(body, &method.pre, "precondition", &of_class(class));
-    let invariants = if method.is_public && method.effects.writes_state() {
+    let invariants = if method.checks_invariants {
         invariants_of_object(body, class, method)
     } else {
         TokenStream::new()

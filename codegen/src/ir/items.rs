@@ -270,6 +270,8 @@ pub struct Method {
     pub overrides: Option<MethodId>,
     /// Whether a subclass overrides the method, so that calls need dynamic dispatch.
     pub is_overridden: bool,
+    /// Whether the object's invariants are checked when the method returns.
+    pub checks_invariants: bool,
     /// Preconditions. They can use `this` and the parameters.
     pub pre: Vec<Condition>,
     /// Postconditions. They can use `this` and the final values of the parameters.

@@ -169,6 +169,7 @@ impl<'a> Checker<'a> {
             is_const: function.constant.is_some(),
             overrides: None,
             is_overridden: false,
+            checks_invariants: false,
             pre: Vec::new(),
             post: Vec::new(),
             effects: Effects::default(),

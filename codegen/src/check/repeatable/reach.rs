@@ -197,7 +197,7 @@ impl<'c, 'a> Graph<'c, 'a> {
             }
             Node::Body(CallTarget::Method(id)) => {
                 let method = program.method(id);
-                if !method.is_public || !method.effects.writes_state() {
+                if !method.checks_invariants {
                     return Vec::new();
                 }
                 let related = program
