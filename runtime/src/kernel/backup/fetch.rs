@@ -38,7 +38,8 @@ pub fn backup(
     names: &[String],
 ) -> Result<String, Failed> {
     let mut hosts = Hosts::find(&cluster.addresses, cluster.access())?;
-    let directory = hosts.directory()?;
+    let (listed_at, directory) = hosts.directory()?;
+    hosts.listed_at = listed_at;
     let servers = chosen(&directory, names)?;
     let mut file = BackupWriter::create(path, hosts.cluster, program.name)?;
     file.begin(ServerId::DIRECTORY, directory.len() as u64)?;
@@ -46,12 +47,17 @@ pub fn backup(
     let mut copied = 0;
     for server in &servers {
         let file = std::cell::RefCell::new(&mut file);
-        let is_there = hosts.copy(
+        let index = hosts.copy(
             server.id,
             |total| file.borrow_mut().begin(server.id, total),
             |bytes| file.borrow_mut().append(bytes),
         )?;
-        copied += usize::from(is_there);
+        copied += usize::from(index.is_some());
+    }
+    if copied == 0 && !names.is_empty() {
+        return Err(Failed::new(
+            "the selected servers were deleted during the backup",
+        ));
     }
     file.finish()?;
     Ok(format!(
@@ -98,6 +104,8 @@ struct Hosts {
     access: Access,
     hosts: Vec<HostInfo>,
     link: Option<(HostId, Link)>,
+    /// The log index of the first snapshot of the directory, which determines the servers to copy.
+    listed_at: u64,
 }
 
 impl Hosts {
@@ -109,28 +117,37 @@ impl Hosts {
             access,
             hosts,
             link: Some((me, link)),
+            listed_at: 0,
         })
     }
 
-    /// Downloads a current snapshot of the directory.
-    fn directory(&mut self) -> Result<Vec<u8>, Failed> {
+    /// Downloads a current snapshot of the directory. Returns its log index and its bytes.
+    fn directory(&mut self) -> Result<(u64, Vec<u8>), Failed> {
         let mut directory = Vec::new();
         let keep = |bytes: &[u8]| {
             directory.extend_from_slice(bytes);
             Ok(())
         };
-        self.copy(ServerId::DIRECTORY, |_| Ok(()), keep)?;
-        Ok(directory)
+        let index = self.copy(ServerId::DIRECTORY, |_| Ok(()), keep)?;
+        Ok((index.unwrap_or(0), directory))
+    }
+
+    /// Whether a server was deleted after `listed_at`. A new leader of the directory may briefly
+    /// serve an older snapshot, which proves nothing.
+    fn is_deleted(&mut self, server: ServerId) -> Result<bool, Failed> {
+        let (index, directory) = self.directory()?;
+        Ok(index > self.listed_at && catalogue(&directory)?.entry(server).is_none())
     }
 
     /// Downloads a server's snapshot from its leader. Passes the total length to `begin`, and then
-    /// each chunk to `append`. Returns false, without calling either, if the server has been deleted.
+    /// each chunk to `append`. Returns the snapshot's log index, or `None`, without calling either
+    /// function, if the server has been deleted.
     fn copy(
         &mut self,
         server: ServerId,
         mut begin: impl FnMut(u64) -> Result<(), Failed>,
         mut append: impl FnMut(&[u8]) -> Result<(), Failed>,
-    ) -> Result<bool, Failed> {
+    ) -> Result<Option<u64>, Failed> {
         let mut last = Instant::now();
         let (mut number, mut offset) = (0, 0);
         let (mut turn, mut checked) = (0, last);
@@ -143,8 +160,8 @@ impl Hosts {
                     return Err(Failed::new(why));
                 }
                 if server != ServerId::DIRECTORY && checked.elapsed() > CHECK_EVERY {
-                    if catalogue(&self.directory()?)?.entry(server).is_none() {
-                        return Ok(false);
+                    if self.is_deleted(server)? {
+                        return Ok(None);
                     }
                     checked = Instant::now();
                 }
@@ -171,7 +188,7 @@ impl Hosts {
             last = Instant::now();
             offset += piece.piece.len() as u64;
             if offset >= piece.total {
-                return Ok(true);
+                return Ok(Some(number));
             }
         }
         Err(Failed::new(format_args!(
