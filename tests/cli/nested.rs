@@ -72,7 +72,7 @@ fn each_host_may_crash_while_a_method_calls_another_server() {
     assert_eq!(outcome.stderr.matches("\nkilled: ").count(), 3);
 }
 
-/// `main` exits while a server is in a method that calls another server and never returns.
+/// `main` exits while a server of each protocol is in an endless method that calls another server.
 const ENDLESS: &str = r#"
 server class counter {
   public:
@@ -90,8 +90,11 @@ server class worker {
 void main () {
     counter c = server counter name ("c");
     worker w = server worker name ("w");
-    future<void> running = invoke w->run (c);
-    while (c->value () == 0) { sleep (0.01); }
+    counter d = server counter name ("d");
+    worker l = server worker tolerance (1) model crash protocol logical name ("l");
+    future<void> first = invoke w->run (c);
+    future<void> second = invoke l->run (d);
+    while (c->value () == 0 || d->value () == 0) { sleep (0.01); }
 }
 "#;
 

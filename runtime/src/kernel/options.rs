@@ -51,7 +51,7 @@ pub struct KernelOptions {
     /// Whether to stop when standard input closes.
     pub with_parent: bool,
     /// Whether the host's data is discarded when it stops. It then has no reason to let running
-    /// methods finish.
+    /// methods finish, or to save snapshots.
     pub is_temporary: bool,
     /// The logging and metrics settings.
     pub watching: Watching,

@@ -79,7 +79,15 @@ impl Local {
             let data = folder.join(name).to_string_lossy().into_owned();
             let listen = address.to_string();
             let arguments = [
-                "--name", name, "--listen", &listen, "--peers", &peers, "--data", &data,
+                "--name",
+                name,
+                "--listen",
+                &listen,
+                "--peers",
+                &peers,
+                "--data",
+                &data,
+                "--temporary",
             ];
             local
                 .hosts

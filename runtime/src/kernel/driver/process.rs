@@ -34,8 +34,8 @@ pub fn run(program: &'static Program, options: &KernelOptions) -> Result<(), Sta
     runtime.block_on(shutdown_requested(options.with_parent));
     if !options.is_temporary {
         drain(&running.driver);
+        rest(&running.driver);
     }
-    rest(&running.driver);
     finish_folder_writes(&running.driver);
     drop(running);
     // A method that never returns must not keep the process alive.
