@@ -46,7 +46,7 @@ fn main() -> ExitCode {
 fn run(names: &[String]) -> Result<String, String> {
     let bundles = chosen(names)?;
     let count: usize = bundles.iter().map(|bundle| bundle.cases.len()).sum();
-    eprintln!("building; the first build takes about a minute");
+    eprintln!("building; the first build takes a few minutes");
     same_command();
     programs::try_build("programs-chosen", &bundles)?;
     let report: String = bundles
