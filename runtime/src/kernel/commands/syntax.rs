@@ -215,7 +215,7 @@ fn status() -> Command {
 }
 
 fn backup() -> Command {
-    let about = "Write the state of all servers to a file, while the cluster runs";
+    let about = "Write all durable servers to a file, while the cluster runs";
     let form = "BIN kernel backup FILE (--data FOLDER | --cluster CLUSTER) [--servers NAME,…]";
     let servers = "Back up only these servers, given by name or else by class";
     cluster_command("backup", about, form)
@@ -254,7 +254,7 @@ fn maintenance() -> [Command; 4] {
     );
     let reset_clock = cluster_command(
         "reset-clock",
-        "Make now () follow the system clock again in servers where it is frozen",
+        "Set the time of servers back to the clock, after clocks were wrongly ahead",
         "BIN kernel reset-clock (--data FOLDER | --cluster CLUSTER)",
     );
     let rollback = cluster_command(
