@@ -8,10 +8,12 @@ use std::fmt::Write as _;
 use std::path::PathBuf;
 
 /// Programs that are skipped because their output depends on unspecified details: the wording of
-/// messages, or the number of hosts.
-const SKIPPED_PROGRAMS: [&str; 5] = [
+/// messages, the number of hosts, or whether a method that does not change its object checks the
+/// invariants. The interpreter checks them after every public method.
+const SKIPPED_PROGRAMS: [&str; 6] = [
     "classes",
     "collections",
+    "invariants_and_initial_values",
     "predefined_errors",
     "text",
     "too_few_hosts",
