@@ -32,7 +32,10 @@ const RUNTIME: [(&str, &[&str]); 9] = [
     ("clock", &["clock"]),
     ("wire", &["wire"]),
     ("identity", &["identity", "wire"]),
-    ("protocol", &["protocol", "clock", "wire", "identity"]),
+    (
+        "protocol",
+        &["protocol", "clock", "wire", "identity", "random"],
+    ),
     ("thread", &["thread"]),
     (
         "storage",

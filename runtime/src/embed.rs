@@ -83,7 +83,8 @@ macro_rules! testing_module {
     () => {};
 }
 
-use crate::program::{Program, run};
+use crate::object::Program;
+use crate::program::run;
 
 /// Runs this process as the program's executable if its first argument is `kernel` (to run or
 /// manage a host) or `inspect` (to examine replicas), and never returns in that case. Otherwise

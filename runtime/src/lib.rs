@@ -49,6 +49,9 @@ pub mod program;
 #[cfg(feature = "host")]
 #[doc(hidden)]
 pub mod protocol;
+#[cfg(feature = "host")]
+#[doc(hidden)]
+pub mod random;
 #[doc(hidden)]
 pub mod schema;
 #[doc(hidden)]

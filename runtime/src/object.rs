@@ -39,6 +39,7 @@ mod host;
 mod ids;
 mod main;
 mod parameters;
+mod program;
 mod reference;
 mod refusal;
 mod relation;
@@ -73,6 +74,7 @@ pub use main::{
     Flow, assertion, attempt, invariant, postcondition, precondition, run_main, several,
 };
 pub(crate) use parameters::append_names;
+pub use program::{Program, ServerClass, Start};
 pub use reference::{Identity, Item, Ref};
 pub(crate) use refusal::{
     arguments_too_large, checked_arguments, effects_too_large, encode_refusal, method_name,
@@ -95,7 +97,7 @@ use crate::client::Connector;
 use crate::identity::{HostId, ServerId};
 use crate::limits::CallLimits;
 use crate::message::Digest;
-use crate::program::ServerClass;
+
 use crate::protocol::executive::Config;
 use std::fmt;
 

@@ -13,8 +13,8 @@ pub use crate::object::{
     invariant, invoke, or_timeout, postcondition, precondition, print, println, result, run_main,
     several, sleep, start_server, throw, within_depth,
 };
+pub use crate::object::{Program, ServerClass, Start};
 pub use crate::outside::Outside;
-pub use crate::program::{Program, ServerClass, Start};
 pub use crate::value::{
     Array, Bag, BagEdit, Date, Enumeration, Error, Interval, List, ListEdit, Map, MapEdit, Set,
     SetEdit, Text, Time, Timestamp, Value, cast, each, int, math, show,

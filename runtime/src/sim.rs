@@ -1,3 +1,369 @@
-//! The simulator for whole programs, which `cmsl sim` runs.
+//! Deterministic simulation of a whole program: `main`, the methods of its servers, the kernels of
+//! all hosts, the network and the disks. A run uses virtual time and is determined by one seed.
+//!
+//! The program is the same as in production. The simulator replaces only the environment of its
+//! threads ([`crate::world`]). One thread, the *director*, processes the event queue and runs the
+//! kernels. Only one thread runs at a time, and the events decide which, so nothing depends on the
+//! operating system's scheduler.
+//!
+//! A run can keep a *record* of its recent messages and commits. The record feeds the step debugger
+//! and the *picture*, an SVG diagram of the run's last seconds.
 
-pub mod program;
+mod agreement;
+mod beyond;
+mod directed;
+mod drives;
+mod events;
+mod fault_injection;
+mod faults;
+mod files;
+mod kernel;
+mod links;
+mod network;
+mod picture;
+mod record;
+mod report;
+mod run;
+mod scheduler;
+mod shared;
+mod sockets;
+mod steps;
+mod world;
+
+pub(crate) use directed::Directed;
+use fault_injection::DiskLoss;
+pub use fault_injection::{InjectedFault, effects};
+pub use faults::{Fault, Kind, ScheduledFault};
+pub use report::Report;
+pub use run::run;
+pub use sockets::Recordings;
+pub use steps::{Moment, Steps};
+
+use crate::client::LinkEvent;
+use crate::clock::Time;
+use crate::identity::{HostId, ServerId};
+use crate::kernel::replica::ClientId;
+use crate::object::Program;
+use crate::random::Random;
+use beyond::Progress;
+use events::{Event, ForKernel};
+use kernel::SimulatedHost;
+use record::{Names, Record};
+use shared::Shared;
+use sockets::Sockets;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use world::SimulatedWorld;
+
+/// Virtual time at the start of every run: an arbitrary day in 2001.
+const BEGIN: Time = Time::from_nanos(1_000_000_000_000_000_000);
+/// The parameters of a run.
+#[derive(Clone, Debug)]
+pub struct Options {
+    /// The seed, which determines the whole run.
+    pub seed: u64,
+    /// Number of hosts.
+    pub hosts: u16,
+    /// The faults to inject.
+    pub faults: Faults,
+    /// Whether faults may exceed the servers' tolerances. The program may then stop making
+    /// progress, but must not give wrong results.
+    pub beyond: bool,
+    /// Time limit for `main`, in virtual time.
+    pub at_most: Duration,
+    /// The program's own arguments.
+    pub arguments: Vec<String>,
+    /// Whether to include a picture in the report.
+    pub draws_picture: bool,
+    /// The bytes that each external address sends to `extern` Rust code that connects to it.
+    pub outside: Recordings,
+    /// A newer version of the program, which each host runs after its first restart.
+    pub next: Option<&'static Program>,
+}
+
+/// The faults to inject in a run. Concurrent faults never exceed the servers' tolerances unless
+/// `Options::beyond` is set.
+#[derive(Clone, Debug)]
+pub enum Faults {
+    /// No faults.
+    None,
+    /// Random faults, derived from the seed.
+    Random,
+    /// A fixed schedule.
+    These(Vec<ScheduledFault>),
+}
+
+/// The state of a run, owned by the director thread.
+struct Simulation {
+    program: &'static Program,
+    options: Options,
+    shared: Arc<Shared>,
+    hosts: Vec<SimulatedHost>,
+    injected: Vec<InjectedFault>,
+    /// Indexes into `injected` of the faults that are still active.
+    failing: Vec<usize>,
+    /// The record and the time when `main` exited, kept for the picture.
+    ended: Option<(Record, Time)>,
+    /// Time of the next random fault.
+    fault_injection: Time,
+    /// Decides when a fault damages a disk permanently.
+    disk_loss: DiskLoss,
+    /// Generates the random faults. It is separate from the run's generator, so that replaying the
+    /// faults from a file gives the same run.
+    chance: Random,
+    progress: Progress,
+    has_stopped: bool,
+    /// The first state hash seen for each server and log index, and the host that reported it.
+    seen: BTreeMap<(ServerId, u64), (HostId, [u8; 32])>,
+    events: u64,
+    trace: u64,
+    tell: fn(&str),
+    steps: Option<Steps>,
+    /// Commands committed since the step debugger last checked.
+    newly: Vec<(ServerId, u64)>,
+}
+
+impl Simulation {
+    /// Starts the hosts, and makes the current thread the director.
+    fn new(
+        program: &'static Program,
+        options: &Options,
+        tell: fn(&str),
+        steps: Option<Steps>,
+    ) -> Self {
+        let shared = Arc::new(Shared::new(options.seed, BEGIN));
+        let names = Names::of(program);
+        shared.inner().record = Record::new(options.draws_picture || steps.is_some(), names);
+        shared.inner().sockets = Sockets::new(options.hosts, options.outside.clone());
+        crate::world::enter(Arc::new(SimulatedWorld {
+            shared: Arc::clone(&shared),
+            place: None,
+        }));
+        let hosts = (0..options.hosts)
+            .map(|host| SimulatedHost::new(HostId(host), &mut shared.inner().random))
+            .collect();
+        let mut simulation = Simulation {
+            program,
+            options: options.clone(),
+            hosts,
+            shared,
+            injected: Vec::new(),
+            failing: Vec::new(),
+            ended: None,
+            fault_injection: BEGIN,
+            disk_loss: DiskLoss::new(options.seed),
+            chance: Random::new(!options.seed),
+            progress: Progress::NONE,
+            has_stopped: false,
+            seen: BTreeMap::new(),
+            events: 0,
+            trace: 0xcbf2_9ce4_8422_2325,
+            tell,
+            steps,
+            newly: Vec::new(),
+        };
+        for host in &mut simulation.hosts {
+            host.start(program, options.hosts, &simulation.shared);
+        }
+        simulation
+    }
+
+    fn count(&mut self, event: &Event, now: Time) {
+        if !matches!(
+            event,
+            Event::FaultInjection | Event::ScheduledFault(_) | Event::Look
+        ) {
+            self.events += 1;
+            self.mark(now.nanos().unsigned_abs());
+        }
+    }
+
+    fn mark(&mut self, bits: u64) {
+        self.trace = (self.trace ^ bits)
+            .wrapping_mul(0x0000_0100_0000_01b3)
+            .rotate_left(17);
+    }
+
+    fn host(&mut self, host: HostId) -> Option<&mut SimulatedHost> {
+        self.hosts.get_mut(usize::from(host.0))
+    }
+
+    fn perform(&mut self, event: Event) -> Result<(), String> {
+        match event {
+            Event::Resume { actor, wait } => self.resume(actor, wait),
+            Event::Kernel {
+                host,
+                incarnation,
+                what,
+            } => return self.kernel(host, incarnation, what),
+            Event::Join { pair } => self.join(pair),
+            Event::Dial { ends, link } => self.dial(ends, link),
+            Event::Client {
+                ends,
+                link,
+                connection,
+                what,
+                sent,
+            } => self.client(ends, link, connection, (what, sent)),
+            Event::Socket(what) => self.shared.inner().socket(what),
+            Event::FaultInjection => return self.fault_injection(),
+            Event::ScheduledFault(injection) => return self.inject(injection),
+            Event::Look => self.look(),
+            Event::Mend(injection) => self.mend(injection),
+        }
+        Ok(())
+    }
+
+    fn resume(&mut self, actor: scheduler::Actor, wait: u64) {
+        let place = self.shared.inner().threads.get(&actor).map(|t| t.place);
+        if let Some(Some((host, _))) = place
+            && let Some(until) = self.pause_of(host)
+        {
+            self.shared.inner().at(until, Event::Resume { actor, wait });
+            return;
+        }
+        let resumes = self.shared.inner().resumes(actor, wait);
+        if resumes {
+            self.shared.scheduler.run_actor(actor);
+        }
+    }
+
+    /// Returns the time until which a host is paused or busy, or `None` if it can run now.
+    fn pause_of(&mut self, host: HostId) -> Option<Time> {
+        let now = self.shared.inner().now;
+        let host = self.host(host)?;
+        host.injected += u64::from(host.paused_until > now);
+        let until = host.paused_until.max(host.busy_until);
+        (until > now).then_some(until)
+    }
+
+    fn kernel(&mut self, at: HostId, incarnation: u64, what: ForKernel) -> Result<(), String> {
+        if let Some(until) = self.pause_of(at) {
+            let host = at;
+            let event = Event::Kernel {
+                host,
+                incarnation,
+                what,
+            };
+            self.shared.inner().at(until, event);
+            return Ok(());
+        }
+        let shared = Arc::clone(&self.shared);
+        let Some(host) = self.host(at) else {
+            return Ok(());
+        };
+        // A message from another kernel has incarnation 0, which matches any incarnation. It is
+        // dropped later if its connection has closed.
+        if host.core.is_none() || (incarnation != 0 && incarnation != host.incarnation) {
+            let mut inner = shared.inner();
+            let now = inner.now;
+            inner.record.lost(what.sent(), now);
+            return Ok(());
+        }
+        match host.handle(what, &shared) {
+            Ok(()) => Ok(()),
+            Err(why) => self.stopped(at, why),
+        }
+    }
+
+    fn join(&mut self, pair: (HostId, HostId)) {
+        let shared = Arc::clone(&self.shared);
+        let mut inner = shared.inner();
+        let now = inner.now;
+        let is_cut = inner.network.is_cut(Some(pair.0), Some(pair.1), now);
+        let up = |host: HostId| {
+            self.hosts
+                .get(usize::from(host.0))
+                .is_some_and(|h| h.core.is_some())
+        };
+        let known = |a: HostId, b: HostId| {
+            self.hosts
+                .get(usize::from(a.0))
+                .is_some_and(|host| host.peers.contains_key(&b))
+        };
+        if !up(pair.0) || !up(pair.1) {
+            // A host that is down dials again when it restarts.
+            return;
+        }
+        if is_cut || known(pair.0, pair.1) || known(pair.1, pair.0) {
+            if is_cut || known(pair.0, pair.1) != known(pair.1, pair.0) {
+                inner.at(kernel::dial_again(now), Event::Join { pair });
+            }
+            return;
+        }
+        let connection = inner.number();
+        drop(inner);
+        for (host, other) in [pair, (pair.1, pair.0)] {
+            if let Some(host) = self.host(host) {
+                host.peers.insert(other, connection);
+                host.greet(other, &shared);
+            }
+        }
+    }
+
+    fn dial(&mut self, ends: u64, link: crate::client::LinkId) {
+        let shared = Arc::clone(&self.shared);
+        let mut inner = shared.inner();
+        let now = inner.now;
+        let Some((from, session)) = inner
+            .ends
+            .get(&ends)
+            .map(|ends| (network::end(ends.place), ends.session))
+        else {
+            return;
+        };
+        let Some(to) = inner.link(ends, link).map(|link| link.host) else {
+            return;
+        };
+        let is_cut = inner.network.is_cut(from, Some(to), now);
+        let client = ClientId(inner.number());
+        let Some(host) = self.hosts.get_mut(usize::from(to.0)) else {
+            return;
+        };
+        if host.core.is_none() || is_cut {
+            let why = LinkEvent::Unreachable("connection failed".to_owned());
+            inner.tell_client(ends, link, why);
+            inner.dial_again(ends, link);
+            return;
+        }
+        let incarnation = host.incarnation;
+        host.clients.insert(client, (ends, link));
+        if let Some(known) = inner.link(ends, link) {
+            known.connection = Some((client, incarnation));
+        }
+        inner.tell_client(ends, link, LinkEvent::Up);
+        inner.for_kernel(
+            now,
+            (to, incarnation),
+            ForKernel::ClientJoined { client, session },
+        );
+    }
+
+    fn client(
+        &mut self,
+        ends: u64,
+        link: crate::client::LinkId,
+        connection: Option<ClientId>,
+        (what, sent): (LinkEvent, u64),
+    ) {
+        let mut inner = self.shared.inner();
+        let now = inner.now;
+        let known = inner.link(ends, link).filter(|known| {
+            connection.is_none() || known.connection.map(|(client, _)| client) == connection
+        });
+        let Some(known) = known else {
+            inner.record.lost(sent, now);
+            return;
+        };
+        let is_down = matches!(what, LinkEvent::Down);
+        if is_down {
+            known.connection = None;
+        }
+        inner.record.arrived(sent, now);
+        inner.tell_client(ends, link, what);
+        if is_down {
+            inner.dial_again(ends, link);
+        }
+    }
+}

@@ -11,7 +11,7 @@ use cmsl_runtime::client::{Client, ServerSpec};
 use cmsl_runtime::contact::Contact;
 use cmsl_runtime::embed::HostBuilder;
 use cmsl_runtime::identity::{Replication, ServerId};
-use cmsl_runtime::program::Program;
+use cmsl_runtime::object::Program;
 use cmsl_runtime::status::{self, ClusterStatus};
 use cmsl_runtime::transport::Carrier::{self, Multicast, Tcp, Udp};
 use cmsl_tests::cluster::load::enter;

@@ -5,8 +5,8 @@
 
 use super::{Ledger, PROGRAM};
 use cmsl_runtime::object::{Damaged, Environment, Execution, Service};
-use cmsl_runtime::program::{Program, ServerClass};
-use cmsl_runtime::sim::program::{Faults, Options, Recordings, run};
+use cmsl_runtime::object::{Program, ServerClass};
+use cmsl_runtime::sim::{Faults, Options, Recordings, run};
 use cmsl_runtime::wire::checksum;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;

@@ -7,7 +7,7 @@
 
 use cmsl_runtime::identity::ServerId;
 use cmsl_runtime::object::{Damaged, Environment, Service};
-use cmsl_runtime::program::{Program, ServerClass};
+use cmsl_runtime::object::{Program, ServerClass};
 
 /// The stored data of a server.
 #[derive(Default)]

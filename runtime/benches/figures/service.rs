@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use cmsl_runtime::call::{method, read_only};
 use cmsl_runtime::object::{Damaged, Environment, Execution, Service, Verdict};
-use cmsl_runtime::program::{Program, ServerClass, Start};
+use cmsl_runtime::object::{Program, ServerClass, Start};
 use cmsl_runtime::wire::{Wire, Writer};
 
 /// The name of the server class.

@@ -12,7 +12,7 @@ use crate::kernel::commands::{self, Command};
 use crate::kernel::driver::{Embedded, LimitSettings};
 use crate::kernel::options::KernelOptions;
 use crate::object::Code;
-use crate::program::Program;
+use crate::object::Program;
 use crate::storage::Folder;
 use crate::{status, thread};
 use std::collections::BTreeMap;

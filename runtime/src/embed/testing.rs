@@ -6,7 +6,7 @@
 
 mod simulation;
 
-pub use crate::sim::program::Report;
+pub use crate::sim::Report;
 pub(super) use simulation::Simulation;
 
 use super::backend::Backend;
@@ -14,8 +14,8 @@ use super::cluster::{Cluster, SESSIONS_MAX};
 use super::sessions::{Sessions, fixed};
 use crate::identity::HostId;
 use crate::object::Code;
-use crate::program::Program;
-use crate::sim::program::{Directed, Faults, Kind, Options, Recordings};
+use crate::object::Program;
+use crate::sim::{Directed, Faults, Kind, Options, Recordings};
 use crate::status::HostStatus;
 use crate::transport::Access;
 use std::future::{Ready, ready};

@@ -20,8 +20,8 @@ pub use placement::{HostLoad, PlacementRequest, TooFewHosts, place};
 
 use crate::call::directory::{DirectoryCall, DirectoryReply, Model, ServerSpec};
 use crate::identity::{HostId, PublicKey, Replication, ServerId};
+use crate::object::ServerClass;
 use crate::object::{Damaged, Environment, Execution, Service, Verdict};
-use crate::program::ServerClass;
 use crate::wire::Wire;
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

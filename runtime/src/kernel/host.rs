@@ -33,7 +33,7 @@ use super::replica::{ClientId, Done, ForHost, HostContext, Replica, Seeds};
 use crate::clock::Time;
 use crate::identity::{HostId, JoinState, Secret, ServerId};
 use crate::message::ToPeer;
-use crate::program::ServerClass;
+use crate::object::ServerClass;
 use crate::protocol::{Input, ReplicaId};
 use crate::transport::{Listed, Rights};
 use change_log::Observations;

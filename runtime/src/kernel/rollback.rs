@@ -12,7 +12,7 @@ use crate::call::ROLL_BACK;
 use crate::client::{Client, Connector};
 use crate::contact::Contact;
 use crate::identity::{Replication, ServerId};
-use crate::program::Program;
+use crate::object::Program;
 use crate::status::{Availability, ClusterStatus, ReplicaStatus, ServerView, Unreadable};
 use crate::transport::Access;
 use crate::wire::Wire;

@@ -1,9 +1,9 @@
 //! The runner for `main`, and control-flow helpers for generated code.
 
+use super::Start;
 use super::context::{Code, Context};
 use super::exception::{Outcome, Predefined, Raised};
 use super::reference::Ref;
-use crate::program::Start;
 use std::io::Write as _;
 
 /// The exit status after an uncaught exception in `main`.

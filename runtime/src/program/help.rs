@@ -1,6 +1,6 @@
 //! Prints help, usage errors and results of the built-in commands `kernel`, `inspect` and `sim`.
 
-use super::Program;
+use crate::object::Program;
 use std::fs::{File, Permissions};
 use std::io::Write as _;
 use std::os::fd::AsFd as _;

@@ -4,13 +4,13 @@
 //! The command fetches the states from the kernels and runs the method on copies in this process.
 //! It does not call the server, whose answer could hide that a replica has lost data.
 
-use super::Program;
 use crate::client::Client;
 use crate::contact::Contact;
 use crate::identity::ServerId;
 use crate::json::{Json, Layout};
 use crate::kernel::commands::arguments::{self, NotRun, command, option, required};
 use crate::object;
+use crate::object::Program;
 use crate::status::{self, ClusterStatus, hex};
 use std::sync::Arc;
 

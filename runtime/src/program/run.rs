@@ -1,7 +1,7 @@
 //! The entry point of an executable: runs `main` or a built-in command, depending on the arguments.
 
 use super::inspect::{self, Inspection};
-use super::{Local, Program, Start, help, lifeline};
+use super::{Local, help, lifeline};
 use crate::client::{Connector, Reached};
 use crate::contact::Contact;
 use crate::kernel::commands::arguments::NotRun;
@@ -11,6 +11,7 @@ use crate::kernel::driver;
 use crate::kernel::options::KernelOptions;
 use crate::kernel::rollback::rollback;
 use crate::kernel::{backup, remedies};
+use crate::object::{Program, Start};
 use crate::thread;
 use crate::wall::random_bits;
 use std::io::Write;

@@ -1,13 +1,11 @@
 //! `BIN sim`, where `BIN` is the program's executable: runs the program once in the simulator.
 //! `cmsl sim` starts this command as a child process.
 
-use super::Program;
 use crate::kernel::commands::arguments::{
     self, NotRun, command, main_arguments, option, value, values,
 };
-use crate::sim::program::{
-    Faults, Moment, Options, Recordings, Report, ScheduledFault, Steps, run,
-};
+use crate::object::Program;
+use crate::sim::{Faults, Moment, Options, Recordings, Report, ScheduledFault, Steps, run};
 use clap::{ArgAction, ArgMatches};
 use std::io::Write;
 use std::str::FromStr;

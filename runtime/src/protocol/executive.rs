@@ -90,7 +90,7 @@ mod message;
 #[cfg(feature = "sim")]
 mod model;
 mod pre_vote;
-mod random;
+
 mod reads;
 mod record;
 mod recovery;
@@ -113,7 +113,7 @@ pub use configuration::{Configuration, REPLICAS_MAX, ReplicaSet};
 pub use heartbeat::{Advice, Candidacy, Heartbeat, Timing};
 pub use history::initial_history;
 pub use message::{Frontier, Message};
-pub use random::Random;
+
 pub use record::Record;
 pub use stale_recovery::{Answered, PeerState};
 
@@ -135,6 +135,7 @@ use crate::identity::Caller;
 use crate::protocol::{
     Bytes, Footprint, Input, LogIndex, MayLead, Output, Protocol, ReplicaId, Role, Status,
 };
+use crate::random::Random;
 use crate::wire::{Part, Wire};
 
 /// One replica of a group that runs Executive Paxos.

@@ -75,7 +75,6 @@ use self::request_queue::RequestQueue;
 use self::snapshot::Executed;
 use self::store::Store;
 use self::watch::Awaited;
-use super::executive::Random;
 use super::offered::Offered;
 use super::recovered::{Damaged, Recovered};
 use super::stable::Stable;
@@ -84,6 +83,7 @@ use super::{
 };
 use crate::clock::Time;
 use crate::identity::Caller;
+use crate::random::Random;
 use crate::wire::{Part, Wire};
 
 /// Maximum size of a packet in an [`Output::Multicast`], in bytes.

@@ -12,8 +12,8 @@ use super::bank::{ACCOUNTS, Call};
 use super::faults::Swarm;
 use super::scenario::{Asked, Script};
 use cmsl_runtime::clock::Time;
-use cmsl_runtime::protocol::executive::Random;
 use cmsl_runtime::protocol::{Bytes, Refusal, ReplicaId, Request, RequestId};
+use cmsl_runtime::random::Random;
 use cmsl_runtime::wire::Wire;
 
 #[derive(Debug)]

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use super::scenario::Unsynced;
 use cmsl_runtime::clock::Time;
-use cmsl_runtime::protocol::executive::{Ballot, CommandId, Random, Record, Recovered};
+use cmsl_runtime::protocol::executive::{Ballot, CommandId, Record, Recovered};
 use cmsl_runtime::protocol::{Bytes, LogIndex, WriteSequence};
+use cmsl_runtime::random::Random;
 use cmsl_runtime::wire::{Part, Wire};
 
 /// Time from the sync of the preceding records until a background snapshot is durable.

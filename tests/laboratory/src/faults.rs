@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use super::network::{Network, NetworkConditions};
-use cmsl_runtime::protocol::executive::Random;
+use cmsl_runtime::random::Random;
 
 /// The parameters of a run.
 #[derive(Debug, Clone)]

@@ -11,8 +11,8 @@ use super::replica::{Done, Operation, Replica, executed};
 use super::scenario::Unsynced;
 use cmsl_runtime::clock::Time;
 use cmsl_runtime::object::Environment;
-use cmsl_runtime::protocol::executive::Random;
 use cmsl_runtime::protocol::{Bytes, Input, RequestId, Ticket};
+use cmsl_runtime::random::Random;
 use cmsl_runtime::wire::Wire;
 
 #[derive(Debug)]

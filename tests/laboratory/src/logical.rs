@@ -17,9 +17,9 @@ use std::fmt::Display;
 use std::time::Duration;
 
 use cmsl_runtime::clock::Time;
-use cmsl_runtime::protocol::executive::Random;
 use cmsl_runtime::protocol::multicast::Proposal;
 use cmsl_runtime::protocol::{Bytes, Input, LogIndex, Refusal, ReplicaId, Request, RequestId};
+use cmsl_runtime::random::Random;
 
 pub use host::Host;
 pub use seeds::{Counters, Report, Setup, run};

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cmsl_runtime::clock::Time;
-use cmsl_runtime::protocol::executive::Random;
+use cmsl_runtime::random::Random;
 
 /// Network conditions. Rates are per thousand messages.
 #[derive(Debug, Clone, Copy, Default)]

@@ -7,8 +7,8 @@
 
 use std::collections::VecDeque;
 
-use cmsl_runtime::protocol::executive::Random;
 use cmsl_runtime::protocol::{Bytes, Journaled, RequestId, Step, Ticket};
+use cmsl_runtime::random::Random;
 use cmsl_runtime::wire::{Reader, Writer};
 
 /// The id of the only other server.

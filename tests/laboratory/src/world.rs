@@ -24,10 +24,11 @@ use super::payout::NestedCall;
 use super::replica::Done;
 use super::scenario::{Moment, is_effect};
 use cmsl_runtime::clock::Time;
-use cmsl_runtime::protocol::executive::{Config, Configuration, Executive, Message, Random};
+use cmsl_runtime::protocol::executive::{Config, Configuration, Executive, Message};
 use cmsl_runtime::protocol::{
     Bytes, Input, LogIndex, Output, Protocol, Refusal, ReplicaId, Request, RequestId, Role,
 };
+use cmsl_runtime::random::Random;
 use cmsl_runtime::wire::Wire;
 
 /// Maximum duration of the fault injection phase.

@@ -8,8 +8,9 @@ use std::time::Duration;
 
 use cmsl_laboratory::group::{Echo, Group};
 use cmsl_runtime::clock::Time;
-use cmsl_runtime::protocol::executive::{Config, Configuration, Random};
+use cmsl_runtime::protocol::executive::{Config, Configuration};
 use cmsl_runtime::protocol::{ReplicaId, Role};
+use cmsl_runtime::random::Random;
 
 /// The message latency, and the time step of the simulation.
 const STEP: Duration = Duration::from_millis(1);

@@ -80,7 +80,7 @@ fn make_logical(class: &str, options: &mut ServerOptions) {
 /// Replaces `ROOT` when the caller supplies its own `main`.
 const OWN: &str = "
 mod own;
-use cmsl_runtime::program::Program;
+use cmsl_runtime::object::Program;
 
 fn main() {
     own::main(PROGRAMS);

@@ -10,7 +10,7 @@ use crate::client::Connector;
 use crate::clock::Time;
 use crate::embed::pool::Job;
 use crate::object::{Code, Context};
-use crate::sim::program::Directed;
+use crate::sim::Directed;
 use crate::world::{self, World as _};
 use std::collections::BTreeMap;
 use std::future::poll_fn;

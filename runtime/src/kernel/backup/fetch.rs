@@ -8,7 +8,7 @@ use crate::identity::{HostId, HostInfo, ServerId};
 use crate::kernel::directory::{Catalogue, Entry};
 use crate::kernel::link::{ANSWER, Link};
 use crate::message::{BackupPiece, ToClient, ToKernel};
-use crate::program::Program;
+use crate::object::Program;
 use crate::protocol::executive::Backup;
 use crate::transport::Access;
 use crate::wire::Wire;

@@ -11,7 +11,7 @@ use crate::identity::{HostId, JoinState, ServerId};
 use crate::kernel::directory::{Catalogue, Entry};
 use crate::kernel::driver::{new_cluster, node_identity};
 use crate::kernel::options::KernelOptions;
-use crate::program::Program;
+use crate::object::Program;
 use crate::protocol::ReplicaId;
 use crate::protocol::executive::Backup;
 use crate::protocol::multicast::Snapshot;

@@ -6,7 +6,7 @@
 use super::{Change, Directory, Entry};
 use crate::call::directory::{DirectoryReply, ServerSpec};
 use crate::identity::{HostId, ServerId};
-use crate::program::ServerClass;
+use crate::object::ServerClass;
 use crate::protocol::ReplicaId;
 use crate::protocol::executive::REPLICAS_MAX;
 use crate::protocol::multicast::{Group, Member, Proposal};

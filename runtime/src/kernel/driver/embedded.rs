@@ -10,7 +10,7 @@ use crate::identity::Known;
 use crate::kernel::host::Event;
 use crate::kernel::log::Level;
 use crate::kernel::options::KernelOptions;
-use crate::program::Program;
+use crate::object::Program;
 use crate::thread;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};

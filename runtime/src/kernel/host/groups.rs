@@ -12,7 +12,7 @@ use crate::identity::{HostId, ServerId};
 use crate::kernel::directory::{Catalogue, Entry};
 use crate::kernel::machine::LogicalOptions;
 use crate::kernel::replica::{ForHost, Replica};
-use crate::program::ServerClass;
+use crate::object::ServerClass;
 use crate::protocol::{Input, ReplicaId};
 use crate::status::Unreadable;
 use crate::wire::Wire;

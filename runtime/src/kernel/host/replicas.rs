@@ -7,8 +7,8 @@ use crate::identity::{HostId, ServerId};
 use crate::kernel::directory::{Directory, Entry};
 use crate::kernel::machine::{MachineOptions, machine};
 use crate::kernel::replica::{ROLLBACK_ADVICE, Replica};
+use crate::object::ServerClass;
 use crate::object::{Service, UnknownClassService};
-use crate::program::ServerClass;
 use crate::protocol::ReplicaId;
 use std::sync::Arc;
 

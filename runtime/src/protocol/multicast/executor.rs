@@ -20,12 +20,13 @@ use super::batch::{Batch, RecordedValue, Rules, Stamp};
 use super::hashes::Hashes;
 use super::snapshot::Executed;
 
-use crate::protocol::executive::{Config, Random};
+use crate::protocol::executive::Config;
 use crate::protocol::sessions::{Answer, Eviction, Known};
 use crate::protocol::{
     Bytes, Execution, LogIndex, Mode, Output, Refusal, Request, RequestId, Stamped, Step, Ticket,
     Verdict,
 };
+use crate::random::Random;
 use crate::wire::checksum_from;
 
 /// The execution state of one replica.

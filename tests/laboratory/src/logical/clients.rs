@@ -1,8 +1,8 @@
 //! Requests from simulated clients and from tests, and their outcomes.
 
 use cmsl_runtime::clock::Time;
-use cmsl_runtime::protocol::executive::Random;
 use cmsl_runtime::protocol::{Bytes, Refusal, Request, RequestId};
+use cmsl_runtime::random::Random;
 use cmsl_runtime::wire::Wire;
 
 use super::{Cluster, Event, Local};

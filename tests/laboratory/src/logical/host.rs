@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cmsl_runtime::clock::Time;
-use cmsl_runtime::protocol::executive::{self, Configuration, Random};
+use cmsl_runtime::protocol::executive::{self, Configuration};
 use cmsl_runtime::protocol::multicast::{Config, Group, Logical, Member, Storage};
 use cmsl_runtime::protocol::{Input, MayLead, Protocol, ReplicaId, Status};
+use cmsl_runtime::random::Random;
 
 use super::method::Methods;
 use super::{Cluster, Event, Local, Setup, replica_id};

@@ -7,9 +7,9 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
 use cmsl_runtime::clock::Time;
-use cmsl_runtime::protocol::executive::Random;
 use cmsl_runtime::protocol::multicast::Storage;
 use cmsl_runtime::protocol::{ReplicaId, Role};
+use cmsl_runtime::random::Random;
 
 use super::Cluster;
 use super::fault_injection::MEMBERS_MAX;

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::{Plan, World};
-use cmsl_runtime::protocol::executive::Random;
 use cmsl_runtime::protocol::{Input, ReplicaId};
+use cmsl_runtime::random::Random;
 
 /// The target membership changes at one in this many faults.
 const CHANGED_ONE_IN: u64 = 3;

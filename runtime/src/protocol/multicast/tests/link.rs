@@ -2,9 +2,9 @@
 
 use super::at;
 use crate::clock::Time;
-use crate::protocol::executive::Random;
 use crate::protocol::multicast::link::{Fragment, Link, Nak};
 use crate::protocol::multicast::{Message, PACKET_BYTES_MAX, Traffic};
+use crate::random::Random;
 use crate::wire::{FRAME_BYTES_MAX, Wire};
 
 fn leaving(link: &mut Link) -> Vec<Fragment> {

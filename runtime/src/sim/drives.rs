@@ -4,8 +4,8 @@ mod damage;
 
 use crate::clock::Time;
 use crate::identity::ServerId;
-use crate::protocol::executive::Random;
 use crate::protocol::{Bytes, WriteSequence};
+use crate::random::Random;
 use crate::storage::disk::Simulated;
 use crate::storage::{Log, Owner, Recovered, Snapshot, StorageError, Store};
 use crate::wire::Part;

@@ -3,7 +3,7 @@
 use super::shared::Place;
 use crate::clock::Time;
 use crate::identity::HostId;
-use crate::protocol::executive::Random;
+use crate::random::Random;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

@@ -5,11 +5,13 @@
 //! director needs its own thread because it runs methods, which need a large stack.
 
 use super::faults::{Fault, Kind, ScheduledFault};
-use super::shared::{Shared, SimulatedWorld};
-use super::{BEGIN, Options, Report, SETTLING, Simulation, links};
+use super::run::SETTLING;
+use super::shared::Shared;
+use super::world::SimulatedWorld;
+use super::{BEGIN, Options, Report, Simulation, links};
 use crate::clock::Time;
 use crate::identity::HostId;
-use crate::program::Program;
+use crate::object::Program;
 use crate::status::HostStatus;
 use crate::thread;
 use crate::world::World;

@@ -2,7 +2,7 @@
 //! one by one to shrink a failing run. Their text form is the syntax of `.faults` files.
 
 use crate::identity::HostId;
-use crate::protocol::executive::Random;
+use crate::random::Random;
 use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;

@@ -3,7 +3,7 @@
 use super::super::events::Event;
 use super::super::network::end;
 use super::super::scheduler::Scheduler;
-use super::super::shared::SimulatedWorld;
+use super::super::world::SimulatedWorld;
 use super::{ANY_PORT, BETWEEN_PIECES, ForSocket, Listening, Peer, Time, WINDOW_BYTES, name_of};
 use crate::outside::{Accept, Network, Stream};
 use std::collections::VecDeque;
@@ -11,7 +11,7 @@ use std::io::{self, ErrorKind, Read};
 use std::time::Duration;
 
 /// The network as seen from one simulated machine.
-pub(in crate::sim::program) struct SimulatedNetwork {
+pub(in crate::sim) struct SimulatedNetwork {
     pub world: SimulatedWorld,
 }
 

@@ -1,18 +1,18 @@
 //! Display names of servers and methods.
 
 use crate::identity::ServerId;
-use crate::program::{Program, ServerClass};
+use crate::object::{Program, ServerClass};
 use std::collections::BTreeMap;
 
 /// The class of each server observed so far.
 #[derive(Clone, Default)]
-pub(in crate::sim::program) struct Names {
+pub(in crate::sim) struct Names {
     classes: &'static [ServerClass],
     servers: BTreeMap<ServerId, String>,
 }
 
 impl Names {
-    pub(in crate::sim::program) fn of(program: &'static Program) -> Self {
+    pub(in crate::sim) fn of(program: &'static Program) -> Self {
         Self {
             classes: program.classes,
             servers: BTreeMap::new(),
@@ -27,7 +27,7 @@ impl Names {
     }
 
     /// Returns a server's display name: its class and its id.
-    pub(in crate::sim::program) fn server(&self, server: ServerId) -> String {
+    pub(in crate::sim) fn server(&self, server: ServerId) -> String {
         match self.servers.get(&server) {
             _ if server == ServerId::DIRECTORY => "directory".to_owned(),
             Some(class) => format!("{class} {}", server.0),
@@ -36,7 +36,7 @@ impl Names {
     }
 
     /// Returns the name of the method or constructor with this number.
-    pub(in crate::sim::program) fn method(&self, server: ServerId, number: u64) -> Option<&str> {
+    pub(in crate::sim) fn method(&self, server: ServerId, number: u64) -> Option<&str> {
         let class = self.servers.get(&server)?;
         let class = self.classes.iter().find(|known| known.is_called(class))?;
         let known = class.calls.iter().find(|(_, known)| *known == number);

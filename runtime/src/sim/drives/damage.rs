@@ -1,8 +1,8 @@
 //! Corrupts the data on simulated disks.
 
 use super::Drives;
-use crate::protocol::executive::Random;
-use crate::sim::program::faults::Kind;
+use crate::random::Random;
+use crate::sim::faults::Kind;
 use crate::storage::disk::{Disk, Simulated};
 
 /// Size of a disk sector.
@@ -36,7 +36,7 @@ impl Place {
 
 impl Drives {
     /// Corrupts a random block, in any file of any replica on this host.
-    pub(in crate::sim::program) fn damage(&mut self, kind: Kind, random: &mut Random) {
+    pub(in crate::sim) fn damage(&mut self, kind: Kind, random: &mut Random) {
         let Some(place) = self.any_block(random) else {
             return;
         };

@@ -11,7 +11,7 @@ use crate::wire::Wire;
 
 /// The category of a message, which determines its colour.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::sim::program) enum Sort {
+pub(in crate::sim) enum Sort {
     /// A client's request.
     Call,
     /// A response to a client.
@@ -30,7 +30,7 @@ pub(in crate::sim::program) enum Sort {
 
 /// The description of a message.
 #[derive(Clone, Debug)]
-pub(in crate::sim::program) struct Content {
+pub(in crate::sim) struct Content {
     pub sort: Sort,
     pub text: String,
     /// For a request: its id, and the method that it calls.
@@ -65,7 +65,7 @@ pub(super) fn short(session: u128) -> String {
 }
 
 /// Describes a message between kernels. Returns `None` for heartbeats.
-pub(in crate::sim::program) fn of_peer(message: &[u8], names: &Names) -> Option<Content> {
+pub(in crate::sim) fn of_peer(message: &[u8], names: &Names) -> Option<Content> {
     let Ok((_, ToPeer::Group { server, message })) = ToPeer::with_sender(message) else {
         return None;
     };
@@ -146,7 +146,7 @@ fn text_of(message: &Message) -> Option<String> {
 }
 
 /// Describes a message from a client to a kernel.
-pub(in crate::sim::program) fn of_client(message: &ToKernel, names: &Names) -> Option<Content> {
+pub(in crate::sim) fn of_client(message: &ToKernel, names: &Names) -> Option<Content> {
     match message {
         ToKernel::Request { request, call, .. } => {
             let number = Call::decode(call).map_or(0, |call| call.method());
@@ -169,7 +169,7 @@ pub(in crate::sim::program) fn of_client(message: &ToKernel, names: &Names) -> O
 }
 
 /// Describes an event on a client's connection.
-pub(in crate::sim::program) fn of_link(what: &LinkEvent, names: &Names) -> Option<Content> {
+pub(in crate::sim) fn of_link(what: &LinkEvent, names: &Names) -> Option<Content> {
     match what {
         LinkEvent::Message(message) => of_kernel(message, names),
         LinkEvent::Down => content(Sort::Down, "connection closed".to_owned()),

@@ -1,8 +1,9 @@
-//! A replica's only source of randomness: a generator that the kernel or the simulator seeds.
+//! A seeded random number generator: the only source of randomness in the protocols, the core of
+//! the kernel and the simulator.
 
 use std::time::Duration;
 
-/// SplitMix64, which is small and good enough to stagger election timeouts.
+/// SplitMix64, which is small and fast. It is not suitable for keys.
 #[derive(Debug, Clone)]
 pub struct Random(u64);
 

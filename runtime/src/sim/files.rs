@@ -4,7 +4,8 @@
 
 use super::drives::LAST_OPERATIONS;
 use super::network::{End, end};
-use super::shared::{Inner, SimulatedWorld};
+use super::shared::Inner;
+use super::world::SimulatedWorld;
 use crate::identity::HostId;
 use crate::outside::{Files, WriteFile};
 use crate::storage::disk::{Disk, DiskFile, Simulated};

@@ -6,26 +6,21 @@
 //! through `SimulatedWorld`, which replaces the operating system's clock, threads, files and
 //! network.
 
-use super::BEGIN;
 use super::events::{Event, ForKernel};
-use super::files::{Overlays, SimulatedFiles};
-use super::links::{ClientLinks, Simulated};
+use super::files::Overlays;
+use super::links::ClientLinks;
 use super::network::Network;
 use super::record::Record;
 use super::scheduler::{Actor, Scheduler};
-use super::sockets::{SimulatedNetwork, Sockets};
-use crate::client::Links;
+use super::sockets::Sockets;
+use super::world::SimulatedWorld;
 use crate::clock::Time;
 use crate::identity::HostId;
 use crate::kernel::host::Configure;
-use crate::message::session_of;
-use crate::outside::{Files, Network as OutsideNetwork};
-use crate::protocol::executive::Random;
-use crate::world::{Parker, World};
+use crate::random::Random;
 use std::collections::BTreeMap;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -39,9 +34,6 @@ pub(super) struct Thread {
     /// Incremented on every wait and every resume, so that a stale wake-up cannot end a later wait.
     wait: u64,
 }
-
-/// Virtual time that one read of the clock takes.
-const LOOK: Duration = Duration::from_nanos(50);
 
 /// The offset of a host's clock from true time, in nanoseconds. Positive means ahead.
 #[derive(Clone, Copy, Default)]
@@ -255,81 +247,6 @@ impl Shared {
     }
 }
 
-/// The simulated operating system of the threads at one location.
-#[derive(Clone)]
-pub(super) struct SimulatedWorld {
-    pub shared: Arc<Shared>,
-    pub place: Place,
-}
-
-impl World for SimulatedWorld {
-    fn now(&self) -> Time {
-        // Reading the clock advances it, so that a busy wait terminates.
-        let mut inner = self.shared.inner();
-        inner.now = inner.now + LOOK;
-        inner.skew(inner.inline.or(self.place)).local(inner.now)
-    }
-
-    fn monotonic(&self) -> Duration {
-        let mut inner = self.shared.inner();
-        inner.now = inner.now + LOOK;
-        inner.now.since(BEGIN)
-    }
-
-    fn random_bits(&self) -> u64 {
-        self.shared.inner().random.bits()
-    }
-
-    fn sleep(&self, pause: Duration) {
-        if Scheduler::me() == Actor::DIRECTOR {
-            // The director is running a method inline and cannot block. Delay the method's result
-            // instead.
-            let mut inner = self.shared.inner();
-            inner.slept = inner.slept.saturating_add(pause);
-            return;
-        }
-        let now = || self.shared.inner().now;
-        let until = now() + pause;
-        while now() < until {
-            self.shared.wait(Some(until));
-        }
-    }
-
-    fn spawn(&self, run: Box<dyn FnOnce() + Send>) -> io::Result<()> {
-        self.shared.start(self.place, run)
-    }
-
-    fn links(&self, name: &str) -> Box<dyn Links> {
-        let mut inner = self.shared.inner();
-        let number = inner.number();
-        let ends = ClientLinks::new(self.place, session_of(name));
-        inner.ends.insert(number, ends);
-        Box::new(Simulated::new(Arc::clone(&self.shared), number))
-    }
-
-    fn uncaught(&self, class: &str) {
-        self.shared.inner().uncaught = Some(class.to_owned());
-    }
-
-    fn parker(&self) -> Arc<dyn Parker> {
-        Arc::new(Waiting {
-            shared: Arc::clone(&self.shared),
-            actor: Scheduler::me(),
-            called: AtomicBool::new(false),
-        })
-    }
-
-    fn files(&self) -> Arc<dyn Files> {
-        let world = self.clone();
-        Arc::new(SimulatedFiles { world })
-    }
-
-    fn network(&self) -> Arc<dyn OutsideNetwork> {
-        let world = self.clone();
-        Arc::new(SimulatedNetwork { world })
-    }
-}
-
 /// Picks the protocol settings. With the default settings most runs would never take a snapshot, so
 /// some runs take snapshots early, keep little of the log, and send snapshots in small pieces.
 fn settings(random: &mut Random) -> Configure {
@@ -343,32 +260,4 @@ fn settings(random: &mut Random) -> Configure {
         config.log_keep = log_keep;
         config.piece_bytes = snapshot_bytes / 8;
     })
-}
-
-/// Blocks a simulated thread until another thread wakes it.
-struct Waiting {
-    shared: Arc<Shared>,
-    actor: Actor,
-    called: AtomicBool,
-}
-
-impl Parker for Waiting {
-    fn park(&self) {
-        while !self.called.swap(false, Ordering::SeqCst) {
-            self.shared.wait(None);
-        }
-    }
-
-    fn park_for(&self, most: Duration) {
-        let now = || self.shared.inner().now;
-        let until = now() + most;
-        while !self.called.swap(false, Ordering::SeqCst) && now() < until {
-            self.shared.wait(Some(until));
-        }
-    }
-
-    fn unpark(&self) {
-        self.called.store(true, Ordering::SeqCst);
-        self.shared.inner().wake(self.actor);
-    }
 }

@@ -16,9 +16,9 @@ use crate::kernel::host::{Effect, Event as KernelEvent, Host, HostOptions, Kept,
 use crate::kernel::job::Job;
 use crate::kernel::replica::{BackgroundTask, ClientId};
 use crate::message::{Sender, ToPeer};
-use crate::program::Program;
+use crate::object::Program;
 use crate::protocol::WriteSequence;
-use crate::protocol::executive::Random;
+use crate::random::Random;
 use crate::storage::{Recovered, StorageError};
 use crate::transport::Rights;
 use crate::wire::{Wire, Writer};

@@ -10,7 +10,7 @@ use super::shared::Skew;
 use super::{BEGIN, Faults, Simulation};
 use crate::identity::{HostId, Replication};
 use crate::kernel::host::Host;
-use crate::protocol::executive::Random;
+use crate::random::Random;
 use crate::status::{ClusterStatus, HostStatus, ServerView};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

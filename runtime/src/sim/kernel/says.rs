@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 impl SimulatedHost {
     /// Breaks all connections of this host. Messages in flight are lost.
-    pub(in crate::sim::program) fn reset(&mut self, shared: &Arc<Shared>) {
+    pub(in crate::sim) fn reset(&mut self, shared: &Arc<Shared>) {
         let mut inner = shared.inner();
         let inner = &mut *inner;
         let (now, incarnation) = (inner.now, self.incarnation);
@@ -110,7 +110,7 @@ impl SimulatedHost {
     }
 
     /// Sends a heartbeat to a kernel that has just connected.
-    pub(in crate::sim::program) fn greet(&self, to: HostId, shared: &Arc<Shared>) {
+    pub(in crate::sim) fn greet(&self, to: HostId, shared: &Arc<Shared>) {
         if let Some(core) = &self.core {
             self.send(to, core.heartbeat(), &mut shared.inner());
         }
