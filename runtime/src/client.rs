@@ -17,6 +17,7 @@ mod connector;
 mod link;
 mod look;
 mod nested;
+mod route;
 mod session;
 mod task;
 mod unknown;

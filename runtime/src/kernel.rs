@@ -1,8 +1,9 @@
 //! The kernel: the process that runs a host's replicas and coordinates with the other hosts.
 //!
 //! `host` is the deterministic core, and `driver` connects it to sockets, disks and threads.
-//! `replica` runs one replica of a server. `directory` is the replicated list of servers and their
-//! hosts. `commands` holds the operator commands (`BIN kernel ...`).
+//! `replica` runs one replica of a server, and `replication` holds everything that depends on its
+//! protocol. `directory` is the replicated list of servers and their hosts.
+//! `commands` holds the operator commands (`BIN kernel ...`).
 
 pub mod backup;
 pub mod bootstrap;
@@ -12,15 +13,17 @@ pub mod compact;
 pub mod counters;
 pub mod directory;
 pub mod driver;
+pub mod fatal;
 pub mod host;
 pub mod job;
 mod link;
 pub mod log;
-mod machine;
+
 pub mod membership;
 pub mod metrics;
 pub mod options;
 pub mod remedies;
 pub mod replica;
+pub mod replication;
 pub mod rollback;
 pub mod watching;

@@ -46,7 +46,6 @@ pub mod prelude;
 #[cfg(feature = "host")]
 #[doc(hidden)]
 pub mod program;
-#[cfg(feature = "host")]
 #[doc(hidden)]
 pub mod protocol;
 #[cfg(feature = "host")]

@@ -98,7 +98,7 @@ use crate::identity::{HostId, ServerId};
 use crate::limits::CallLimits;
 use crate::message::Digest;
 
-use crate::protocol::executive::Config;
+use crate::protocol::Settings;
 use std::fmt;
 
 /// Maximum size of a call with its arguments.
@@ -106,7 +106,7 @@ pub(crate) const ARGUMENT_BYTES_MAX: usize = 1 << 20;
 
 /// Maximum combined size of the delta and the reply of a method that called other servers. Those
 /// calls have taken effect, so the method's result must always fit into a command (a log entry).
-pub(crate) const EFFECT_BYTES_MAX: usize = Config::SIZE_FACTOR * ARGUMENT_BYTES_MAX;
+pub(crate) const EFFECT_BYTES_MAX: usize = Settings::SIZE_FACTOR * ARGUMENT_BYTES_MAX;
 
 /// The result of executing one call. It becomes part of the command that the replicas vote on.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -21,7 +21,9 @@ mod wire;
 
 use crate::identity::{HostId, HostInfo, Replication, RequestId, ServerId};
 use crate::json::{Json, Layout};
+use crate::protocol::Quorum;
 use crate::transport::Carrier;
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::time::Duration;
 
@@ -266,13 +268,27 @@ impl ServerView {
     pub fn epoch(&self) -> Option<u64> {
         let members = self.replicas.iter().filter(|(_, replica)| replica.votes);
         let epoch = members.map(|(_, replica)| replica.ballot).max();
-        epoch.filter(|_| self.about.protocol == Replication::Logical)
+        epoch.filter(|_| self.about.protocol.quorum() == Quorum::Members)
     }
 
     /// Whether `replica` is a member of the [highest epoch](Self::epoch).
     #[must_use]
     pub fn is_member(&self, replica: &ReplicaStatus) -> bool {
         replica.votes && self.epoch() == Some(replica.ballot)
+    }
+
+    /// Whether a replica with the server's whole history survives if the hosts in `away` fail. A
+    /// replica that was excluded from an epoch counts as failed until it has rejoined. Always true if
+    /// a majority commits, because there the declared tolerance alone decides.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn survives(&self, away: &BTreeSet<HostId>) -> bool {
+        match self.about.protocol.quorum() {
+            Quorum::Majority => true,
+            Quorum::Members => self.replicas.iter().any(|(host, replica)| {
+                self.is_member(replica) && replica.has_quorum && !away.contains(host)
+            }),
+        }
     }
 
     /// Returns the status of the replica on `host`, or `None` if that host did not report one.

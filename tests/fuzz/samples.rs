@@ -13,6 +13,7 @@ use cmsl_runtime::client::{Model, ServerSpec};
 use cmsl_runtime::clock::Time;
 use cmsl_runtime::identity::{HostId, HostInfo, JoinState, PublicKey, ServerId};
 use cmsl_runtime::kernel::directory::{Catalogue, Change, Entry, Members, Moves, PendingMove};
+use cmsl_runtime::kernel::replication::ProtocolRecord;
 use cmsl_runtime::message::{
     BackupPiece, Digest, Refusal, ServerRequest, StateMark, StatePiece, Stop, ToClient, ToKernel,
     ToPeer,
@@ -353,8 +354,13 @@ fn entry(id: u64) -> Arc<Entry> {
         priority: -2,
         durable: true,
         hosts: vec![HostId(0), HostId(1), HostId(2)],
-        incarnations: vec![5, 6, 7],
-        group: None,
+        protocol: ProtocolRecord::first(
+            &ServerSpec {
+                durable: false,
+                ..ServerSpec::default()
+            },
+            &[(HostId(0), 5), (HostId(1), 6), (HostId(2), 7)],
+        ),
     })
 }
 

@@ -194,10 +194,10 @@ pub enum DirectoryReply {
     Done,
 }
 
-/// The bit that marks `protocol logical` in the byte that encodes the model. The protocol has no
+/// The protocol is encoded in the bits of the model's byte from this one up. It has no
 /// byte of its own, because journals store checksums of encoded calls and an extra byte would
 /// change them.
-const LOGICAL: u8 = 0x10;
+const PROTOCOL_SHIFT: u8 = 4;
 
 impl Wire for ServerSpec {
     const BYTES_MIN: usize = 24;
@@ -212,10 +212,7 @@ impl Wire for ServerSpec {
             Model::Crash => 1,
             Model::Byzantine => 2,
         };
-        to.u8(match self.protocol {
-            Replication::Executive => model,
-            Replication::Logical => model | LOGICAL,
-        });
+        to.u8(model | self.protocol.tag() << PROTOCOL_SHIFT);
         self.hosts.write(to);
         to.bool(self.disjoint);
         to.i32(self.priority);
@@ -232,11 +229,9 @@ impl Wire for ServerSpec {
             count,
             replicas,
             tolerance,
-            protocol: match model & LOGICAL {
-                0 => Replication::Executive,
-                _ => Replication::Logical,
-            },
-            model: match model & !LOGICAL {
+            protocol: Replication::from_tag(model >> PROTOCOL_SHIFT)
+                .ok_or(WireError::BadTag("protocol"))?,
+            model: match model % (1 << PROTOCOL_SHIFT) {
                 0 => Model::Correct,
                 1 => Model::Crash,
                 2 => Model::Byzantine,

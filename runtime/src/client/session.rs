@@ -17,7 +17,7 @@
 
 mod failure;
 mod patience;
-mod silence;
+
 mod stream;
 #[cfg(test)]
 mod tests;
@@ -256,7 +256,7 @@ impl Session {
         stream.push(ticket, (kind, origin), call, now);
         if self.deleted.contains(&key.server) {
             self.deleted(&[key.server]);
-        } else if self.connected.contains(&stream.target) && stream.retry_at.is_none() {
+        } else if self.connected.contains(&stream.target()) && stream.retry_at.is_none() {
             stream.send_more(key.server, out);
         }
         ticket
@@ -293,7 +293,7 @@ impl Session {
     /// Returns the disconnected hosts for which requests are waiting.
     pub(super) fn wanted(&self) -> BTreeSet<HostId> {
         let busy = self.streams.values().filter(|stream| !stream.is_idle());
-        busy.map(|stream| stream.target)
+        busy.map(|stream| stream.target())
             .filter(|target| !self.connected.contains(target))
             .collect()
     }
@@ -302,7 +302,7 @@ impl Session {
     pub(super) fn connected(&mut self, host: HostId, now: Time, out: &mut Vec<Outgoing>) {
         self.connected.insert(host);
         for (key, stream) in &mut self.streams {
-            if stream.target == host {
+            if stream.target() == host {
                 stream.send_all(key.server, now, out);
             }
         }
@@ -312,8 +312,8 @@ impl Session {
     pub(super) fn disconnected(&mut self, host: HostId, now: Time) {
         self.connected.remove(&host);
         for stream in self.streams.values_mut() {
-            if stream.target == host && !stream.is_idle() {
-                stream.switch_host(&self.hosts, None, now);
+            if stream.target() == host && !stream.is_idle() {
+                stream.switch_host(&self.hosts, now);
             }
         }
     }
@@ -337,7 +337,7 @@ impl Session {
                 why: Refusal::NeedsCommand,
             } => {
                 if let Some((key, stream)) = find(&mut self.streams, request) {
-                    stream.leader_responded(now);
+                    stream.served(now);
                     stream.needs_command(request.id.sequence);
                     self.send_held(key, now, out);
                 }
@@ -363,13 +363,13 @@ impl Session {
             }
             ToClient::Working { request } => {
                 if let Some((_, stream)) = find(&mut self.streams, request) {
-                    stream.leader_responded(now);
+                    stream.served(now);
                 }
             }
             ToClient::Unknown { request } => {
                 if let Some((_, stream)) = find(&mut self.streams, request)
                     && stream.has(request.id.sequence)
-                    && stream.target == from
+                    && stream.target() == from
                     && stream.retry_at.is_none()
                 {
                     stream.refused(now);
@@ -389,7 +389,7 @@ impl Session {
         &mut self,
         from: HostId,
         request: ServerRequest,
-        (leader, hosts): (Option<HostId>, Vec<HostId>),
+        advice: (Option<HostId>, Vec<HostId>),
         now: Time,
         out: &mut Vec<Outgoing>,
     ) {
@@ -397,19 +397,15 @@ impl Session {
         let Some((key, stream)) = find(&mut self.streams, request) else {
             return;
         };
-        let is_stale = stream.target != from || stream.retry_at.is_some();
+        let is_stale = stream.target() != from || stream.retry_at.is_some();
         if is_stale || !stream.has(request.id.sequence) {
             return;
         }
-        if !hosts.is_empty() {
-            stream.hosts = hosts;
-        }
-        stream.leader = leader;
-        let before = stream.target;
-        stream.switch_host(all, leader, now);
+        let before = stream.target();
+        stream.redirect(advice, all, now);
         if stream.retry_at.is_none()
-            && stream.target != before
-            && connected.contains(&stream.target)
+            && stream.target() != before
+            && connected.contains(&stream.target())
         {
             stream.send_all(key.server, now, out);
         }
@@ -425,7 +421,7 @@ impl Session {
         let Some((key, stream)) = find(&mut self.streams, request) else {
             return;
         };
-        stream.leader_responded(now);
+        stream.served(now);
         if outcome.is_ok() && !stream.may_be_answered(request.id.sequence) {
             return;
         }
@@ -443,7 +439,7 @@ impl Session {
             return;
         };
         let released = stream.release();
-        if stream.retry_at.is_some() || !self.connected.contains(&stream.target) {
+        if stream.retry_at.is_some() || !self.connected.contains(&stream.target()) {
             return;
         }
         if released {
@@ -478,23 +474,23 @@ impl Session {
             }
             let is_overdue = now.since(stream.alive) > self.unavailable_after;
             if is_overdue && !stream.try_another(&self.hosts, now) {
-                let reason = silence::reason(stream, &self.known);
+                let reason = stream.explain_silence(&self.known);
                 let all = stream.fail_all(self.generation).into_iter();
                 given_up.extend(all.map(|given_up| (given_up, key.server, reason.clone())));
             } else if stream.retry_at.is_some_and(|at| at <= now) {
                 stream.retry_at = None;
-                if self.connected.contains(&stream.target) {
+                if self.connected.contains(&stream.target()) {
                     stream.send_all(key.server, now, out);
                 }
             } else if stream.retry_at.is_none() {
                 if now.since(stream.last_activity) > TIMEOUT + PROBE {
-                    stream.switch_host(&self.hosts, None, now);
+                    stream.switch_host(&self.hosts, now);
                 } else if now.since(stream.last_activity) > PROBE
                     && !std::mem::replace(&mut stream.probed, true)
-                    && self.connected.contains(&stream.target)
+                    && self.connected.contains(&stream.target())
                     && let Some(message) = stream.probe(key.server)
                 {
-                    out.push((stream.target, message));
+                    out.push((stream.target(), message));
                 }
             }
         }

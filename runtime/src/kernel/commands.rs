@@ -6,6 +6,7 @@
 //! running cluster.
 
 pub(crate) mod arguments;
+mod error;
 mod running;
 mod syntax;
 
@@ -19,6 +20,7 @@ use crate::storage::{Folder, NodeIdentity, read_invitation};
 use arguments::{NotRun, is_set, required, value, values};
 use clap::ArgMatches;
 use clap::error::ErrorKind;
+pub use error::CommandError;
 use running::contact;
 pub use running::{admit, invite, remove, require_keys, status};
 use std::collections::BTreeMap;
@@ -233,21 +235,18 @@ fn owner(data: &Path) -> Result<Option<(NodeIdentity, JoinState)>, String> {
 }
 
 /// Like `owner`, but fails for a new folder.
-fn owner_here(data: &Path) -> Result<(NodeIdentity, JoinState), String> {
-    owner(data)?.ok_or_else(|| {
-        format!(
-            "{} contains no host data. Is its disk mounted? If the data is lost, replace the host: \
-             run `invite NAME --replaces NAME` on another host, then `join` here",
-            data.display()
-        )
-    })
+fn owner_here(data: &Path) -> Result<(NodeIdentity, JoinState), CommandError> {
+    let owner = Folder::owner(data).map_err(CommandError::Storage)?;
+    owner.ok_or_else(|| CommandError::NoHostData(data.to_owned()))
 }
 
 /// Returns the cluster that `--data` or `--cluster` names.
 fn cluster(matches: &ArgMatches) -> Result<Box<Contact>, String> {
     let cluster = match (value(matches, "cluster"), value(matches, "data")) {
         (Some(named), None) => Contact::named(named),
-        (None, Some(data)) => Ok(contact(&owner_here(Path::new(data))?.0)),
+        (None, Some(data)) => owner_here(Path::new(data))
+            .map(|(owner, _)| contact(&owner))
+            .map_err(|why| why.to_string()),
         (None, None) => Err("--data or --cluster is missing".to_owned()),
         (Some(_), Some(_)) => Err("--data and --cluster exclude each other".to_owned()),
     };
@@ -332,7 +331,7 @@ fn machine_name() -> String {
 
 fn run(matches: &ArgMatches) -> Result<KernelOptions, String> {
     let data = PathBuf::from(required(matches, "data")?);
-    let (node_identity, _) = owner_here(&data)?;
+    let (node_identity, _) = owner_here(&data).map_err(|why| why.to_string())?;
     host(matches, data, &node_identity, None)
 }
 

@@ -2,6 +2,7 @@
 //!
 //! Hosts compact one after the other, so that only one disk is busy at a time.
 
+use super::commands::CommandError;
 use super::link::Link;
 use super::remedies::status_of;
 use crate::contact::Contact;
@@ -21,9 +22,10 @@ const TIMEOUT: Duration = Duration::from_secs(60 * 60);
 /// # Errors
 /// Returns the same lines as an error if a host or a replica was skipped. The others are still
 /// compacted.
-pub fn compact(cluster: &Contact) -> Result<String, String> {
+pub fn compact(cluster: &Contact) -> Result<String, CommandError> {
     let access = cluster.access();
-    let (_, _, hosts) = Link::first(&cluster.addresses, &access, NAME)?;
+    let (_, _, hosts) =
+        Link::first(&cluster.addresses, &access, NAME).map_err(CommandError::Link)?;
     let status = status_of(cluster, &access)?;
     let mut lines = Vec::new();
     let mut is_complete = true;
@@ -41,10 +43,12 @@ pub fn compact(cluster: &Contact) -> Result<String, String> {
     if is_complete {
         Ok(lines)
     } else {
-        Err(format!("not every replica was compacted\n{lines}"))
+        let report = format!("not every replica was compacted\n{lines}");
+        Err(CommandError::Incomplete { report })
     }
 }
 
+/// Returns the line of the report for one host, as an error if anything was skipped.
 fn compact_host(host: &HostInfo, access: &Access) -> Result<String, String> {
     let answer = Link::open(host.address, access, NAME).and_then(|mut link| {
         link.ask(&ToKernel::Compact, TIMEOUT, |message| match message {

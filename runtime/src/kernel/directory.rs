@@ -10,7 +10,7 @@
 //! retries, so their wording is part of the replicated state.
 
 mod catalogue;
-mod groups;
+
 mod members;
 mod placement;
 
@@ -18,10 +18,12 @@ pub use catalogue::{Catalogue, Change, Entry};
 pub use members::{Member, Members, Moves, PendingMove};
 pub use placement::{HostLoad, PlacementRequest, TooFewHosts, place};
 
+use super::replication::{ProtocolRecord, Requirements, requirements};
 use crate::call::directory::{DirectoryCall, DirectoryReply, Model, ServerSpec};
-use crate::identity::{HostId, PublicKey, Replication, ServerId};
+use crate::identity::{HostId, PublicKey, ServerId};
 use crate::object::ServerClass;
 use crate::object::{Damaged, Environment, Execution, Service, Verdict};
+use crate::protocol::REPLICAS_MAX;
 use crate::wire::Wire;
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -160,12 +162,14 @@ impl Directory {
         patient: bool,
         owner: Option<u128>,
     ) -> Result<Change, DirectoryReply> {
-        let replicas = self.check(spec)?;
+        let Requirements {
+            replicas,
+            needs_incarnations: alive_only,
+        } = self.check(spec)?;
         let hosts = self.shared().hosts.clone();
-        // A server that is in-memory or uses `protocol logical` records the incarnation of each of
-        // its hosts. A host can be reachable before its incarnation is known. Such a host must not
-        // be chosen, because it would treat the server as belonging to an earlier incarnation.
-        let alive_only = !spec.durable || spec.protocol == Replication::Logical;
+        // A host can be reachable before its incarnation is known. It must then not be chosen for a
+        // server that records incarnations, or it would treat the server as belonging to an earlier
+        // one.
         let loads: Vec<HostLoad> = hosts
             .iter()
             .map(|host| HostLoad {
@@ -203,8 +207,8 @@ impl Directory {
         })
     }
 
-    /// Validates `spec`, and returns the number of replicas that the server needs.
-    fn check(&self, spec: &ServerSpec) -> Result<u32, DirectoryReply> {
+    /// Validates `spec`, and returns what the server needs from its hosts.
+    fn check(&self, spec: &ServerSpec) -> Result<Requirements, DirectoryReply> {
         let invalid = |why: String| Err(DirectoryReply::Invalid(why));
         let class = &spec.class;
         let Some(about) = self.classes.iter().find(|known| known.is_called(class)) else {
@@ -219,12 +223,8 @@ impl Directory {
                 "server {class}: at most {SERVERS_PER_CREATION_MAX} at once"
             ));
         }
-        let replicas = match spec.protocol {
-            Replication::Executive => spec
-                .replicas
-                .max(spec.tolerance.saturating_mul(2).saturating_add(1)),
-            Replication::Logical => self.logical_replicas(spec, about)?,
-        };
+        let needs = requirements(spec, about, self.shared().hosts.len())?;
+        let replicas = needs.replicas;
         if replicas > 1 && about.unreplicable {
             return invalid(format!(
                 "server {class}: a class that holds resources can have one replica only, not {replicas}"
@@ -242,7 +242,31 @@ impl Directory {
                 ));
             }
         }
-        Ok(replicas)
+        Ok(needs)
+    }
+
+    /// Applies a replica's proposal to the record of its protocol. Returns `None` if nothing changes.
+    fn regroup(&self, server: ServerId, proposal: &[u8]) -> Option<Change> {
+        let entry = self.live.entry(server)?;
+        let protocol = entry.policy().after(proposal)?;
+        Some(Change::of_entry(Entry {
+            protocol,
+            ..Entry::clone(entry)
+        }))
+    }
+
+    /// Sets the target hosts of a server whose membership the directory decides. Current members
+    /// keep their replicas until the move is complete.
+    fn place_group(&self, server: ServerId, hosts: &[HostId]) -> Option<Change> {
+        let entry = self.live.entry(server)?;
+        entry.policy().decision()?;
+        let is_other = entry.hosts != hosts && (1..REPLICAS_MAX).contains(&hosts.len());
+        is_other.then(|| {
+            Change::of_entry(Entry {
+                hosts: hosts.to_vec(),
+                ..Entry::clone(entry)
+            })
+        })
     }
 }
 
@@ -254,12 +278,11 @@ fn entry(
     set: Vec<HostId>,
     hosts: &[HostIncarnation],
 ) -> Arc<Entry> {
-    let is_logical = spec.protocol == Replication::Logical;
-    let incarnations: Vec<u64> = set
-        .iter()
-        .map(|id| hosts.iter().find(|host| host.id == *id))
-        .map(|incarnation| incarnation.map_or(0, |incarnation| incarnation.incarnation))
-        .collect();
+    let with_incarnation = |id: &HostId| {
+        let host = hosts.iter().find(|host| host.id == *id);
+        (*id, host.map_or(0, |host| host.incarnation))
+    };
+    let placed: Vec<(HostId, u64)> = set.iter().map(with_incarnation).collect();
     Arc::new(Entry {
         id,
         class: spec.class.clone(),
@@ -269,13 +292,8 @@ fn entry(
         tolerance: spec.tolerance,
         priority: spec.priority,
         durable: spec.durable,
-        group: is_logical.then(|| groups::first_group(&set, &incarnations)),
         hosts: set,
-        incarnations: if spec.durable || is_logical {
-            Vec::new()
-        } else {
-            incarnations
-        },
+        protocol: ProtocolRecord::first(spec, &placed),
     })
 }
 
@@ -358,6 +376,7 @@ impl Service for Directory {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::identity::Replication;
 
     const CLASSES: &[ServerClass] = &[ServerClass {
         name: "c",

@@ -12,13 +12,14 @@ mod clients;
 mod disks;
 mod divergence;
 mod events;
-mod groups;
+
 mod joining;
 mod members;
 mod moves;
 mod orphans;
 mod programs;
 mod refused;
+mod relay;
 mod replicas;
 mod space;
 mod stopping;
@@ -27,14 +28,15 @@ mod time;
 use super::bootstrap::Bootstrap;
 use super::clocks::Clocks;
 use super::directory::{HostIncarnation, Shared};
-pub use super::machine::Configure;
+use super::fatal::Fatal;
 use super::membership::{FailureDetector, ProgramId};
-use super::replica::{ClientId, Done, ForHost, HostContext, Replica, Seeds};
+use super::replica::{ClientId, Done, ForHost, HostContext, Replica};
 use crate::clock::Time;
 use crate::identity::{HostId, JoinState, Secret, ServerId};
 use crate::message::ToPeer;
 use crate::object::ServerClass;
-use crate::protocol::{Input, ReplicaId};
+use crate::protocol::{Input, ReplicaId, Settings};
+use crate::random::Random;
 use crate::transport::{Listed, Rights};
 use change_log::Observations;
 pub use clients::ListedReplica;
@@ -51,6 +53,9 @@ pub use crate::storage::{Kept, Recovered as Stored};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
+
+/// Hook that overrides the default protocol settings.
+pub type Configure = Arc<dyn Fn(&mut Settings) + Send + Sync>;
 
 /// Startup configuration of a host.
 pub struct HostOptions {
@@ -118,7 +123,7 @@ pub struct Host {
     /// Whether a host's address has changed since `listed` was computed.
     has_moved: bool,
     presence: Presence,
-    seeds: Seeds,
+    seeds: Random,
     bootstrap: Bootstrap,
     started: Time,
     told: Logged,
@@ -153,7 +158,7 @@ impl Host {
         clocks.tick(options.peers.len(), Duration::ZERO, now);
         let peers = options.peers.clone();
         let membership = FailureDetector::new(options.me, peers.keys().copied(), incarnation, now);
-        let seeds = Seeds(options.incarnation);
+        let seeds = Random::new(options.incarnation);
         let bootstrap = Bootstrap::new(options.me, hosts, options.join_state);
         let mut host = Self {
             record: Record::of(program, &options),
@@ -196,16 +201,16 @@ impl Host {
     pub fn handle(&mut self, event: Event<'_>, now: Time, effects: &mut Vec<Effect>) {
         self.seen.now = now;
         if let Err(why) = self.try_handle(event, now, effects) {
-            effects.push(Effect::Fail(why));
+            effects.push(Effect::Fail(why.to_string()));
         }
         self.advance_bootstrap(effects);
         if let Err(why) = self.follow_directory(now, effects) {
-            effects.push(Effect::Fail(why));
+            effects.push(Effect::Fail(why.to_string()));
         }
         self.record_program(effects);
     }
 
-    fn follow_directory(&mut self, now: Time, effects: &mut Vec<Effect>) -> Result<(), String> {
+    fn follow_directory(&mut self, now: Time, effects: &mut Vec<Effect>) -> Result<(), Fatal> {
         loop {
             self.serve_replicas(now, effects)?;
             if self.follow_members(now, effects) {
@@ -227,7 +232,7 @@ impl Host {
         event: Event<'_>,
         now: Time,
         effects: &mut Vec<Effect>,
-    ) -> Result<(), String> {
+    ) -> Result<(), Fatal> {
         match event {
             Event::FromPeer { from, message } => self.on_peer_message(from, message, now, effects),
             Event::PeerLost(host) => {
@@ -294,12 +299,7 @@ impl Host {
     }
 
     /// Passes the result of a background task to its replica, or drops it if the replica is gone.
-    fn task_done(
-        &mut self,
-        done: Done,
-        now: Time,
-        effects: &mut Vec<Effect>,
-    ) -> Result<(), String> {
+    fn task_done(&mut self, done: Done, now: Time, effects: &mut Vec<Effect>) -> Result<(), Fatal> {
         let server = done.server();
         if !self.replicas.contains_key(&server) {
             done.forget(effects);
@@ -323,7 +323,7 @@ impl Host {
         message: &[u8],
         now: Time,
         effects: &mut Vec<Effect>,
-    ) -> Result<(), String> {
+    ) -> Result<(), Fatal> {
         let known = ToPeer::with_sender(message).ok();
         let known = known.filter(|(sender, _)| sender.host == from);
         let Some((sender, message)) = known else {
@@ -386,7 +386,7 @@ impl Host {
         }
     }
 
-    fn tick(&mut self, now: Time, effects: &mut Vec<Effect>) -> Result<(), String> {
+    fn tick(&mut self, now: Time, effects: &mut Vec<Effect>) -> Result<(), Fatal> {
         let (beat, changed) = self.membership.tick(now);
         if beat {
             effects.push(Effect::Heartbeat(self.heartbeat()));
@@ -414,7 +414,7 @@ impl Host {
 
     /// Notifies the replicas, the directory and the clients that the set of hosts or their
     /// reachability has changed.
-    fn hosts_changed(&mut self, now: Time, effects: &mut Vec<Effect>) -> Result<(), String> {
+    fn hosts_changed(&mut self, now: Time, effects: &mut Vec<Effect>) -> Result<(), Fatal> {
         self.forget_announced_addresses();
         self.publish_hosts();
         let directory = Arc::new(self.directory_here());
@@ -434,18 +434,16 @@ impl Host {
         server: ServerId,
         now: Time,
         effects: &mut Vec<Effect>,
-    ) -> Result<(), String> {
+    ) -> Result<(), Fatal> {
         let Some(replica) = self.replicas.get(&server) else {
             return Ok(());
         };
         let membership = &self.membership;
-        let group = match replica.entry.group {
-            // Under `protocol logical` any host may become a spare, so report all of them.
-            Some(_) => self.peers.keys().copied().collect(),
-            None => replica.group(),
-        };
-        let replica_ids = group
-            .into_iter()
+        // Any host may become a member, so report all of them.
+        let replica_ids = self
+            .peers
+            .keys()
+            .copied()
             .filter(|host| membership.is_alive(*host))
             .map(|host| ReplicaId(host.0))
             .collect();
@@ -492,8 +490,8 @@ impl Host {
         server: ServerId,
         now: Time,
         effects: &mut Vec<Effect>,
-        operation: impl FnOnce(&mut Replica, &mut HostContext<'_>) -> Result<(), String>,
-    ) -> Result<(), String> {
+        operation: impl FnOnce(&mut Replica, &mut HostContext<'_>) -> Result<(), Fatal>,
+    ) -> Result<(), Fatal> {
         let Some(replica) = self.replicas.get_mut(&server) else {
             return Ok(());
         };

@@ -2,8 +2,9 @@
 
 use crate::identity::{HostId, HostInfo};
 use crate::message::{FROM_CLIENT, TO_CLIENT, ToClient, ToKernel};
-use crate::transport::{Access, BlockingConnection, Identity, Listed, Role};
-use crate::wire::{Wire, frame_with};
+use crate::transport::{Access, BlockingConnection, Closed, Identity, Listed, Role};
+use crate::wire::{Wire, WireError, frame_with};
+use std::fmt;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
@@ -12,15 +13,45 @@ const CONNECT: Duration = Duration::from_secs(2);
 /// Timeout for a response that the host can produce immediately.
 pub(super) const ANSWER: Duration = Duration::from_secs(10);
 
-/// A connection to a host. Errors are messages for the operator.
+/// The reason why a host did not answer a command.
+#[derive(Debug)]
+pub enum LinkError {
+    NoAddress,
+    Connect(SocketAddr, Closed),
+    /// The connection broke or timed out.
+    Lost(Closed),
+    NotAKernel,
+    Malformed(WireError),
+}
+
+impl fmt::Display for LinkError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::NoAddress => f.write_str("no address was given"),
+            Self::Connect(address, why) => write!(f, "{address}: {why}"),
+            Self::Lost(why) => why.fmt(f),
+            Self::NotAKernel => f.write_str("the remote process is not a CMSL kernel"),
+            Self::Malformed(why) => why.fmt(f),
+        }
+    }
+}
+
+impl std::error::Error for LinkError {}
+
+/// A connection to a host.
 pub(super) struct Link(BlockingConnection);
 
 impl Link {
     /// Connects to a host as the command `name`.
-    pub(super) fn open(address: SocketAddr, access: &Access, name: &str) -> Result<Self, String> {
+    pub(super) fn open(
+        address: SocketAddr,
+        access: &Access,
+        name: &str,
+    ) -> Result<Self, LinkError> {
         let identity = Identity::outside(Role::Status, name);
         let talk = BlockingConnection::open(address, &identity, access, CONNECT);
-        talk.map(Self).map_err(|why| format!("{address}: {why}"))
+        talk.map(Self)
+            .map_err(|why| LinkError::Connect(address, why))
     }
 
     /// Connects to the first of these addresses that answers. Returns that host's id and the hosts
@@ -29,8 +60,8 @@ impl Link {
         addresses: &[SocketAddr],
         access: &Access,
         name: &str,
-    ) -> Result<(Self, HostId, Vec<HostInfo>), String> {
-        let mut why = "no address was given".to_owned();
+    ) -> Result<(Self, HostId, Vec<HostInfo>), LinkError> {
+        let mut why = LinkError::NoAddress;
         for address in addresses {
             let greeted = Self::open(*address, access, name).and_then(|mut link| {
                 let (me, hosts) = link.wait(ANSWER, |message| match message {
@@ -59,10 +90,10 @@ impl Link {
         question: &ToKernel,
         timeout: Duration,
         pick: impl Fn(ToClient) -> Option<T>,
-    ) -> Result<T, String> {
+    ) -> Result<T, LinkError> {
         let frame = frame_with(FROM_CLIENT, |to| question.write(to));
-        let frame = frame.map_err(|why| why.to_string())?;
-        self.0.send(&frame).map_err(|why| why.to_string())?;
+        let frame = frame.map_err(LinkError::Malformed)?;
+        self.0.send(&frame).map_err(LinkError::Lost)?;
         self.wait(timeout, pick)
     }
 
@@ -70,14 +101,14 @@ impl Link {
         &mut self,
         timeout: Duration,
         pick: impl Fn(ToClient) -> Option<T>,
-    ) -> Result<T, String> {
+    ) -> Result<T, LinkError> {
         let deadline = Instant::now() + timeout;
         loop {
-            let frame = self.0.next(deadline).map_err(|why| why.to_string())?;
+            let frame = self.0.next(deadline).map_err(LinkError::Lost)?;
             if frame.kind != TO_CLIENT {
-                return Err("the remote process is not a CMSL kernel".to_owned());
+                return Err(LinkError::NotAKernel);
             }
-            let message = ToClient::from_bytes(&frame.payload).map_err(|why| why.to_string())?;
+            let message = ToClient::from_bytes(&frame.payload).map_err(LinkError::Malformed)?;
             if let Some(answer) = pick(message) {
                 return Ok(answer);
             }

@@ -2,7 +2,7 @@
 
 use super::counters::{BUCKET_BOUNDS, Counters, Times};
 use super::host::ListedReplica;
-use crate::identity::Replication;
+
 use crate::status::{DiskSpace, WriteTimes};
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -134,10 +134,7 @@ const GAUGES: [Gauge; 10] = [
         "Number of further host failures that the server can tolerate. Reported only by the \
          leader.",
         |listed| {
-            let quorum = match listed.protocol {
-                Replication::Executive => listed.hosts / 2 + 1,
-                Replication::Logical => 1,
-            };
+            let quorum = listed.protocol.quorum().survivors_min(listed.hosts);
             let spare = listed.replica.hears.len().saturating_sub(quorum);
             listed.replica.leads.then_some(spare as u64)
         },
@@ -263,6 +260,7 @@ fn escaped(label: &str) -> String {
 mod tests {
     use super::*;
     use crate::clock::Time;
+    use crate::identity::Replication;
     use crate::identity::{HostId, ServerId};
     use crate::status::ReplicaStatus;
 

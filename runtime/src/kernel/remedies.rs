@@ -4,6 +4,7 @@
 //! A server's `now ()` never goes back. If it once returned a time far in the future, it is
 //! *frozen* at that time until the clock catches up.
 
+use super::commands::CommandError;
 use super::link::Link;
 use crate::call::RESET_CLOCK;
 use crate::contact::Contact;
@@ -18,12 +19,12 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Timeout for a host to acknowledge a message.
 const ANSWER: Duration = Duration::from_secs(2);
 
-pub(super) fn status_of(cluster: &Contact, access: &Access) -> Result<ClusterStatus, String> {
-    status::ask_with(&cluster.addresses, access).map_err(|why| format!("no host responds: {why}"))
+pub(super) fn status_of(cluster: &Contact, access: &Access) -> Result<ClusterStatus, CommandError> {
+    status::ask_with(&cluster.addresses, access).map_err(CommandError::NoAnswer)
 }
 
 /// Finds the server with this name or, failing that, with this class or id.
-fn named<'a>(status: &'a ClusterStatus, name: &str) -> Result<&'a ServerView, String> {
+fn named<'a>(status: &'a ClusterStatus, name: &str) -> Result<&'a ServerView, CommandError> {
     let all = || status.servers.iter();
     let mut found: Vec<&ServerView> = all()
         .filter(|view| view.about.name.as_deref() == Some(name))
@@ -36,12 +37,8 @@ fn named<'a>(status: &'a ClusterStatus, name: &str) -> Result<&'a ServerView, St
     }
     match found[..] {
         [view] => Ok(view),
-        [] => Err(format!(
-            "there is no server {name}; `status` lists all servers"
-        )),
-        _ => Err(format!(
-            "several servers match {name}; use the server number that `status` shows"
-        )),
+        [] => Err(CommandError::NoSuchServer(name.to_owned())),
+        _ => Err(CommandError::AmbiguousServer(name.to_owned())),
     }
 }
 
@@ -56,15 +53,13 @@ fn methods(view: &ServerView) -> impl Iterator<Item = &Running> {
 ///
 /// # Errors
 /// Fails if there is no such method, or if it does not stop in time.
-pub fn abandon(cluster: &Contact, name: &str) -> Result<String, String> {
+pub fn abandon(cluster: &Contact, name: &str) -> Result<String, CommandError> {
     let access = cluster.access();
     let status = status_of(cluster, &access)?;
     let view = named(&status, name)?;
     let (server, title) = (view.about.server, view.title());
     let Some(method) = methods(view).max_by_key(|method| method.age) else {
-        return Err(format!(
-            "{title} has no running or interrupted method to abandon"
-        ));
+        return Err(CommandError::NothingToAbandon { server: title });
     };
     let request = ServerRequest {
         server,
@@ -93,11 +88,10 @@ pub fn abandon(cluster: &Contact, name: &str) -> Result<String, String> {
             ));
         }
     }
-    Err(format!(
-        "{} of {title} did not stop. Abandoning a method needs a quorum of the server's replicas, \
-         and cannot interrupt Rust code behind `extern`",
-        method.method
-    ))
+    Err(CommandError::MethodDidNotStop {
+        method: method.method.clone(),
+        server: title,
+    })
 }
 
 /// Asks every reachable host to abandon a request.
@@ -105,7 +99,7 @@ fn tell_hosts(
     access: &Access,
     status: &ClusterStatus,
     request: ServerRequest,
-) -> Result<(), String> {
+) -> Result<(), CommandError> {
     for host in status.hosts.iter().filter(|host| host.alive) {
         let answer = Link::open(host.address, access, "abandon").and_then(|mut link| {
             link.ask(
@@ -118,10 +112,8 @@ fn tell_hosts(
                 },
             )
         });
-        if answer == Ok(false) {
-            return Err(
-                "a program's key does not permit this command; run it on a host".to_owned(),
-            );
+        if matches!(answer, Ok(false)) {
+            return Err(CommandError::NotAllowed);
         }
     }
     Ok(())
@@ -132,7 +124,7 @@ fn tell_hosts(
 ///
 /// # Errors
 /// Fails if one of those servers does not respond.
-pub fn reset_clock(cluster: &Contact) -> Result<String, String> {
+pub fn reset_clock(cluster: &Contact) -> Result<String, CommandError> {
     let (status, connector) = (
         status_of(cluster, &cluster.access())?,
         cluster.clone().connector(),
@@ -149,11 +141,12 @@ pub fn reset_clock(cluster: &Contact) -> Result<String, String> {
             client.reply(ticket)
         });
         let title = view.title();
-        reset.map_err(|why| {
-            [&lines[..], &[format!("{title}: {why}")]]
-                .concat()
-                .join("\n")
-        })?;
+        if let Err(why) = reset {
+            lines.push(format!("{title}: {why}"));
+            return Err(CommandError::Incomplete {
+                report: lines.join("\n"),
+            });
+        }
         lines.push(format!(
             "{title}: now () was reset from {until} to the current time"
         ));

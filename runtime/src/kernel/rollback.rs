@@ -6,12 +6,14 @@
 //! call becomes an ordinary entry in the server's log, so restarts, new replicas and backups need
 //! no special handling.
 
+use super::commands::CommandError;
 use super::compact::compact;
 use super::remedies::status_of;
+use super::replication::kept_in_rollback;
 use crate::call::ROLL_BACK;
-use crate::client::{Client, Connector};
+use crate::client::{CallError, Client, Connector};
 use crate::contact::Contact;
-use crate::identity::{Replication, ServerId};
+use crate::identity::ServerId;
 use crate::object::Program;
 use crate::status::{Availability, ClusterStatus, ReplicaStatus, ServerView, Unreadable};
 use crate::transport::Access;
@@ -33,6 +35,8 @@ const REPAIR: &str = "A rollback can drop only additions. Start the later progra
                       attribute as the later program does.";
 const SAVE: &str = "Start the later program again, wait until the server is available, and stop \
                     the hosts with SIGTERM.";
+
+const UNLISTED: &str = "its latest commands stored attributes that were not in the list";
 
 /// Whether the operator has confirmed that the listed data may be dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,7 +64,7 @@ pub fn rollback(
     program: &Program,
     cluster: &Contact,
     confirmation: Confirmation,
-) -> Result<String, String> {
+) -> Result<String, CommandError> {
     let access = cluster.access();
     let status = await_replicas(program, cluster, &access)?;
     let losses = plan(program, &status)?;
@@ -82,14 +86,20 @@ pub fn rollback(
     let connector = cluster.clone().connector();
     let mut dropped = String::new();
     for (view, loss) in &losses {
-        if let Err(why) = drop_data(&connector, view.about.server, loss) {
+        let obstacle = match drop_data(&connector, view.about.server, loss) {
+            Ok(true) => None,
+            Ok(false) => Some(UNLISTED.to_owned()),
+            Err(why) => Some(why.to_string()),
+        };
+        if let Some(why) = obstacle {
             let so_far = if dropped.is_empty() { " nothing" } else { "\n" };
-            return Err(format!(
+            let report = format!(
                 "{}: {why}. Check `kernel status`, and repeat the command. Dropped so \
                  far:{so_far}{}",
                 title(view),
                 dropped.trim_end()
-            ));
+            );
+            return Err(CommandError::Incomplete { report });
         }
         dropped += &describe(view, loss);
     }
@@ -106,7 +116,7 @@ fn await_replicas(
     program: &Program,
     cluster: &Contact,
     access: &Access,
-) -> Result<ClusterStatus, String> {
+) -> Result<ClusterStatus, CommandError> {
     let start = Instant::now();
     loop {
         let status = status_of(cluster, access);
@@ -122,20 +132,17 @@ fn await_replicas(
                 .is_some_and(|it| it != program.fingerprint)
         };
         if let Some(host) = status.hosts.iter().find(|host| runs_another(host.id)) {
-            return Err(format!(
-                "host {} runs another program. Start the previous program on all hosts, and run \
-                 this command with its executable",
-                host.name
-            ));
+            return Err(CommandError::OtherProgram {
+                host: host.name.clone(),
+            });
         }
         let mut servers = status.servers.iter();
         match servers.find(|view| !is_known(&status, view)) {
             None => return Ok(status),
             Some(view) if start.elapsed() > TIMEOUT => {
-                return Err(format!(
-                    "{} does not respond, so nothing was changed; check `kernel status`",
-                    title(view)
-                ));
+                return Err(CommandError::NoResponse {
+                    server: title(view),
+                });
             }
             Some(_) => std::thread::sleep(POLL_INTERVAL),
         }
@@ -165,7 +172,7 @@ fn is_known(status: &ClusterStatus, view: &ServerView) -> bool {
 fn plan<'a>(
     program: &Program,
     status: &'a ClusterStatus,
-) -> Result<Vec<(&'a ServerView, Loss)>, String> {
+) -> Result<Vec<(&'a ServerView, Loss)>, CommandError> {
     let (mut losses, mut obstacles, mut advice) = (Vec::new(), String::new(), BTreeSet::new());
     let servers = status.servers.iter();
     for view in servers.filter(|view| view.about.server != ServerId::DIRECTORY) {
@@ -184,30 +191,16 @@ fn plan<'a>(
     }
     if !obstacles.is_empty() {
         let advice = Vec::from_iter(advice).join("\n");
-        return Err(format!(
-            "this program cannot take over, and nothing was changed:\n{obstacles}{advice}"
-        ));
+        return Err(CommandError::CannotRollBack { obstacles, advice });
     }
     losses.sort_by_key(|(_, loss)| matches!(loss, Loss::Server));
     Ok(losses)
 }
 
 /// Returns the replicas' reports of unreadable state that determine whether a server can be rolled
-/// back. Under `protocol logical` only one report counts, because the other replicas will copy that
-/// replica's state. It is the most favourable report among the replicas with the longest history.
+/// back.
 fn reports(view: &ServerView) -> Vec<&Unreadable> {
-    let mut replicas: Vec<&ReplicaStatus> = view.replicas.iter().map(|(_, it)| it).collect();
-    if view.about.protocol == Replication::Logical {
-        let best = replicas
-            .iter()
-            .copied()
-            .max_by_key(|it| match &it.unreadable {
-                None => (it.issued, 2),
-                Some(report) => (report.stored, u8::from(!report.surplus.is_empty())),
-            });
-        replicas = Vec::from_iter(best);
-    }
-    let reports = replicas.into_iter();
+    let reports = kept_in_rollback(view).into_iter();
     reports.filter_map(|it| it.unreadable.as_ref()).collect()
 }
 
@@ -227,7 +220,8 @@ fn describe(view: &ServerView, loss: &Loss) -> String {
     }
 }
 
-fn drop_data(connector: &Connector, server: ServerId, loss: &Loss) -> Result<(), String> {
+/// Returns false if the server refused, because it has attributes that `loss` does not list.
+fn drop_data(connector: &Connector, server: ServerId, loss: &Loss) -> Result<bool, CallError> {
     let call = |client: &mut Client| match loss {
         Loss::Server => client.delete(&[server]).map(|()| true),
         Loss::Attributes(attributes) => {
@@ -235,11 +229,5 @@ fn drop_data(connector: &Connector, server: ServerId, loss: &Loss) -> Result<(),
             client.reply(ticket).map(|reply| !reply.raised)
         }
     };
-    match connector.with(call) {
-        Ok(true) => Ok(()),
-        Ok(false) => {
-            Err("its latest commands stored attributes that were not in the list".to_owned())
-        }
-        Err(why) => Err(why.to_string()),
-    }
+    connector.with(call)
 }

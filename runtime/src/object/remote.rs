@@ -378,7 +378,7 @@ impl Default for ServerOptions {
             hosts: Vec::new(),
             disjoint: false,
             priority: 0,
-            protocol: Replication::Executive,
+            protocol: Replication::default(),
             name: None,
             durable: None,
         }

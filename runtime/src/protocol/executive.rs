@@ -90,7 +90,6 @@ mod message;
 #[cfg(feature = "sim")]
 mod model;
 mod pre_vote;
-
 mod reads;
 mod record;
 mod recovery;
@@ -104,12 +103,11 @@ mod transfer;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-pub use super::recovered::{Damaged, Recovered};
-pub use super::sessions::SessionLimits;
+pub use super::{Damaged, Recovered, SessionLimits};
 pub use backup::Backup;
 pub use command::{Ballot, Command, CommandId, Entry, EntryKind, Vote};
 pub use config::{Announce, Config};
-pub use configuration::{Configuration, REPLICAS_MAX, ReplicaSet};
+pub use configuration::{Configuration, ReplicaSet};
 pub use heartbeat::{Advice, Candidacy, Heartbeat, Timing};
 pub use history::initial_history;
 pub use message::{Frontier, Message};
@@ -133,7 +131,7 @@ use super::stable::Stable;
 use crate::clock::Time;
 use crate::identity::Caller;
 use crate::protocol::{
-    Bytes, Footprint, Input, LogIndex, MayLead, Output, Protocol, ReplicaId, Role, Status,
+    Bytes, Footprint, Input, Leadership, LogIndex, MayServe, Output, Protocol, ReplicaId, Status,
 };
 use crate::random::Random;
 use crate::wire::{Part, Wire};
@@ -168,15 +166,26 @@ pub struct Executive {
     /// recovered from stale storage. Persistent.
     peer_state: Ballot,
     members: Members,
-    may_lead: MayLead,
+    may_lead: MayServe,
     /// Until this time the replica may lead although its host has asked it not to
-    /// (`MayLead::NotAgain`), because no other replica became leader.
+    /// (`MayServe::NotAgain`), because no other replica became leader.
     leads_until: Time,
     /// Proposals that arrived before their precedents.
     early: BTreeMap<LogIndex, (Ballot, Arc<Command>)>,
     /// The time in the latest `Output::Wake`.
     wake: Time,
     garbage: u64,
+}
+
+/// The role of a replica.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Role {
+    /// Follower: votes on and applies the proposals of the leader.
+    Following,
+    /// Candidate: has started a ballot and does not have a quorum yet.
+    Trying,
+    /// Leader: executes calls and proposes commands.
+    Leading,
 }
 
 /// The role of a replica, with the state specific to that role.
@@ -210,7 +219,7 @@ impl Executive {
             stale_recovery: StaleRecovery::default(),
             peer_state: Ballot::ZERO,
             members: Members::default(),
-            may_lead: MayLead::Yes,
+            may_lead: MayServe::Yes,
             leads_until: now,
             early: BTreeMap::new(),
             wake: Time::NEVER,
@@ -219,6 +228,15 @@ impl Executive {
         };
         replica.start_election_timer();
         replica
+    }
+
+    #[must_use]
+    pub fn role(&self) -> Role {
+        match self.role {
+            RoleState::Following => Role::Following,
+            RoleState::Trying(_) => Role::Trying,
+            RoleState::Leading(_) => Role::Leading,
+        }
     }
 
     /// Returns the last index known to be committed.
@@ -486,11 +504,11 @@ impl Protocol for Executive {
             Input::TrimHistory => self.log.trim(self.snapshots.offered.log_index(), 0),
             Input::Tick => self.handle_tick(out),
             Input::Reachable { replica_ids } => self.handle_reachable(&replica_ids),
-            Input::MayLead(may_lead) => self.may_lead = may_lead,
+            Input::MayServe(may_lead) => self.may_lead = may_lead,
             Input::Members { replica_ids } => self.handle_members(replica_ids, out),
             // These inputs do not apply: membership is decided by this protocol's own commands, and
             // only the leader executes methods.
-            Input::Group(_) | Input::Clock(_) | Input::Abandon(_) | Input::Contradicted(_) => {}
+            Input::Directory(_) | Input::Clock(_) | Input::Abandon(_) | Input::Contradicted(_) => {}
         }
         self.step_down_if_required(out);
         self.end_step(ticked, out);
@@ -517,22 +535,21 @@ impl Protocol for Executive {
             RoleState::Leading(leader) => leader.reads.len(),
             RoleState::Following | RoleState::Trying(_) => 0,
         };
+        let (serves, leader) = (self.role() == Role::Leading, self.leader_hint());
         Status {
             replica_id: self.config.replica_id,
-            role: match self.role {
-                RoleState::Following => Role::Following,
-                RoleState::Trying(_) => Role::Trying,
-                RoleState::Leading(_) => Role::Leading,
-            },
-            leader: self.leader_hint(),
+            serves,
+            serving_replica: leader,
+            is_needed: serves,
+            leadership: Some(Leadership {
+                leader,
+                changes: self.election.leader_changes(),
+                reason: self.election.stood_for.filter(|_| serves),
+            }),
             round: self.next_ballot.round,
             committed: self.log.last().log_index,
             voted: (self.prev_vote.keys().copied()).fold(self.log.last().log_index, LogIndex::max),
             behind: self.catch_up.behind(self.log.last().log_index),
-            leader_changes: self.election.leader_changes(),
-            stood_for: matches!(self.role, RoleState::Leading(_))
-                .then_some(self.election.stood_for)
-                .flatten(),
             connected: (0..replica_ids.len())
                 .filter(at)
                 .filter_map(|position| replica_ids.get(position).copied())

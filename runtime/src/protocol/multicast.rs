@@ -79,15 +79,13 @@ use super::offered::Offered;
 use super::recovered::{Damaged, Recovered};
 use super::stable::Stable;
 use super::{
-    Bytes, Footprint, Input, LogIndex, MayLead, Output, Protocol, ReplicaId, Role, Status,
+    Bytes, Footprint, Input, LogIndex, MayServe, Output, PACKET_BYTES_MAX, Protocol, ReplicaId,
+    Status,
 };
 use crate::clock::Time;
 use crate::identity::Caller;
 use crate::random::Random;
 use crate::wire::{Part, Wire};
-
-/// Maximum size of a packet in an [`Output::Multicast`], in bytes.
-pub const PACKET_BYTES_MAX: usize = 1400;
 
 /// The protocol state machine of one replica.
 #[derive(Debug, Clone)]
@@ -356,7 +354,7 @@ impl Protocol for Logical {
             Input::Request(request) => self.handle_request(request, out),
             Input::Executed { ticket, execution } => {
                 self.executor
-                    .end(ticket, execution, &self.config.limits, out)
+                    .end(ticket, execution, &self.config.settings, out)
             }
             Input::Journal { ticket, step } => self.executor.recorded_value(ticket, step, out),
             Input::Durable { write_sequence } => self.stable.durable(write_sequence, self.now),
@@ -378,16 +376,19 @@ impl Protocol for Logical {
                 self.epochs.reachable = Some(replica_ids);
                 self.propose(out);
             }
-            Input::MayLead(may_lead) => {
-                self.stops = matches!(may_lead, MayLead::HandOver | MayLead::No);
-                self.is_outdated = may_lead == MayLead::No;
+            Input::MayServe(may_serve) => {
+                self.stops = matches!(may_serve, MayServe::HandOver | MayServe::No);
+                self.is_outdated = may_serve == MayServe::No;
                 self.send_heartbeat(out);
             }
             Input::Clock(offset) => self.clock_offset = offset,
             Input::Abandon(id) => self.handle_abandon(id, out),
             Input::Contradicted(ticket) => self.executor.contradicted(ticket, out),
             Input::Members { replica_ids } => self.epochs.wanted = replica_ids,
-            Input::Group(group) => self.handle_group(group, out),
+            Input::Directory(record) => match Group::from_bytes(record) {
+                Ok(group) => self.handle_group(&group, out),
+                Err(_) => self.garbage += 1,
+            },
         }
         self.end_step(out);
     }
@@ -405,7 +406,7 @@ impl Protocol for Logical {
             .map(|member| member.replica_id)
             .collect();
         let answers = self.takes_requests();
-        let is_needed = answers || (self.stops && !self.is_ready_to_stop());
+
         let furthest = self
             .epochs
             .others()
@@ -417,22 +418,19 @@ impl Protocol for Logical {
         };
         Status {
             replica_id: me.replica_id,
-            role: if answers {
-                Role::Leading
-            } else {
-                Role::Following
-            },
-            leader: is_needed
+            serves: answers,
+            serving_replica: answers
                 .then_some(me.replica_id)
                 .or_else(|| self.other_member()),
+            is_needed: answers || (self.stops && !self.is_ready_to_stop()),
+            leadership: None,
             round: active.number,
             committed: self.store.length(),
             voted: self.store.length(),
             behind: furthest.map_or(0, |number| {
                 number.0.saturating_sub(self.executor.log_index().0)
             }),
-            leader_changes: 0,
-            stood_for: None,
+
             replica_ids: active.replica_ids().collect(),
             quorum_connected: answers
                 && self.member.is_some()

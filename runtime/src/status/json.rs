@@ -4,7 +4,7 @@
 use super::{
     Availability, ClusterStatus, DiskSpace, ReplicaStatus, Running, ServerView, WriteTimes, hex,
 };
-use crate::identity::{HostId, HostInfo, Replication};
+use crate::identity::{HostId, HostInfo};
 use crate::json::{Json, Layout};
 use crate::transport::Carrier;
 use std::time::Duration;
@@ -57,10 +57,6 @@ impl ClusterStatus {
             Availability::NoLeader => "no_leader",
             Availability::Unavailable => "unavailable",
         };
-        let protocol = match about.protocol {
-            Replication::Executive => "executive",
-            Replication::Logical => "logical",
-        };
         let replicas = server.replicas.iter();
         let replicas =
             replicas.map(|(host, replica)| self.replica_json(*host, replica, server.issued));
@@ -78,7 +74,7 @@ impl ClusterStatus {
             ("missing", self.names_json(&server.missing)),
             ("hosts", self.names_json(&about.hosts)),
             ("replicas", Json::array(replicas)),
-            ("protocol", protocol.into()),
+            ("protocol", about.protocol.name().into()),
             ("epoch", server.epoch().into()),
         ])
     }

@@ -9,7 +9,8 @@
 use super::{
     Availability, ClusterStatus, HostStatus, HostView, ReplicaStatus, ServerStatus, ServerView,
 };
-use crate::identity::{HostId, HostInfo, Replication, ServerId};
+use crate::identity::{HostId, HostInfo, ServerId};
+use crate::protocol::Quorum;
 
 impl ClusterStatus {
     /// Merges the reports of individual hosts.
@@ -29,9 +30,9 @@ impl ClusterStatus {
             .find(|view| view.about.server == ServerId::DIRECTORY);
         let of_directory = directory.map_or(u32::MAX, |view| view.effective_tolerance);
         for view in &mut servers {
-            match view.about.protocol {
-                Replication::Executive => {}
-                Replication::Logical => judge_by_members(view, of_directory),
+            match view.about.protocol.quorum() {
+                Quorum::Majority => {}
+                Quorum::Members => judge_by_members(view, of_directory),
             }
         }
         let absent = reports

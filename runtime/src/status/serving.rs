@@ -2,7 +2,8 @@
 //! the restarted host to be ready before it stops the next one.
 
 use super::{Availability, ClusterStatus, ServerStatus, ServerView};
-use crate::identity::{HostId, Replication, ServerId};
+use crate::identity::{HostId, ServerId};
+use crate::protocol::Quorum;
 
 impl ClusterStatus {
     /// Returns the reason why `host` is not ready, or `None` if it is. A host is ready when its
@@ -57,7 +58,7 @@ impl ClusterStatus {
             // Under `protocol logical`, an outdated replica waits until the other hosts run the
             // same build. Report it as ready, or the rolling upgrade would never reach those hosts.
             let is_outdated = server.replica(host).is_some_and(|replica| replica.outdated);
-            if is_outdated && server.about.protocol == Replication::Logical {
+            if is_outdated && server.about.protocol.quorum() == Quorum::Members {
                 return None;
             }
             let is_missing = server.missing.contains(&host);

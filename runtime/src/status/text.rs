@@ -3,7 +3,8 @@
 use super::{
     Availability, ClusterStatus, HostView, ReplicaStatus, Running, ServerView, hex, size_text,
 };
-use crate::identity::{HostId, HostInfo, Replication};
+use crate::identity::{HostId, HostInfo};
+use crate::protocol::Quorum;
 use crate::transport::Carrier;
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -150,9 +151,10 @@ fn availability(status: &ClusterStatus, view: &ServerView) -> String {
 fn render_server(status: &ClusterStatus, view: &ServerView, width: usize, text: &mut String) {
     let about = &view.about;
     let durable = if about.durable { ", durable" } else { "" };
-    let (protocol, round) = match about.protocol {
-        Replication::Executive => (format!("leader changed {}×", view.leader_changes), "ballot"),
-        Replication::Logical => ("protocol logical".to_owned(), "epoch"),
+    let round = about.protocol.quorum().round_name();
+    let protocol = match about.protocol.quorum() {
+        Quorum::Majority => format!("leader changed {}×", view.leader_changes),
+        Quorum::Members => format!("protocol {}", about.protocol.name()),
     };
     let _ = writeln!(
         text,
@@ -224,14 +226,14 @@ fn unreadable(view: &ServerView) -> String {
 }
 
 fn role(view: &ServerView, host: HostId, replica: &ReplicaStatus) -> &'static str {
-    match view.about.protocol {
-        Replication::Executive if view.leader == Some(host) => "leads",
-        Replication::Executive if replica.outdated => "stores",
-        Replication::Executive if replica.votes => "follows",
-        Replication::Executive => "no vote",
-        Replication::Logical if replica.outdated => "waits",
-        Replication::Logical if view.is_member(replica) => "member",
-        Replication::Logical => "spare",
+    match view.about.protocol.quorum() {
+        Quorum::Majority if view.leader == Some(host) => "leads",
+        Quorum::Majority if replica.outdated => "stores",
+        Quorum::Majority if replica.votes => "follows",
+        Quorum::Majority => "no vote",
+        Quorum::Members if replica.outdated => "waits",
+        Quorum::Members if view.is_member(replica) => "member",
+        Quorum::Members => "spare",
     }
 }
 
@@ -239,7 +241,7 @@ fn role(view: &ServerView, host: HostId, replica: &ReplicaStatus) -> &'static st
 fn work(view: &ServerView, replica: &ReplicaStatus) -> String {
     let mut text = String::new();
     let behind = view.issued.saturating_sub(replica.issued);
-    let is_spare = view.about.protocol == Replication::Logical && !view.is_member(replica);
+    let is_spare = view.about.protocol.quorum() == Quorum::Members && !view.is_member(replica);
     if behind > 0 && !is_spare {
         let _ = write!(text, "  {behind} behind");
     }
@@ -260,7 +262,7 @@ fn work(view: &ServerView, replica: &ReplicaStatus) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::identity::{RequestId, ServerId};
+    use crate::identity::{Replication, RequestId, ServerId};
     use crate::status::{DiskSpace, HostStatus, Running, ServerStatus, WriteTimes};
     use std::net::SocketAddr;
 

@@ -134,10 +134,7 @@ impl Wire for ServerStatus {
         to.str(&self.class);
         self.name.write(to);
         to.u32(self.tolerance);
-        to.u8(match self.protocol {
-            Replication::Executive => 0,
-            Replication::Logical => 1,
-        });
+        to.u8(self.protocol.tag());
         to.bool(self.durable);
         self.hosts.write(to);
         self.coming.write(to);
@@ -148,11 +145,7 @@ impl Wire for ServerStatus {
             class: from.value()?,
             name: from.value()?,
             tolerance: from.u32()?,
-            protocol: match from.u8()? {
-                0 => Replication::Executive,
-                1 => Replication::Logical,
-                _ => return Err(WireError::BadTag("protocol")),
-            },
+            protocol: Replication::from_tag(from.u8()?).ok_or(WireError::BadTag("protocol"))?,
             durable: from.bool()?,
             hosts: from.value()?,
             coming: from.value()?,

@@ -286,7 +286,7 @@ impl Client {
             return false;
         };
         match why {
-            Refusal::NotLeader { hint } => {
+            Refusal::Redirect { hint } => {
                 if let Some(leader) = hint {
                     self.leader = leader;
                 }

@@ -156,7 +156,7 @@ impl Cluster {
                 self.drive(index, Input::Message { from, message })
             }
             Local::Request(request) if host.replica.protocol.is_none() => {
-                self.answer(index, request.id, Err(Refusal::NotLeader { hint: None }));
+                self.answer(index, request.id, Err(Refusal::Redirect { hint: None }));
             }
             Local::Request(request) => self.drive(index, Input::Request(request)),
             Local::Entry(known) if known > host.known => {

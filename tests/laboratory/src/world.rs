@@ -26,7 +26,7 @@ use super::scenario::{Moment, is_effect};
 use cmsl_runtime::clock::Time;
 use cmsl_runtime::protocol::executive::{Config, Configuration, Executive, Message};
 use cmsl_runtime::protocol::{
-    Bytes, Input, LogIndex, Output, Protocol, Refusal, ReplicaId, Request, RequestId, Role,
+    Bytes, Input, LogIndex, Output, Protocol, Refusal, ReplicaId, Request, RequestId,
 };
 use cmsl_runtime::random::Random;
 use cmsl_runtime::wire::Wire;

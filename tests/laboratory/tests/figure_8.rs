@@ -11,7 +11,7 @@ use crate::lab::{Lab, ballot};
 
 fn settings(config: &mut Config) {
     config.announce = Announce::InFull;
-    config.batch_max = 1;
+    config.settings.batch_max = 1;
 }
 
 /// Prepares the figure's ballots. p leads first, in ballot 17. After p crashes, r is informed of a

@@ -40,12 +40,12 @@ fn the_first_session_is_forgotten(settings: impl Fn(&mut Config)) {
 
 #[test]
 fn oldest_session_is_evicted_at_the_session_limit() {
-    the_first_session_is_forgotten(|config| config.sessions.count = 3);
+    the_first_session_is_forgotten(|config| config.settings.sessions.count = 3);
 }
 
 #[test]
 fn session_continues_after_its_reply_is_evicted() {
-    let settings = |_, config: &mut Config| config.sessions.bytes = 3 * REPLY_BYTES;
+    let settings = |_, config: &mut Config| config.settings.sessions.bytes = 3 * REPLY_BYTES;
     let mut alone = Group::<Echo>::new(1, 7, settings).started();
     for session in 1..=4 {
         assert_eq!(ask(&mut alone, session, 1), Ok(REPLY_BYTES));

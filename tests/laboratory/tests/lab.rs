@@ -10,7 +10,7 @@ use std::time::Duration;
 use cmsl_laboratory::group::{Group, InFlight};
 use cmsl_runtime::object::{Damaged, Environment, Execution, Service, Verdict};
 use cmsl_runtime::protocol::executive::{Ballot, Command, Config, Message, Record};
-use cmsl_runtime::protocol::{Bytes, Input, LogIndex, MayLead, ReplicaId, WriteSequence};
+use cmsl_runtime::protocol::{Bytes, Input, LogIndex, MayServe, ReplicaId, WriteSequence};
 use cmsl_runtime::wire::Wire;
 
 /// Amounts of goods in the warehouses A, B and C.
@@ -77,11 +77,11 @@ impl Lab {
         for other in 0..self.names.len() {
             if !self.paused[other] {
                 let stands = if other == index {
-                    MayLead::Yes
+                    MayServe::Yes
                 } else {
-                    MayLead::No
+                    MayServe::No
                 };
-                self.group.step(other, Input::MayLead(stands));
+                self.group.step(other, Input::MayServe(stands));
             }
         }
         for _ in 0..100_000 {

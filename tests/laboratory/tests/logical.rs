@@ -139,7 +139,7 @@ fn first_of_two_mutually_suspecting_members_continues_with_the_spare() {
     assert_eq!(cluster.outcome(0xc), Some(Ok(Answer::Balance(2))));
     assert!(matches!(
         cluster.outcome(0xb),
-        Some(Err(Refusal::NotLeader { .. }))
+        Some(Err(Refusal::Redirect { .. }))
     ));
     assert_eq!(deposit(&mut cluster, 1, 0xb), Some(3));
     (1..3).for_each(|host| assert_eq!(delivered(&cluster, host), "1=a(1,0) 2=c(2,1) 3=b(3,1)"));
@@ -277,7 +277,7 @@ fn volatile_state_is_lost_with_its_last_member() {
     cluster.request(0, 2, Call::Balance(0));
     assert_eq!(
         cluster.outcome(2),
-        Some(Err(Refusal::NotLeader { hint: None }))
+        Some(Err(Refusal::Redirect { hint: None }))
     );
     cluster.start(1);
     cluster.pass(3_000);
@@ -325,7 +325,7 @@ fn host_with_a_stale_directory_entry_does_not_declare_the_state_lost() {
     cluster.start(0);
     cluster.pass(5_000);
     assert_eq!(deposit(&mut cluster, 0, 2), None);
-    let elsewhere = Refusal::NotLeader { hint: None };
+    let elsewhere = Refusal::Redirect { hint: None };
     assert_eq!(cluster.outcome(2), Some(Err(elsewhere)));
     assert_eq!(deposit(&mut cluster, 1, 2), Some(2));
 }

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use cmsl_laboratory::group::{Echo, Group};
 use cmsl_runtime::clock::Time;
+use cmsl_runtime::protocol::ReplicaId;
 use cmsl_runtime::protocol::executive::{Config, Configuration};
-use cmsl_runtime::protocol::{ReplicaId, Role};
 use cmsl_runtime::random::Random;
 
 /// The message latency, and the time step of the simulation.
@@ -132,7 +132,7 @@ impl Linked {
             }
             for index in 0..self.group.replicas.len() {
                 let status = self.group.status(index);
-                if status.is_some_and(|status| status.role == Role::Leading) {
+                if status.is_some_and(|status| status.serves) {
                     self.group.request(index, 1, self.sequence, b"call");
                 }
             }

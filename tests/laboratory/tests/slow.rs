@@ -13,7 +13,7 @@ use cmsl_runtime::clock::Time;
 use cmsl_runtime::object::Environment;
 use cmsl_runtime::protocol::executive::{Config, Configuration};
 use cmsl_runtime::protocol::{
-    Bytes, Input, Output, Protocol, ReplicaId, Request, RequestId, Role, Status,
+    Bytes, Input, Output, Protocol, ReplicaId, Request, RequestId, Status,
 };
 
 /// Overhead of each message on the wire, in bytes.
@@ -93,7 +93,7 @@ impl World {
         };
         for (index, replica_id) in all.into_iter().enumerate() {
             let mut config = Config::new(replica_id, configuration.clone());
-            config.snapshot_bytes = usize::MAX;
+            config.settings.snapshot_bytes = usize::MAX;
             let seed = seed << 8 | index as u64;
             let out = world.replicas[index].start(config, seed, world.now);
             world.perform(index, out);
@@ -187,7 +187,7 @@ impl World {
 
     fn ask(&mut self) {
         let leading = (0..self.replicas.len())
-            .filter(|index| self.status(*index).role == Role::Leading)
+            .filter(|index| self.status(*index).serves)
             .max_by_key(|index| self.status(*index).round);
         let Some(leader) = leading else {
             return;

@@ -18,7 +18,7 @@ use crate::lab::Lab;
 fn play() -> (Option<String>, Option<String>) {
     let settings = |config: &mut Config| {
         config.announce = Announce::InFull;
-        config.batch_max = 1;
+        config.settings.batch_max = 1;
     };
     let mut lab = Lab::new(&["p", "q", "r", "s", "t"], settings);
     for (name, replica_id) in [("p", 0), ("q", 0), ("r", 0), ("s", 0), ("t", 0)] {

@@ -5,13 +5,17 @@
 //! tracks which case applies. The caller can later *settle* an unknown outcome by sending a no-op
 //! under the request's sequence number.
 
-use super::silence::UNREADABLE;
 use super::stream::{GivenUp, Numbering};
 use super::{Outgoing, Session, find};
 use crate::client::{CallError, Reply, UnknownCall};
 use crate::clock::Time;
 use crate::identity::ServerId;
 use crate::message::{Refusal, ServerRequest};
+
+/// The explanation for a server whose hosts run an older version of the program.
+pub(super) const UNREADABLE: &str = "hosts run a program that cannot read the server's state; \
+                                     start the program that wrote it, or roll back with `kernel \
+                                     rollback` (on one machine, `cmsl run --rollback`)";
 
 impl Session {
     /// Handles a server's rejection of a request.

@@ -1,7 +1,7 @@
 //! Support for callers that set their own timeout.
 
 use super::stream::{Numbering, StreamKey};
-use super::{Session, failed, silence};
+use super::{Session, failed};
 use crate::clock::Time;
 use crate::identity::ServerId;
 use std::time::Duration;
@@ -22,7 +22,7 @@ impl Session {
         // Add a reason only if the leader has been silent for long enough. Otherwise it is working
         // on the call, or the timeout was too short to tell.
         if now.since(stream.alive) > super::PROBE + super::TIMEOUT {
-            why = format!("{why}: {}", silence::reason(stream, &self.known));
+            why = format!("{why}: {}", stream.explain_silence(&self.known));
         }
         stream.silent = now.since(stream.last_activity);
         for given_up in stream.fail_all(self.generation) {

@@ -13,21 +13,21 @@
 //! requests in flight, and grows it by one for each full window of replies. Without the window,
 //! rejecting the resent requests would cost the server more than answering them.
 
+use super::failure::UNREADABLE;
 use super::{Kind, Outgoing};
 use crate::client::Ticket;
+use crate::client::route::{FindLeader, Resend, Route};
 use crate::clock::Time;
-use crate::identity::{Caller, HostId, ServerId, generation_of, random_bits_of};
+use crate::identity::{Caller, HostId, HostInfo, ServerId, generation_of, random_bits_of};
 use crate::message::{Refusal, ServerRequest, ToKernel};
 use crate::protocol::RequestId;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Initial delay before a request that no host accepted is resent. It doubles with each attempt.
 const RETRY_MIN: Duration = Duration::from_millis(2);
 /// Maximum delay before such a request is resent.
 const RETRY_MAX: Duration = Duration::from_millis(50);
-/// Number of consecutive redirects that are followed without a delay.
-const FOLLOWED_AT_ONCE: u32 = 3;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct StreamKey {
@@ -116,21 +116,11 @@ pub(super) struct Stream {
     window: usize,
     /// Number of replies since the window last changed.
     answered: usize,
-    /// The host that requests are sent to.
-    pub target: HostId,
-    /// The hosts of the server's replicas, once known.
-    pub hosts: Vec<HostId>,
-    /// Whether to try all hosts instead of `hosts`. It is set after a pass over `hosts` has found
-    /// no leader, because the replicas may have moved, and any host can redirect to them.
-    asks_all: bool,
-    /// The hosts tried since a leader last responded.
-    tried: BTreeSet<HostId>,
-    /// The leader according to the last redirect.
-    pub leader: Option<HostId>,
+    route: Box<dyn Route>,
     /// Nothing is sent before this time.
     pub retry_at: Option<Time>,
     pause: Duration,
-    redirected: u32,
+
     /// The time of the last response from a leader with a quorum, or when the stream was last idle.
     pub alive: Time,
     /// The start of the current wait for the target: the last resend or response.
@@ -161,15 +151,11 @@ impl Stream {
             in_flight: 0,
             window: usize::MAX,
             answered: 0,
-            target: home,
-            hosts: Vec::new(),
-            asks_all: false,
-            tried: BTreeSet::new(),
-            leader: None,
+            route: Box::new(FindLeader::new(home)),
             retry_at: None,
             is_unreadable: false,
             pause: RETRY_MIN,
-            redirected: 0,
+
             alive: now,
             last_activity: now,
             probed: false,
@@ -201,7 +187,7 @@ impl Stream {
     ) -> u64 {
         if self.is_idle() {
             self.alive = now;
-            self.tried.clear();
+            self.route.begin();
             self.last_activity = now - std::mem::take(&mut self.silent);
             self.probed = false;
         }
@@ -389,27 +375,34 @@ impl Stream {
     }
 
     /// Resets the timeouts and the backoff after a response from a leader.
-    pub(super) fn leader_responded(&mut self, now: Time) {
+    pub(super) fn served(&mut self, now: Time) {
         self.is_unreadable = false;
         self.alive = now;
         self.last_activity = now;
         self.probed = false;
-        self.redirected = 0;
         self.pause = RETRY_MIN;
-        self.tried.clear();
+        self.route.served();
     }
 
     /// Makes sure that the target is a host that has not been tried, after the server has timed
     /// out. Returns false if every host has been tried.
     pub(super) fn try_another(&mut self, all: &[HostId], now: Time) -> bool {
-        if all.contains(&self.target) && !self.tried.contains(&self.target) {
-            return true;
+        let before = self.target();
+        let has_target = self.route.try_another(all);
+        if self.target() != before {
+            (self.retry_at, self.last_activity) = (Some(now), now);
         }
-        let Some(untried) = all.iter().find(|host| !self.tried.contains(host)) else {
-            return false;
-        };
-        (self.target, self.retry_at, self.last_activity) = (*untried, Some(now), now);
-        true
+        has_target
+    }
+
+    pub(super) fn target(&self) -> HostId {
+        self.route.target()
+    }
+
+    /// Explains, for an error message, why the server has not responded.
+    pub(super) fn explain_silence(&self, known: &[HostInfo]) -> String {
+        self.route
+            .explain_silence(self.is_unreadable.then_some(UNREADABLE), known)
     }
 
     /// Excludes `pause` from the time that counts toward timeouts.
@@ -419,52 +412,42 @@ impl Stream {
         self.probed = false;
     }
 
-    /// Switches the target to `leader` if it is known, and otherwise to the next candidate host.
-    pub(super) fn switch_host(&mut self, all: &[HostId], leader: Option<HostId>, now: Time) {
-        self.tried.insert(self.target);
+    /// Switches to another host, because the target is unreachable or silent.
+    pub(super) fn switch_host(&mut self, all: &[HostId], now: Time) {
+        let resend = self.route.failed(all);
+        self.switched(resend, now);
+    }
+
+    /// Follows the target's redirect, which may name a host to try and the hosts of the replicas.
+    pub(super) fn redirect(
+        &mut self,
+        (hint, replicas): (Option<HostId>, Vec<HostId>),
+        all: &[HostId],
+        now: Time,
+    ) {
+        let resend = self.route.redirected(hint, replicas, all);
+        self.switched(resend, now);
+    }
+
+    fn switched(&mut self, resend: Resend, now: Time) {
         self.last_activity = now;
         self.probed = false;
-        if let Some(leader) = leader
-            && leader != self.target
-            && self.redirected < FOLLOWED_AT_ONCE
-        {
-            self.redirected += 1;
-            self.target = leader;
-            self.retry_at = None;
-            return;
+        match resend {
+            Resend::Now => self.retry_at = None,
+            Resend::Later => self.retry_soon(now),
         }
-        let hosts = if self.hosts.is_empty() || self.asks_all {
-            all
-        } else {
-            &self.hosts
-        };
-        let first_look = !hosts.contains(&self.target);
-        let position = hosts.iter().position(|host| *host == self.target);
-        let next = position.map_or(0, |position| position + 1);
-        let is_round = next >= hosts.len();
-        if let Some(host) = hosts.get(next).or(hosts.first()) {
-            self.target = leader.unwrap_or(*host);
-        }
-        self.asks_all ^= is_round;
-        if first_look && self.redirected < FOLLOWED_AT_ONCE {
-            self.redirected += 1;
-            self.retry_at = None;
-            return;
-        }
-        self.retry_soon(now);
     }
 
     /// Handles an overloaded target: halves the window and retries after a delay.
     pub(super) fn refused(&mut self, now: Time) {
-        self.tried.insert(self.target);
+        self.route.overloaded();
         self.window = (self.in_flight / 2).max(1);
         self.answered = 0;
         self.retry_soon(now);
     }
 
     /// Schedules a retry, with exponential backoff.
-    pub(super) fn retry_soon(&mut self, now: Time) {
-        self.redirected = 0;
+    fn retry_soon(&mut self, now: Time) {
         self.retry_at = Some(now + self.pause);
         self.pause = (self.pause * 2).min(RETRY_MAX);
     }
@@ -500,7 +483,7 @@ impl Stream {
                 acknowledged: self.settled.unwrap_or(u64::MAX).min(oldest - 1),
                 call,
             };
-            out.push((self.target, message));
+            out.push((self.target(), message));
             self.in_flight += 1;
             if self.reads.is_empty() {
                 self.sent = seq;

@@ -7,9 +7,9 @@ use crate::contact::Contact;
 use crate::identity::{HostId, HostInfo, ServerId};
 use crate::kernel::directory::{Catalogue, Entry};
 use crate::kernel::link::{ANSWER, Link};
+use crate::kernel::replication::DirectoryBackup;
 use crate::message::{BackupPiece, ToClient, ToKernel};
 use crate::object::Program;
-use crate::protocol::executive::Backup;
 use crate::transport::Access;
 use crate::wire::Wire;
 use std::collections::BTreeMap;
@@ -70,7 +70,7 @@ pub fn backup(
 /// Decodes a snapshot of the directory.
 fn catalogue(directory: &[u8]) -> Result<Catalogue, Failed> {
     let damaged = |error| Failed::new(format_args!("cannot read the directory: {error}"));
-    let directory = Backup::read(&directory.to_vec().into()).map_err(damaged)?;
+    let directory = DirectoryBackup::read(&directory.to_vec().into()).map_err(damaged)?;
     Catalogue::from_bytes(directory.state()).map_err(damaged)
 }
 

@@ -10,13 +10,12 @@ use super::{Failed, counted};
 use crate::identity::{HostId, JoinState, ServerId};
 use crate::kernel::directory::{Catalogue, Entry};
 use crate::kernel::driver::{new_cluster, node_identity};
+use crate::kernel::fatal::unknown_class;
 use crate::kernel::options::KernelOptions;
+use crate::kernel::replication::DirectoryBackup;
 use crate::object::Program;
 use crate::protocol::ReplicaId;
-use crate::protocol::executive::Backup;
-use crate::protocol::multicast::Snapshot;
 use crate::storage::{Folder, Store, log_name};
-
 use crate::wire::{Part, Wire, WireError};
 use std::fs;
 use std::io;
@@ -43,7 +42,7 @@ pub fn restore(
         )));
     }
     let is_new = is_free(data)?;
-    let directory = read(&whole, ServerId::DIRECTORY, Backup::read)?;
+    let directory = read(&whole, ServerId::DIRECTORY, DirectoryBackup::read)?;
     let catalogue = Catalogue::from_bytes(directory.state()).map_err(Failed::new)?;
     let servers: Vec<ServerId> = whole
         .servers()
@@ -56,10 +55,7 @@ pub fn restore(
                 "{server} is missing from the directory in the backup"
             ))
         })?;
-        let state = match entry.group {
-            Some(_) => read(&whole, *server, Snapshot::read)?.state,
-            None => read(&whole, *server, Backup::read)?.state().clone(),
-        };
+        let state = read(&whole, *server, |backup| entry.policy().state_in(backup))?;
         check(program, entry, &state)?;
     }
     let catalogue = catalogue.alone(host.me, &servers);
@@ -111,7 +107,7 @@ fn remove(data: &Path, is_new: bool) -> io::Result<()> {
 fn read<T>(
     whole: &VerifiedBackup,
     server: ServerId,
-    decode: fn(&Part) -> Result<T, WireError>,
+    decode: impl FnOnce(&Part) -> Result<T, WireError>,
 ) -> Result<T, Failed> {
     decode(&whole.read(server)?).map_err(|error| {
         Failed::new(format_args!(
@@ -123,11 +119,7 @@ fn read<T>(
 /// Checks that this program can load a server's state.
 fn check(program: &Program, entry: &Entry, state: &Part) -> Result<(), Failed> {
     let (server, class) = (entry.id, &entry.class);
-    let missing = || {
-        Failed::new(format_args!(
-            "{server} is of class `{class}`, which this program does not have"
-        ))
-    };
+    let missing = || Failed::new(unknown_class(server, class));
     let known = program.class(class).ok_or_else(missing)?;
     let mut service = (known.blank)();
     let read = service.restore(state).and_then(|()| service.review());
@@ -137,7 +129,7 @@ fn check(program: &Program, entry: &Entry, state: &Part) -> Result<(), Failed> {
 /// Writes the snapshots, and then the identity file that makes the data folder valid.
 fn write(
     (whole, catalogue): (&VerifiedBackup, &Catalogue),
-    directory: Backup,
+    directory: DirectoryBackup,
     host: HostId,
     folder: &Folder,
 ) -> Result<(), Failed> {
@@ -156,10 +148,9 @@ fn write(
     )
     .map_err(Failed::new)?;
     for entry in catalogue.entries() {
-        let parts = match entry.group {
-            Some(_) => read(whole, entry.id, Snapshot::read)?.bootstraps(generation),
-            None => read(whole, entry.id, Backup::read)?.bootstraps(ReplicaId(host.0), generation),
-        };
+        let parts = read(whole, entry.id, |backup| {
+            entry.policy().restore(backup, host, generation)
+        })?;
         save(entry.id, parts).map_err(Failed::new)?;
     }
     folder

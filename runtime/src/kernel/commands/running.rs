@@ -1,7 +1,7 @@
 //! The operator commands that send a request to a running cluster. They take its addresses and keys
 //! from the data folder of one of its hosts.
 
-use super::{Shown, owner_here};
+use super::{CommandError, Shown, owner_here};
 use crate::call::directory::Admission;
 use crate::client::{CallError, Client};
 use crate::contact::Contact;
@@ -30,27 +30,21 @@ pub(super) fn contact(node_identity: &NodeIdentity) -> Contact {
 fn ask<T>(
     node_identity: &NodeIdentity,
     question: impl FnOnce(&mut Client) -> Result<T, CallError>,
-) -> Result<T, String> {
+) -> Result<T, CommandError> {
     let connector = contact(node_identity).connector();
-    connector.with(question).map_err(|error| match error {
-        CallError::Invalid(why) | CallError::ResourceExhausted(why) => why,
-        error => error.to_string(),
-    })
+    connector.with(question).map_err(CommandError::Call)
 }
 
 /// Waits until the folder belongs to a member of a cluster. Returns the host's identity and the
 /// cluster id.
-fn member(data: &Path) -> Result<(NodeIdentity, u128), String> {
+fn member(data: &Path) -> Result<(NodeIdentity, u128), CommandError> {
     let deadline = Instant::now() + BOOTSTRAP_TIMEOUT;
     loop {
         // A host that has just started may not have recorded its membership yet.
         match owner_here(data) {
             Ok((node_identity, JoinState::Member(cluster))) => return Ok((node_identity, cluster)),
             Ok(_) if Instant::now() > deadline => {
-                return Err(
-                    "the cluster has not been bootstrapped yet: are all of its hosts running?"
-                        .to_owned(),
-                );
+                return Err(CommandError::NotBootstrapped);
             }
             Err(why) if Instant::now() > deadline => return Err(why),
             Ok(_) | Err(_) => std::thread::sleep(POLL_INTERVAL),
@@ -72,10 +66,10 @@ fn known(hosts: Vec<HostInfo>) -> Vec<Known> {
 /// Registers a new host in the directory, and returns the invitation with which it joins.
 ///
 /// # Errors
-/// A one-line message if the cluster is unreachable or rejects the request.
-pub fn invite(data: &Path, name: &str, replaces: Option<&str>) -> Result<String, String> {
+/// Fails if the cluster is unreachable or rejects the request.
+pub fn invite(data: &Path, name: &str, replaces: Option<&str>) -> Result<String, CommandError> {
     let (node_identity, cluster) = member(data)?;
-    let secret = Secret::generate().map_err(|why| why.to_string())?;
+    let secret = Secret::generate().map_err(CommandError::NoRandomness)?;
     let since = SystemTime::now().duration_since(UNIX_EPOCH);
     let until = since.unwrap_or_default() + INVITATION_LIFETIME;
     let (number, hosts) = ask(&node_identity, |client| {
@@ -114,10 +108,10 @@ fn merged(mut known: Vec<Known>, now: Vec<Known>) -> Vec<Known> {
 /// Registers a key for a client on another machine, and returns the contents of its key file.
 ///
 /// # Errors
-/// A one-line message if the cluster is unreachable or rejects the request.
-pub fn admit(data: &Path, name: &str) -> Result<String, String> {
+/// Fails if the cluster is unreachable or rejects the request.
+pub fn admit(data: &Path, name: &str) -> Result<String, CommandError> {
     let (node_identity, cluster) = member(data)?;
-    let key = Secret::generate().map_err(|why| why.to_string())?;
+    let key = Secret::generate().map_err(CommandError::NoRandomness)?;
     let hosts = ask(&node_identity, |client| {
         client.admit(name, key.public())?;
         client.hosts()
@@ -137,18 +131,18 @@ pub fn admit(data: &Path, name: &str) -> Result<String, String> {
 /// Returns the status of the cluster that a data folder belongs to.
 ///
 /// # Errors
-/// A one-line message if no host answers or, with [`Shown::Ready`], if this host is not ready.
-pub fn status(data: &Path, shown: Shown) -> Result<String, String> {
+/// Fails if no host answers or, with [`Shown::Ready`], if this host is not ready.
+pub fn status(data: &Path, shown: Shown) -> Result<String, CommandError> {
     let (node_identity, _) = owner_here(data)?;
     let contact = contact(&node_identity);
     let status = status::ask_with(&contact.addresses, &contact.access());
-    let status = status.map_err(|why| format!("no host answers: {why}"))?;
+    let status = status.map_err(CommandError::NoAnswer)?;
     Ok(match shown {
         Shown::Text => status.to_text(),
         Shown::Json => format!("{}\n", status.to_json()),
         Shown::Ready => match status.lacks(HostId(node_identity.number)) {
             None => String::new(),
-            Some(why) => return Err(why),
+            Some(why) => return Err(CommandError::NotReady(why)),
         },
     })
 }
@@ -156,8 +150,8 @@ pub fn status(data: &Path, shown: Shown) -> Result<String, String> {
 /// Makes the cluster reject connections without a key.
 ///
 /// # Errors
-/// A one-line message if the cluster is unreachable or a host has no key yet.
-pub fn require_keys(data: &Path) -> Result<(), String> {
+/// Fails if the cluster is unreachable or a host has no key yet.
+pub fn require_keys(data: &Path) -> Result<(), CommandError> {
     let (node_identity, _) = owner_here(data)?;
     ask(&node_identity, Client::require_keys)
 }
@@ -165,8 +159,8 @@ pub fn require_keys(data: &Path) -> Result<(), String> {
 /// Removes a host or a client from the cluster.
 ///
 /// # Errors
-/// A one-line message if the cluster is unreachable or rejects the request.
-pub fn remove(data: &Path, name: &str) -> Result<(), String> {
+/// Fails if the cluster is unreachable or rejects the request.
+pub fn remove(data: &Path, name: &str) -> Result<(), CommandError> {
     let (node_identity, _) = owner_here(data)?;
     ask(&node_identity, |client| client.remove_host(name))
 }

@@ -6,7 +6,7 @@
 
 use super::members::{Members, Moves};
 use crate::identity::{HostId, Replication, ServerId};
-use crate::protocol::multicast::Group;
+use crate::kernel::replication::{Policy, Properties, ProtocolRecord};
 use crate::wire::{Reader, Wire, WireError, Writer};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -31,34 +31,29 @@ pub struct Entry {
     pub durable: bool,
     /// The hosts of the replicas, preferred hosts first.
     pub hosts: Vec<HostId>,
-    /// For a server that is not durable, the incarnation of each host in `hosts`.
-    pub incarnations: Vec<u64>,
-    /// The current membership, under `protocol logical`. `hosts` is then the target membership.
-    pub group: Option<Group>,
+    pub protocol: ProtocolRecord,
 }
 
-/// Set in the flags byte of an encoded [`Entry`] if `durable` is true.
+/// Set in the flags byte of an encoded [`Entry`] if `durable` is true. The higher bits hold the
+/// protocol.
 const DURABLE: u8 = 1;
-/// Set in the flags byte of an encoded [`Entry`] if `group` is present.
-const HAS_GROUP: u8 = 2;
 
 impl Entry {
-    #[must_use]
-    pub fn protocol(&self) -> Replication {
-        match self.group {
-            Some(_) => Replication::Logical,
-            None => Replication::Executive,
-        }
+    pub(in crate::kernel) fn policy(&self) -> &dyn Policy {
+        self.protocol.policy()
     }
 
-    /// Returns `hosts`, plus, under `protocol logical`, the hosts of members that are about to
-    /// leave.
+    pub(in crate::kernel) fn properties(&self) -> &'static Properties {
+        self.policy().properties()
+    }
+
+    /// Returns `hosts`, plus the hosts of members that are about to leave.
     #[must_use]
     pub fn all_hosts(&self) -> Vec<HostId> {
         let mut hosts = self.hosts.clone();
-        for replica_id in self.group.iter().flat_map(Group::replica_ids) {
-            if !hosts.contains(&HostId(replica_id.0)) {
-                hosts.push(HostId(replica_id.0));
+        for member in self.policy().members() {
+            if !hosts.contains(&member) {
+                hosts.push(member);
             }
         }
         hosts
@@ -79,6 +74,15 @@ pub struct Change {
 }
 
 impl Change {
+    /// Returns the change that replaces a server's entry.
+    pub(super) fn of_entry(entry: Entry) -> Self {
+        Self {
+            end: vec![entry.id],
+            begin: vec![Arc::new(entry)],
+            ..Self::default()
+        }
+    }
+
     #[must_use]
     pub fn is_empty(&self) -> bool {
         let servers = self.begin.len() + self.end.len() + self.moves.len();
@@ -220,12 +224,9 @@ impl Wire for Entry {
         to.option(self.owner, |to, session| to.u128(session));
         to.u32(self.tolerance);
         to.i32(self.priority);
-        to.u8(u8::from(self.durable) * DURABLE + u8::from(self.group.is_some()) * HAS_GROUP);
+        to.u8(u8::from(self.durable) * DURABLE | self.protocol.kind().tag() << 1);
         self.hosts.write(to);
-        self.incarnations.write(to);
-        if let Some(group) = &self.group {
-            group.write(to);
-        }
+        self.policy().write(to);
     }
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
         let id: ServerId = from.value()?;
@@ -234,7 +235,7 @@ impl Wire for Entry {
         if id == ServerId::DIRECTORY || id.0 == u64::MAX {
             return Err(WireError::BadValue("a server id"));
         }
-        let kept;
+        let flags;
         Ok(Self {
             id,
             class: from.value()?,
@@ -244,15 +245,13 @@ impl Wire for Entry {
             tolerance: from.u32()?,
             priority: from.i32()?,
             durable: {
-                kept = from.u8()?;
-                kept & DURABLE != 0
+                flags = from.u8()?;
+                flags & DURABLE != 0
             },
             hosts: from.value()?,
-            incarnations: from.value()?,
-            group: match kept & !DURABLE {
-                0 => None,
-                HAS_GROUP => Some(from.value()?),
-                _ => return Err(WireError::BadValue("a server's flags")),
+            protocol: match Replication::from_tag(flags >> 1) {
+                Some(kind) => ProtocolRecord::read(kind, from)?,
+                None => return Err(WireError::BadValue("a server's flags")),
             },
         })
     }

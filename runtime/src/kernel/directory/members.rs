@@ -397,6 +397,16 @@ impl Directory {
     }
 }
 
+impl PendingMove {
+    /// Returns the hosts of a group after this move.
+    #[must_use]
+    pub fn applied_to(&self, group: &[HostId]) -> Vec<HostId> {
+        let stays = group.iter().filter(|host| Some(**host) != self.instead_of);
+        let new = self.hosts.iter().filter(|host| !group.contains(host));
+        stays.chain(new).copied().collect()
+    }
+}
+
 impl Moves {
     /// Creates the record of a server that has only ever run on `first`.
     fn begin(first: Vec<HostId>) -> Self {
@@ -423,10 +433,7 @@ impl Catalogue {
             }
             change.begin.push(Arc::new(Entry {
                 hosts: vec![host],
-                group: entry
-                    .group
-                    .as_ref()
-                    .map(|_| super::groups::first_group(&[host], &[0])),
+                protocol: entry.policy().alone(host),
                 ..Entry::clone(entry)
             }));
         }
@@ -552,8 +559,7 @@ mod tests {
                 priority: 0,
                 durable: true,
                 hosts: hosts.iter().copied().map(HostId).collect(),
-                incarnations: Vec::new(),
-                group: None,
+                protocol: Default::default(),
             })
         };
         let mut before = Catalogue::default();

@@ -44,7 +44,7 @@ struct Noticed {
 #[derive(Clone, Debug, Default)]
 struct Server {
     leader: Option<HostId>,
-    /// The last logged membership, under `protocol logical`.
+    /// The last logged description of the membership.
     members: String,
     leaderless: LastingCondition,
     behind: LastingCondition,
@@ -152,15 +152,13 @@ impl Host {
         for (id, replica) in &self.replicas {
             let known = noticed.servers.entry(*id).or_default();
             let title = title(replica);
-            if replica.entry.group.is_some() {
-                let members = self.membership_text(replica, now);
-                if known.members != members {
-                    lines.push(format!("{title} {members}"));
-                    known.members = members;
-                }
+            let status = replica.protocol_status();
+            let Some(leadership) = status.leadership else {
+                lines.extend(self.notice_members(replica, known, now));
                 continue;
-            }
-            let (leader, stood_for, behind) = replica.leader_info();
+            };
+            let leader = leadership.leader.map(|leader| HostId(leader.0));
+            let (stood_for, behind) = (leadership.reason, status.behind);
             let is_other = leader.is_some() && known.leader != leader;
             if let Some(leader) = leader.filter(|_| is_other) {
                 let why = known.leader.map_or(String::new(), |before| {
@@ -189,6 +187,18 @@ impl Host {
             format!("{} leads {}{why}", self.name_of(leader), some_of(&servers))
         });
         led.chain(lines).collect()
+    }
+
+    /// Returns the line for a changed membership of a server without a leader.
+    fn notice_members(&self, replica: &Replica, known: &mut Server, now: Time) -> Option<String> {
+        let members = replica.group().into_iter().map(|host| self.name_of(host));
+        let members: Vec<&str> = members.collect();
+        let text = replica
+            .entry
+            .policy()
+            .describe(&replica.cheap_status(now), &members)?;
+        let is_new = std::mem::replace(&mut known.members, text) != known.members;
+        is_new.then(|| format!("{} {}", title(replica), known.members))
     }
 
     /// Returns a message suffix that explains why host `before` no longer leads. `stood_for` is the

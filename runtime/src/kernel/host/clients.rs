@@ -6,6 +6,7 @@ use crate::call::directory::DirectoryCall;
 use crate::call::{Call, RESET_CLOCK, ROLL_BACK};
 use crate::clock::Time;
 use crate::identity::{Replication, ServerId};
+use crate::kernel::fatal::Fatal;
 use crate::kernel::metrics::Metrics;
 use crate::kernel::replica::{ClientId, Replica};
 use crate::message::{Refusal, ServerRequest, ToClient, ToKernel};
@@ -66,7 +67,7 @@ impl Host {
         message: &[u8],
         now: Time,
         effects: &mut Vec<Effect>,
-    ) -> Result<(), String> {
+    ) -> Result<(), Fatal> {
         let Ok(message) = ToKernel::from_bytes(message) else {
             effects.push(Effect::DropClient(client));
             return Ok(());
@@ -126,7 +127,7 @@ impl Host {
         call: Vec<u8>,
         now: Time,
         effects: &mut Vec<Effect>,
-    ) -> Result<(), String> {
+    ) -> Result<(), Fatal> {
         if let Some(message) = self.not_here(request, &call) {
             effects.push(to(client, message));
             return Ok(());
@@ -150,7 +151,7 @@ impl Host {
         piece: (u64, u64),
         now: Time,
         effects: &mut Vec<Effect>,
-    ) -> Result<(), String> {
+    ) -> Result<(), Fatal> {
         if !self.replicas.contains_key(&server) {
             let state = None;
             effects.push(to(client, ToClient::ReplicaState { server, state }));
@@ -203,7 +204,7 @@ impl Host {
         place: (u64, u64),
         now: Time,
         effects: &mut Vec<Effect>,
-    ) -> Result<(), String> {
+    ) -> Result<(), Fatal> {
         let mut piece = None;
         self.with_replica(server, now, effects, |replica, cx| {
             piece = replica.backup(client, place, cx)?;
@@ -302,7 +303,7 @@ impl Host {
                 class: entry.class.clone(),
                 name: entry.name.clone(),
                 tolerance: entry.tolerance,
-                protocol: entry.protocol(),
+                protocol: entry.protocol.kind(),
                 durable: entry.durable && !self.options.volatile,
                 hosts: entry.all_hosts(),
                 coming: self.coming(&shared, entry, self.seen.now),
@@ -382,9 +383,9 @@ impl Host {
             class: replica.entry.class.clone(),
             name: replica.entry.name.clone(),
             tolerance: replica.entry.tolerance,
-            protocol: replica.entry.protocol(),
+            protocol: replica.entry.protocol.kind(),
             hosts: replica.entry.hosts.len(),
-            behind: replica.leader_info().2,
+            behind: replica.protocol_status().behind,
             replica: replica.cheap_status(self.seen.now),
         };
         self.replicas.values().map(listed).collect()

@@ -9,8 +9,10 @@ use super::{Effect, Host};
 use crate::call::{Call, is_read_only, is_reserved_method};
 use crate::clock::Time;
 use crate::identity::{HostId, ServerId};
+use crate::kernel::fatal::Fatal;
 use crate::kernel::log::Level;
 use crate::kernel::replica::Replica;
+use crate::kernel::replication;
 use crate::object::{encode_refusal, method_name};
 use crate::status::{DiskSpace, size_text};
 use std::collections::BTreeMap;
@@ -79,7 +81,7 @@ impl Host {
         disk: DiskSpace,
         now: Time,
         effects: &mut Vec<Effect>,
-    ) -> Result<(), String> {
+    ) -> Result<(), Fatal> {
         let Some((level, line)) = self.disks.measured(disk) else {
             return Ok(());
         };
@@ -111,7 +113,7 @@ impl Host {
         let why = format!(
             "{}: {} was not executed, because host {} has {} of free disk space and a reserve of {}",
             replica.entry.class,
-            method_name(replica.calls, method),
+            method_name(replica.class.calls, method),
             self.name_of(host),
             size_text(if disk.is_full { 0 } else { disk.free_bytes }),
             size_text(disk.reserve_bytes),
@@ -122,18 +124,12 @@ impl Host {
     /// Returns a host that is short of space and that a durable server cannot do without, with its
     /// disk space.
     fn indispensable_short_disk(&self, replica: &Replica) -> Option<(HostId, DiskSpace)> {
-        let hosts = &replica.entry.hosts;
-        let majority = |hosts: &[HostId]| self.short_disk_among(hosts, hosts.len() / 2 + 1);
-        match replica.entry.group {
-            _ if !replica.entry.durable => None,
-            None => majority(hosts),
-            // Under `protocol logical` one member with space is enough. But the other members must
-            // then be excluded, which needs a majority of the directory's hosts to have space.
-            Some(_) => self.short_disk_among(hosts, hosts.len()).and_then(|_| {
-                self.short_disk_among(hosts, 1)
-                    .or_else(|| majority(&self.directory_hosts()))
-            }),
-        }
+        let entry = Some(&replica.entry).filter(|entry| entry.durable)?;
+        let disks = replication::Disks {
+            short_among: &|hosts, needed| self.short_disk_among(hosts, needed),
+            directory: &self.directory_hosts(),
+        };
+        entry.policy().blocking_disk(entry, &disks)
     }
 
     /// Returns a short host among `hosts` if fewer than `needed` of them are up and have space.

@@ -6,6 +6,7 @@
 
 use super::{Effect, Host};
 use crate::identity::{HostId, ServerId};
+use crate::kernel::fatal::Fatal;
 use crate::kernel::replica::Hashed;
 use crate::message::{StateMark, ToPeer};
 use crate::wire::{Wire as _, Writer};
@@ -70,7 +71,7 @@ impl Host {
         &mut self,
         hashed: Hashed,
         effects: &mut Vec<Effect>,
-    ) -> Result<(), String> {
+    ) -> Result<(), Fatal> {
         let replica = self.replicas.get_mut(&hashed.server);
         if !replica.is_some_and(|replica| replica.hashed(&hashed)) {
             return Ok(());
@@ -95,15 +96,15 @@ impl Host {
         from: HostId,
         mark: StateMark,
         effects: &mut Vec<Effect>,
-    ) -> Result<(), String> {
+    ) -> Result<(), Fatal> {
         let (server, committed) = (mark.server, mark.committed);
         let Some(replica) = self.replicas.get(&server) else {
             self.seen.agreement.0.remove(&server);
             return Ok(());
         };
         let entry = &replica.entry;
-        // Under `protocol logical`, the replicas compare their results themselves.
-        if !entry.hosts.contains(&from) || entry.group.is_some() {
+
+        if !entry.hosts.contains(&from) || !entry.properties().needs_comparison {
             return Ok(());
         }
         let both = (self.options.me, from);
@@ -117,7 +118,7 @@ impl Host {
         );
         if server == ServerId::DIRECTORY {
             // The host cannot run without its directory replica, so this error is fatal.
-            return Err(what);
+            return Err(Fatal::DirectoryDiverged(what));
         }
         effects.push(Effect::Note(format!(
             "{what}. This replica has shut down; the others continue. Remove the folder \

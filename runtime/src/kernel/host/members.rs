@@ -10,6 +10,7 @@ use crate::client::Connector;
 use crate::clock::Time;
 use crate::identity::{Caller, HostId, HostInfo, PublicKey, ServerId};
 use crate::kernel::directory::Member;
+use crate::kernel::fatal::Fatal;
 use crate::kernel::replica::Replica;
 use crate::message::{ToClient, ToPeer};
 use crate::protocol::{Input, Request, RequestId};
@@ -163,10 +164,10 @@ impl Host {
         self.peers.get(&host).map(text).cloned().unwrap_or_default()
     }
 
-    /// Whether the local replica believes that it leads `server`.
-    pub(super) fn leads(&self, server: ServerId) -> bool {
-        let replica = self.replicas.get(&server);
-        replica.is_some_and(|replica| replica.leader() == Some(self.options.me))
+    /// Whether the local directory replica believes that it is the leader.
+    pub(super) fn leads_directory(&self) -> bool {
+        let replica = self.replicas.get(&ServerId::DIRECTORY);
+        replica.is_some_and(|replica| replica.protocol_status().serves)
     }
 
     /// Whether this host leads the directory and can reach a majority of its voters.
@@ -174,7 +175,7 @@ impl Host {
     pub fn leads_directory_with_quorum(&self) -> bool {
         let hosts = self.directory_hosts();
         let heard = hosts.iter().filter(|host| self.membership.is_alive(**host));
-        self.leads(ServerId::DIRECTORY) && heard.count() > hosts.len() / 2
+        self.leads_directory() && heard.count() > hosts.len() / 2
     }
 
     /// Returns the hosts whose directory replicas are voters.
@@ -242,7 +243,7 @@ impl Host {
         address: SocketAddr,
         now: Time,
         effects: &mut Vec<Effect>,
-    ) -> Result<(), String> {
+    ) -> Result<(), Fatal> {
         match self.peers.get_mut(&host) {
             Some(peer) if peer.address != address => peer.address = address,
             _ => return Ok(()),
@@ -306,10 +307,10 @@ impl Host {
         call: Vec<u8>,
         now: Time,
         effects: &mut Vec<Effect>,
-    ) -> Result<(), String> {
-        if !self.leads(ServerId::DIRECTORY) {
+    ) -> Result<(), Fatal> {
+        if !self.leads_directory() {
             let directory = self.replicas.get(&ServerId::DIRECTORY);
-            if let Some(to) = directory.and_then(Replica::leader) {
+            if let Some(to) = directory.and_then(Replica::serving_host) {
                 let mut message = Writer::new();
                 self.sender().write(&mut message);
                 ToPeer::Directory(call).write(&mut message);
@@ -319,7 +320,7 @@ impl Host {
             return Ok(());
         }
         // Each call uses a new session, whose id has the same form as that of a client program.
-        let session = Caller::Program.session(self.next_generation(), self.seeds.generate());
+        let session = Caller::Program.session(self.next_generation(), self.seeds.bits());
         let request = Request {
             id: RequestId {
                 session,

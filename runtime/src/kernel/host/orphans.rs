@@ -10,6 +10,7 @@ use crate::call::directory::DirectoryCall;
 use crate::clock::Time;
 use crate::identity::ServerId;
 use crate::kernel::directory::Catalogue;
+use crate::kernel::fatal::Fatal;
 use crate::kernel::membership::HEARTBEAT;
 use crate::wire::Wire;
 use std::collections::{BTreeMap, BTreeSet};
@@ -94,7 +95,7 @@ impl Host {
         &mut self,
         now: Time,
         effects: &mut Vec<Effect>,
-    ) -> Result<(), String> {
+    ) -> Result<(), Fatal> {
         let here: BTreeSet<u128> = self.clients.values().flatten().copied().collect();
         let orphans = {
             let shared = self.shared.lock();
@@ -103,7 +104,7 @@ impl Host {
             self.presence
                 .orphans(&shared.committed, &here, patience, now)
         };
-        if orphans.is_empty() || !self.leads(ServerId::DIRECTORY) {
+        if orphans.is_empty() || !self.leads_directory() {
             return Ok(());
         }
         self.presence.postpone(self.options.orphan_after, now);
@@ -132,8 +133,7 @@ mod tests {
                 priority: 0,
                 durable: true,
                 hosts: Vec::new(),
-                incarnations: Vec::new(),
-                group: None,
+                protocol: Default::default(),
             })
         });
         let mut catalogue = Catalogue::default();

@@ -1,15 +1,16 @@
 //! Starting and stopping replicas to match the committed catalogue (the directory's state).
 
 use super::{Effect, Host, Kept, Stored};
-use crate::call::FirstCalls;
+
 use crate::clock::Time;
 use crate::identity::{HostId, ServerId};
 use crate::kernel::directory::{Directory, Entry};
-use crate::kernel::machine::{MachineOptions, machine};
-use crate::kernel::replica::{ROLLBACK_ADVICE, Replica};
-use crate::object::ServerClass;
-use crate::object::{Service, UnknownClassService};
-use crate::protocol::ReplicaId;
+use crate::kernel::fatal::Fatal;
+use crate::kernel::fatal::unknown_class;
+use crate::kernel::replica::{Class, Replica};
+use crate::kernel::replication::Start;
+use crate::object::{ServerClass, Service, UnknownClassService};
+use crate::protocol::{Input, Recovered, ReplicaId, Settings};
 use std::sync::Arc;
 
 impl Host {
@@ -90,16 +91,9 @@ impl Host {
 
     /// Whether the current incarnation of this host should have a replica of the server.
     pub(super) fn has_replica(&self, entry: &Entry) -> bool {
-        if entry.group.is_some() {
-            return entry.all_hosts().contains(&self.options.me);
-        }
-        let Some(position) = entry.hosts.iter().position(|host| *host == self.options.me) else {
-            return false;
-        };
-        // In-memory state is lost with the incarnation that held it.
-        let lost =
-            !entry.durable && entry.incarnations.get(position) != Some(&self.options.incarnation);
-        !lost
+        entry
+            .policy()
+            .has_replica(entry, self.options.me, self.options.incarnation)
     }
 
     /// Whether the server's state is kept in memory only.
@@ -124,7 +118,7 @@ impl Host {
         (stored, kept): (Stored, Kept),
         now: Time,
         effects: &mut Vec<Effect>,
-    ) -> Result<(), String> {
+    ) -> Result<(), Fatal> {
         self.opening.remove(&server);
         self.start_replica(server, (stored, kept), now, effects)?;
         if server == ServerId::DIRECTORY {
@@ -139,7 +133,7 @@ impl Host {
         (stored, kept): (Stored, Kept),
         now: Time,
         effects: &mut Vec<Effect>,
-    ) -> Result<(), String> {
+    ) -> Result<(), Fatal> {
         let (entry, service, class) = if server == ServerId::DIRECTORY {
             let service: Box<dyn Service> = Box::new(self.directory());
             (Arc::new(self.directory_here()), service, None)
@@ -159,33 +153,37 @@ impl Host {
         let volatile = self.is_volatile(&entry);
         let (first, contacts) = self.initial_group(&entry);
         let replica_ids = |hosts: Vec<HostId>| hosts.iter().map(|host| ReplicaId(host.0)).collect();
-        let options = MachineOptions {
+        let mut settings = Settings::default();
+        (self.options.configure)(&mut settings);
+        let start = Start {
+            server,
             me: ReplicaId(self.options.me.0),
-            replica_ids: replica_ids(first),
+            incarnation: self.options.incarnation,
+            first: replica_ids(first),
             contacts: replica_ids(contacts),
-            seed: self.seeds.generate(),
+            build: super::code_of(self.options.fingerprint, class),
+            stored: Recovered {
+                snapshot: stored.snapshot,
+                records: stored.records,
+            },
             kept,
-            configure: Arc::clone(&self.options.configure),
-            logical: self.logical_options(&entry, class),
+            is_volatile: volatile,
+            receive_packets: self.options.receive_packets,
+            settings,
+            seed: self.seeds.bits(),
+            now,
         };
-        let (machine, outputs) = machine(options, stored, now)
-            .map_err(|why| format!("{server}: cannot recover the data on disk: {why}"))?;
-        let connector = self.connector();
-        let may_block = class.is_some_and(|class| class.calls_servers || class.unreplicable);
-        let first = &self.options.first_classes;
-        let is_as_first = !first.is_empty() && service.classes() == *first;
-        let mut replica = Replica::new(entry, machine, service, volatile, may_block, connector);
-        if let Some(class) = class {
-            (replica.calls_rust, replica.code) = (class.calls_rust, class.code);
-            replica.calls = class.calls;
-            replica.first_calls = (!first.is_empty()).then_some(FirstCalls {
-                calls: if is_as_first { class.calls } else { &[] },
-                methods: if is_as_first { class.first_calls } else { &[] },
-            });
-        }
+        let mut outputs = Vec::new();
+        let machine = entry.policy().start(start, &mut outputs)?;
+        let first_classes = &self.options.first_classes;
+        let class = class.map_or_else(Class::default, |class| {
+            Class::of(class, service.as_ref(), first_classes)
+        });
+        let replica = Replica::new(entry, class, machine, service, volatile, self.connector());
         self.replicas.insert(server, replica);
         self.with_replica(server, now, effects, |replica, cx| {
-            replica.begin(outputs, cx)
+            replica.begin(outputs, cx)?;
+            replica.step(Input::Clock(cx.clocks.offset()), cx)
         })?;
         self.tell_group(server, now, effects)?;
         self.tell_reachable(server, now, effects)
@@ -209,7 +207,7 @@ impl Host {
         &self,
         entry: &Entry,
         stored: &Stored,
-    ) -> Result<(Box<dyn Service>, Option<&'static ServerClass>), String> {
+    ) -> Result<(Box<dyn Service>, Option<&'static ServerClass>), Fatal> {
         let mut classes = self.options.classes.iter();
         if let Some(class) = classes.find(|class| class.is_called(&entry.class)) {
             let mut service = (class.blank)();
@@ -217,11 +215,11 @@ impl Host {
             service.skip_surplus();
             return Ok((service, Some(class)));
         }
-        let (server, class) = (entry.id, &entry.class);
-        let why = format!("{server} is of class `{class}`, which this program does not have");
+        let (server, class) = (entry.id, entry.class.clone());
         if !stored.is_empty() && !self.record.has_run() {
-            return Err(format!("{why}. {ROLLBACK_ADVICE}"));
+            return Err(Fatal::UnknownClass { server, class });
         }
+        let why = unknown_class(server, &class);
         Ok((Box::new(UnknownClassService(why)), None))
     }
 
@@ -238,8 +236,7 @@ impl Host {
             priority: i32::MAX,
             durable: !self.options.volatile,
             hosts,
-            incarnations: Vec::new(),
-            group: None,
+            protocol: Default::default(),
         }
     }
 
@@ -271,13 +268,10 @@ fn note_kept(entry: &Entry, kept: Kept, effects: &mut Vec<Effect>) {
             "the data of this replica is missing, and there is no other replica: the server's \
              state is lost"
         }
-        Kept::Lost if entry.group.is_some() => {
-            "the data of this replica is missing: it copies the state from a member"
-        }
-        Kept::Lost => {
-            "the data of this replica is missing: it copies the state from the other replicas, and \
-             does not vote"
-        }
+        Kept::Lost => &format!(
+            "the data of this replica is missing: {}",
+            entry.properties().after_data_loss
+        ),
     };
     effects.push(Effect::Note(format!("{server} ({}): {what}", entry.class)));
 }

@@ -6,6 +6,7 @@
 use super::{Effect, Host};
 use crate::clock::Time;
 use crate::identity::ServerId;
+use crate::kernel::fatal::Fatal;
 use crate::kernel::log::Level;
 use crate::kernel::replica::{ClientId, Replica};
 use crate::protocol::Footprint;
@@ -85,11 +86,7 @@ fn over_budget(footprints: &[(ServerId, Footprint)]) -> Vec<ServerId> {
 
 impl Host {
     /// Enforces the limits of the host, and advances compactions. Called at each heartbeat.
-    pub(super) fn tend_space(
-        &mut self,
-        now: Time,
-        effects: &mut Vec<Effect>,
-    ) -> Result<(), String> {
+    pub(super) fn tend_space(&mut self, now: Time, effects: &mut Vec<Effect>) -> Result<(), Fatal> {
         let footprints = self.replicas.iter();
         let footprints: Vec<(ServerId, Footprint)> = footprints
             .map(|(server, replica)| (*server, replica.footprint()))

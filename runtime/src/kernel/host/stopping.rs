@@ -10,6 +10,7 @@
 use super::{Effect, Host};
 use crate::clock::Time;
 use crate::identity::{HostId, ServerId};
+use crate::kernel::fatal::Fatal;
 use crate::kernel::membership::HEARTBEAT;
 use crate::kernel::replica::Replica;
 use crate::message::Stop;
@@ -65,7 +66,7 @@ impl Host {
             && now.since(since) >= GRACE
             && let Err(why) = self.hand_over_idle(now, effects)
         {
-            effects.push(Effect::Fail(why));
+            effects.push(Effect::Fail(why.to_string()));
         }
         self.stopping.is_over
     }
@@ -73,10 +74,10 @@ impl Host {
     /// Hands the leadership of each idle server that can call other servers to a host that keeps
     /// running. A draining host rejects the clients of such servers, so they need a leader
     /// elsewhere.
-    fn hand_over_idle(&mut self, now: Time, effects: &mut Vec<Effect>) -> Result<(), String> {
+    fn hand_over_idle(&mut self, now: Time, effects: &mut Vec<Effect>) -> Result<(), Fatal> {
         let stays = |host: HostId| self.stop_of(host) == Some(Stop::Running);
         let idle = self.replicas.values().filter(|replica| {
-            replica.entry.group.is_none()
+            !replica.entry.properties().all_execute
                 && replica.may_call_servers()
                 && !replica.is_busy()
                 && replica.group().into_iter().any(stays)
@@ -92,11 +93,12 @@ impl Host {
         stop.filter(|_| self.membership.is_alive(host))
     }
 
-    /// Whether a replica has to finish methods that may call servers. Under `protocol logical` it
-    /// does not if another member keeps running, because that member finishes them too.
+    /// Whether a replica has to finish methods that may call servers. If all replicas execute
+    /// them, it does not while another member keeps running.
     fn must_finish(&self, replica: &Replica) -> bool {
         let stays = |host: HostId| self.stop_of(host) == Some(Stop::Running);
-        let is_covered = || replica.entry.group.is_some() && replica.group().into_iter().any(stays);
+        let all_execute = replica.entry.properties().all_execute;
+        let is_covered = || all_execute && replica.group().into_iter().any(stays);
         replica.may_call_servers() && replica.is_busy() && !is_covered()
     }
 
@@ -109,17 +111,37 @@ impl Host {
                 .get(&server)
                 .is_some_and(Replica::may_call_servers)
     }
-    pub(super) fn hand_over(&mut self, now: Time, effects: &mut Vec<Effect>) -> Result<(), String> {
+
+    pub(super) fn hand_over(&mut self, now: Time, effects: &mut Vec<Effect>) -> Result<(), Fatal> {
         let servers: Vec<ServerId> = self.replicas.keys().copied().collect();
         servers.into_iter().try_for_each(|server| {
             self.with_replica(server, now, effects, |replica, cx| replica.hand_over(cx))
         })
     }
 
-    /// Whether this host leads any server or the directory.
+    /// Whether any server, or the directory, still depends on its replica on this host.
     #[must_use]
     pub fn leads_any(&self) -> bool {
-        self.replicas.keys().any(|server| self.leads(*server))
+        self.replicas.values().any(Replica::is_needed)
+    }
+
+    /// Prepares the replicas whose logs hold calls for this host to stop. Returns true once each of
+    /// them has left its group or saved a snapshot from which another version of the program can
+    /// continue.
+    pub fn rest(&mut self, now: Time, effects: &mut Vec<Effect>) -> bool {
+        let replays = |replica: &&Replica| replica.entry.properties().all_execute;
+        let replicas = self.replicas.values().filter(replays);
+        let servers: Vec<ServerId> = replicas.map(|replica| replica.entry.id).collect();
+        for server in servers {
+            if let Err(why) = self.with_replica(server, now, effects, Replica::hand_over) {
+                effects.push(Effect::Fail(why.to_string()));
+            }
+        }
+        !self
+            .replicas
+            .values()
+            .filter(replays)
+            .any(Replica::is_needed)
     }
 
     /// Stops all replicas and their blocked methods. No message is sent, so other hosts see a

@@ -3,6 +3,7 @@
 use super::{Effect, Host};
 use crate::clock::Time;
 use crate::identity::{HostId, ServerId};
+use crate::kernel::fatal::Fatal;
 use crate::protocol::Input;
 
 impl Host {
@@ -12,7 +13,7 @@ impl Host {
         if self.clocks.set_own(system, now)
             && let Err(why) = self.clock_changed(correction, now, effects)
         {
-            effects.push(Effect::Fail(why));
+            effects.push(Effect::Fail(why.to_string()));
         }
     }
 
@@ -23,7 +24,7 @@ impl Host {
         clock: Time,
         now: Time,
         effects: &mut Vec<Effect>,
-    ) -> Result<(), String> {
+    ) -> Result<(), Fatal> {
         let correction = self.clocks.correction();
         let has_changed = self.clocks.heard(host, clock, now);
         if has_changed | self.tick_clocks(now) {
@@ -38,7 +39,7 @@ impl Host {
         &mut self,
         now: Time,
         effects: &mut Vec<Effect>,
-    ) -> Result<(), String> {
+    ) -> Result<(), Fatal> {
         let correction = self.clocks.correction();
         if self.tick_clocks(now) {
             self.clock_changed(correction, now, effects)?;
@@ -62,7 +63,7 @@ impl Host {
         former_correction: i64,
         now: Time,
         effects: &mut Vec<Effect>,
-    ) -> Result<(), String> {
+    ) -> Result<(), Fatal> {
         match (former_correction, self.clocks.correction()) {
             (0, correction) if correction != 0 => effects.push(Effect::Note(format!(
                 "the clock of this host is {:.1} s ahead of most hosts, so now () uses their time; \
@@ -75,11 +76,7 @@ impl Host {
             _ => {}
         }
         let offset = self.clocks.offset();
-        let logical = self
-            .replicas
-            .iter()
-            .filter(|(_, replica)| replica.entry.group.is_some());
-        let servers: Vec<ServerId> = logical.map(|(server, _)| *server).collect();
+        let servers: Vec<ServerId> = self.replicas.keys().copied().collect();
         servers.into_iter().try_for_each(|server| {
             self.with_replica(server, now, effects, |replica, cx| {
                 replica.step(Input::Clock(offset), cx)

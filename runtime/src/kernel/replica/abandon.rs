@@ -2,6 +2,7 @@
 
 use super::{HostContext, Replica};
 use crate::identity::RequestId;
+use crate::kernel::fatal::Fatal;
 use crate::kernel::host::Effect;
 use crate::limits::Interrupt;
 use crate::protocol::{Input, Ticket};
@@ -14,8 +15,8 @@ pub(super) struct Interrupts {
     running: Option<(Ticket, RequestId)>,
     /// Executions that were cancelled while queued behind an earlier one.
     cancelled: BTreeSet<Ticket>,
-    /// The last request that an operator abandoned. Not set for modifying calls under `protocol
-    /// logical`, where the replicas must agree on abandoning the call.
+    /// The last request that an operator abandoned. Not set for a modifying call that all replicas
+    /// execute, because they must agree on abandoning it.
     abandoned: Option<RequestId>,
 }
 
@@ -49,16 +50,19 @@ impl Replica {
     /// Interrupts an execution, or prevents it from starting.
     pub(super) fn cancel(&mut self, ticket: Ticket) {
         if self
+            .executions
             .interrupts
             .running
             .is_some_and(|(running, _)| running == ticket)
         {
-            self.interrupts.raise();
-            self.gate_of(ticket)
+            self.executions.interrupts.raise();
+            self.executions
+                .gates
+                .of(ticket)
                 .into_iter()
                 .for_each(|gate| gate.close());
         } else {
-            self.interrupts.cancelled.insert(ticket);
+            self.executions.interrupts.cancelled.insert(ticket);
         }
     }
 
@@ -67,23 +71,24 @@ impl Replica {
         &mut self,
         id: RequestId,
         cx: &mut HostContext<'_>,
-    ) -> Result<(), String> {
+    ) -> Result<(), Fatal> {
         let running = self
+            .executions
             .interrupts
             .running
             .filter(|(_, running)| *running == id);
         if (running.is_some() || self.versions.interrupted().is_some())
-            && self.interrupts.abandoned != Some(id)
+            && self.executions.interrupts.abandoned != Some(id)
         {
             let (server, class) = (self.entry.id, &self.entry.class);
             cx.effects.push(Effect::Note(format!(
                 "{server} ({class}): abandoning call {id} at an operator's request"
             )));
         }
-        if self.entry.group.is_some() && !id.is_read() {
+        if self.entry.properties().all_execute && !id.is_read() {
             return self.step(Input::Abandon(id), cx);
         }
-        self.interrupts.abandoned = Some(id);
+        self.executions.interrupts.abandoned = Some(id);
         if let Some((ticket, _)) = running {
             self.cancel(ticket);
         }

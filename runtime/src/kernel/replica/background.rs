@@ -10,6 +10,7 @@ use super::show::{SerializeState, Shown};
 use super::work::Work;
 use super::{ClientId, HostContext, InternalInput, Replica};
 use crate::identity::ServerId;
+use crate::kernel::fatal::Fatal;
 use crate::kernel::host::Effect;
 use crate::kernel::job::Incarnation;
 use crate::object::{Damaged, Frozen, Service};
@@ -187,25 +188,25 @@ impl Replica {
     /// [`BYTES_MAX`].
     pub(super) fn read_in_background(&mut self, cx: &mut HostContext<'_>) {
         let server = self.entry.id;
-        let next = || self.work.iter().map_while(reads);
+        let next = || self.state.work.iter().map_while(reads);
         let bytes: usize = next().map(|(bytes, _)| bytes).sum();
         if server == ServerId::DIRECTORY || bytes <= BYTES_MAX {
             return;
         }
         let count = next().count();
         let last = next().filter_map(|(_, log_index)| log_index).last();
-        let Some(service) = self.service.take() else {
+        let Some(service) = self.state.service.take() else {
             return;
         };
         if let Some(LogIndex(last)) = last {
-            self.committed = last;
+            self.state.committed = last;
         }
-        let rest = self.work.split_off(count);
+        let rest = self.state.work.split_off(count);
         let reading = Reading {
             service,
-            work: std::mem::replace(&mut self.work, rest),
+            work: std::mem::replace(&mut self.state.work, rest),
             result: Ok(()),
-            is_loading: self.is_loading,
+            is_loading: self.state.is_loading,
         };
         self.versions.fit.is_reading = true;
         self.run_task(TaskKind::Read(reading), cx);
@@ -216,7 +217,7 @@ impl Replica {
         &mut self,
         done: Done,
         cx: &mut HostContext<'_>,
-    ) -> Result<(), String> {
+    ) -> Result<(), Fatal> {
         if done.incarnation != self.incarnation {
             done.forget(cx.effects);
             return Ok(());
@@ -227,24 +228,24 @@ impl Replica {
                 let former = self.machine.snapshot();
                 let taken = InternalInput::SnapshotTaken(log_index, state.into());
                 self.drain(VecDeque::from([taken]), cx)?;
-                self.has_snapshot = true;
+                self.backups.has_snapshot = true;
                 cx.effects.push(BackgroundTask::drop(self.entry.id, former));
             }
             TaskResult::Measured(bytes) => self.measured(bytes, cx)?,
             TaskResult::Shown(client, shown) => self.begin_to_show(client, shown, cx),
             TaskResult::Dropped => {}
             TaskResult::Read(mut reading) => {
-                reading.work.append(&mut self.work);
-                self.work = reading.work;
-                self.is_loading = reading.is_loading;
+                reading.work.append(&mut self.state.work);
+                self.state.work = reading.work;
+                self.state.is_loading = reading.is_loading;
                 self.versions.fit.is_reading = false;
                 self.restores(reading.result, cx, &mut inner)?;
                 self.note_surplus(reading.service.as_ref(), cx, &mut inner);
-                self.service = Some(reading.service);
-                if self.is_loading {
+                self.state.service = Some(reading.service);
+                if self.state.is_loading {
                     self.finish_loading(cx)?;
                 }
-                self.update_may_lead(&mut inner);
+                self.update_may_serve(&mut inner);
                 self.perform(cx, &mut inner)?;
             }
         }

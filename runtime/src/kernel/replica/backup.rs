@@ -4,17 +4,32 @@
 use super::{ClientId, HostContext, Replica};
 use crate::clock::Time;
 use crate::identity::ServerId;
+use crate::kernel::fatal::Fatal;
 use crate::message::BackupPiece;
-use crate::protocol::{Input, Role};
+use crate::protocol::Input;
 use crate::wire::{Part, piece_bytes, piece_of};
 
 /// Maximum size of a chunk.
 const PIECE_BYTES_MAX: usize = 1 << 20;
 
+/// The state of the backups that a replica serves.
+#[derive(Default)]
+pub(super) struct Backups {
+    /// Whether a snapshot has been taken since this process started.
+    pub has_snapshot: bool,
+    download: Option<BackupDownload>,
+}
+
+impl Backups {
+    pub fn forget(&mut self, client: ClientId) {
+        self.download.take_if(|download| download.client == client);
+    }
+}
+
 /// A snapshot that a client is downloading. It is kept until the client has received the last chunk
 /// or disconnects.
-pub(super) struct BackupDownload {
-    pub(super) client: ClientId,
+struct BackupDownload {
+    client: ClientId,
     number: u64,
     parts: Vec<Part>,
     /// Time of the client's last request.
@@ -43,25 +58,27 @@ impl Replica {
     ///
     /// For the first chunk, any snapshot at or after `number` qualifies, and 0 means the current
     /// commit index. The chunk is empty while that snapshot is still being taken. Returns `None` if
-    /// this replica is not the leader, because only the leader is sure to have every acknowledged
-    /// command.
+    /// this replica does not serve requests, because it may then lack acknowledged commands.
     pub(in crate::kernel) fn backup(
         &mut self,
         client: ClientId,
         (number, offset): (u64, u64),
         cx: &mut HostContext<'_>,
-    ) -> Result<Option<BackupPiece>, String> {
-        let copied = self.copied.take_if(|copied| copied.client == client);
+    ) -> Result<Option<BackupPiece>, Fatal> {
+        let copied = self
+            .backups
+            .download
+            .take_if(|copied| copied.client == client);
         if let Some(mut copied) = copied.filter(|copied| copied.number == number && offset > 0) {
             let piece = copied.piece(offset, cx.now);
             let is_last = piece.offset + piece.piece.len() as u64 >= piece.total;
-            self.copied = (!is_last).then_some(copied);
+            self.backups.download = (!is_last).then_some(copied);
             return Ok(Some(piece));
         }
         let status = self.machine.status();
         // The directory of a new cluster has no commands. Other servers begin with a constructor.
         let is_blank = status.committed.0 == 0 && self.entry.id != ServerId::DIRECTORY;
-        if status.role != Role::Leading || !status.quorum_connected || is_blank {
+        if !status.serves || !status.quorum_connected || is_blank {
             return Ok(None);
         }
         let wanted = if number == 0 {
@@ -70,7 +87,10 @@ impl Replica {
             number
         };
         // A snapshot from before this process started may have the format of another release.
-        let taken = self.machine.snapshot().filter(|_| self.has_snapshot);
+        let taken = self
+            .machine
+            .snapshot()
+            .filter(|_| self.backups.has_snapshot);
         if let Some((taken, parts)) = taken.filter(|(taken, _)| taken.0 >= wanted) {
             let number = taken.0;
             let mut copied = BackupDownload {
@@ -80,7 +100,7 @@ impl Replica {
                 asked: cx.now,
             };
             let piece = copied.piece(0, cx.now);
-            self.copied = Some(copied);
+            self.backups.download = Some(copied);
             return Ok(Some(piece));
         }
         self.step(Input::WantSnapshot, cx)?;

@@ -111,16 +111,16 @@ impl Replica {
     /// Returns the hash of the committed state if it has already been computed.
     pub(in crate::kernel) fn known_hash(&self) -> Option<[u8; 32]> {
         let (committed, hash) = self.hashes.last?;
-        (committed == self.committed).then_some(hash)
+        (committed == self.state.committed).then_some(hash)
     }
 
     /// Returns a job that hashes the committed state. Returns `None` while a method runs, while
     /// another hash is in progress, if this program cannot read the whole state, or if the state
     /// can only be hashed synchronously.
     pub(in crate::kernel) fn hash_job(&mut self) -> Option<HashJob> {
-        let service = self.service.take()?;
+        let service = self.state.service.take()?;
         let job = self.hash_job_of(service.as_ref());
-        self.service = Some(service);
+        self.state.service = Some(service);
         job
     }
 
@@ -132,7 +132,7 @@ impl Replica {
         self.hashes.is_hashing = true;
         Some(HashJob {
             server: self.entry.id,
-            committed: self.committed,
+            committed: self.state.committed,
             effort: self.hashes.every,
             summary,
         })
@@ -140,8 +140,12 @@ impl Replica {
 
     /// Starts a hash for comparison if one is due. Called after each committed command.
     pub(super) fn compare_if_due(&mut self, service: &dyn Service, cx: &mut HostContext<'_>) {
-        let is_due = self.committed.is_multiple_of(self.hashes.every);
-        if is_due && !self.is_loading && self.entry.hosts.len() > 1 && self.entry.group.is_none() {
+        let is_due = self.state.committed.is_multiple_of(self.hashes.every);
+        if is_due
+            && !self.state.is_loading
+            && self.entry.hosts.len() > 1
+            && self.entry.properties().needs_comparison
+        {
             let job = self.hash_job_of(service);
             cx.effects.extend(job.map(Effect::Hash));
         }
@@ -159,8 +163,8 @@ impl Replica {
         if known.is_some() || self.hashes.is_hashing || self.versions.is_outdated() {
             return known;
         }
-        let hash = self.service.as_ref()?.hash();
-        self.hashes.last = Some((self.committed, hash));
+        let hash = self.state.service.as_ref()?.hash();
+        self.hashes.last = Some((self.state.committed, hash));
         Some(hash)
     }
 }

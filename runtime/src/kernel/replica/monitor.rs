@@ -7,7 +7,7 @@ use crate::clock::Time;
 use crate::identity::{HostId, RequestId, ServerId};
 use crate::kernel::host::Effect;
 use crate::kernel::log::{Level, Rfc3339};
-use crate::protocol::{Bytes, Role, Step, WriteSequence};
+use crate::protocol::{Bytes, Step, WriteSequence};
 use crate::status::{ReplicaStatus, Running};
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -23,6 +23,8 @@ pub(super) struct Watched {
     writes: VecDeque<(WriteSequence, Time, usize)>,
     /// Total size of `writes`, in bytes.
     write_bytes: usize,
+    /// Number of durability notifications received from the store.
+    syncs: u64,
 }
 
 impl Watched {
@@ -51,6 +53,7 @@ impl Watched {
 
     /// Records that all writes up to and including `durable` are durable.
     pub(super) fn is_durable(&mut self, durable: WriteSequence, cx: &mut HostContext<'_>) {
+        self.syncs += 1;
         while let Some((_, since, bytes)) = self.writes.pop_front_if(|write| write.0 <= durable) {
             self.write_bytes -= bytes;
             let took = cx.now.since(since);
@@ -76,14 +79,14 @@ impl Replica {
         let status = self.machine.status();
         ReplicaStatus {
             server: self.entry.id,
-            leads: status.role == Role::Leading,
+            leads: status.serves,
             votes: status.votes,
             outdated: self.versions.is_outdated() || status.needs_other_build,
             unreadable: self.unreadable(),
             ballot: status.round,
-            issued: self.committed,
-            leader_changes: status.leader_changes,
-            syncs: self.syncs,
+            issued: self.state.committed,
+            leader_changes: status.leadership.map_or(0, |leadership| leadership.changes),
+            syncs: self.watched.syncs,
             state_hash: self.known_hash(),
             hears: status
                 .connected
@@ -96,7 +99,7 @@ impl Replica {
             interrupted: self
                 .versions
                 .interrupted()
-                .filter(|_| self.versions.waits_after() == Some(self.committed))
+                .filter(|_| self.versions.waits_after() == Some(self.state.committed))
                 .cloned(),
             stands_still_until: self.frozen_until.map(|until| Rfc3339(until).to_string()),
         }
@@ -121,13 +124,13 @@ impl Replica {
         let method = Call::decode(call).map_or(0, |call| call.method());
         self.watched.running = Some((method, id, cx.now));
         self.log_call(id, cx, |server| {
-            let (name, committed) = (self.name_of(method), self.committed);
+            let (name, committed) = (self.name_of(method), self.state.committed);
             format!("{server} runs {name} after log index {committed}")
         });
     }
 
     pub(super) fn name_of(&self, method: u64) -> &'static str {
-        let known = self.calls.iter().find(|(_, known)| *known == method);
+        let known = self.class.calls.iter().find(|(_, known)| *known == method);
         known.map_or("?", |(name, _)| name)
     }
 

@@ -5,19 +5,19 @@
 use super::work::Work;
 use super::{HostContext, InternalInput, Replica};
 use crate::call::Call;
-use crate::identity::{Caller, HostId};
+use crate::identity::HostId;
 use crate::kernel::host::Effect;
 use crate::kernel::job::StepGate;
-use crate::message::{Refusal, ServerRequest, ToClient};
-use crate::protocol::multicast::Proposal;
-use crate::protocol::{self, Bytes, LogIndex, Output, RequestId};
+use crate::message::{ServerRequest, ToClient};
+
+use crate::protocol::{Bytes, LogIndex, Output};
 use std::collections::{BTreeSet, VecDeque};
 
 /// A task that a replica passes to its host.
 #[derive(Debug)]
 pub(in crate::kernel) enum ForHost {
     /// Submit this proposed membership change to the directory.
-    Proposal(Proposal),
+    Proposal(Bytes),
     /// Log that the replica on the given host computed different results at or before the given log
     /// index, in one of the named methods.
     Differs(HostId, LogIndex, BTreeSet<&'static str>),
@@ -63,9 +63,15 @@ impl Replica {
                         ForHost::Differs(HostId(replica_id.0), log_index, self.names_of(&calls));
                     cx.for_host.push((server, differs));
                 }
-                Output::ValueRecorded { ticket, step } => self.drawn(ticket, step),
+                Output::ValueRecorded { ticket, step } => {
+                    self.executions.gates.deliver(ticket, step)
+                }
                 Output::Journaled { ticket } => {
-                    self.gate_of(ticket).into_iter().for_each(StepGate::open);
+                    self.executions
+                        .gates
+                        .of(ticket)
+                        .into_iter()
+                        .for_each(StepGate::open);
                 }
                 Output::Cancel { ticket } => self.cancel(ticket),
                 Output::Reply { id, reply } => {
@@ -84,14 +90,12 @@ impl Replica {
         }
         // Reuse the allocation for the next step.
         self.outputs = outputs;
-        self.arriving = None;
+        self.requests.arriving = None;
     }
 
     fn votes(&self, again: bool, cx: &mut HostContext<'_>) {
         let server = self.entry.id;
-        // Under `protocol logical`, log nothing: a replica that regains its vote may not have the
-        // state yet, and the log line for each epoch names the members anyway.
-        if self.entry.group.is_none() {
+        if self.entry.properties().logs_votes {
             cx.effects
                 .push(Effect::Note(format!("{server}: {}", vote_again(again))));
         }
@@ -149,76 +153,13 @@ impl Replica {
                     snapshot,
                 });
             }
-            other => self.work.extend(Work::of(other)),
+            other => self.state.work.extend(Work::of(other)),
         }
     }
 
     fn names_of(&self, calls: &[Bytes]) -> BTreeSet<&'static str> {
         let calls = calls.iter().filter_map(|call| Call::decode(call).ok());
         calls.map(|call| self.name_of(call.method())).collect()
-    }
-
-    pub(super) fn refusal(&self, id: RequestId, why: protocol::Refusal) -> ToClient {
-        let request = self.named(id);
-        match why {
-            protocol::Refusal::NotLeader { hint } => ToClient::Redirect {
-                request,
-                leader: hint.map(|replica_id| HostId(replica_id.0)),
-                hosts: self.entry.hosts.clone(),
-                is_untaken: false,
-            },
-            protocol::Refusal::UnknownSession => {
-                // A session id in the format of an earlier release can only belong to a calling
-                // server.
-                let caller = match Caller::of(id.session) {
-                    Caller::Program => Caller::Program,
-                    Caller::Server | Caller::Legacy => Caller::Server,
-                };
-                let generation = self.machine.next_generation(caller);
-                ToClient::Expired {
-                    request,
-                    generation,
-                }
-            }
-            protocol::Refusal::Trimmed => ToClient::Refused {
-                request,
-                why: Refusal::Forgotten,
-            },
-            protocol::Refusal::StateLost => ToClient::Refused {
-                request,
-                why: Refusal::StateLost,
-            },
-            protocol::Refusal::Busy => ToClient::Unknown { request },
-            protocol::Refusal::TooLarge => self.too_large(request),
-            protocol::Refusal::NeedsCommand => ToClient::Refused {
-                request,
-                why: Refusal::NeedsCommand,
-            },
-        }
-    }
-
-    fn answer(&mut self, id: RequestId, mut message: ToClient, cx: &mut HostContext<'_>) {
-        for to in self.also_waiting.remove(&id).into_iter().flatten() {
-            let message = message.clone();
-            cx.effects.push(Effect::ToClient { to, message });
-        }
-        if let Some((client, since)) = self.waiting.remove(&id) {
-            if let ToClient::Redirect { is_untaken, .. } = &mut message {
-                *is_untaken = self.arriving == Some(id);
-            }
-            let took = cx.now.since(since);
-            cx.counters.calls.note(took, cx.now);
-            self.log_call(id, cx, |server| {
-                format!(
-                    "{server} responded after {:.1} ms",
-                    took.as_secs_f64() * 1000.0
-                )
-            });
-            cx.effects.push(Effect::ToClient {
-                to: client,
-                message,
-            });
-        }
     }
 }
 

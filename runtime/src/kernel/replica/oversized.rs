@@ -39,8 +39,8 @@ impl Replica {
     /// Returns the response to a request that the protocol has rejected as too large.
     pub(super) fn too_large(&self, request: ServerRequest) -> ToClient {
         let class = &self.entry.class;
-        let name = |method| method_name(self.calls, method);
-        let why = match self.oversized {
+        let name = |method| method_name(self.class.calls, method);
+        let why = match self.requests.oversized {
             Some(Oversized::Arguments { method, bytes }) => {
                 arguments_too_large(class, name(method), bytes)
             }

@@ -4,10 +4,28 @@
 use super::{BackgroundTask, ClientId, HostContext, Replica};
 use crate::kernel::host::Effect;
 use crate::message::{StatePiece, ToClient};
+use std::collections::BTreeMap;
 
 const PIECE_BYTES: usize = 1 << 20;
 /// Maximum number of concurrent inspections. Each holds a copy of the state.
 const CLIENTS_MAX: usize = 4;
+
+/// The clients that are inspecting a replica's state.
+#[derive(Default)]
+pub(super) struct Inspections {
+    /// The state being sent to each client. `None` while it is being serialised.
+    shown: BTreeMap<ClientId, Option<Shown>>,
+    /// Number of states still being serialised for clients that have disconnected.
+    unwanted: usize,
+}
+
+impl Inspections {
+    /// Returns the clients that wait for their first chunk.
+    pub fn waiting(&self) -> impl Iterator<Item = ClientId> {
+        let waiting = self.shown.iter().filter(|(_, shown)| shown.is_none());
+        waiting.map(|(client, _)| *client)
+    }
+}
 
 /// A serialised state that is being sent to a client. It is kept until the last chunk has been sent
 /// or the client disconnects.
@@ -31,14 +49,14 @@ impl Replica {
         (committed, offset): (u64, u64),
         cx: &mut HostContext<'_>,
     ) {
-        if let Some(None) = self.shown.get(&client) {
+        if let Some(None) = self.inspections.shown.get(&client) {
             return;
         }
-        let kept = self.shown.remove(&client).flatten();
+        let kept = self.inspections.shown.remove(&client).flatten();
         if let Some(shown) = kept.filter(|shown| offset > 0 && shown.committed == committed) {
             self.send_piece(client, shown, offset, cx);
         } else if let Some(state) = self.committed_state() {
-            self.shown.insert(client, None);
+            self.inspections.shown.insert(client, None);
             self.show_in_background(client, state, cx);
         } else {
             self.send_state(client, None, cx.effects);
@@ -52,10 +70,10 @@ impl Replica {
         shown: Shown,
         cx: &mut HostContext<'_>,
     ) {
-        match self.shown.remove(&client) {
+        match self.inspections.shown.remove(&client) {
             Some(_) => self.send_piece(client, shown, 0, cx),
             None => {
-                self.unwanted -= 1;
+                self.inspections.unwanted -= 1;
                 cx.effects.push(BackgroundTask::drop(self.entry.id, shown));
             }
         }
@@ -81,7 +99,7 @@ impl Replica {
         });
         self.send_state(client, state, cx.effects);
         if end < total {
-            self.shown.insert(client, Some(shown));
+            self.inspections.shown.insert(client, Some(shown));
         } else {
             cx.effects.push(BackgroundTask::drop(self.entry.id, shown));
         }
@@ -89,9 +107,9 @@ impl Replica {
 
     /// Releases the state held for a disconnected client.
     pub(super) fn stop_showing(&mut self, client: ClientId, effects: &mut Vec<Effect>) {
-        match self.shown.remove(&client) {
+        match self.inspections.shown.remove(&client) {
             Some(Some(shown)) => effects.push(BackgroundTask::drop(self.entry.id, shown)),
-            Some(None) => self.unwanted += 1,
+            Some(None) => self.inspections.unwanted += 1,
             None => {}
         }
     }
@@ -109,15 +127,17 @@ impl Replica {
 
     /// Formats the committed state for a human reader. Returns `None` while a method runs.
     pub(in crate::kernel) fn describe(&self) -> Option<String> {
-        Some(self.service.as_ref()?.describe())
+        Some(self.state.service.as_ref()?.describe())
     }
 
     fn committed_state(&self) -> Option<SerializeState> {
-        if self.versions.is_outdated() || self.shown.len() + self.unwanted >= CLIENTS_MAX {
+        if self.versions.is_outdated()
+            || self.inspections.shown.len() + self.inspections.unwanted >= CLIENTS_MAX
+        {
             return None;
         }
-        let service = self.service.as_ref()?;
-        let (committed, frozen) = (self.committed, service.freeze());
+        let service = self.state.service.as_ref()?;
+        let (committed, frozen) = (self.state.committed, service.freeze());
         let summary = service.summary().ok_or_else(|| service.hash());
         Some(Box::new(move || Shown {
             committed,

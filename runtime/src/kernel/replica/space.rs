@@ -10,6 +10,7 @@
 
 use super::{HostContext, Replica};
 use crate::clock::Time;
+use crate::kernel::fatal::Fatal;
 use crate::protocol::{Footprint, Input, LogIndex};
 use std::time::Duration;
 
@@ -93,8 +94,8 @@ impl Replica {
 
     /// Advances a pending compaction, or measures the state if that is due. Called at each
     /// heartbeat.
-    pub(in crate::kernel) fn tend_space(&mut self, cx: &mut HostContext<'_>) -> Result<(), String> {
-        let (index, now) = (self.committed, cx.now);
+    pub(in crate::kernel) fn tend_space(&mut self, cx: &mut HostContext<'_>) -> Result<(), Fatal> {
+        let (index, now) = (self.state.committed, cx.now);
         let is_idle = self.space.is_idle(index, now);
         if self.versions.is_outdated() {
             return Ok(());
@@ -104,7 +105,7 @@ impl Replica {
         }
         if self.space.may_measure(index, is_idle, now)
             && replaceable_bytes(self.footprint(), is_idle) > WASTE_BYTES_MIN
-            && let Some(service) = &self.service
+            && let Some(service) = &self.state.service
         {
             self.measure_in_background(service.as_ref(), cx);
             self.space.measured = Some((index, is_idle));
@@ -118,14 +119,14 @@ impl Replica {
         &mut self,
         state_bytes: usize,
         cx: &mut HostContext<'_>,
-    ) -> Result<(), String> {
+    ) -> Result<(), Fatal> {
         self.space.pay_for(state_bytes, cx.now);
         let was_idle = self.space.measured.is_some_and(|(_, was_idle)| was_idle);
         if replaceable_bytes(self.footprint(), was_idle) <= 2 * state_bytes + WASTE_BYTES_MIN {
             return Ok(());
         }
         if !self.volatile {
-            self.space.compaction.get_or_insert(self.committed);
+            self.space.compaction.get_or_insert(self.state.committed);
         }
         self.want_snapshot(cx)
     }
@@ -154,7 +155,7 @@ impl Replica {
     pub(in crate::kernel) fn release_history(
         &mut self,
         cx: &mut HostContext<'_>,
-    ) -> Result<(), String> {
+    ) -> Result<(), Fatal> {
         self.step(Input::TrimHistory, cx)?;
         let footprint = self.footprint();
         if footprint.log_bytes > footprint.state_bytes {
@@ -163,7 +164,7 @@ impl Replica {
         Ok(())
     }
 
-    fn want_snapshot(&mut self, cx: &mut HostContext<'_>) -> Result<(), String> {
+    fn want_snapshot(&mut self, cx: &mut HostContext<'_>) -> Result<(), Fatal> {
         if self.versions.is_outdated() {
             return Ok(());
         }

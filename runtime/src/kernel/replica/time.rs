@@ -13,12 +13,8 @@ use crate::object::{Executors, Timing};
 use crate::protocol::{Mode, Stamped};
 use std::time::Duration;
 
-/// Distance by which a read-only call moves the bound ahead of the clock. After a leader change,
-/// `now ()` jumps to the bound.
-const LEAD: Duration = Duration::from_secs(1);
-/// Replaces [`LEAD`] under `protocol logical`. It is shorter, because there `now ()` jumps to the
-/// bound in every modifying call.
-const LOGICAL_LEAD: Duration = Duration::from_millis(250);
+/// A frozen `now ()` counts as following the clock again once the bound is within this distance.
+const RESUMES_WITHIN: Duration = Duration::from_secs(1);
 /// A bound that is more than this far ahead of the clock is reported.
 const STANDSTILL_MIN: Duration = Duration::from_secs(2);
 
@@ -41,12 +37,10 @@ impl Replica {
                 },
             ),
         };
-        let lead = match self.entry.group {
-            None => LEAD,
-            // In a class that calls other servers, every `now ()` is a recorded value, so reads
-            // would gain nothing from a bound that is ahead of the clock.
-            Some(_) if self.may_block => Duration::ZERO,
-            Some(_) => LOGICAL_LEAD,
+        let properties = self.entry.properties();
+        let lead = match self.class.may_block {
+            true => properties.caller_clock_lead,
+            false => properties.clock_lead,
         };
         let timing = Timing {
             executors,
@@ -59,13 +53,13 @@ impl Replica {
 
     /// Checks whether `now ()` is frozen, and logs each transition.
     pub(in crate::kernel) fn watch_time(&mut self, cx: &mut HostContext<'_>) {
-        let Some(service) = &self.service else {
+        let Some(service) = &self.state.service else {
             return;
         };
         let clock = cx.clocks.time(cx.now);
         let bound = service.time_bound().map(Time::from_nanos);
         let margin = if self.frozen_until.is_some() {
-            LEAD
+            RESUMES_WITHIN
         } else {
             STANDSTILL_MIN
         };

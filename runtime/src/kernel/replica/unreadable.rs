@@ -11,17 +11,13 @@
 
 use super::{ClientId, HostContext, InternalInput, Replica};
 use crate::call::{Call, ROLL_BACK};
+use crate::kernel::fatal::Fatal;
 use crate::kernel::host::Effect;
 use crate::message::{Refusal, ToClient};
 use crate::object::{Damaged, Service, Surplus};
-use crate::protocol::{Request, Role};
+use crate::protocol::Request;
 use crate::status::Unreadable;
 use std::collections::VecDeque;
-
-/// The advice at the end of the error with which a host refuses to start.
-pub(in crate::kernel) const ROLLBACK_ADVICE: &str = "If a later version of the program stored this \
-                                                 data, start that version instead, or set \
-                                                 CMSL_PREVIOUS_PROGRAM=1 to roll back to this one";
 
 /// The extent to which a replica's program can read the state.
 #[derive(Debug, Default)]
@@ -73,21 +69,22 @@ impl Replica {
         result: Result<(), Damaged>,
         cx: &mut HostContext<'_>,
         inner: &mut VecDeque<InternalInput>,
-    ) -> Result<(), String> {
+    ) -> Result<(), Fatal> {
         let why = match result {
             Ok(()) => return Ok(()),
-            Err(why) if !why.is_unfit => return Err(format!("{}: {why}", self.entry.id)),
+            Err(why) if !why.is_unfit => return Err(Fatal::DamagedState(self.entry.id, why)),
             Err(why) => why.what,
         };
         // Refuse to start only if this replica has stored at least one command. Otherwise there is
         // no data that the program could have failed to read.
-        if self.is_loading && !cx.has_run && self.machine.status().voted.0 > 0 {
-            return Err(format!("{}: {why}. {ROLLBACK_ADVICE}", self.entry.id));
+        if self.state.is_loading && !cx.has_run && self.machine.status().voted.0 > 0 {
+            let (server, reason) = (self.entry.id, why);
+            return Err(Fatal::Unreadable { server, reason });
         }
-        if self.versions.fit.unfit.replace(why).is_none() && !self.is_loading {
+        if self.versions.fit.unfit.replace(why).is_none() && !self.state.is_loading {
             self.log_unreadable(cx);
         }
-        self.update_may_lead(inner);
+        self.update_may_serve(inner);
         Ok(())
     }
 
@@ -98,7 +95,7 @@ impl Replica {
         result: Result<(), Damaged>,
         cx: &mut HostContext<'_>,
         inner: &mut VecDeque<InternalInput>,
-    ) -> Result<(), String> {
+    ) -> Result<(), Fatal> {
         self.versions.fit.undone_at = None;
         self.versions.fit.unfit.take_if(|_| result.is_ok());
         self.reads(result, cx, inner)
@@ -112,7 +109,7 @@ impl Replica {
         inner: &mut VecDeque<InternalInput>,
     ) {
         let (fit, surplus) = (&mut self.versions.fit, service.surplus());
-        let may_return = surplus.is_none() && fit.undone_at == Some(self.committed);
+        let may_return = surplus.is_none() && fit.undone_at == Some(self.state.committed);
         if surplus == fit.surplus || may_return || fit.is_unfit() {
             return;
         }
@@ -125,21 +122,21 @@ impl Replica {
             let (id, class) = (self.entry.id, &self.entry.class);
             let note = format!("{id} ({class}): this program can read the state again");
             cx.effects.push(Effect::Note(note));
-        } else if !had_surplus && !self.is_loading {
+        } else if !had_surplus && !self.state.is_loading {
             self.log_unreadable(cx);
         }
-        self.update_may_lead(inner);
+        self.update_may_serve(inner);
     }
 
     /// Completes the loading of the data stored before this start.
-    pub(super) fn finish_loading(&mut self, cx: &mut HostContext<'_>) -> Result<(), String> {
+    pub(super) fn finish_loading(&mut self, cx: &mut HostContext<'_>) -> Result<(), Fatal> {
         if let Some(surplus) = &self.versions.fit.surplus
             && !cx.has_run
         {
-            let (id, reason) = (self.entry.id, &surplus.reason);
-            return Err(format!("{id}: {reason}. {ROLLBACK_ADVICE}"));
+            let (server, reason) = (self.entry.id, surplus.reason.clone());
+            return Err(Fatal::Unreadable { server, reason });
         }
-        self.is_loading = false;
+        self.state.is_loading = false;
         self.log_unreadable(cx);
         Ok(())
     }
@@ -169,14 +166,13 @@ impl Replica {
         client: ClientId,
         request: &Request,
         cx: &mut HostContext<'_>,
-    ) -> Result<bool, String> {
+    ) -> Result<bool, Fatal> {
         let (fit, named) = (&self.versions.fit, self.named(request.id));
-        // Under `protocol logical`, only the version of the program that logs a request can execute
+        // If the log holds calls, only the version of the program that logs a request can execute
         // it. So accept no request while it is still unknown whether this version can read the
         // state.
-        let is_early = fit.is_reading
-            && self.entry.group.is_some()
-            && self.machine.status().role == Role::Leading;
+        let is_early =
+            fit.is_reading && self.entry.properties().all_execute && self.machine.status().serves;
         let is_rollback = || Call::decode(&request.call).is_ok_and(|it| it.method() == ROLL_BACK);
         let answers = if is_early {
             let request = named;
@@ -186,12 +182,12 @@ impl Replica {
         } else if !fit.is_unfit() && is_rollback() {
             self.versions.fit.rolls_back = true;
             let mut inner = VecDeque::new();
-            self.update_may_lead(&mut inner);
+            self.update_may_serve(&mut inner);
             return self.drain(inner, cx).map(|()| false);
         } else {
             let redirect = ToClient::Redirect {
                 request: named,
-                leader: self.leader().filter(|leader| *leader != cx.me),
+                leader: self.serving_host().filter(|leader| *leader != cx.me),
                 hosts: self.entry.hosts.clone(),
                 is_untaken: true,
             };

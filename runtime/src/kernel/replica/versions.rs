@@ -1,4 +1,4 @@
-//! Leader eligibility while hosts run different versions of the program.
+//! Whether a replica may serve requests while hosts run different versions of the program.
 //!
 //! In a rolling upgrade, hosts restart one by one with a version whose classes may differ. Every
 //! replica keeps voting and storing commands throughout. A version that is new to a server executes
@@ -8,10 +8,11 @@
 
 use super::unreadable::Readability;
 use super::{HostContext, InternalInput, Replica};
+use crate::kernel::fatal::Fatal;
 use crate::kernel::host::Effect;
 use crate::kernel::membership::ProgramMajority;
 use crate::object::Service;
-use crate::protocol::MayLead;
+use crate::protocol::MayServe;
 use crate::status::Running;
 use std::collections::VecDeque;
 
@@ -36,7 +37,7 @@ pub(super) struct Versions {
     /// once that command is applied, and not earlier, because the last commands may have repaired
     /// something that this program would reject.
     pub(super) reviews_at: Option<u64>,
-    told: MayLead,
+    told: MayServe,
 }
 
 impl Versions {
@@ -62,20 +63,20 @@ impl Versions {
         self.share != ProgramMajority::Majority && !self.is_incumbent
     }
 
-    fn may_lead(&self, committed: u64) -> MayLead {
+    fn may_serve(&self, committed: u64) -> MayServe {
         let gives_up_rollback =
             self.is_outdated() && (self.hands_over || self.share == ProgramMajority::Minority);
         let is_blocked = self.is_disk_full || self.waits_after() == Some(committed);
         if self.fit.excludes() || gives_up_rollback || is_blocked {
-            MayLead::No
+            MayServe::No
         } else if self.hands_over {
-            MayLead::HandOver
+            MayServe::HandOver
         } else if self.awaits_majority() {
-            MayLead::NotYet
+            MayServe::NotYet
         } else if self.share == ProgramMajority::Minority {
-            MayLead::NotAgain
+            MayServe::NotAgain
         } else {
-            MayLead::Yes
+            MayServe::Yes
         }
     }
 }
@@ -86,10 +87,10 @@ impl Replica {
         &mut self,
         share: ProgramMajority,
         cx: &mut HostContext<'_>,
-    ) -> Result<(), String> {
+    ) -> Result<(), Fatal> {
         self.versions.share = share;
         let mut inner = VecDeque::new();
-        self.update_may_lead(&mut inner);
+        self.update_may_serve(&mut inner);
         self.drain(inner, cx)
     }
 
@@ -101,23 +102,23 @@ impl Replica {
         program: u64,
         inner: &mut VecDeque<InternalInput>,
     ) {
-        self.versions.is_incumbent = self.entry.group.is_some()
+        self.versions.is_incumbent = self.entry.properties().all_execute
             || match service.last_program() {
                 Some(last) => last == program,
                 None => service.has_same_classes(),
             };
-        self.update_may_lead(inner);
+        self.update_may_serve(inner);
     }
 
     /// Steps down instead of starting an execution if this program must not execute yet. Returns
     /// whether it did. A lagging replica may detect this only after it has become leader.
     pub(super) fn yields(&mut self, inner: &mut VecDeque<InternalInput>) -> bool {
-        let is_excluded = self.versions.fit.excludes() && self.entry.group.is_none();
+        let is_excluded = self.versions.fit.excludes() && !self.entry.properties().all_execute;
         let yields = self.versions.awaits_majority() || is_excluded;
         if yields {
-            self.versions.told = MayLead::No;
-            inner.push_back(InternalInput::MayLead(MayLead::No));
-            self.update_may_lead(inner);
+            self.versions.told = MayServe::No;
+            inner.push_back(InternalInput::MayServe(MayServe::No));
+            self.update_may_serve(inner);
         }
         yields
     }
@@ -134,33 +135,32 @@ impl Replica {
     }
 
     /// Lets the replica lead despite an interrupted method, so that the method can be abandoned.
-    pub(super) fn retry_interrupted(&mut self, cx: &mut HostContext<'_>) -> Result<(), String> {
+    pub(super) fn retry_interrupted(&mut self, cx: &mut HostContext<'_>) -> Result<(), Fatal> {
         self.versions.waits_after = None;
         let mut inner = VecDeque::new();
-        self.update_may_lead(&mut inner);
+        self.update_may_serve(&mut inner);
         self.drain(inner, cx)
     }
 
     /// Transfers leadership to another replica, because this host is about to stop.
-    pub(in crate::kernel) fn hand_over(&mut self, cx: &mut HostContext<'_>) -> Result<(), String> {
+    pub(in crate::kernel) fn hand_over(&mut self, cx: &mut HostContext<'_>) -> Result<(), Fatal> {
         self.versions.hands_over = true;
         let mut inner = VecDeque::new();
-        self.update_may_lead(&mut inner);
+        self.update_may_serve(&mut inner);
         self.drain(inner, cx)
     }
 
     /// Steps down while the disk is full, and becomes eligible to lead again afterwards.
-    pub(in crate::kernel) fn watch_disk(&mut self, cx: &mut HostContext<'_>) -> Result<(), String> {
+    pub(in crate::kernel) fn watch_disk(&mut self, cx: &mut HostContext<'_>) -> Result<(), Fatal> {
         let mut inner = VecDeque::new();
         self.note_disk(cx, &mut inner);
         self.drain(inner, cx)
     }
 
     pub(super) fn note_disk(&mut self, cx: &HostContext<'_>, inner: &mut VecDeque<InternalInput>) {
-        // Under `protocol logical`, the other members exclude a replica whose writes take too long.
-        self.versions.is_disk_full =
-            cx.is_disk_full && !self.volatile && self.entry.group.is_none();
-        self.update_may_lead(inner);
+        let yields = self.entry.properties().yields_on_full_disk;
+        self.versions.is_disk_full = cx.is_disk_full && !self.volatile && yields;
+        self.update_may_serve(inner);
     }
 
     /// Checks the state against this program's invariants and inverse relations, because another
@@ -170,8 +170,9 @@ impl Replica {
         &mut self,
         cx: &mut HostContext<'_>,
         inner: &mut VecDeque<InternalInput>,
-    ) -> Result<(), String> {
+    ) -> Result<(), Fatal> {
         let Some(service) = self
+            .state
             .service
             .as_mut()
             .filter(|_| !self.versions.fit.is_unfit())
@@ -188,8 +189,8 @@ impl Replica {
         &mut self,
         cx: &mut HostContext<'_>,
         inner: &mut VecDeque<InternalInput>,
-    ) -> Result<(), String> {
-        let is_due = |at: &mut u64| *at <= self.committed && self.service.is_some();
+    ) -> Result<(), Fatal> {
+        let is_due = |at: &mut u64| *at <= self.state.committed && self.state.service.is_some();
         if self.versions.reviews_at.take_if(is_due).is_some() {
             return self.review(cx, inner);
         }
@@ -199,7 +200,11 @@ impl Replica {
 
     fn log_warnings(&mut self, cx: &mut HostContext<'_>) {
         let (id, class) = (self.entry.id, &self.entry.class);
-        let warnings = self.service.iter_mut().flat_map(|it| it.take_warnings());
+        let warnings = self
+            .state
+            .service
+            .iter_mut()
+            .flat_map(|it| it.take_warnings());
         let notes = warnings.map(|warning| Effect::Note(format!("{id} ({class}): {warning}")));
         cx.effects.extend(notes);
     }
@@ -210,8 +215,8 @@ impl Replica {
         &mut self,
         method: Option<Running>,
         cx: &mut HostContext<'_>,
-    ) -> Result<(), String> {
-        self.versions.waits_after = Some((self.committed, method));
+    ) -> Result<(), Fatal> {
+        self.versions.waits_after = Some((self.state.committed, method));
         cx.effects.push(Effect::Note(format!(
             "{} ({}): a method was interrupted after it had called other servers, and this program \
              cannot finish it because its code has changed. Start one host with the former \
@@ -220,15 +225,15 @@ impl Replica {
             self.entry.id, self.entry.class
         )));
         let mut inner = VecDeque::new();
-        self.update_may_lead(&mut inner);
+        self.update_may_serve(&mut inner);
         self.drain(inner, cx)
     }
 
     /// Passes the replica's eligibility to lead to the protocol if it has changed.
-    pub(super) fn update_may_lead(&mut self, inner: &mut VecDeque<InternalInput>) {
-        let may_lead = self.versions.may_lead(self.committed);
-        if std::mem::replace(&mut self.versions.told, may_lead) != may_lead {
-            inner.push_back(InternalInput::MayLead(may_lead));
+    pub(super) fn update_may_serve(&mut self, inner: &mut VecDeque<InternalInput>) {
+        let may_serve = self.versions.may_serve(self.state.committed);
+        if std::mem::replace(&mut self.versions.told, may_serve) != may_serve {
+            inner.push_back(InternalInput::MayServe(may_serve));
         }
     }
 }

@@ -88,9 +88,10 @@ mod tests {
     use super::*;
     use crate::clock::Time;
     use crate::identity::RequestId;
+    use crate::protocol::executive::Role;
     use crate::protocol::executive::bench::{Harness, bytes, command, up_to};
     use crate::protocol::executive::{Config, Message, Recovered};
-    use crate::protocol::{Input, Protocol, Refusal, Request, Role};
+    use crate::protocol::{Input, Protocol, Refusal, Request};
 
     /// Returns the snapshot that a replica with three committed commands takes on request.
     fn backup() -> Backup {
@@ -135,7 +136,7 @@ mod tests {
         assert_eq!(out, [installed]);
         // As the only member, the replica becomes leader once its election timeout expires.
         let mut at = now;
-        while replica.status().role != Role::Leading {
+        while replica.role() != Role::Leading {
             at = at + std::time::Duration::from_millis(100);
             out.clear();
             replica.step(Input::Tick, at, &mut out);

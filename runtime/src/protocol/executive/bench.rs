@@ -179,7 +179,7 @@ impl Harness {
             message: &message,
         };
         self.replica.step(input, self.now, &mut out);
-        self.now = self.now + self.replica.config.heartbeat;
+        self.now = self.now + self.replica.config.settings.heartbeat;
         self.replica.step(Input::Tick, self.now, &mut out);
         let records = out.iter().flat_map(|output| match output {
             Output::Persist { records, .. } => records.clone(),

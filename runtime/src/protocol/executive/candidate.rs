@@ -90,7 +90,7 @@ impl Executive {
         });
         self.election.leader_is(None);
         self.election.stands(reason);
-        if self.write_latency() > self.config.heartbeat {
+        if self.write_latency() > self.config.settings.heartbeat {
             // The ballot may be announced only once it is durable, but a heartbeat can report the
             // candidacy now.
             self.broadcast_heartbeat(out);

@@ -3,11 +3,9 @@
 //! A quorum is a majority, so any two quorums have a replica in common. A group starts with the
 //! configuration with which it was created, and commands [change it](super::members).
 
+use crate::protocol::REPLICAS_MAX;
 use crate::protocol::ReplicaId;
 use crate::wire::{Reader, Wire, WireError, Writer};
-
-/// Maximum number of replicas in a group, so that a set of replicas fits in the bits of a `u64`.
-pub const REPLICAS_MAX: usize = 63;
 
 /// The members of a group, in an order on which all replicas agree.
 #[derive(Debug, Clone, PartialEq, Eq)]

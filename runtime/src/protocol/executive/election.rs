@@ -12,7 +12,7 @@
 //! file.
 //!
 //! The *members* are the replicas in the current configuration of a server's *group*, its set of
-//! replicas. To *campaign* is to start a ballot. `MayLead` is the host's instruction on whether
+//! replicas. To *campaign* is to start a ballot. `MayServe` is the host's instruction on whether
 //! this replica should lead.
 
 #[cfg(test)]
@@ -31,9 +31,9 @@ use super::pre_vote::PreVote;
 use super::stale_recovery::Answered;
 use super::{Executive, RoleState};
 use crate::clock::Time;
-use crate::protocol::{LogIndex, MayLead, Output, Reason, ReplicaId};
+use crate::protocol::{LogIndex, MayServe, Output, Reason, ReplicaId};
 
-/// A replica that `MayLead` asks to leave leadership to others campaigns anyway after this many
+/// A replica that `MayServe` asks to leave leadership to others campaigns anyway after this many
 /// maximum election timeouts without a leader.
 const LEADERLESS_TIMEOUTS: u32 = 10;
 
@@ -347,7 +347,7 @@ impl Executive {
         let alone = self.configuration().replica_ids() == [self.config.replica_id];
         let fresh = self.next_ballot == Ballot::ZERO;
         let first = self.configuration().position(self.config.replica_id) == Some(0);
-        let beat = self.config.heartbeat;
+        let beat = self.config.settings.heartbeat;
         let delay = match (alone, fresh && first) {
             (true, _) => Duration::ZERO,
             // As far as this replica can tell, there has never been a leader. The first member gets
@@ -471,7 +471,7 @@ impl Executive {
             peer.stands = Candidacy::No;
             if leader == Some(*replica_id) && matches!(self.role, RoleState::Following) {
                 // Allow time for peers to report that they can still reach the leader.
-                let beat = self.config.heartbeat;
+                let beat = self.config.settings.heartbeat;
                 let delay = self.random.between(beat, beat * 2);
                 self.election.suspected = self.now;
                 self.election.direct = None;
@@ -484,7 +484,7 @@ impl Executive {
     /// timeout.
     pub(super) fn tick_election(&mut self, out: &mut Vec<Output>) {
         if self.now >= self.election.heartbeat_at {
-            self.election.heartbeat_at = self.now + self.config.heartbeat;
+            self.election.heartbeat_at = self.now + self.config.settings.heartbeat;
             if self.election.began == Time::ZERO {
                 self.election.began = self.now;
             }
@@ -511,7 +511,7 @@ impl Executive {
             }
             RoleState::Following if stands => self.request_pre_votes(out),
             RoleState::Following => {
-                let beat = self.config.heartbeat;
+                let beat = self.config.settings.heartbeat;
                 self.election.election_at = self.now + self.random.between(beat / 2, beat * 3 / 2);
             }
             RoleState::Trying(candidate) if self.now >= candidate.deadline() => {
@@ -526,23 +526,23 @@ impl Executive {
     /// Returns whether this replica may lead. The host's request to leave leadership to others
     /// (`NotAgain`) is ignored until `leads_until`, which is set if no other replica becomes leader
     /// for a long time.
-    pub(super) fn may_lead(&self) -> MayLead {
+    pub(super) fn may_lead(&self) -> MayServe {
         match self.may_lead {
-            MayLead::NotAgain if self.now < self.leads_until => MayLead::Yes,
+            MayServe::NotAgain if self.now < self.leads_until => MayServe::Yes,
             may_lead => may_lead,
         }
     }
 
-    /// Whether `MayLead` permits a campaign. A replica that should leave leadership to others
+    /// Whether `MayServe` permits a campaign. A replica that should leave leadership to others
     /// campaigns only after a long time without a leader.
     fn may_campaign(&mut self) -> bool {
         let patience = self.config.election_max * LEADERLESS_TIMEOUTS;
         let since = self.election.evidence.max(self.leads_until);
-        if self.may_lead() == MayLead::NotAgain && self.now.since(since) > patience {
+        if self.may_lead() == MayServe::NotAgain && self.now.since(since) > patience {
             self.leads_until = self.now + patience;
         }
         let is_needed = self.journal.open().is_some() && self.now.since(since) > patience;
-        self.may_lead() == MayLead::Yes || (self.may_lead() == MayLead::NotYet && is_needed)
+        self.may_lead() == MayServe::Yes || (self.may_lead() == MayServe::NotYet && is_needed)
     }
 
     /// Makes a leader that may no longer lead step down as soon as it can.
@@ -555,10 +555,10 @@ impl Executive {
             || leader.journal.open().is_some();
         let is_done = !is_busy && self.executor.unproposed() == 0;
         let gives_way = match self.may_lead() {
-            MayLead::Yes => false,
-            MayLead::NotAgain | MayLead::NotYet => is_done,
-            MayLead::HandOver => is_done && !self.hand_over(out),
-            MayLead::No => true,
+            MayServe::Yes => false,
+            MayServe::NotAgain | MayServe::NotYet => is_done,
+            MayServe::HandOver => is_done && !self.hand_over(out),
+            MayServe::No => true,
         };
         if gives_way {
             self.step_down(out);

@@ -23,7 +23,7 @@ use super::{Executive, RoleState};
 use crate::clock::Time;
 use crate::protocol::sessions::Known;
 use crate::protocol::{
-    Bytes, Execution, MayLead, Output, Refusal, Request, RequestId, Step, Ticket, Verdict,
+    Bytes, Execution, MayServe, Output, Refusal, Request, RequestId, Step, Ticket, Verdict,
 };
 
 /// A leader's uncommitted executions, and the requests waiting to be executed.
@@ -218,14 +218,15 @@ impl Executor {
     }
 
     fn is_batch_full(&self, config: &Config) -> bool {
-        self.batch.len() >= config.batch_max || self.batch_bytes >= config.command_bytes_max
+        self.batch.len() >= config.settings.batch_max
+            || self.batch_bytes >= config.settings.command_bytes_max
     }
 }
 
 impl Executive {
     pub(super) fn handle_request(&mut self, request: Request, out: &mut Vec<Output>) {
         let id = request.id;
-        if request.call.len() > self.config.command_bytes_max {
+        if request.call.len() > self.config.settings.command_bytes_max {
             let why = Refusal::TooLarge;
             out.push(Output::Refused { id, why });
             return;
@@ -238,7 +239,7 @@ impl Executive {
                 if follows =>
             {
                 let hint = self.leader_hint();
-                let why = Refusal::NotLeader { hint };
+                let why = Refusal::Redirect { hint };
                 out.push(Output::Refused { id, why });
             }
             Decision::Refuse(why) => out.push(Output::Refused { id, why }),
@@ -250,7 +251,10 @@ impl Executive {
     /// Queues a request, or refuses it if the queue is full.
     fn enqueue(&mut self, request: Request, out: &mut Vec<Output>) {
         let id = request.id;
-        let (count_max, bytes_max) = (self.config.waiting_max, self.config.waiting_bytes_max);
+        let (count_max, bytes_max) = (
+            self.config.settings.waiting_max,
+            self.config.settings.waiting_bytes_max,
+        );
         let bytes = request.call.len();
         let is_full = |request_queue: &RequestQueue| {
             request_queue.len() >= count_max || request_queue.bytes() + bytes > bytes_max
@@ -321,7 +325,7 @@ impl Executive {
             if !changes && self.executor.unproposed() == 0 && self.resume_open(out) {
                 return;
             }
-            if changes || self.may_lead() != MayLead::Yes {
+            if changes || self.may_lead() != MayServe::Yes {
                 // Finished executions are still proposed, but no new execution starts.
                 if room && !self.executor.batch.is_empty() {
                     self.propose_batch(out);
@@ -447,7 +451,7 @@ impl Executive {
         if execution.verdict == Verdict::PreconditionFailed && again {
             self.undo_newest(out);
             self.executor.request_queue.defer(done.request);
-        } else if size > self.config.answer_bytes_max() && !done.journaled {
+        } else if size > self.config.settings.answer_bytes_max() && !done.journaled {
             self.undo_newest(out);
             let why = Refusal::TooLarge;
             out.push(Output::Refused { id, why });
@@ -503,7 +507,7 @@ impl Executive {
     /// Refuses all queued requests, with a hint about the leader.
     pub(super) fn refuse_waiting(&mut self, out: &mut Vec<Output>) {
         let hint = self.leader_hint();
-        let why = Refusal::NotLeader { hint };
+        let why = Refusal::Redirect { hint };
         let ids = self.executor.request_queue.drain();
         out.extend(ids.into_iter().map(|id| Output::Refused { id, why }));
     }

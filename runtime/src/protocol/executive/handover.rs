@@ -17,7 +17,7 @@ use std::time::Duration;
 use super::heartbeat::Advice;
 use super::{Eligibility, Executive, RoleState};
 use crate::clock::Time;
-use crate::protocol::{MayLead, Output, Reason, ReplicaId};
+use crate::protocol::{MayServe, Output, Reason, ReplicaId};
 
 /// The leader hands over only if its round-trip time exceeds a peer's by this factor.
 const SLOWDOWN_FACTOR: u32 = 8;
@@ -46,7 +46,7 @@ impl Executive {
     /// Returns the round-trip time to a quorum that this replica would have as leader, or `None` if
     /// it may not lead.
     pub(super) fn round_trip_as_leader(&self) -> Option<Duration> {
-        if self.may_lead() != MayLead::Yes || self.eligibility() == Eligibility::Cannot {
+        if self.may_lead() != MayServe::Yes || self.eligibility() == Eligibility::Cannot {
             return None;
         }
         let last_handover = self.election.handover.last_handover;

@@ -435,7 +435,7 @@ impl Executive {
         let hint = self.leader_hint();
         out.extend(refused.into_iter().map(|id| Output::Refused {
             id,
-            why: Refusal::NotLeader { hint },
+            why: Refusal::Redirect { hint },
         }));
         self.refuse_waiting(out);
         self.start_election_timer();

@@ -139,7 +139,7 @@ impl Executive {
         );
         for entry in &command.entries {
             self.sessions
-                .committed(log_index, entry, self.config.sessions);
+                .committed(log_index, entry, self.config.settings.sessions);
         }
         self.journal_committed(&command);
         self.log.push(Arc::clone(&command));
@@ -153,7 +153,7 @@ impl Executive {
     /// Requests the commands after the committed log from a replica, unless a request was sent
     /// recently to any replica.
     pub(super) fn ask_for_committed(&mut self, replica_id: ReplicaId, out: &mut Vec<Output>) {
-        let beat = self.config.heartbeat;
+        let beat = self.config.settings.heartbeat;
         let link = self.election.link(replica_id);
         let answers = link.map_or(beat, |link| link.patience(beat));
         let patience =

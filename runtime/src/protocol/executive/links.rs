@@ -135,7 +135,7 @@ impl Executive {
     /// Whether a replica's response to a message sent at time `sent` is overdue.
     pub(super) fn is_late(&self, replica_id: ReplicaId, sent: Time) -> bool {
         let link = self.election.link(replica_id);
-        link.is_some_and(|link| link.is_resend_due(sent, self.config.heartbeat, self.now))
+        link.is_some_and(|link| link.is_resend_due(sent, self.config.settings.heartbeat, self.now))
     }
 
     /// Returns the peers whose response to a message sent at time `sent` is overdue.

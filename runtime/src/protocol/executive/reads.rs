@@ -139,18 +139,20 @@ impl Executive {
         let (id, call) = (request.id, request.call);
         let hint = self.leader_hint();
         let RoleState::Leading(leader) = &mut self.role else {
-            let why = Refusal::NotLeader { hint };
+            let why = Refusal::Redirect { hint };
             out.push(Output::Refused { id, why });
             return;
         };
         let reads = &mut leader.reads;
-        if call.len() > self.config.command_bytes_max {
+        if call.len() > self.config.settings.command_bytes_max {
             let why = Refusal::TooLarge;
             out.push(Output::Refused { id, why });
             return;
         }
         let bytes = reads.arrived_bytes + call.len();
-        if reads.len() >= self.config.waiting_max || bytes > self.config.waiting_bytes_max {
+        if reads.len() >= self.config.settings.waiting_max
+            || bytes > self.config.settings.waiting_bytes_max
+        {
             let why = Refusal::Busy;
             out.push(Output::Refused { id, why });
             return;
@@ -169,7 +171,7 @@ impl Executive {
         let RoleState::Leading(leader) = &mut self.role else {
             return false;
         };
-        let had = leader.reads.in_a_row >= self.config.batch_max;
+        let had = leader.reads.in_a_row >= self.config.settings.batch_max;
         if had {
             leader.reads.in_a_row = 0;
         }
@@ -251,7 +253,7 @@ impl Executive {
         if changed || execution.verdict == Verdict::PreconditionFailed {
             let why = Refusal::NeedsCommand;
             out.push(Output::Refused { id, why });
-        } else if execution.reply.len() > self.config.answer_bytes_max() {
+        } else if execution.reply.len() > self.config.settings.answer_bytes_max() {
             let why = Refusal::TooLarge;
             out.push(Output::Refused { id, why });
         } else {
@@ -305,7 +307,7 @@ impl Executive {
     /// Resends `Confirm` to the replicas that have not confirmed the current round within a
     /// heartbeat interval.
     pub(super) fn resend_confirm(&mut self, out: &mut Vec<Output>) {
-        let (now, patience) = (self.now, self.config.heartbeat);
+        let (now, patience) = (self.now, self.config.settings.heartbeat);
         let RoleState::Leading(leader) = &mut self.role else {
             return;
         };

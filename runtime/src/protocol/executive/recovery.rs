@@ -176,7 +176,7 @@ impl Executive {
             self.apply(log_index, delta, out);
             out.push(Output::DiscardUndo);
             self.sessions
-                .committed(log_index, entry, self.config.sessions);
+                .committed(log_index, entry, self.config.settings.sessions);
         }
         self.journal_committed(&command);
         if let Some(configuration) = command.members() {

@@ -196,7 +196,8 @@ impl Executive {
     /// Requests a snapshot from the driver if enough has been committed since the last one.
     pub(super) fn take_snapshot_if_due(&mut self, out: &mut Vec<Output>) {
         let last_bytes = self.snapshots.offered.bytes();
-        let due = self.log.bytes_since_snapshot() >= self.config.snapshot_bytes.max(last_bytes);
+        let due =
+            self.log.bytes_since_snapshot() >= self.config.settings.snapshot_bytes.max(last_bytes);
         if due && !self.snapshots.is_being_taken() {
             self.take_snapshot(out);
         }
@@ -255,8 +256,9 @@ impl Executive {
         let log_index = shared.last.log_index;
         self.snapshots.pending = None;
         self.save(shared, None, out);
-        self.log.compact(log_index, self.config.log_keep);
-        self.log.trim(log_index, self.config.log_keep_bytes);
+        self.log.compact(log_index, self.config.settings.log_keep);
+        self.log
+            .trim(log_index, self.config.settings.log_keep_bytes);
     }
 
     pub(super) fn handle_snapshot_taken(

@@ -2,7 +2,8 @@
 
 use super::bench::{Harness, command, frontier, id, read, receivers};
 use super::{Ballot, Candidacy, Executive, Message, Vote};
-use crate::protocol::{Input, Protocol, ReplicaId, RequestId, Role, Verdict};
+use crate::protocol::executive::Role;
+use crate::protocol::{Input, Protocol, ReplicaId, RequestId, Verdict};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
@@ -28,7 +29,7 @@ fn undecodable_messages_and_unknown_senders_are_counted_and_ignored() {
         assert_eq!(bench.deliver(from, &message), []);
         assert_eq!(bench.replica.status().garbage, 2 * count);
     }
-    assert_eq!(bench.replica.status().role, Role::Following);
+    assert_eq!(bench.replica.role(), Role::Following);
 }
 
 #[test]
@@ -61,8 +62,9 @@ fn leader_changes_are_counted() {
         heartbeat.frontier = frontier();
         bench.deliver(leader, &Message::Heartbeat(heartbeat));
         let status = bench.replica.status();
-        assert_eq!(status.leader, Some(ReplicaId(leader)));
-        changes.push(status.leader_changes);
+        let leadership = status.leadership.unwrap();
+        assert_eq!(leadership.leader, Some(ReplicaId(leader)));
+        changes.push(leadership.changes);
     }
     assert_eq!(changes, [0, 0, 1, 1, 2]);
 }

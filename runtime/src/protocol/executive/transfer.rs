@@ -43,7 +43,10 @@ impl Executive {
         (log_index, offset, sum): (LogIndex, u64, u32),
         out: &mut Vec<Output>,
     ) {
-        let (offered, max) = (&mut self.snapshots.offered, self.config.piece_bytes);
+        let (offered, max) = (
+            &mut self.snapshots.offered,
+            self.config.settings.piece_bytes,
+        );
         let Some(piece) = offered.piece((log_index, offset, sum), max, self.now) else {
             return;
         };

@@ -1,7 +1,7 @@
 //! Startup configuration of a replica.
 
 use super::group::{Group, Member};
-use crate::protocol::executive;
+use crate::protocol::Settings;
 
 /// How much of the replica's earlier writes its stable storage still holds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,7 +29,5 @@ pub struct Config {
     pub storage: Storage,
     /// Capacity of a host's receive buffer, in packets.
     pub receive_packets: usize,
-    /// Size limits for calls, batches, queues, the session table and snapshots, and the heartbeat
-    /// interval. These settings are shared with Executive Paxos.
-    pub limits: executive::Config,
+    pub settings: Settings,
 }

@@ -20,7 +20,7 @@ use super::batch::{Batch, RecordedValue, Rules, Stamp};
 use super::hashes::Hashes;
 use super::snapshot::Executed;
 
-use crate::protocol::executive::Config;
+use crate::protocol::Settings;
 use crate::protocol::sessions::{Answer, Eviction, Known};
 use crate::protocol::{
     Bytes, Execution, LogIndex, Mode, Output, Refusal, Request, RequestId, Stamped, Step, Ticket,
@@ -385,7 +385,7 @@ impl Executor {
         &mut self,
         ticket: Ticket,
         execution: Execution,
-        limits: &Config,
+        limits: &Settings,
         out: &mut Vec<Output>,
     ) {
         let is_too_large =

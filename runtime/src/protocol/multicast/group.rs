@@ -8,8 +8,7 @@
 //! A replica *holds* an epoch if it has that epoch's cut and every message that it acknowledged in
 //! the epoch.
 
-use crate::protocol::ReplicaId;
-use crate::protocol::executive::REPLICAS_MAX;
+use crate::protocol::{Output, REPLICAS_MAX, ReplicaId};
 use crate::wire::{Reader, Wire, WireError, Writer};
 
 /// One incarnation of a replica, which lasts from one start to the next.
@@ -58,6 +57,12 @@ pub enum Proposal {
         /// The [version](Group::version) of the group to which the proposal applies.
         version: (u64, u64),
     },
+}
+
+impl From<Proposal> for Output {
+    fn from(proposal: Proposal) -> Self {
+        Output::Directory(proposal.to_bytes().into())
+    }
 }
 
 impl Epoch {

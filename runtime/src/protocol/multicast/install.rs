@@ -158,7 +158,7 @@ impl Logical {
             after: donation.after,
             count: pending_cut.count,
             first: first.unwrap_or(0),
-            batches: take_batches(rest.into_iter().flatten(), self.config.limits.piece_bytes),
+            batches: take_batches(rest.into_iter().flatten(), self.config.settings.piece_bytes),
         })
     }
 
@@ -232,7 +232,7 @@ impl Logical {
             .filter(|donation| donation.epoch == epoch)
             && donation.missing.remove(&from)
         {
-            out.extend(donation.ready().map(Output::Directory));
+            out.extend(donation.ready().map(Output::from));
         }
     }
 }

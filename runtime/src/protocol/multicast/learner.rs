@@ -160,7 +160,7 @@ impl Logical {
                 .latest()
                 .is_some_and(|(number, _)| number > after);
         if self.store.reaches_back_to(after) && !is_blank {
-            let batches = take_batches(self.store.after(after), self.config.limits.piece_bytes);
+            let batches = take_batches(self.store.after(after), self.config.settings.piece_bytes);
             self.send([from], &Message::Commands(after, batches), out);
         } else {
             self.send_snapshot(from, (after.next(), 0, 0), out);
@@ -178,7 +178,7 @@ impl Logical {
     ) {
         let piece = self
             .offered
-            .piece(has, self.config.limits.piece_bytes, self.now);
+            .piece(has, self.config.settings.piece_bytes, self.now);
         match piece.filter(|piece| piece.log_index >= has.0) {
             Some(piece) => self.send([to], &Message::Snapshot(piece), out),
             None => {

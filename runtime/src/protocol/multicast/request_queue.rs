@@ -16,7 +16,7 @@ use std::sync::Arc;
 use super::Logical;
 use super::batch::{Batch, RecordedValue, Rules, Stamp};
 use crate::clock::Time;
-use crate::protocol::executive::Config;
+use crate::protocol::Settings;
 use crate::protocol::{LogIndex, Output, Refusal, Request};
 
 /// Once this many of a member's batches are undelivered, it stamps only full batches.
@@ -67,7 +67,7 @@ impl RequestQueue {
     }
 
     /// Takes the requests for the next batch. Returns none if too many batches are in flight.
-    fn requests(&mut self, limits: &Config) -> Vec<Request> {
+    fn requests(&mut self, limits: &Settings) -> Vec<Request> {
         let is_full =
             self.unstamped.len() >= limits.batch_max || self.bytes >= limits.command_bytes_max;
         let (mut requests, mut bytes) = (Vec::new(), 0);
@@ -102,7 +102,7 @@ impl RequestQueue {
 impl Logical {
     /// Queues a client's request, or answers it immediately if it is a retry or must be refused.
     pub(super) fn handle_request(&mut self, request: Request, out: &mut Vec<Output>) {
-        let (id, bytes, limits) = (request.id, request.call.len(), &self.config.limits);
+        let (id, bytes, limits) = (request.id, request.call.len(), &self.config.settings);
         if !self.executor.waiting.insert(id) {
             return;
         }
@@ -154,7 +154,7 @@ impl Logical {
     }
 
     fn redirect_refusal(&self) -> Refusal {
-        Refusal::NotLeader {
+        Refusal::Redirect {
             hint: self.other_member(),
         }
     }
@@ -189,7 +189,7 @@ impl Logical {
             .request_queue
             .recorded_value(self.executor.local_value.as_ref());
         let requests = if has_room && !member.link.is_full() {
-            self.request_queue.requests(&self.config.limits)
+            self.request_queue.requests(&self.config.settings)
         } else {
             Vec::new()
         };

@@ -158,8 +158,12 @@ impl Logical {
     /// Requests a snapshot when enough has been executed since the last one, or when the host is
     /// shutting down. The latter matters because a different build can only resume from a snapshot.
     pub(super) fn plan_snapshot(&mut self) {
-        let is_due =
-            self.executor.bytes >= self.config.limits.snapshot_bytes.max(self.offered.bytes());
+        let is_due = self.executor.bytes
+            >= self
+                .config
+                .settings
+                .snapshot_bytes
+                .max(self.offered.bytes());
         let is_last = self.stops
             && !self.is_ready_to_stop()
             && self.executor.log_index() == self.store.length()
@@ -198,7 +202,7 @@ impl Logical {
             self.save(&snapshot, None, out);
         }
         self.store
-            .compact(number, self.config.limits.snapshot_bytes / 2);
+            .compact(number, self.config.settings.snapshot_bytes / 2);
     }
 
     /// Saves a snapshot so that it becomes durable before any later write.

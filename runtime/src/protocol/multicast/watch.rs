@@ -88,7 +88,7 @@ impl Logical {
             // timeouts.
             (self.epochs.since, self.awaited.1) = (self.now, self.now);
         }
-        self.beat = self.now + self.config.limits.heartbeat;
+        self.beat = self.now + self.config.settings.heartbeat;
         self.epochs.beat(&self.heartbeat(), self.now);
         self.stable.flush_lazy();
         self.send_heartbeat(out);
@@ -246,8 +246,8 @@ impl Logical {
             .and_then(Donation::ready)
             .or_else(renew)
         {
-            self.proposed = self.now + self.config.limits.heartbeat / 2;
-            out.push(Output::Directory(proposal));
+            self.proposed = self.now + self.config.settings.heartbeat / 2;
+            out.push(proposal.into());
         }
     }
 

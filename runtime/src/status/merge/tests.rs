@@ -1,6 +1,7 @@
 //! Tests of merging the reports of partitioned and failed hosts.
 
 use super::*;
+use crate::identity::Replication;
 use crate::transport::Carrier;
 
 const SERVER: ServerId = ServerId(3);

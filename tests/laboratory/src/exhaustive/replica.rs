@@ -6,12 +6,11 @@ use std::time::Duration;
 
 use cmsl_runtime::clock::Time;
 use cmsl_runtime::object::{Damaged, Environment, Execution, Service, Verdict};
+use cmsl_runtime::protocol::executive::Role;
 use cmsl_runtime::protocol::executive::{
     Ballot, Command, CommandId, Config, Configuration, Executive, Frontier, Message,
 };
-use cmsl_runtime::protocol::{
-    Bytes, Input, LogIndex, Output, Protocol, ReplicaId, Request, RequestId, Role,
-};
+use cmsl_runtime::protocol::{Bytes, Input, LogIndex, Output, ReplicaId, Request, RequestId};
 use cmsl_runtime::wire::Wire;
 
 use super::REPLICAS;
@@ -99,12 +98,12 @@ fn config(index: usize) -> Config {
     let configuration =
         Configuration::new(replica_ids).expect("the model has at least one replica");
     let mut config = Config::new(ReplicaId(index as u16), configuration);
-    config.heartbeat = Duration::ZERO;
+    config.settings.heartbeat = Duration::ZERO;
     config.election_min = Duration::ZERO;
     config.election_max = Duration::ZERO;
     config.batch_delay = Duration::ZERO;
     config.group_delay = Duration::ZERO;
-    config.batch_max = 1;
+    config.settings.batch_max = 1;
     config
 }
 
@@ -189,7 +188,7 @@ impl Node {
 
     fn role(&self) -> Option<Role> {
         let protocol = self.replica.protocol.as_ref();
-        protocol.map(|protocol| protocol.status().role)
+        protocol.map(Executive::role)
     }
 
     /// Records the votes that the current event wrote to disk.

@@ -5,7 +5,8 @@ mod deliveries;
 mod epochs;
 mod holds;
 
-use cmsl_runtime::protocol::multicast::{Group, Logical, Message, PACKET_BYTES_MAX, Storage};
+use cmsl_runtime::protocol::PACKET_BYTES_MAX;
+use cmsl_runtime::protocol::multicast::{Group, Logical, Message, Storage};
 use cmsl_runtime::protocol::{Output, Protocol, ReplicaId};
 
 use crate::check::{self, Property};

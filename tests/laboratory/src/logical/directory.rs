@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use cmsl_runtime::protocol::multicast::{Epoch, Group, Member, Proposal, Storage};
 use cmsl_runtime::protocol::{Input, ReplicaId};
+use cmsl_runtime::wire::Wire;
 
 use super::{Cluster, Event, Local, replica_id};
 use crate::Unsynced;
@@ -125,7 +126,7 @@ impl Cluster {
                     replica_ids: wanted,
                 },
             );
-            self.drive(index, Input::Group(&group));
+            self.drive(index, Input::Directory(&group.to_bytes()));
         } else if is_open && self.may_stop(index) {
             self.count("replicas closed", index);
             self.close(index, Unsynced::Kept);

@@ -4,8 +4,9 @@
 use std::time::Duration;
 
 use cmsl_runtime::clock::Time;
-use cmsl_runtime::protocol::multicast::Storage;
+use cmsl_runtime::protocol::multicast::{Proposal, Storage};
 use cmsl_runtime::protocol::{Bytes, Input, Output, Protocol, ReplicaId};
+use cmsl_runtime::wire::Wire;
 
 use super::{Cluster, Event, Local, replica_id};
 
@@ -68,6 +69,7 @@ impl Cluster {
                 }
             }
             Output::Directory(proposal) => {
+                let proposal = Proposal::from_bytes(&proposal).expect("a replica encoded it");
                 self.send(index, self.hosts.len(), &Event::Proposal(proposal));
             }
             Output::Persist {

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cmsl_runtime::clock::Time;
-use cmsl_runtime::protocol::executive::{self, Configuration};
+use cmsl_runtime::protocol::Settings;
 use cmsl_runtime::protocol::multicast::{Config, Group, Logical, Member, Storage};
-use cmsl_runtime::protocol::{Input, MayLead, Protocol, ReplicaId, Status};
+use cmsl_runtime::protocol::{Input, MayServe, Protocol, ReplicaId, Status};
 use cmsl_runtime::random::Random;
 
 use super::method::Methods;
@@ -113,7 +113,7 @@ impl Cluster {
     /// Begins a graceful shutdown. The host stops once its replica is no longer needed.
     pub fn stop(&mut self, index: usize) {
         self.hosts[index].stopping = Some(self.now);
-        self.drive(index, Input::MayLead(MayLead::HandOver));
+        self.drive(index, Input::MayServe(MayServe::HandOver));
     }
 
     pub(super) fn stop_if_idle(&mut self, index: usize) {
@@ -121,9 +121,7 @@ impl Cluster {
         let Some(since) = host.stopping else {
             return;
         };
-        let is_needed = host
-            .status()
-            .is_some_and(|status| status.leader == Some(status.replica_id));
+        let is_needed = host.status().is_some_and(|status| status.is_needed);
         if !is_needed || self.now.since(since) > STOPPING_MAX {
             self.kill(index, Unsynced::Lost);
             self.start_later(index);
@@ -136,18 +134,17 @@ impl Cluster {
             replica_id: replica_id(index),
             incarnation: host.incarnation,
         };
-        let alone = Configuration::new(vec![me.replica_id]).expect("a group of one is valid");
         let config = Config {
             me,
             group: group.clone(),
             build: host.build,
             storage: host.storage,
             receive_packets: setup.receive_packets,
-            limits: executive::Config {
+            settings: Settings {
                 batch_max: setup.swarm.batch_max,
                 snapshot_bytes: setup.swarm.snapshot_bytes,
                 piece_bytes: setup.piece_bytes,
-                ..executive::Config::new(me.replica_id, alone)
+                ..Settings::default()
             },
         };
         let (seed, now) = (self.random.bits(), self.now + host.offset);

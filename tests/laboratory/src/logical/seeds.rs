@@ -7,8 +7,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
 use cmsl_runtime::clock::Time;
+use cmsl_runtime::protocol::ReplicaId;
 use cmsl_runtime::protocol::multicast::Storage;
-use cmsl_runtime::protocol::{ReplicaId, Role};
 use cmsl_runtime::random::Random;
 
 use super::Cluster;
@@ -217,8 +217,7 @@ impl Cluster {
         for member in members {
             let host = &self.hosts[usize::from(member.0)];
             let answers = host.status().is_some_and(|status| {
-                (status.role, status.round, status.garbage)
-                    == (Role::Leading, group.active.number, 0)
+                (status.serves, status.round, status.garbage) == (true, group.active.number, 0)
             });
             if !answers || host.methods.number != last || host.replica.has_operations() {
                 let (number, status) = (host.methods.number, host.status());

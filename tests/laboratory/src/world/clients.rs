@@ -40,7 +40,7 @@ impl World {
         bad: Option<u8>,
     ) {
         let why = match (hint, bad) {
-            (Some(hint), _) => Refusal::NotLeader {
+            (Some(hint), _) => Refusal::Redirect {
                 hint: hint.map(ReplicaId),
             },
             (None, None) => Refusal::Busy,

@@ -202,7 +202,7 @@ impl World {
             return;
         };
         let (hint, bad) = match why {
-            Refusal::NotLeader { hint } => (Some(hint.map(|replica_id| replica_id.0)), None),
+            Refusal::Redirect { hint } => (Some(hint.map(|replica_id| replica_id.0)), None),
             Refusal::Busy => (None, None),
             Refusal::Trimmed => (None, Some(0)),
             Refusal::UnknownSession => (None, Some(1)),

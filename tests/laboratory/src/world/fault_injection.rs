@@ -14,11 +14,11 @@ impl World {
         let is_copied = self.hosts.get(index).is_some_and(|host| host.is_copied);
         (config.voter, config.is_recovering) = (!is_copied, is_copied);
         config.window = self.swarm.window;
-        config.batch_max = self.swarm.batch_max;
-        config.snapshot_bytes = self.swarm.snapshot_bytes;
-        config.log_keep = self.swarm.log_keep;
+        config.settings.batch_max = self.swarm.batch_max;
+        config.settings.snapshot_bytes = self.swarm.snapshot_bytes;
+        config.settings.log_keep = self.swarm.log_keep;
         // Use small pieces, so that a snapshot transfer needs several messages.
-        config.piece_bytes = (config.snapshot_bytes / 64).max(16);
+        config.settings.piece_bytes = (config.settings.snapshot_bytes / 64).max(16);
         Some(config)
     }
 
@@ -125,7 +125,7 @@ impl World {
                 .protocol
                 .as_ref()
                 .map(|protocol| protocol.status())
-                .filter(|status| status.role == Role::Leading)
+                .filter(|status| status.serves)
         };
         let leader = self
             .hosts

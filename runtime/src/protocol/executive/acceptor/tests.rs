@@ -1,8 +1,9 @@
 //! Tests of when a replica promises and votes, and when it refuses to.
 
 use super::*;
+use crate::protocol::executive::Role;
 use crate::protocol::executive::bench::{self, Harness, command, frontier, messages, up_to};
-use crate::protocol::{Input, Protocol, Role};
+use crate::protocol::{Input, Protocol};
 use crate::wire::Wire;
 
 fn ballot(round: u64, replica_id: u16) -> Ballot {
@@ -73,10 +74,10 @@ fn non_voter_never_promises_votes_or_confirms() {
     assert_eq!(said(&mut bench, 1, &proposes(ballot, 1)), []);
     assert_eq!(said(&mut bench, 1, &Message::Confirm { ballot, round }), []);
     for _ in 0..20 {
-        bench.now = bench.now + bench.replica.config.heartbeat;
+        bench.now = bench.now + bench.replica.config.settings.heartbeat;
         bench.deliver(1, &bench.heartbeat());
         bench.step(Input::Tick);
-        assert_eq!(bench.replica.status().role, Role::Following);
+        assert_eq!(bench.replica.role(), Role::Following);
     }
     assert_eq!(bench.replica.next_ballot, Ballot::ZERO);
     assert!(bench.replica.prev_vote.is_empty());
@@ -217,9 +218,9 @@ fn candidate_that_votes_for_early_proposal_becomes_follower() {
     let mut bench = Harness::trying(3);
     let higher = bench.ballot().above(ReplicaId(2));
     assert_eq!(said(&mut bench, 2, &proposes(higher, 2)), []);
-    assert_eq!(bench.replica.status().role, Role::Trying);
+    assert_eq!(bench.replica.role(), Role::Trying);
     let (commands, frontier) = (vec![command(1)], up_to(1));
     let out = said(&mut bench, 1, &Message::Commands { commands, frontier });
     assert_eq!(votes(&out), [2]);
-    assert_eq!(bench.replica.status().role, Role::Following);
+    assert_eq!(bench.replica.role(), Role::Following);
 }

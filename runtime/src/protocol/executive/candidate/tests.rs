@@ -1,8 +1,9 @@
 //! Tests of when a candidate becomes leader, resends its request or gives up.
 
 use super::*;
+use crate::protocol::Input;
+use crate::protocol::executive::Role;
 use crate::protocol::executive::bench::{Harness, command, frontier, receivers, up_to};
-use crate::protocol::{Input, Protocol, Role};
 use std::time::Duration;
 
 /// Advances the clock one millisecond at a time until `is_so` holds. Returns the elapsed
@@ -33,7 +34,7 @@ fn candidate_resends_to_replicas_that_have_not_promised() {
 /// last progress.
 #[test]
 fn a_candidate_without_a_quorum_gives_up() {
-    let is_following = |bench: &Harness| bench.replica.status().role == Role::Following;
+    let is_following = |bench: &Harness| bench.replica.role() == Role::Following;
     let mut bench = Harness::trying(5);
     let took = until(&mut bench, is_following);
     assert!((150..=300).contains(&took), "{took} ms");
@@ -66,10 +67,10 @@ fn candidate_leads_once_it_has_caught_up_with_its_quorum() {
     let frontier = up_to(3);
     let out = bench.deliver(3, &Message::Commands { commands, frontier });
     assert_eq!(receivers(&out, is_question), [3]);
-    assert_eq!(bench.replica.status().role, Role::Trying);
+    assert_eq!(bench.replica.role(), Role::Trying);
     let commands = vec![command(3)];
     bench.deliver(3, &Message::Commands { commands, frontier });
-    assert_eq!(bench.replica.status().role, Role::Leading);
+    assert_eq!(bench.replica.role(), Role::Leading);
     assert_eq!(bench.replica.last_committed(), command(3).log_index());
 }
 
@@ -85,10 +86,10 @@ fn promises_of_other_ballots_do_not_count() {
             frontier: frontier(),
         };
         bench.deliver(1, &promise);
-        assert_eq!(bench.replica.status().role, Role::Trying);
+        assert_eq!(bench.replica.role(), Role::Trying);
     }
     bench.promises(1, frontier());
-    assert_eq!(bench.replica.status().role, Role::Leading);
+    assert_eq!(bench.replica.role(), Role::Leading);
 }
 
 /// A replica that promises receives the committed commands that it lacks, and no others.
@@ -115,7 +116,7 @@ fn higher_ballot_deposes_candidate_and_leader() {
         let own = bench.ballot();
         let mut told = |ballot, alive| {
             bench.deliver(1, &Message::MyNextBallot { ballot, alive });
-            (bench.replica.status().role, bench.ballot())
+            (bench.replica.role(), bench.ballot())
         };
         let role = told(own, true).0;
         assert_ne!(role, Role::Following);
@@ -126,7 +127,7 @@ fn higher_ballot_deposes_candidate_and_leader() {
         let mut bench = begin();
         let (ballot, alive) = (higher, false);
         bench.deliver(1, &Message::MyNextBallot { ballot, alive });
-        assert_eq!(bench.replica.status().role, Role::Trying);
+        assert_eq!(bench.replica.role(), Role::Trying);
         assert_eq!(bench.ballot(), higher.above(ReplicaId(0)));
     }
     // Without a quorum, a higher ballot would be pointless.
@@ -134,7 +135,7 @@ fn higher_ballot_deposes_candidate_and_leader() {
     bench.now = bench.now + bench.replica.config.election_min;
     let (ballot, alive) = (bench.ballot().above(ReplicaId(2)), false);
     bench.deliver(1, &Message::MyNextBallot { ballot, alive });
-    assert_eq!(bench.replica.status().role, Role::Following);
+    assert_eq!(bench.replica.role(), Role::Following);
 }
 
 #[test]

@@ -3,9 +3,10 @@
 //! A *group* is the set of replicas of one server.
 
 use super::*;
+use crate::protocol::executive::Role;
 use crate::protocol::executive::bench::{Harness, frontier};
 use crate::protocol::executive::{Advice, Message, Timing};
-use crate::protocol::{Input, Protocol, Role};
+use crate::protocol::{Input, Protocol};
 
 /// Returns a heartbeat from replica 1 as leader, or from a peer whose last contact with the leader
 /// was `leader_age` milliseconds ago.
@@ -60,7 +61,7 @@ fn led() -> Harness {
 /// and grants pre-votes.
 fn stands_after(bench: &mut Harness) -> u64 {
     let before = bench.now;
-    while bench.replica.status().role == Role::Following {
+    while bench.replica.role() == Role::Following {
         pass(bench, 1);
         let passed = bench.now.since(before);
         assert!(passed < Duration::from_secs(1));
@@ -114,7 +115,7 @@ fn indirectly_reachable_leader_is_neither_hinted_nor_deposed() {
     while bench.now.since(before) < Duration::from_secs(2) {
         bench.deliver(2, &Message::Heartbeat(heartbeat(Candidacy::No, Some(0))));
         bench.step(Input::Tick);
-        assert_eq!(bench.replica.status().role, Role::Following);
+        assert_eq!(bench.replica.role(), Role::Following);
         assert_eq!(bench.replica.leader_hint(), None);
         pass(&mut bench, 50);
     }
@@ -134,7 +135,7 @@ fn connected_candidate_is_not_disrupted() {
             let word = granting(&bench, word.clone());
             bench.deliver(1, &word);
             bench.step(Input::Tick);
-            followed &= bench.replica.status().role == Role::Following;
+            followed &= bench.replica.role() == Role::Following;
             pass(&mut bench, 50);
         }
         assert_eq!(followed, undisturbed);
@@ -221,7 +222,7 @@ fn leader_with_a_quorum_keeps_its_ballot() {
         pass(&mut bench, 50);
         bench.deliver(1, &bench.heartbeat());
         bench.step(Input::Tick);
-        assert_eq!(bench.replica.status().role, Role::Leading);
+        assert_eq!(bench.replica.role(), Role::Leading);
     }
     assert_eq!(bench.ballot(), ballot);
 }
@@ -234,14 +235,14 @@ fn leader_without_a_quorum_steps_down() {
     let before = bench.now;
     let silence = Duration::from_millis(150);
     let patience = bench.replica.config.election_max;
-    while bench.replica.status().role == Role::Leading {
+    while bench.replica.role() == Role::Leading {
         pass(&mut bench, 10);
         bench.step(Input::Tick);
         let passed = bench.now.since(before);
         assert!(passed < Duration::from_secs(1));
     }
     let passed = bench.now.since(before);
-    let beat = bench.replica.config.heartbeat;
+    let beat = bench.replica.config.settings.heartbeat;
     let expected = silence + patience..=silence + patience + beat;
     assert!(expected.contains(&passed), "{passed:?}");
     let mut bench = Harness::leading();
@@ -249,7 +250,7 @@ fn leader_without_a_quorum_steps_down() {
         for _ in 0..6 {
             pass(&mut bench, 50);
             bench.step(Input::Tick);
-            assert_eq!(bench.replica.status().role, Role::Leading);
+            assert_eq!(bench.replica.role(), Role::Leading);
         }
         bench.deliver(1, &bench.heartbeat());
     }

@@ -59,7 +59,7 @@ fn wake(bench: &mut Harness, input: Input<'_>) -> Time {
 #[test]
 fn oversized_call_or_result_is_refused() {
     let mut bench = Harness::leading();
-    bench.replica.config.command_bytes_max = 10;
+    bench.replica.config.settings.command_bytes_max = 10;
     let why = Refusal::TooLarge;
     for id in [id(1), read(1)] {
         let out = asks(&mut bench, id, "eleven bytes"[..11].as_ref());
@@ -82,7 +82,7 @@ fn oversized_call_or_result_is_refused() {
 #[test]
 fn queue_length_is_limited() {
     let mut bench = Harness::leading();
-    bench.replica.config.waiting_max = 2;
+    bench.replica.config.settings.waiting_max = 2;
     let busy = Refusal::Busy;
     for sequence in 1..=3 {
         let out = bench.ask(id(sequence));
@@ -99,7 +99,7 @@ fn queue_length_is_limited() {
 fn queue_size_in_bytes_is_limited() {
     for ask in [id as fn(u64) -> RequestId, read] {
         let mut bench = Harness::leading();
-        bench.replica.config.waiting_bytes_max = 10;
+        bench.replica.config.settings.waiting_bytes_max = 10;
         let mut is_refused = |sequence, call| {
             let busy = refused(ask(sequence), Refusal::Busy);
             asks(&mut bench, ask(sequence), call).contains(&busy)
@@ -115,7 +115,7 @@ fn queue_size_in_bytes_is_limited() {
 #[test]
 fn full_queue_evicts_stuck_requests() {
     let mut bench = Harness::leading();
-    bench.replica.config.waiting_max = 2;
+    bench.replica.config.settings.waiting_max = 2;
     for sequence in [3, 4] {
         assert_eq!(bench.ask(id(sequence)), []);
     }
@@ -128,7 +128,7 @@ fn full_queue_evicts_stuck_requests() {
 #[test]
 fn queue_limit_also_applies_to_reads() {
     let mut bench = Harness::leading();
-    bench.replica.config.waiting_max = 2;
+    bench.replica.config.settings.waiting_max = 2;
     for number in 1..=2 {
         bench.ask(read(number));
     }
@@ -168,7 +168,7 @@ fn committed_step_resumes_only_a_waiting_execution() {
 #[test]
 fn follower_executes_nothing() {
     let mut bench = Harness::new(3);
-    let nobody = Refusal::NotLeader { hint: None };
+    let nobody = Refusal::Redirect { hint: None };
     for sequence in [1, 2] {
         assert_eq!(bench.ask(id(sequence)), [refused(id(sequence), nobody)]);
     }
@@ -277,11 +277,14 @@ fn batch_is_closed_at_count_or_size_limit() {
     type Limit = fn(&mut Config);
     let limits: [(Limit, &[&[u64]]); 3] = [
         (|_| (), &[&[1], &[2, 3, 4, 5]]),
-        (|config| config.batch_max = 2, &[&[1], &[2, 3], &[4, 5]]),
+        (
+            |config| config.settings.batch_max = 2,
+            &[&[1], &[2, 3], &[4, 5]],
+        ),
         // An execution counts as 64 bytes plus the 12 bytes of its delta ("change") and reply
         // ("answer").
         (
-            |config| config.command_bytes_max = 2 * (64 + 12),
+            |config| config.settings.command_bytes_max = 2 * (64 + 12),
             &[&[1], &[2, 3], &[4, 5]],
         ),
     ];

@@ -1,9 +1,10 @@
 //! Tests of leadership transfer.
 
 use super::*;
+use crate::protocol::Input;
+use crate::protocol::executive::Role;
 use crate::protocol::executive::bench::{Harness, receivers};
 use crate::protocol::executive::{Advice, Candidacy, Message};
-use crate::protocol::{Input, Protocol, Role};
 
 const fn ms(milliseconds: u64) -> Duration {
     Duration::from_millis(milliseconds)
@@ -76,7 +77,7 @@ fn handover_request_is_accepted_only_from_the_leader() {
         bench.deliver(1, &Message::NextBallot { ballot, first });
         word.advice = Advice::Lead;
         bench.deliver(from, &Message::Heartbeat(word));
-        assert_eq!(bench.replica.status().role, role);
+        assert_eq!(bench.replica.role(), role);
     }
 }
 
@@ -84,9 +85,9 @@ fn handover_request_is_accepted_only_from_the_leader() {
 fn stopping_leader_hands_over_immediately_and_times_out() {
     let mut bench = Harness::leading();
     successors(&mut bench, ms(1), ms(1));
-    let out = bench.step(Input::MayLead(MayLead::HandOver));
+    let out = bench.step(Input::MayServe(MayServe::HandOver));
     assert_eq!(receivers(&out, asks_to_lead), [2]);
-    assert_eq!(bench.replica.status().role, Role::Leading);
+    assert_eq!(bench.replica.role(), Role::Leading);
     successors(&mut bench, ms(1), ms(1));
-    assert_eq!(bench.replica.status().role, Role::Following);
+    assert_eq!(bench.replica.role(), Role::Following);
 }

@@ -222,7 +222,7 @@ fn an_open_request_is_executed_before_all_others() {
     // its calls have been sent.
     let ticket = ticket(&out);
     let execution = Execution {
-        delta: Bytes::from(vec![0; bench.replica.config.answer_bytes_max()]),
+        delta: Bytes::from(vec![0; bench.replica.config.settings.answer_bytes_max()]),
         reply: bytes("answer"),
         verdict: Verdict::PreconditionFailed,
     };

@@ -110,7 +110,7 @@ fn catch_up_request_is_resent_after_a_timeout() {
         let out = bench.deliver(1, &Message::Success { frontier });
         messages(out, |message| matches!(message, Message::CatchUp { .. })).len()
     };
-    let beat = bench.replica.config.heartbeat;
+    let beat = bench.replica.config.settings.heartbeat;
     let nearly = beat - Duration::from_nanos(1);
     assert_eq!(asked(&mut bench, beat), 1);
     assert_eq!(asked(&mut bench, nearly), 0);

@@ -3,9 +3,10 @@
 //! A replica's *frontier* is the last command that it knows to be committed.
 
 use super::*;
+use crate::protocol::executive::Role;
 use crate::protocol::executive::bench::{Harness, command, frontier, proposals, receivers, up_to};
 use crate::protocol::executive::{Advice, Candidacy, Heartbeat, Timing, Vote};
-use crate::protocol::{Input, Protocol, Role};
+use crate::protocol::{Input, Protocol};
 use std::time::Duration;
 
 fn group(replica_ids: &[u16]) -> Configuration {
@@ -36,7 +37,7 @@ fn heartbeat(frontier: Frontier) -> Message {
 }
 
 fn role(bench: &Harness) -> Role {
-    bench.replica.status().role
+    bench.replica.role()
 }
 
 /// Returns the membership changes proposed to the two peers.

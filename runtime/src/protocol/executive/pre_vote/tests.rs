@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use super::*;
 use crate::protocol::executive::Message;
+use crate::protocol::executive::Role;
 use crate::protocol::executive::bench::{Harness, receivers};
-use crate::protocol::{Input, Protocol, Role};
+use crate::protocol::{Input, Protocol};
 
 fn pass(bench: &mut Harness, millis: u64) {
     bench.now = bench.now + Duration::from_millis(millis);
@@ -72,7 +73,7 @@ fn no_ballot_starts_without_pre_votes() {
         let asks = |message: &Message| matches!(message, Message::Heartbeat(heartbeat) if heartbeat.stands == Candidacy::Asks);
         asked += receivers(&bench.step(Input::Tick), asks).len();
         let status = bench.replica.status();
-        assert_eq!((status.role, status.round), (Role::Following, 0));
+        assert_eq!((bench.replica.role(), status.round), (Role::Following, 0));
     }
     assert!(asked > 0);
 }

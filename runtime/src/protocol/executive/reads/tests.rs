@@ -118,7 +118,7 @@ fn read_that_needs_a_command_is_refused() {
 #[test]
 fn follower_refuses_reads() {
     let mut bench = Harness::new(3);
-    let nobody = Refusal::NotLeader { hint: None };
+    let nobody = Refusal::Redirect { hint: None };
     assert_eq!(bench.ask(read(1)), [refused(read(1), nobody)]);
 }
 
@@ -187,7 +187,7 @@ fn single_replica_needs_no_confirmation() {
 #[test]
 fn reads_and_writes_take_turns() {
     let mut bench = Harness::new(1);
-    bench.replica.config.batch_max = 2;
+    bench.replica.config.settings.batch_max = 2;
     bench.step(Input::Tick);
     let mut asked = bench.ask(read(1));
     for number in 2..=5 {

@@ -3,10 +3,11 @@
 use super::*;
 use crate::protocol::Bytes;
 use crate::protocol::executive::Configuration;
+use crate::protocol::executive::Role;
 use crate::protocol::executive::bench::{Harness, command};
 use crate::protocol::journal::Journal;
 use crate::protocol::sessions::Sessions;
-use crate::protocol::{Input, LogIndex, Protocol, ReplicaId, Role};
+use crate::protocol::{Input, LogIndex, ReplicaId};
 use crate::wire::Part;
 use std::time::Duration;
 
@@ -164,7 +165,7 @@ fn restarted_replica_does_not_campaign_immediately() {
         let replica = replica.unwrap();
         let now = Time::ZERO;
         let mut bench = Harness { replica, now };
-        while bench.replica.status().role == Role::Following {
+        while bench.replica.role() == Role::Following {
             bench.now = bench.now + Duration::from_millis(10);
             assert!(bench.now.since(now) < Duration::from_secs(1));
             bench.deliver(1, &bench.heartbeat());

@@ -260,7 +260,7 @@ fn another_replica_resumes_the_transfer() {
 #[test]
 fn checksum_mismatch_restarts_the_transfer() {
     let mut bench = Harness::new(3);
-    bench.replica.config.piece_bytes = 10;
+    bench.replica.config.settings.piece_bytes = 10;
     let now = bench.now;
     let parts = shared(5).parts();
     bench.replica.snapshots.keep(LogIndex(5), &parts, now);
@@ -279,7 +279,7 @@ fn checksum_mismatch_restarts_the_transfer() {
 #[test]
 fn a_snapshot_is_kept_while_it_is_copied() {
     let mut bench = Harness::new(3);
-    bench.replica.config.piece_bytes = 10;
+    bench.replica.config.settings.piece_bytes = 10;
     let now = bench.now;
     let snapshots = |bench: &mut Harness, log_index| {
         let (now, parts) = (bench.now, shared(log_index).parts());
@@ -312,7 +312,7 @@ fn a_snapshot_is_kept_while_it_is_copied() {
 #[test]
 fn piece_starts_at_the_requested_offset() {
     let mut bench = Harness::new(3);
-    bench.replica.config.piece_bytes = 10;
+    bench.replica.config.settings.piece_bytes = 10;
     let all = encoded(&shared(5));
     let total = all.len();
     let own = Part::from(b"what is no part of it".to_vec());
@@ -360,8 +360,8 @@ fn snapshots(out: &[Output]) -> (Vec<u64>, Vec<u64>) {
 #[test]
 fn a_snapshot_is_taken_when_enough_was_committed() {
     let mut bench = Harness::new(3);
-    bench.replica.config.log_keep = 0;
-    bench.replica.config.snapshot_bytes = 2 * command(1).size();
+    bench.replica.config.settings.log_keep = 0;
+    bench.replica.config.settings.snapshot_bytes = 2 * command(1).size();
     let committed = |bench: &mut Harness, log_index| {
         let (commands, frontier) = (vec![command(log_index)], up_to(log_index));
         snapshots(&bench.deliver(1, &Message::Commands { commands, frontier }))
@@ -398,7 +398,7 @@ fn snapshot_includes_the_session_table() {
             delta: bytes("change"),
         },
     };
-    let limits = Harness::new(1).replica.config.sessions;
+    let limits = Harness::new(1).replica.config.settings.sessions;
     shared.sessions.committed(LogIndex(5), &entry, limits);
     let all = Bytes::from(encoded(&shared));
     let whole = Message::Snapshot {
@@ -415,7 +415,7 @@ fn snapshot_includes_the_session_table() {
 #[test]
 fn replica_that_cannot_take_a_snapshot_compacts_with_the_leaders() {
     let mut bench = Harness::new(3);
-    bench.replica.config.log_keep = 0;
+    bench.replica.config.settings.log_keep = 0;
     let (commands, frontier) = ((1..=3).map(command).collect(), up_to(3));
     bench.deliver(1, &Message::Commands { commands, frontier });
     let ballot = Ballot::ZERO.above(ReplicaId(1));

@@ -2,11 +2,12 @@
 
 use super::at;
 use super::damage::config;
-use crate::protocol::executive::Recovered;
-use crate::protocol::multicast::{Group, Logical};
+use crate::protocol::Recovered;
+use crate::protocol::multicast::{Group, Logical, Proposal};
 use crate::protocol::{
     Execution, Input, Mode, Output, Protocol, ReplicaId, Request, RequestId, Ticket, Verdict,
 };
+use crate::wire::Wire;
 use std::collections::VecDeque;
 
 const ID: RequestId = RequestId {
@@ -115,8 +116,9 @@ impl Pair {
                 ticket, stamped, ..
             } => self.begun[replica_id].push((ticket, stamped.unwrap().mode)),
             Output::Directory(proposal) if replica_id == 0 || !self.is_partitioned => {
+                let proposal = Proposal::from_bytes(&proposal).expect("a replica encoded it");
                 if let Some(group) = self.group.after(&proposal) {
-                    self.step(replica_id, Input::Group(&group));
+                    self.step(replica_id, Input::Directory(&group.to_bytes()));
                     self.group = group;
                 }
             }

@@ -1,9 +1,9 @@
 //! Checks that corrupted or truncated messages and records never trigger an assertion.
 
 use super::at;
-use crate::protocol::executive::{self, Configuration, Recovered};
-use crate::protocol::multicast::{Config, Group, Logical, Member, Message, Storage};
+use crate::protocol::multicast::{Config, Group, Logical, Member, Message, Proposal, Storage};
 use crate::protocol::{Bytes, Input, Output, Protocol, ReplicaId, Request, RequestId};
+use crate::protocol::{Recovered, Settings};
 use crate::wire::Wire;
 use std::collections::{BTreeSet, VecDeque};
 
@@ -18,10 +18,7 @@ pub(super) fn config(replica_id: u16) -> Config {
         build: 7,
         storage: Storage::Whole,
         receive_packets: 100,
-        limits: executive::Config::new(
-            ReplicaId(0),
-            Configuration::new(vec![ReplicaId(0)]).unwrap(),
-        ),
+        settings: Settings::default(),
     }
 }
 
@@ -93,8 +90,9 @@ impl Three {
                 self.step(replica_id, Input::Durable { write_sequence });
             }
             Output::Directory(proposal) => {
+                let proposal = Proposal::from_bytes(&proposal).expect("a replica encoded it");
                 if let Some(group) = self.group.after(&proposal) {
-                    self.step(replica_id, Input::Group(&group));
+                    self.step(replica_id, Input::Directory(&group.to_bytes()));
                     self.group = group;
                 }
             }

@@ -4,7 +4,7 @@
 //! of the server's methods.
 
 use super::{at, stamp};
-use crate::protocol::executive::{Config, Configuration};
+use crate::protocol::Settings;
 use crate::protocol::multicast::executor::Executor;
 use crate::protocol::multicast::hashes::Hashes;
 use crate::protocol::multicast::snapshot::Executed;
@@ -69,10 +69,7 @@ fn deliver_as(
 }
 
 fn end_first(executor: &mut Executor) -> Vec<Output> {
-    let limits = Config::new(
-        ReplicaId(0),
-        Configuration::new(vec![ReplicaId(0)]).unwrap(),
-    );
+    let limits = Settings::default();
     let execution = Execution {
         delta: [1].into(),
         reply: [2].into(),

@@ -1,0 +1,60 @@
+//! The errors that stop a host.
+//!
+//! A cluster tolerates a stopped host, but not one that continues with wrong data.
+
+use crate::identity::ServerId;
+use crate::{object, protocol};
+use std::fmt;
+
+/// The advice for a program that refuses to start on data that it cannot read.
+const ROLLBACK_ADVICE: &str = "If a later version of the program stored this data, start that \
+                               version instead, or set CMSL_PREVIOUS_PROGRAM=1 to roll back to \
+                               this one";
+
+/// The reason why a host cannot continue.
+#[derive(Debug)]
+pub enum Fatal {
+    /// The replica's log or snapshot contains data that its protocol cannot have written.
+    DamagedLog(ServerId, protocol::Damaged),
+    /// The server's state or a change to it cannot be decoded.
+    DamagedState(ServerId, object::Damaged),
+    /// The directory lists no hosts for the server, or more than a group can have.
+    InvalidGroup(ServerId),
+    /// This program has never run on the data folder, and cannot read the server's state.
+    Unreadable { server: ServerId, reason: String },
+    /// This program has never run on the data folder, and lacks the server's class.
+    UnknownClass { server: ServerId, class: String },
+    /// The local directory replica differs from the majority. Holds the description of the
+    /// difference.
+    DirectoryDiverged(String),
+}
+
+impl fmt::Display for Fatal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        const RECOVERY: &str = "cannot recover the data on disk";
+        match self {
+            Self::DamagedLog(server, why) => write!(f, "{server}: {RECOVERY}: {why}"),
+            Self::DamagedState(server, why) => write!(f, "{server}: {why}"),
+            Self::InvalidGroup(server) => {
+                write!(
+                    f,
+                    "{server}: {RECOVERY}: the group has no hosts, or too many"
+                )
+            }
+            Self::Unreadable { server, reason } => {
+                write!(f, "{server}: {reason}. {ROLLBACK_ADVICE}")
+            }
+            Self::UnknownClass { server, class } => {
+                write!(f, "{}. {ROLLBACK_ADVICE}", unknown_class(*server, class))
+            }
+            Self::DirectoryDiverged(difference) => f.write_str(difference),
+        }
+    }
+}
+
+impl std::error::Error for Fatal {}
+
+/// Describes a server whose class this program lacks.
+pub(super) fn unknown_class(server: ServerId, class: &str) -> String {
+    format!("{server} is of class `{class}`, which this program does not have")
+}

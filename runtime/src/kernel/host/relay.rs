@@ -1,0 +1,66 @@
+//! Passes the directory's decisions to the replicas, and their proposals and reports to the
+//! directory and the log.
+
+use super::{Effect, Host};
+use crate::call::directory::DirectoryCall;
+use crate::clock::Time;
+use crate::identity::ServerId;
+use crate::kernel::fatal::Fatal;
+use crate::kernel::replica::ForHost;
+use crate::protocol::{Input, ReplicaId};
+use crate::wire::Wire;
+
+impl Host {
+    /// Passes the directory's decision on a server's membership to its local replica.
+    pub(super) fn tell_group(
+        &mut self,
+        server: ServerId,
+        now: Time,
+        effects: &mut Vec<Effect>,
+    ) -> Result<(), Fatal> {
+        self.with_replica(server, now, effects, |replica, cx| {
+            let entry = &replica.entry;
+            let Some(decision) = entry.policy().decision() else {
+                return Ok(());
+            };
+            let replica_ids = entry.hosts.iter().map(|host| ReplicaId(host.0)).collect();
+
+            replica.step(Input::Members { replica_ids }, cx)?;
+            replica.step(Input::Directory(&decision), cx)
+        })
+    }
+
+    /// Performs the tasks that replicas have passed to the host.
+    pub(super) fn serve_replicas(
+        &mut self,
+        now: Time,
+        effects: &mut Vec<Effect>,
+    ) -> Result<(), Fatal> {
+        for (server, what) in std::mem::take(&mut self.for_host) {
+            match what {
+                ForHost::Proposal(proposal) => {
+                    let call = DirectoryCall::Regroup(server, proposal.to_vec());
+                    self.ask_directory(call.to_bytes(), now, effects)?;
+                }
+                ForHost::Differs(host, number, methods) => {
+                    let (host, methods) =
+                        (self.name_of(host), Vec::from_iter(methods).join(" or "));
+                    // `methods` is empty if the commands whose results differ arrived in a
+                    // snapshot, which does not record the methods that produced them.
+                    let methods = if methods.is_empty() {
+                        "a method"
+                    } else {
+                        &methods
+                    };
+                    effects.push(Effect::Note(format!(
+                        "{server}: {methods} produced a different result or state on host {host} \
+                         than on this host, at or before log index {number}. If a majority agrees \
+                         on one result, the server continues. Otherwise it stops responding until \
+                         you restart the host whose state should be discarded"
+                    )));
+                }
+            }
+        }
+        Ok(())
+    }
+}

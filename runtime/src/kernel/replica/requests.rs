@@ -1,0 +1,255 @@
+//! The requests that clients have sent to a replica: admitting them, and sending the responses.
+
+use super::oversized::Oversized;
+use super::{ClientId, HostContext, Replica};
+use crate::call::{Call, is_read_only};
+use crate::clock::Time;
+use crate::identity::{Caller, HostId, ServerId};
+use crate::kernel::fatal::Fatal;
+use crate::kernel::host::Effect;
+use crate::message::{Refusal, ServerRequest, ToClient};
+use crate::protocol::{self, Input, Request, RequestId};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The unanswered requests of one replica.
+#[derive(Debug, Default)]
+pub(super) struct Requests {
+    /// The client that sent each request last, and the time of that.
+    waiting: BTreeMap<RequestId, (ClientId, Time)>,
+    /// Clients that sent the same request earlier, such as other replicas of a calling server.
+    also_waiting: BTreeMap<RequestId, BTreeSet<ClientId>>,
+    /// The request that is currently being passed to the state machine. If the state machine
+    /// redirects it at once, the client is told that it was not accepted.
+    pub arriving: Option<RequestId>,
+    /// Whether this replica has submitted the constructor call since it began to serve.
+    constructing: bool,
+    /// Details for the error message, if the latest request or execution is too large for a
+    /// command.
+    pub oversized: Option<Oversized>,
+}
+
+impl Requests {
+    pub fn is_empty(&self) -> bool {
+        self.waiting.is_empty()
+    }
+
+    /// Returns the client that sent the request last.
+    pub fn caller(&self, id: RequestId) -> Option<ClientId> {
+        self.waiting.get(&id).map(|(client, _)| *client)
+    }
+
+    fn add(&mut self, id: RequestId, client: ClientId, now: Time) {
+        if let Some((other, _)) = self.waiting.insert(id, (client, now))
+            && other != client
+        {
+            self.also_waiting.entry(id).or_default().insert(other);
+        }
+    }
+
+    pub fn forget(&mut self, client: ClientId) {
+        self.waiting.retain(|_, (waiting, _)| *waiting != client);
+        self.also_waiting.retain(|_, others| {
+            others.remove(&client);
+            !others.is_empty()
+        });
+    }
+
+    /// Removes all requests, and returns each with every client that waits for it.
+    pub fn take_all(&mut self) -> BTreeSet<(RequestId, ClientId)> {
+        let last = std::mem::take(&mut self.waiting).into_iter();
+        let last = last.map(|(id, (client, _))| (id, client));
+        let earlier = std::mem::take(&mut self.also_waiting).into_iter();
+        let earlier =
+            earlier.flat_map(|(id, clients)| clients.into_iter().map(move |client| (id, client)));
+        last.chain(earlier).collect()
+    }
+}
+
+/// Returns the id of a server's constructor call, the only request that a server sends to itself.
+fn construction(server: ServerId) -> RequestId {
+    RequestId {
+        session: u128::from(server.0),
+        sequence: 1,
+    }
+}
+
+impl Replica {
+    /// Whether this replica must submit the constructor call, which is the job of whichever
+    /// replica serves a new server.
+    pub(super) fn must_construct(&mut self) -> bool {
+        if self.state.committed > 0 || self.entry.id == ServerId::DIRECTORY {
+            return false;
+        }
+        let serves = self.machine.status().serves;
+        if !serves {
+            self.requests.constructing = false;
+        }
+        serves && !self.requests.constructing
+    }
+
+    /// Qualifies a request id with this server's id, as messages require.
+    pub(super) fn named(&self, id: RequestId) -> ServerRequest {
+        let server = self.entry.id;
+        ServerRequest { server, id }
+    }
+
+    /// Handles a client request.
+    pub(in crate::kernel) fn request(
+        &mut self,
+        client: ClientId,
+        request: Request,
+        cx: &mut HostContext<'_>,
+    ) -> Result<(), Fatal> {
+        let id = request.id;
+        if id.is_read() && !self.only_reads(&request) {
+            let message = self.refusal(id, protocol::Refusal::NeedsCommand);
+            cx.effects.push(Effect::ToClient {
+                to: client,
+                message,
+            });
+            return Ok(());
+        }
+        if self.intercept_request(client, &request, cx)? {
+            return Ok(());
+        }
+        let blank = self.state.committed == 0 && self.entry.id != ServerId::DIRECTORY;
+        // If all replicas execute, one that is not a member passes the request to the protocol,
+        // which redirects it or reports that the state is lost.
+        let is_spare = || self.entry.properties().all_execute && !self.machine.status().serves;
+        if blank && !is_spare() && (id.is_read() || !self.requests.constructing) {
+            // Nothing may run before the constructor, and a read would bypass it in the queue.
+            let message = ToClient::Redirect {
+                request: self.named(id),
+                leader: self.serving_host(),
+                hosts: self.entry.hosts.clone(),
+                is_untaken: true,
+            };
+            cx.effects.push(Effect::ToClient {
+                to: client,
+                message,
+            });
+            return Ok(());
+        }
+        self.requests.add(id, client, cx.now);
+        self.log_call(id, cx, |server| format!("received for {server}"));
+        self.requests.oversized = Oversized::arguments(&request.call);
+        self.requests.arriving = Some(id);
+        self.step(Input::Request(request), cx)
+    }
+
+    /// Whether `request` calls a read-only method and can run without a log entry.
+    fn only_reads(&self, request: &Request) -> bool {
+        self.entry.id != ServerId::DIRECTORY
+            && Call::decode(&request.call)
+                .is_ok_and(|call| is_read_only(call.method()) && call.request_id.is_none())
+    }
+
+    /// Answers a client's query about the progress of its request.
+    pub(in crate::kernel) fn probe(
+        &mut self,
+        client: ClientId,
+        id: RequestId,
+        cx: &mut HostContext<'_>,
+    ) {
+        let status = self.machine.status();
+        let request = self.named(id);
+        let message = match self.requests.waiting.get(&id) {
+            None => ToClient::Unknown { request },
+            Some(_) if status.serves && status.quorum_connected => ToClient::Working { request },
+            Some(_) if status.serves => return,
+            Some(_) => ToClient::Redirect {
+                request,
+                leader: status
+                    .serving_replica
+                    .map(|replica_id| HostId(replica_id.0)),
+                hosts: self.entry.hosts.clone(),
+                is_untaken: false,
+            },
+        };
+        cx.effects.push(Effect::ToClient {
+            to: client,
+            message,
+        });
+    }
+
+    pub(super) fn refusal(&self, id: RequestId, why: protocol::Refusal) -> ToClient {
+        let request = self.named(id);
+        match why {
+            protocol::Refusal::Redirect { hint } => ToClient::Redirect {
+                request,
+                leader: hint.map(|replica_id| HostId(replica_id.0)),
+                hosts: self.entry.hosts.clone(),
+                is_untaken: false,
+            },
+            protocol::Refusal::UnknownSession => {
+                // A session id in the format of an earlier release can only belong to a calling
+                // server.
+                let caller = match Caller::of(id.session) {
+                    Caller::Program => Caller::Program,
+                    Caller::Server | Caller::Legacy => Caller::Server,
+                };
+                let generation = self.machine.next_generation(caller);
+                ToClient::Expired {
+                    request,
+                    generation,
+                }
+            }
+            protocol::Refusal::Trimmed => ToClient::Refused {
+                request,
+                why: Refusal::Forgotten,
+            },
+            protocol::Refusal::StateLost => ToClient::Refused {
+                request,
+                why: Refusal::StateLost,
+            },
+            protocol::Refusal::Busy => ToClient::Unknown { request },
+            protocol::Refusal::TooLarge => self.too_large(request),
+            protocol::Refusal::NeedsCommand => ToClient::Refused {
+                request,
+                why: Refusal::NeedsCommand,
+            },
+        }
+    }
+
+    /// Returns the constructor call, and notes that it is being submitted.
+    pub(super) fn construct(&mut self) -> Request {
+        self.requests.constructing = true;
+        Request {
+            id: construction(self.entry.id),
+            acknowledged: 0,
+            call: Call::encode(&[], &[&self.entry.args]).into(),
+        }
+    }
+
+    /// Returns the host to which clients should send their requests, if one is known.
+    pub(in crate::kernel) fn serving_host(&self) -> Option<HostId> {
+        let serving = self.machine.status().serving_replica;
+        serving.map(|replica_id| HostId(replica_id.0))
+    }
+
+    /// Sends a response to every client that waits for the request.
+    pub(super) fn answer(
+        &mut self,
+        id: RequestId,
+        mut message: ToClient,
+        cx: &mut HostContext<'_>,
+    ) {
+        for to in self.requests.also_waiting.remove(&id).into_iter().flatten() {
+            let message = message.clone();
+            cx.effects.push(Effect::ToClient { to, message });
+        }
+        let Some((to, since)) = self.requests.waiting.remove(&id) else {
+            return;
+        };
+        if let ToClient::Redirect { is_untaken, .. } = &mut message {
+            *is_untaken = self.requests.arriving == Some(id);
+        }
+        let took = cx.now.since(since);
+        cx.counters.calls.note(took, cx.now);
+        self.log_call(id, cx, |server| {
+            let milliseconds = took.as_secs_f64() * 1000.0;
+            format!("{server} responded after {milliseconds:.1} ms")
+        });
+        cx.effects.push(Effect::ToClient { to, message });
+    }
+}

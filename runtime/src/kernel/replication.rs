@@ -1,0 +1,257 @@
+//! Everything that the kernel does differently for each replication protocol.
+//!
+//! A server's directory entry holds a [`ProtocolRecord`], which names its protocol. The rest of the
+//! kernel never looks at that name. It asks the record's `Policy`, which one submodule implements
+//! for each protocol. The trait has no default methods and the matches below have no wildcards, so
+//! a new protocol does not compile until it has answered every question.
+
+mod executive;
+mod logical;
+#[cfg(test)]
+mod tests;
+
+pub(super) use executive::{DirectoryBackup, directory_voters};
+
+use super::directory::{Catalogue, Entry};
+use super::fatal::Fatal;
+use super::membership::FailureDetector;
+use crate::call::directory::{DirectoryCall, DirectoryReply, ServerSpec};
+use crate::clock::Time;
+use crate::identity::{HostId, Replication, ServerId};
+use crate::object::ServerClass;
+use crate::protocol::{Output, Protocol, Recovered, ReplicaId, Settings, Status};
+use crate::status::{DiskSpace, ReplicaStatus, ServerView};
+use crate::storage::Kept;
+use crate::wire::{Part, Reader, WireError, Writer};
+use std::time::Duration;
+
+/// A server's protocol, with the data that the directory stores for that protocol.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ProtocolRecord {
+    Executive(executive::Record),
+    Logical(logical::Record),
+}
+
+/// The record of the directory itself, and of a durable server with the default protocol.
+impl Default for ProtocolRecord {
+    fn default() -> Self {
+        Self::Executive(executive::Record::default())
+    }
+}
+
+impl ProtocolRecord {
+    /// Returns the record of a new server on `hosts`, each given with its incarnation.
+    #[must_use]
+    pub fn first(spec: &ServerSpec, hosts: &[(HostId, u64)]) -> Self {
+        match spec.protocol {
+            Replication::Executive => Self::Executive(executive::Record::first(spec, hosts)),
+            Replication::Logical => Self::Logical(logical::Record::first(hosts)),
+        }
+    }
+
+    #[must_use]
+    pub fn kind(&self) -> Replication {
+        match self {
+            Self::Executive(_) => Replication::Executive,
+            Self::Logical(_) => Replication::Logical,
+        }
+    }
+
+    pub(super) fn policy(&self) -> &dyn Policy {
+        match self {
+            Self::Executive(record) => record,
+            Self::Logical(record) => record,
+        }
+    }
+
+    /// Decodes the output of `Policy::write`.
+    pub(super) fn read(kind: Replication, from: &mut Reader<'_>) -> Result<Self, WireError> {
+        Ok(match kind {
+            Replication::Executive => Self::Executive(executive::Record::read(from)?),
+            Replication::Logical => Self::Logical(logical::Record::read(from)?),
+        })
+    }
+}
+
+/// The requirements of a new server on its hosts.
+pub(super) struct Requirements {
+    pub replicas: u32,
+    /// Whether the record names the incarnation of each host, which must then be known.
+    pub needs_incarnations: bool,
+}
+
+/// Checks that the protocol can run the server in a cluster of `hosts` hosts.
+pub(super) fn requirements(
+    spec: &ServerSpec,
+    class: &ServerClass,
+    hosts: usize,
+) -> Result<Requirements, DirectoryReply> {
+    match spec.protocol {
+        Replication::Executive => Ok(executive::requirements(spec)),
+        Replication::Logical => logical::requirements(spec, class, hosts),
+    }
+}
+
+/// Returns the replicas whose data a server keeps if it is rolled back to an earlier program.
+pub(super) fn kept_in_rollback(view: &ServerView) -> Vec<&ReplicaStatus> {
+    let replicas = view.replicas.iter().map(|(_, replica)| replica);
+    match view.about.protocol {
+        Replication::Executive => replicas.collect(),
+        Replication::Logical => Vec::from_iter(logical::donor_of_rollback(replicas)),
+    }
+}
+
+/// The kernel's side of a protocol, for one server.
+pub(super) trait Policy {
+    fn properties(&self) -> &'static Properties;
+
+    /// Encodes the record, without the name of its protocol.
+    fn write(&self, to: &mut Writer);
+
+    /// Recovers the local state machine, and appends its first outputs to `out`.
+    fn start(&self, start: Start, out: &mut Vec<Output>) -> Result<Box<dyn Protocol>, Fatal>;
+
+    /// Returns the hosts that must keep a replica even if the entry's `hosts` omits them.
+    fn members(&self) -> Vec<HostId>;
+
+    /// Whether this incarnation of a host has a replica.
+    fn has_replica(&self, entry: &Entry, host: HostId, incarnation: u64) -> bool;
+
+    /// Whether a replica has learnt of a later record from its peers. Its host must not close it on
+    /// the evidence of this one.
+    fn is_outdated(&self, status: &Status) -> bool;
+
+    /// Returns the call with which the directory's leader replaces a lost or leaving host, or adds
+    /// missing replicas, if either is needed and possible.
+    fn next_move(&self, entry: &Entry, cluster: &ClusterView<'_>) -> Option<DirectoryCall>;
+
+    /// Returns the membership that the local replica should establish for a pending move.
+    fn target(&self, entry: &Entry, catalogue: &Catalogue, status: &Status) -> Option<Vec<HostId>>;
+
+    /// Returns the call that reports a membership that the replicas have committed themselves.
+    fn report(&self, entry: &Entry, status: &Status) -> Option<DirectoryCall>;
+
+    /// Returns the payload of [`Input::Directory`](crate::protocol::Input::Directory) if the
+    /// directory decides the membership. The entry's `hosts` is then the target membership.
+    fn decision(&self) -> Option<Vec<u8>>;
+
+    /// Applies a replica's proposal to the record. Returns `None` if it is rejected.
+    fn after(&self, proposal: &[u8]) -> Option<ProtocolRecord>;
+
+    /// Returns a host that is short of disk space and without which the server cannot commit.
+    fn blocking_disk(&self, entry: &Entry, disks: &Disks<'_>) -> Option<ShortDisk>;
+
+    /// Describes the membership of a server without a leader for the host's log, which gets a line
+    /// whenever this text changes.
+    fn describe(&self, replica: &ReplicaStatus, members: &[&str]) -> Option<String>;
+
+    /// Extracts the service's state from a server's part of a backup.
+    fn state_in(&self, backup: &Part) -> Result<Part, WireError>;
+
+    /// Returns the record of the server after it has been restored on `host` alone.
+    fn alone(&self, host: HostId) -> ProtocolRecord;
+
+    /// Converts a server's part of a backup into the first snapshot of its only replica.
+    /// `generation` is the next session generation in the backup of the directory.
+    fn restore(&self, backup: &Part, host: HostId, generation: u64)
+    -> Result<Vec<Part>, WireError>;
+}
+
+/// The properties of a protocol that affect how the kernel runs a replica.
+#[derive(Debug)]
+pub(super) struct Properties {
+    /// Whether the log holds calls, which every replica executes, rather than the changes that one
+    /// replica computed. A restart then executes the calls again, so they are bound to the version
+    /// of the program that stored them, and a host saves a snapshot before it stops.
+    pub all_execute: bool,
+    /// Whether the kernel compares hashes of the replicas' states, because the protocol does not
+    /// detect divergence itself.
+    pub needs_comparison: bool,
+    /// Whether a replica must stop serving while its disk is full, because its peers do not exclude
+    /// it.
+    pub yields_on_full_disk: bool,
+    /// Distance by which a read-only call moves the upper bound of `now ()` ahead of the clock.
+    pub clock_lead: Duration,
+    /// Replaces `clock_lead` for a class whose methods call other servers.
+    pub caller_clock_lead: Duration,
+    /// How a replica whose data is missing recovers, for the host's log.
+    pub after_data_loss: &'static str,
+    /// Whether the host logs that a replica has lost or regained its vote.
+    pub logs_votes: bool,
+}
+
+/// The inputs for starting a state machine.
+pub(super) struct Start {
+    pub server: ServerId,
+    pub me: ReplicaId,
+    /// The incarnation of this host.
+    pub incarnation: u64,
+    /// The replicas with which the server was created.
+    pub first: Vec<ReplicaId>,
+    /// The replicas to ask for the current membership.
+    pub contacts: Vec<ReplicaId>,
+    /// A hash of the code that the server's methods can run.
+    pub build: u64,
+    pub stored: Recovered,
+    pub kept: Kept,
+    pub is_volatile: bool,
+    /// Capacity of the host's receive buffer, in packets.
+    pub receive_packets: usize,
+    pub settings: Settings,
+    pub seed: u64,
+    pub now: Time,
+}
+
+/// A host's view of the cluster, from which it decides where replicas move.
+pub(super) struct ClusterView<'a> {
+    pub catalogue: &'a Catalogue,
+    /// The hosts of the cluster, ordered by id.
+    pub hosts: Vec<HostId>,
+    pub detector: &'a FailureDetector,
+    pub classes: &'static [ServerClass],
+    pub replace_after: Duration,
+    pub now: Time,
+}
+
+impl ClusterView<'_> {
+    fn is_reachable(&self, host: HostId) -> bool {
+        self.detector.is_alive(host)
+    }
+
+    fn silent_for(&self, host: HostId) -> Duration {
+        self.detector.silent_for(host, self.now)
+    }
+
+    /// Whether `host` has been unreachable for so long that it counts as lost.
+    fn is_lost(&self, host: HostId) -> bool {
+        self.silent_for(host) > self.replace_after
+    }
+
+    /// Whether `host` belongs to the cluster and is not leaving.
+    fn stays(&self, host: HostId) -> bool {
+        let member = self.catalogue.members().get(host);
+        self.hosts.contains(&host) && !member.is_some_and(|member| member.leaves)
+    }
+}
+
+/// A host that is short of disk space.
+pub(super) type ShortDisk = (HostId, DiskSpace);
+
+/// A host's view of the free disk space in the cluster.
+pub(super) struct Disks<'a> {
+    /// Returns a short host among the given ones if fewer than the given number are up and have
+    /// space.
+    pub short_among: &'a dyn Fn(&[HostId], usize) -> Option<ShortDisk>,
+    /// The voters of the directory.
+    pub directory: &'a [HostId],
+}
+
+impl Disks<'_> {
+    fn blocking_majority_of(&self, hosts: &[HostId]) -> Option<ShortDisk> {
+        (self.short_among)(hosts, hosts.len() / 2 + 1)
+    }
+}
+
+fn hosts_of(replica_ids: impl IntoIterator<Item = ReplicaId>) -> Vec<HostId> {
+    replica_ids.into_iter().map(|id| HostId(id.0)).collect()
+}

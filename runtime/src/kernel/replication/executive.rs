@@ -1,0 +1,223 @@
+//! The kernel's side of `protocol executive`, which the directory uses too.
+//!
+//! The replicas change their membership with commands of their own. To move a replica, the
+//! directory records the move, the server's leader carries it out, and that leader then reports the
+//! new membership to the directory.
+
+use super::{
+    ClusterView, Disks, Policy, Properties, ProtocolRecord, Requirements, ShortDisk, Start,
+    hosts_of,
+};
+use crate::call::directory::{DirectoryCall, ServerSpec};
+use crate::identity::HostId;
+use crate::kernel::directory::{Catalogue, Entry, PendingMove};
+use crate::kernel::fatal::Fatal;
+use crate::protocol::executive::{Backup, Config, Configuration, Executive};
+use crate::protocol::{Output, Protocol, ReplicaId, Status};
+use crate::status::ReplicaStatus;
+use crate::storage::Kept;
+use crate::wire::{Part, Reader, Wire, WireError, Writer};
+use std::time::Duration;
+
+/// The directory's part of a backup.
+pub(in crate::kernel) type DirectoryBackup = Backup;
+
+/// After a leader change, `now ()` jumps ahead by up to this much.
+const CLOCK_LEAD: Duration = Duration::from_secs(1);
+
+const PROPERTIES: Properties = Properties {
+    all_execute: false,
+    needs_comparison: true,
+    yields_on_full_disk: true,
+    clock_lead: CLOCK_LEAD,
+    caller_clock_lead: CLOCK_LEAD,
+    after_data_loss: "it copies the state from the other replicas, and does not vote",
+    logs_votes: true,
+};
+
+/// The directory's data for one server.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Record {
+    /// For a server that is not durable, the incarnation of each of its hosts.
+    incarnations: Vec<u64>,
+}
+
+impl Record {
+    pub(super) fn first(spec: &ServerSpec, hosts: &[(HostId, u64)]) -> Self {
+        let bound = hosts.iter().filter(|_| !spec.durable);
+        let incarnations = bound.map(|(_, incarnation)| *incarnation).collect();
+        Self { incarnations }
+    }
+
+    pub(super) fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
+        from.value().map(|incarnations| Self { incarnations })
+    }
+}
+
+pub(super) fn requirements(spec: &ServerSpec) -> Requirements {
+    let least = spec.tolerance.saturating_mul(2).saturating_add(1);
+    Requirements {
+        replicas: spec.replicas.max(least),
+        needs_incarnations: !spec.durable,
+    }
+}
+
+impl Policy for Record {
+    fn properties(&self) -> &'static Properties {
+        &PROPERTIES
+    }
+
+    fn write(&self, to: &mut Writer) {
+        self.incarnations.write(to);
+    }
+
+    fn start(&self, start: Start, out: &mut Vec<Output>) -> Result<Box<dyn Protocol>, Fatal> {
+        let first = Configuration::new(start.first).ok_or(Fatal::InvalidGroup(start.server))?;
+        let config = Config {
+            contacts: start.contacts,
+            voter: start.kept == Kept::All,
+            is_recovering: start.kept == Kept::Copy,
+            settings: start.settings,
+            ..Config::new(start.me, first)
+        };
+        match Executive::recover(config, start.seed, start.now, &start.stored, out) {
+            Ok(machine) => Ok(Box::new(machine)),
+            Err(why) => Err(Fatal::DamagedLog(start.server, why)),
+        }
+    }
+
+    fn members(&self) -> Vec<HostId> {
+        Vec::new()
+    }
+
+    fn has_replica(&self, entry: &Entry, host: HostId, incarnation: u64) -> bool {
+        let position = entry.hosts.iter().position(|listed| *listed == host);
+        // In-memory state is lost with the incarnation that held it.
+        position.is_some_and(|at| entry.durable || self.incarnations.get(at) == Some(&incarnation))
+    }
+
+    fn is_outdated(&self, _status: &Status) -> bool {
+        false
+    }
+
+    fn next_move(&self, entry: &Entry, cluster: &ClusterView<'_>) -> Option<DirectoryCall> {
+        let catalogue = cluster.catalogue;
+        let is_gone = |host: &HostId| !cluster.stays(*host) || cluster.is_lost(*host);
+        let instead_of = entry.hosts.iter().copied().find(is_gone);
+        let wanted = match instead_of {
+            Some(_) => 1,
+            None => usize::from(catalogue.replicas(entry)) - entry.hosts.len(),
+        };
+        if wanted == 0 {
+            return None;
+        }
+        let mut classes = cluster.classes.iter();
+        let class = classes.find(|class| class.is_called(&entry.class));
+        let is_bound = !entry.durable || class.is_none_or(|class| class.unreplicable);
+        let comes = |coming: &PendingMove| !coming.hosts.iter().any(is_gone);
+        if is_bound || catalogue.coming(entry.id).is_some_and(comes) {
+            return None;
+        }
+        let is_reachable = |host: &&HostId| cluster.is_reachable(**host);
+        if entry.hosts.iter().filter(is_reachable).count() <= entry.hosts.len() / 2 {
+            // Without a quorum the membership change could not commit.
+            return None;
+        }
+        let spares = cluster.hosts.iter().filter(is_reachable);
+        let spares = spares.filter(|host| !is_gone(host) && !entry.hosts.contains(host));
+        let mut hosts: Vec<HostId> = spares.copied().collect();
+        hosts.sort_by_key(|host| (catalogue.load(*host), *host));
+        if instead_of.is_none() && hosts.len() < wanted {
+            // There are too few hosts to add all missing replicas, so keep the total odd. An even
+            // total, such as 4, tolerates no more failures than 3, but has more hosts that can
+            // fail.
+            let count = entry.hosts.len() + hosts.len();
+            if count.is_multiple_of(2) {
+                hosts.pop();
+            }
+        }
+        hosts.truncate(wanted);
+        (!hosts.is_empty()).then_some(DirectoryCall::Move {
+            server: entry.id,
+            hosts,
+            instead_of,
+        })
+    }
+
+    fn target(&self, entry: &Entry, catalogue: &Catalogue, status: &Status) -> Option<Vec<HostId>> {
+        let coming = catalogue.coming(entry.id).filter(|_| status.serves)?;
+        Some(coming.applied_to(&hosts_of(status.replica_ids.iter().copied())))
+    }
+
+    fn report(&self, entry: &Entry, status: &Status) -> Option<DirectoryCall> {
+        let (server, hosts) = (entry.id, hosts_of(status.replica_ids.iter().copied()));
+        let mut known = entry.hosts.clone();
+        known.sort_unstable();
+        (status.serves && known != hosts).then_some(DirectoryCall::Moved { server, hosts })
+    }
+
+    fn decision(&self) -> Option<Vec<u8>> {
+        None
+    }
+
+    fn after(&self, _proposal: &[u8]) -> Option<ProtocolRecord> {
+        None
+    }
+
+    fn blocking_disk(&self, entry: &Entry, disks: &Disks<'_>) -> Option<ShortDisk> {
+        disks.blocking_majority_of(&entry.hosts)
+    }
+
+    fn describe(&self, _replica: &ReplicaStatus, _members: &[&str]) -> Option<String> {
+        None
+    }
+
+    fn state_in(&self, backup: &Part) -> Result<Part, WireError> {
+        Ok(Backup::read(backup)?.state().clone())
+    }
+
+    fn alone(&self, _host: HostId) -> ProtocolRecord {
+        ProtocolRecord::Executive(self.clone())
+    }
+
+    fn restore(
+        &self,
+        backup: &Part,
+        host: HostId,
+        generation: u64,
+    ) -> Result<Vec<Part>, WireError> {
+        Ok(Backup::read(backup)?.bootstraps(ReplicaId(host.0), generation))
+    }
+}
+
+/// Returns the target voters of the directory, given the current ones, or `None` if the cluster
+/// still has its initial hosts.
+///
+/// The number of voters is odd, so that in a cluster of two hosts the loss of the second does not
+/// stop the first.
+pub(in crate::kernel) fn directory_voters(
+    voters: &[HostId],
+    cluster: &ClusterView<'_>,
+) -> Option<Vec<HostId>> {
+    let members = cluster.catalogue.members();
+    if members.has_initial_members() {
+        return None;
+    }
+    let hosts = members.joined().filter(|(_, member)| !member.leaves);
+    let mut hosts: Vec<HostId> = hosts.map(|(id, _)| id).collect();
+    hosts.sort_by_key(|&host| {
+        let is_unreachable = !cluster.is_reachable(host);
+        (
+            cluster.is_lost(host),
+            !voters.contains(&host),
+            is_unreachable,
+            host,
+        )
+    });
+    hosts.truncate(
+        hosts
+            .len()
+            .checked_sub(usize::from(hosts.len().is_multiple_of(2)))?,
+    );
+    Some(hosts)
+}

@@ -1,0 +1,76 @@
+//! The trait that every protocol implements, and the types that cross it.
+
+mod execution;
+mod input;
+mod output;
+mod settings;
+mod status;
+
+use std::fmt;
+use std::sync::Arc;
+
+use crate::clock::Time;
+use crate::identity::Caller;
+use crate::wire::Part;
+
+pub use super::recovered::{Damaged, Recovered};
+pub use super::sessions::SessionLimits;
+pub use crate::identity::RequestId;
+pub use execution::{Execution, Journaled, Mode, Request, Stamped, Step, Ticket, Verdict};
+pub use input::{Input, MayServe};
+pub use output::{Output, Refusal};
+pub use settings::{PACKET_BYTES_MAX, REPLICAS_MAX, Settings};
+pub use status::{Footprint, Leadership, Reason, Status};
+
+/// One replica's side of a replication protocol.
+pub trait Protocol: Send {
+    /// Handles one event and appends the resulting actions to `out`.
+    fn step(&mut self, input: Input<'_>, now: Time, out: &mut Vec<Output>);
+
+    fn status(&self) -> Status;
+
+    /// Returns the memory and disk usage, in constant time.
+    fn footprint(&self) -> Footprint;
+
+    /// Returns a generation with which this kind of caller can open a new session.
+    fn next_generation(&self, caller: Caller) -> u64;
+
+    /// Returns the latest snapshot, if any: its last log index, and the portion that is common to
+    /// all replicas, as parts to be concatenated.
+    fn snapshot(&self) -> Option<(LogIndex, Vec<Part>)>;
+}
+
+/// Immutable, reference-counted bytes.
+pub type Bytes = Arc<[u8]>;
+
+/// The identity of a replica within its group. A replica that has lost its disk must not vote under
+/// its old identity.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct ReplicaId(pub u16);
+
+impl fmt::Display for ReplicaId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.0)
+    }
+}
+
+/// Identifies a write to stable storage. Later writes have higher numbers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+pub struct WriteSequence(pub u64);
+
+/// The position of a command in the log. Index 0 is the null command, which precedes all others.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+pub struct LogIndex(pub u64);
+
+impl LogIndex {
+    #[must_use]
+    pub const fn next(self) -> LogIndex {
+        LogIndex(self.0 + 1)
+    }
+}
+
+impl fmt::Display for LogIndex {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.0)
+    }
+}

@@ -1,0 +1,97 @@
+//! The events that a driver delivers to a protocol.
+
+use std::collections::BTreeSet;
+
+use super::{Execution, LogIndex, ReplicaId, Request, RequestId, Step, Ticket, WriteSequence};
+#[cfg(doc)]
+use super::{Output, Protocol};
+use crate::wire::Part;
+
+/// An event that the driver delivers to the protocol.
+#[derive(Debug)]
+pub enum Input<'a> {
+    /// A message arrived. Bytes that do not decode as a message of this protocol are counted and
+    /// ignored.
+    Message {
+        /// The sender, as authenticated by the transport.
+        from: ReplicaId,
+        message: &'a [u8],
+    },
+    /// A client's request arrived at this host.
+    Request(Request),
+    /// An [`Output::Execute`] has finished.
+    Executed {
+        ticket: Ticket,
+        execution: Execution,
+    },
+    /// The method of an [`Output::Execute`] is about to call other servers. It must wait for
+    /// [`Output::Journaled`] first.
+    Journal {
+        ticket: Ticket,
+        /// The step that must be in the journal before the calls are sent.
+        step: Step,
+    },
+    /// All writes up to and including `write_sequence` are on stable storage.
+    Durable { write_sequence: WriteSequence },
+    /// An [`Output::TakeSnapshot`] has finished.
+    SnapshotTaken {
+        /// The last command in the snapshot.
+        log_index: LogIndex,
+        /// The service's state after that command.
+        state: Part,
+    },
+    /// The driver cannot take the snapshot that [`Output::TakeSnapshot`] requested.
+    SnapshotSkipped,
+    /// Requests a snapshot of everything committed so far. [`Protocol::snapshot`] returns it once
+    /// it has been taken.
+    WantSnapshot,
+    /// The host is low on memory: drop the commands that the latest snapshot covers. A lagging
+    /// replica then receives the snapshot instead.
+    TrimHistory,
+    /// The time of the latest [`Output::Wake`] has been reached. Early and additional ticks are
+    /// harmless.
+    Tick,
+    /// A hint from the host's failure detector: the replicas whose hosts it is connected to. A
+    /// replica that drops out of the set is suspected immediately instead of after a timeout. The
+    /// hint may be wrong, and the protocol works without it.
+    Reachable {
+        /// May or may not include this replica.
+        replica_ids: BTreeSet<ReplicaId>,
+    },
+    /// The number of nanoseconds by which the system clock is ahead of the `now` of events.
+    /// Initially 0.
+    Clock(i64),
+    /// An operator abandons the method that is running for this request. Applies only when all
+    /// replicas execute.
+    Abandon(RequestId),
+    /// Replaces [`Input::Executed`] when the execution did not reproduce what release 0.2.0 stored
+    /// for it, which means that the program's source code has changed. Nothing further is executed.
+    Contradicted(Ticket),
+    /// Sets whether this replica may serve requests. Initially it may.
+    MayServe(MayServe),
+    /// Sets the target membership of the group. The protocol makes the change once the new
+    /// replicas have caught up.
+    Members { replica_ids: BTreeSet<ReplicaId> },
+    /// The record that the directory keeps for this group, in the protocol's own encoding. Only a
+    /// protocol that emits [`Output::Directory`] has one.
+    Directory(&'a [u8]),
+}
+
+/// Whether a replica may serve requests. In a protocol with a leader, to serve is to lead. This
+/// affects only the choice of the serving replicas, never what is committed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum MayServe {
+    #[default]
+    Yes,
+    /// Other replicas are preferred. A leader steps down once its work in progress is committed,
+    /// and campaigns only if there has been no leader for a long time.
+    NotAgain,
+    /// Like `NotAgain`, but even without a leader the replica campaigns only to finish a request
+    /// that is open in the journal.
+    NotYet,
+    /// The host is about to stop. The replica leaves the requests to others once its work in
+    /// progress is committed.
+    HandOver,
+    /// The replica cannot execute anything, and stops serving immediately.
+    No,
+}

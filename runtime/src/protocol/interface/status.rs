@@ -1,0 +1,82 @@
+//! The state of a replica, in terms that apply to every protocol.
+
+use super::{LogIndex, ReplicaId};
+
+/// A summary of a replica's state, for `status` and for tests.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Status {
+    pub replica_id: ReplicaId,
+    /// Whether the replica accepts requests.
+    pub serves: bool,
+    /// The replica to which clients should send their requests, which may be this one.
+    pub serving_replica: Option<ReplicaId>,
+    /// Whether stopping the host now would interrupt the server or leave work unsaved. After
+    /// [`MayServe::HandOver`](super::MayServe::HandOver) the protocol works towards clearing this.
+    pub is_needed: bool,
+    /// `None` if the protocol has no leader.
+    pub leadership: Option<Leadership>,
+    /// The number of the replica's current ballot, epoch or view.
+    pub round: u64,
+    /// The last command known to be committed.
+    pub committed: LogIndex,
+    /// The last command voted for, or `committed` if that is higher.
+    pub voted: LogIndex,
+    /// Number of commands that peers have reported as committed and that this replica lacks.
+    pub behind: u64,
+    /// The membership according to the committed commands.
+    pub replica_ids: Vec<ReplicaId>,
+    /// The replicas with which this replica has two-way contact, including itself.
+    pub connected: Vec<ReplicaId>,
+    /// Whether `connected` is a quorum.
+    pub quorum_connected: bool,
+    /// Whether this replica is allowed to vote.
+    pub votes: bool,
+    /// Whether the replica is blocked because the next request must be executed by a different
+    /// build (version) of the program.
+    pub needs_other_build: bool,
+    /// Number of requests waiting for execution.
+    pub waiting: usize,
+    /// Number of messages that could not be decoded.
+    pub garbage: u64,
+}
+
+/// The leader of a group, as one replica sees it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Leadership {
+    /// The leader, if this replica knows of one.
+    pub leader: Option<ReplicaId>,
+    /// Number of leader changes that this replica has observed.
+    pub changes: u64,
+    /// The reason for the election, if this replica is the leader.
+    pub reason: Option<Reason>,
+}
+
+/// The reason why a replica started an election.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Reason {
+    /// The election timeout expired without any sign of a leader.
+    Silence,
+    /// The failure detector reported the leader's host as unreachable.
+    LeaderGone,
+    /// The replica was leader or candidate, and a peer had promised a higher ballot whose owner is
+    /// no longer active.
+    HigherBallot,
+    /// The leader asked the replica to take over, because the leader's links are slow or its host
+    /// is stopping.
+    Handover,
+    /// The replica was leader, and the membership changed.
+    NewGroup,
+}
+
+/// The memory and disk space that a replica uses in addition to its live state.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Footprint {
+    /// Size of the service's state in the latest snapshot.
+    pub state_bytes: usize,
+    /// Size of the commands since that snapshot.
+    pub log_bytes: usize,
+    /// Size of the commands in memory, including those that the snapshot covers.
+    pub history_bytes: usize,
+    /// Size of the requests waiting for execution.
+    pub waiting_bytes: usize,
+}

@@ -1,0 +1,68 @@
+//! The facts about each protocol that a program needs even if it only queries hosts.
+
+use crate::identity::Replication;
+
+/// The replicas that a server needs in order to answer calls.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Quorum {
+    /// A leader that is in contact with a majority of the replicas.
+    Majority,
+    /// All members of the current epoch. The directory starts a new epoch without a failed member,
+    /// so one surviving member is enough.
+    Members,
+}
+
+impl Quorum {
+    /// Returns the number of replicas, out of `replicas`, that must survive.
+    #[must_use]
+    pub fn survivors_min(self, replicas: usize) -> usize {
+        match self {
+            Self::Majority => replicas / 2 + 1,
+            Self::Members => 1,
+        }
+    }
+
+    /// Returns the name of the periods that number a replica's history.
+    #[must_use]
+    pub fn round_name(self) -> &'static str {
+        match self {
+            Self::Majority => "ballot",
+            Self::Members => "epoch",
+        }
+    }
+}
+
+impl Replication {
+    /// Returns the value of the `protocol` property that selects this protocol.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Executive => "executive",
+            Self::Logical => "logical",
+        }
+    }
+
+    #[doc(hidden)]
+    #[must_use]
+    pub fn quorum(self) -> Quorum {
+        match self {
+            Self::Executive => Quorum::Majority,
+            Self::Logical => Quorum::Members,
+        }
+    }
+
+    /// Returns the number that stands for this protocol in messages and stored calls. It is below
+    /// 16.
+    pub(crate) fn tag(self) -> u8 {
+        match self {
+            Self::Executive => 0,
+            Self::Logical => 1,
+        }
+    }
+
+    pub(crate) fn from_tag(tag: u8) -> Option<Self> {
+        [Self::Executive, Self::Logical]
+            .into_iter()
+            .find(|protocol| protocol.tag() == tag)
+    }
+}
