@@ -6,7 +6,7 @@
 //! checks only the function bodies that changed. If a declaration changed, it checks all bodies.
 //! The symbol index and the diagnostics are the same as those of [`analyse`].
 
-mod bodies;
+mod gather;
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -14,14 +14,11 @@ use std::path::{Path, PathBuf};
 
 use cmsl_parser::{Diagnostic, Document, FileId, Map, Sources, Span, ast};
 
-pub(crate) use bodies::Bodies;
-
-use crate::check::form::SyntaxDamage;
-use crate::check::run;
+use crate::checker::{Bodies, Checker, SyntaxDamage};
 use crate::index::Index;
 use crate::ir::{Program, Types};
 use crate::load::load_with;
-use crate::resolve::Checker;
+use crate::passes::run;
 
 /// The result of analysing a program that may contain errors.
 #[derive(Debug)]
@@ -40,8 +37,7 @@ pub struct Analysis {
 /// results if there are errors. `form` holds the syntax and import diagnostics of `files`.
 #[must_use]
 pub fn analyse(sources: &Sources, files: &[ast::File], form: &[Diagnostic]) -> Analysis {
-    let mut checker = Checker::new(sources);
-    checker.form = SyntaxDamage::new(sources, files, form);
+    let mut checker = Checker::new(sources, SyntaxDamage::new(sources, files, form));
     checker.index = Some(Index::default());
     analyse_with(checker, files).0
 }
@@ -141,9 +137,9 @@ impl Incremental {
         }
         let declarations = declarations.finish();
         let known = std::mem::take(&mut self.bodies);
-        let mut checker = Checker::new(&self.sources);
+        let damage = SyntaxDamage::new(&self.sources, &trees, &form);
+        let mut checker = Checker::new(&self.sources, damage);
         checker.index = Some(Index::default());
-        checker.form = SyntaxDamage::new(&self.sources, &trees, &form);
         let maps = files.iter().map(|file| (file.id, &file.map)).collect();
         let lives = LiveSpans { maps };
         checker.bodies = Some(if declarations == self.declarations && !was_reset {

@@ -32,9 +32,11 @@ use std::path::{Path, PathBuf};
 use cmsl_parser::diagnostic::{self, Colours};
 use cmsl_parser::{Diagnostic, Sources};
 
+use crate::embedding::{RustFile, embedding};
 use crate::emit::Derives;
 use crate::ir::Program;
-use crate::{RustFile, emit};
+use crate::load::load;
+use crate::{emit, passes};
 
 /// Compiles the program at `path`, relative to the package root, into a module for `include!`.
 /// Cargo reruns the build script when any of the program's files changes.
@@ -159,12 +161,12 @@ fn checked(
         ));
     }
     let bytes = read(root).map_err(|why| format!("cannot read {}: {why}\n", root.display()))?;
-    let mut loaded = crate::load(root, bytes, read);
+    let mut loaded = load(root, bytes, read);
     let mut diagnostics = std::mem::take(&mut loaded.diagnostics);
-    let (mut program, found) = crate::check(&loaded.sources, &loaded.files, &diagnostics);
+    let (mut program, found) = passes::check(&loaded.sources, &loaded.files, &diagnostics);
     diagnostics.extend(found);
     if let Some(program) = program.as_mut().filter(|program| program.has_externals()) {
-        diagnostics.extend(crate::embedding(program, &rust_code(read)));
+        diagnostics.extend(embedding(program, &rust_code(read)));
     }
     diagnostic::sort(&mut diagnostics);
     let Some(program) = program.filter(|_| !diagnostics.iter().any(Diagnostic::is_error)) else {

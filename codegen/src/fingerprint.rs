@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 use cmsl_parser::ast;
 
-use crate::resolve::Checker;
+use crate::checker::Checker;
 pub(crate) use hash::Hash;
 use tokens::Text;
 

@@ -3,18 +3,17 @@
 //! Name resolution and type checking record every name that they resolve, and every `new`
 //! expression (called a *creation* in this module). Declarations and the spans of bodies, classes
 //! and modules are added afterwards from the program's tables. For a program with errors, the index
-//! covers the valid parts. An ordinary compilation with [`crate::check()`] also records names, but
+//! covers the valid parts. An ordinary compilation with `check` also records names, but
 //! uses them only for the source code hashes (fingerprints) of server classes.
 
 mod describe;
-mod gather;
-pub(crate) mod predefined;
 
 use cmsl_parser::{FileId, Span};
 
 use crate::ir::{
     ClassId, EnumId, FieldId, FunctionId, GlobalId, MethodId, ModuleId, Program, Type,
 };
+use crate::predefined;
 
 pub use describe::{Description, describe, effects_in_words, module_of};
 
@@ -88,7 +87,7 @@ pub struct Code {
 #[derive(Clone, Debug, Default)]
 pub struct Index {
     uses: Vec<Use>,
-    variables: Vec<Variable>,
+    pub(crate) variables: Vec<Variable>,
     /// Bodies, including their headers.
     pub bodies: Vec<Area<Code>>,
     /// Modules, from the keyword to the closing brace.
@@ -129,6 +128,26 @@ impl Index {
     pub(crate) fn restore_cached(&mut self, uses: &[Use], creations: &[Area<ClassId>]) {
         self.uses.extend_from_slice(uses);
         self.creations.extend_from_slice(creations);
+    }
+
+    /// Returns the recorded names, sorted by position, without adding declarations.
+    pub(crate) fn into_uses(mut self) -> Vec<Use> {
+        self.settle();
+        self.uses
+    }
+
+    /// Sorts the names and keeps only the last record for each span.
+    pub(crate) fn settle(&mut self) {
+        self.uses.retain(|known| known.span != Span::default());
+        self.uses.reverse();
+        self.uses.sort_by_key(|known| known.span);
+        self.uses.dedup_by_key(|known| known.span);
+    }
+
+    /// Returns the entity recorded for exactly this span. The names must be sorted.
+    pub(crate) fn named(&self, span: Span) -> Option<Entity> {
+        let place = self.uses.binary_search_by_key(&span, |known| known.span);
+        self.uses.get(place.ok()?).map(|known| known.entity)
     }
 
     /// Returns the name at `offset`. The offset directly after a name also matches it.
@@ -220,15 +239,15 @@ pub fn declared(program: &Program, entity: Entity) -> Option<Span> {
 /// Returns the names of the methods of a predefined type.
 #[must_use]
 pub fn method_names(ty: Type) -> Vec<&'static str> {
-    crate::lower::method_names(ty)
+    predefined::method_names(ty)
 }
 
 /// Returns the names of the predefined functions.
 pub fn function_names() -> impl Iterator<Item = &'static str> {
-    crate::lower::function_names().chain(["print", "println", "format"])
+    predefined::function_names().chain(predefined::FORMATTING)
 }
 
 /// Returns the predefined types whose names are not keywords.
 pub fn type_names() -> impl Iterator<Item = (&'static str, Type)> {
-    crate::resolve::PREDEFINED_TYPES.into_iter()
+    predefined::PREDEFINED_TYPES.into_iter()
 }

@@ -8,6 +8,9 @@ mod analyse;
 pub mod build;
 #[doc(hidden)]
 pub mod check;
+mod checker;
+mod codes;
+mod embedding;
 #[doc(hidden)]
 pub mod emit;
 mod fingerprint;
@@ -21,6 +24,8 @@ mod lower;
 mod optimise;
 #[doc(hidden)]
 pub mod package;
+mod passes;
+mod predefined;
 #[doc(hidden)]
 pub mod replicate;
 #[doc(hidden)]
@@ -30,10 +35,12 @@ mod resolve;
 #[doc(hidden)]
 pub use analyse::{Analysis, Incremental, Version, VersionFile, Work, analyse};
 #[doc(hidden)]
-pub use check::embedding::{RustFile, direct_uses, embedding, embedding_mismatch, lint_settings};
+pub use codes::RULES;
 #[doc(hidden)]
-pub use check::{RULES, check};
+pub use embedding::{RustFile, direct_uses, embedding, embedding_mismatch, lint_settings};
 #[doc(hidden)]
 pub use load::{Loaded, load};
 #[doc(hidden)]
 pub use package::package;
+#[doc(hidden)]
+pub use passes::check;

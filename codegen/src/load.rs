@@ -8,7 +8,7 @@ use cmsl_parser::{Diagnostic, Sources};
 use std::collections::BTreeSet;
 use std::path::{Component, Path, PathBuf};
 
-use crate::check::names::{IMPORT_CYCLE, IMPORT_MISSING};
+use crate::codes::names::{IMPORT_CYCLE, IMPORT_MISSING};
 
 /// Maximum nesting depth of imports.
 const DEPTH_MAX: usize = 256;

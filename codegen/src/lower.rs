@@ -2,7 +2,7 @@
 //! their syntax trees to the intermediate representation (IR).
 //!
 //! Checking and lowering share one pass, because both need the type of every expression. An error
-//! is reported with a diagnostic code from `check`, and the erroneous expression gets the type
+//! is reported with a diagnostic code from `codes`, and the erroneous expression gets the type
 //! [`Type::Poison`], which converts to any type without further errors. The pass also collects the
 //! direct effects of each body, such as writes and calls to servers, which a later pass propagates
 //! to its callers.
@@ -17,7 +17,6 @@ mod constant;
 mod convert;
 mod create;
 mod expr;
-mod facts;
 mod globals;
 mod jump;
 mod member;
@@ -34,12 +33,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cmsl_parser::{Diagnostic, Span, ast};
 
+use crate::checker::{Checker, Facts, Scope};
 use crate::ir::{ClassId, Expr, ExprKind, Label, Literal, Local, LocalId, Type};
-use crate::resolve::{Checker, Scope};
 use visible::Visible;
-
-pub(crate) use builtin::{function_names, method_names, predefined_signature};
-pub(crate) use facts::{Call, ClassPart, Facts, Nondeterminism, Receiver, Replicated, Write};
 
 /// An enclosing loop or `switch`, which `break` or `continue` can target.
 #[derive(Clone, Copy, Debug)]
@@ -121,7 +117,7 @@ impl<'c, 'a> Lower<'c, 'a> {
             .and_then(|id| self.locals.get(id.index()))
             .map(|local| local.span);
         if let Some(first) = twin {
-            self.report(crate::check::names::duplicate(
+            self.report(crate::codes::names::duplicate(
                 name.as_str(),
                 name.span,
                 first,

@@ -7,7 +7,7 @@
 //! they are after [`include_in_first`]. Everything else uses the complete facts, after
 //! [`include_in_all`].
 
-use crate::resolve::Checker;
+use crate::checker::Checker;
 
 /// Adds the facts of the initial values and invariants to each class's first constructor, except
 /// for their assignments.

@@ -2,10 +2,10 @@
 
 use cmsl_parser::{Diagnostic, Span};
 
-use super::{classes, effects};
+use super::effects;
+use crate::checker::{Checker, Receiver};
+use crate::codes::classes;
 use crate::ir::{CallTarget, MethodId};
-use crate::lower::Receiver;
-use crate::resolve::Checker;
 
 /// Checks every method that is declared `const` or overrides a `const` method.
 pub(super) fn check(checker: &mut Checker<'_>) {

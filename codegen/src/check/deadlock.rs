@@ -11,10 +11,10 @@ use std::ops::Range;
 
 use cmsl_parser::{Diagnostic, Span};
 
-use super::{effects, servers};
+use super::effects;
+use crate::checker::{Checker, Receiver};
+use crate::codes::servers;
 use crate::ir::{CallTarget, ClassId, ClassKind, MethodId, Program};
-use crate::lower::Receiver;
-use crate::resolve::Checker;
 
 /// Maximum number of calls to follow, summed over all classes. It bounds the compile time spent on
 /// this warning when many classes reach a lot of code.

@@ -5,13 +5,12 @@
 
 use cmsl_parser::Diagnostic;
 
-use super::servers;
+use crate::checker::{Call, Checker, Facts, Receiver, Replicated};
+use crate::codes::servers;
 use crate::ir::{
     CallTarget, ClassId, ClassKind, ConstructorId, Effects, FieldId, FunctionId, MethodId, Program,
     Type,
 };
-use crate::lower::{Call, Facts, Receiver, Replicated};
-use crate::resolve::Checker;
 
 /// Numbers the nodes of the call graph consecutively: functions, then methods, then constructors.
 pub(super) struct Nodes {

@@ -5,8 +5,8 @@
 //! path between two cycles. The latter get an unnecessary check, which is cheap.
 
 use super::effects::{Nodes, facts_of, overriders, targets};
+use crate::checker::Checker;
 use crate::ir::CallTarget;
-use crate::resolve::Checker;
 
 /// Sets `recurses` on every body that may be recursive.
 pub(super) fn mark(checker: &mut Checker<'_>) {

@@ -16,10 +16,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cmsl_parser::{Code, Diagnostic, Span};
 
-use super::{effects, servers};
+use super::effects;
+use crate::checker::{Checker, ClassPart, Nondeterminism};
+use crate::codes::servers;
 use crate::ir::{CallTarget, ClassId, ClassKind, Program};
-use crate::lower::{ClassPart, Nondeterminism};
-use crate::resolve::Checker;
 use reach::{Graph, Node, Reach, Step};
 
 /// Maximum number of calls shown at each end of a chain.

@@ -8,10 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use cmsl_parser::diagnostic::Code;
 use cmsl_parser::{Diagnostic, Span};
 
-use super::{effects, servers};
+use super::effects;
+use crate::checker::{Checker, Receiver};
+use crate::codes::servers;
 use crate::ir::{CallTarget, ClassId, ClassKind, GlobalId, MethodId};
-use crate::lower::Receiver;
-use crate::resolve::Checker;
 
 /// The uses of global variables by server classes. Each has the location of the first use and, if
 /// that is outside the class, the location of the call that leads there.

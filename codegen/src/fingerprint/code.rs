@@ -10,9 +10,9 @@ use cmsl_parser::{Span, ast};
 use super::Hash;
 use super::graph::{Node, transitive_hashes};
 use super::tokens::{Text, Token, span_of, spans_of};
+use crate::checker::{Checker, Source};
 use crate::index::Entity;
 use crate::ir::{ClassId, ClassKind, ModuleId, Program};
-use crate::resolve::{Checker, Source};
 
 /// Returns the fingerprints of all classes, in the order of their ids.
 pub(super) fn of_classes(checker: &Checker<'_>, text: &Text<'_>) -> Vec<u64> {

@@ -10,9 +10,9 @@ use cmsl_parser::{Span, ast};
 use super::Hash;
 use super::graph::{Node, transitive_hashes};
 use super::tokens::{Text, spans_of};
+use crate::checker::Checker;
 use crate::index::Entity;
 use crate::ir::{ClassId, MethodId, Program};
-use crate::resolve::Checker;
 
 /// Returns, for each class, the fingerprints of [`Program::invariants`] in order.
 pub(super) fn of_classes(checker: &Checker<'_>, text: &Text<'_>) -> Vec<Vec<u64>> {

@@ -7,8 +7,8 @@
 
 use cmsl_parser::{Sources, Span, ast};
 
+use crate::checker::Source;
 use crate::index::{Entity, Use};
-use crate::resolve::Source;
 
 /// A word, a literal or a punctuation mark.
 #[derive(Clone, Copy, Debug)]

@@ -1,7 +1,8 @@
 //! Describes named items for an editor's hover text.
 
-use super::{Entity, Index, predefined};
+use super::{Entity, Index};
 use crate::ir::{Body, CallTarget, Class, ClassKind, Effects, ModuleId, Program, Type};
+use crate::predefined;
 
 /// The description of a named item.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -2,8 +2,9 @@
 
 use cmsl_parser::{Diagnostic, Span, ast};
 
-use super::{Lower, Nondeterminism, poison, typed};
-use crate::check::servers;
+use super::{Lower, poison, typed};
+use crate::checker::Nondeterminism;
+use crate::codes::servers;
 use crate::ir::{Accept, Expr, ExprKind, Timeout, Type};
 
 impl<'a> Lower<'_, 'a> {

@@ -3,13 +3,13 @@
 
 use cmsl_parser::{Diagnostic, Span, ast};
 
-use super::{Call, ClassPart, Lower, Receiver};
-use crate::check::{classes, servers, types};
+use super::Lower;
+use crate::checker::{Call, Checker, ClassPart, Facts, Receiver, Source};
+use crate::codes::{classes, servers, types};
 use crate::ir::{
     Block, Body, CallTarget, ClassId, ClassKind, Condition, ConstructorId, Expr, FunctionId,
     LocalId, MethodId, Type,
 };
-use crate::resolve::{Checker, Source};
 
 impl<'a> Checker<'a> {
     /// Lowers all code in the program.
@@ -309,7 +309,7 @@ impl<'a> Lower<'_, 'a> {
         block
     }
 
-    fn leave(mut self, block: Block, parameters: usize) -> (Body, super::Facts) {
+    fn leave(mut self, block: Block, parameters: usize) -> (Body, Facts) {
         let mut facts = std::mem::take(&mut self.facts);
         facts.settle(&self.fresh);
         let body = Body {

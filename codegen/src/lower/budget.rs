@@ -8,8 +8,9 @@ use std::collections::BTreeMap;
 
 use cmsl_parser::{Diagnostic, Span, ast};
 
-use super::{Lower, Replicated, typed};
-use crate::check::servers;
+use super::{Lower, typed};
+use crate::checker::Replicated;
+use crate::codes::servers;
 use crate::ir::{
     Builtin, Conversion, Expr, ExprKind, FaultModel, Literal, LocalId, Protocol, ServerCreation,
     Type,

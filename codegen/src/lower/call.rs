@@ -3,14 +3,16 @@
 use cmsl_parser::{Diagnostic, Span, ast};
 
 use super::place::receiver;
-use super::{Call, Lower, Receiver, builtin, poison, typed};
-use crate::check::{classes, names, servers};
-use crate::index::{Entity, predefined};
+use super::{Lower, builtin, poison, typed};
+use crate::checker::{Call, Receiver, Symbol};
+use crate::codes::{classes, names, servers};
+use crate::index::Entity;
 use crate::ir::{
     Builtin, CallTarget, ClassId, ClassKind, Dispatch, Expr, ExprKind, MethodId, PredefinedClass,
     StmtKind, Type,
 };
-use crate::resolve::{Found, Symbol};
+use crate::predefined;
+use crate::resolve::Found;
 
 impl<'a> Lower<'_, 'a> {
     /// Lowers the arguments of a call, without converting them to parameter types.
@@ -83,7 +85,7 @@ impl<'a> Lower<'_, 'a> {
         let mut values = self.arguments(arguments);
         let (Some(value), true) = (values.pop(), values.is_empty()) else {
             let callee = format!("the cast `{path}`");
-            self.report(crate::check::types::argument_count(
+            self.report(crate::codes::types::argument_count(
                 span,
                 &callee,
                 1,
@@ -115,7 +117,7 @@ impl<'a> Lower<'_, 'a> {
         if let Some(class) = self.class {
             candidates.extend(self.checker.member_names(class));
         }
-        builtin::function_names().for_each(|name| candidates.push(name));
+        predefined::function_names().for_each(|name| candidates.push(name));
         candidates.extend(["print", "println", "format"]);
         let name = path.to_string();
         let unknown = names::unknown("function", &name, path.span, candidates);

@@ -8,8 +8,8 @@ use cmsl_parser::{Span, ast};
 
 use super::operator::flat;
 use super::{Lower, poison};
+use crate::checker::Symbol;
 use crate::ir::Expr;
-use crate::resolve::Symbol;
 
 /// A prefix operator and its span.
 type Sign = (ast::UnaryOp, Span);

@@ -2,11 +2,11 @@
 
 use cmsl_parser::{Diagnostic, Span};
 
-use crate::check::types;
+use crate::checker::Checker;
+use crate::codes::types;
 use crate::ir::{
     BinaryOp, Comparison, Conversion, EnumId, Expr, ExprKind, LinkOp, Literal, Type, UnaryOp,
 };
-use crate::resolve::Checker;
 
 /// The error message for a constant expression whose evaluation fails.
 pub(crate) type Fault = &'static str;

@@ -3,7 +3,7 @@
 use cmsl_parser::Diagnostic;
 
 use super::{Lower, typed};
-use crate::check::types;
+use crate::codes::types;
 use crate::ir::{Conversion, Expr, ExprKind, Literal, Type};
 
 /// The quality of the match between an argument and a parameter. Smaller is better.

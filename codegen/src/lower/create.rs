@@ -2,8 +2,9 @@
 
 use cmsl_parser::{Diagnostic, Span, ast};
 
-use super::{Call, Lower, Receiver, poison, typed};
-use crate::check::{classes, names, servers, unsupported};
+use super::{Lower, poison, typed};
+use crate::checker::{Call, Receiver};
+use crate::codes::{classes, names, servers, unsupported};
 use crate::index::Area;
 use crate::ir::{
     CallTarget, ClassId, ClassKind, ConstructorId, Expr, ExprKind, FaultModel, Literal, Protocol,

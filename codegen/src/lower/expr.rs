@@ -6,7 +6,7 @@ use cmsl_parser::{Diagnostic, Span, ast};
 
 use super::convert::no_value;
 use super::{Lower, poison, typed};
-use crate::check::types;
+use crate::codes::types;
 use crate::ir::{Conversion, Expr, ExprKind, Literal, StepOp, Type, UnaryOp};
 
 impl<'a> Lower<'_, 'a> {

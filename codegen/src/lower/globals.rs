@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 
 use cmsl_parser::{Diagnostic, Span, ast};
 
+use super::Lower;
 use super::constant::evaluation_error;
-use super::{ClassPart, Facts, Lower};
-use crate::check::{names, types};
+use crate::checker::{Checker, ClassPart, Facts, GlobalState, Scope};
+use crate::codes::{names, types};
 use crate::ir::{Body, ClassId, EnumId, Expr, FieldId, GlobalId, Literal, Type};
-use crate::resolve::{Checker, GlobalState, Scope};
 
 impl<'a> Checker<'a> {
     /// Lowers an expression outside a body, and converts it to `ty`.

@@ -4,7 +4,7 @@ use cmsl_parser::{Diagnostic, Span, ast};
 
 use super::convert::widens;
 use super::{Jump, Lower};
-use crate::check::types;
+use crate::codes::types;
 use crate::ir::{Conversion, Label, StmtKind, Type};
 
 impl<'a> Lower<'_, 'a> {

@@ -2,10 +2,10 @@
 
 use cmsl_parser::{Diagnostic, Span, ast};
 
-use super::builtin;
 use super::{Lower, poison, typed};
-use crate::check::{names, servers, types};
+use crate::codes::{names, servers, types};
 use crate::ir::{ClassId, ClassKind, Expr, ExprKind, Type};
+use crate::predefined;
 
 impl<'a> Lower<'_, 'a> {
     /// Lowers the expression to the left of `->` or `.`.
@@ -68,7 +68,7 @@ impl<'a> Lower<'_, 'a> {
             Type::Class(class) => self.object_field(object, class, access, name, span),
             ty => {
                 let owner = self.show(ty);
-                let candidates = builtin::method_names(ty);
+                let candidates = predefined::method_names(ty);
                 let called = candidates.contains(&name.as_str());
                 let unknown = names::unknown_member(&owner, name.as_str(), name.span, candidates);
                 self.report(if called {

@@ -3,10 +3,11 @@
 use cmsl_parser::{Diagnostic, Span, ast};
 
 use super::{Lower, poison, typed};
-use crate::check::{classes, names};
+use crate::checker::Symbol;
+use crate::codes::{classes, names};
 use crate::index::Entity;
 use crate::ir::{ClassId, Expr, ExprKind, FieldId, GlobalId, Literal, LocalId, Type};
-use crate::resolve::{Found, Symbol};
+use crate::resolve::Found;
 
 /// Maximum number of enumerations suggested for an ambiguous variant name.
 const OWNERS_SHOWN: usize = 8;

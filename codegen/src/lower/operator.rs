@@ -4,7 +4,7 @@ use cmsl_parser::{Diagnostic, Span, ast};
 
 use super::convert::common_numeric_type;
 use super::{Lower, poison, typed};
-use crate::check::types;
+use crate::codes::types;
 use crate::ir::{BinaryOp, Comparison, Expr, ExprKind, Link, LinkOp, Type};
 
 /// The category of a binary operator.

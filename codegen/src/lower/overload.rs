@@ -5,7 +5,7 @@ use cmsl_parser::{Diagnostic, Span};
 
 use super::Lower;
 use super::convert::Fit;
-use crate::check::types;
+use crate::codes::types;
 use crate::ir::{CallTarget, Expr, Type};
 
 impl Lower<'_, '_> {

@@ -3,8 +3,9 @@
 
 use cmsl_parser::Diagnostic;
 
-use super::{Lower, Receiver, Write};
-use crate::check::types;
+use super::Lower;
+use crate::checker::{Receiver, Write};
+use crate::codes::types;
 use crate::ir::{Expr, ExprKind, Literal, LocalId, Place, PlaceRoot, PlaceStep, StepKind, Type};
 
 impl Lower<'_, '_> {

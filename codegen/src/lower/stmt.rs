@@ -7,7 +7,7 @@ use cmsl_parser::{Diagnostic, Span, ast};
 
 use super::operator::compute_op;
 use super::{Lower, poison, typed};
-use crate::check::{servers, types};
+use crate::codes::{servers, types};
 use crate::ir::{
     AssignOp, BinaryOp, Block, Catch, ClassId, Expr, ExprKind, Literal, Mutation, PlaceRoot,
     StepKind, Stmt, StmtKind, Type,

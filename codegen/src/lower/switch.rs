@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use cmsl_parser::{Diagnostic, Span, ast};
 
 use super::Lower;
-use crate::check::types;
+use crate::codes::types;
 use crate::ir::{Label, Literal, StmtKind, SwitchCase, Type};
 
 impl<'a> Lower<'_, 'a> {

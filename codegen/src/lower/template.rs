@@ -3,8 +3,9 @@
 use cmsl_parser::{Diagnostic, Span, ast};
 
 use super::builtin::is_printable;
-use super::{Lower, Nondeterminism, poison, typed};
-use crate::check::types;
+use super::{Lower, poison, typed};
+use crate::checker::Nondeterminism;
+use crate::codes::types;
 use crate::ir::{Expr, ExprKind, Template, TemplatePiece, Type};
 
 impl<'a> Lower<'_, 'a> {

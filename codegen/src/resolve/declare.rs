@@ -4,21 +4,22 @@ use std::collections::BTreeMap;
 
 use cmsl_parser::{Diagnostic, Span, ast};
 
-use super::{
-    Checker, ClassSource, GlobalSource, GlobalState, Members, OutOfLine, Scope, Source, Symbol,
-    TypedefState, documentation,
+use super::documentation;
+use crate::checker::{
+    Checker, ClassSource, Facts, GlobalSource, GlobalState, Members, OutOfLine, Scope, Source,
+    Symbol, TypedefState,
 };
-use crate::check::names;
+use crate::codes::names;
 use crate::index::Entity;
 use crate::ir::{
     Body, Class, ClassId, ClassKind, Effects, EnumId, Enumeration, Function, FunctionId, Global,
     GlobalId, ModuleId, Program, Type, Typedef, Variant,
 };
-use crate::lower::Facts;
 
 impl<'a> Checker<'a> {
-    /// Declares the items of all files.
+    /// Declares the predefined classes and the items of all files.
     pub fn declare(&mut self, files: &'a [ast::File]) {
+        self.declare_predefined();
         for file in files {
             let scope = Scope {
                 module: ModuleId(0),

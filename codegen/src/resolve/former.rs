@@ -7,9 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cmsl_parser::{Diagnostic, ast};
 
-use super::{Checker, PREDEFINED_TYPES};
-use crate::check::classes::BAD_FORMER_NAME;
+use crate::checker::Checker;
+use crate::codes::classes::BAD_FORMER_NAME;
 use crate::ir::{ClassId, ClassKind, ModuleId};
+use crate::predefined::PREDEFINED_TYPES;
 
 /// Maximum number of former names of a class or module, including those that result from renamed
 /// enclosing modules.

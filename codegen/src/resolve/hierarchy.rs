@@ -2,8 +2,8 @@
 
 use cmsl_parser::{Diagnostic, ast};
 
-use super::{Checker, Member};
-use crate::check::classes;
+use crate::checker::{Checker, Member};
+use crate::codes::classes;
 use crate::ir::{ClassId, ClassKind, MethodId};
 
 /// Maximum number of ancestors of a class. The generated code nests one level for each ancestor.
@@ -209,5 +209,35 @@ impl Checker<'_> {
             .label(base.span, "overridden method declared here")
             .help("use the same return type, or rename the method");
         self.report(diagnostic);
+    }
+
+    /// Records the classes that have an unresolved base, directly or indirectly. Their inherited
+    /// members and conversions are unknown, so errors about those must be suppressed.
+    pub fn note_baseless(&mut self) {
+        let mut baseless = Vec::new();
+        for (source, id) in self.class_sources.iter().zip((0..).map(ClassId::at)) {
+            let base = source.class.and_then(|class| class.base.as_ref());
+            let class = self.program.class(id);
+            if class.base.is_none() && (base.is_some() || self.form.hides_base(class.span)) {
+                baseless.extend(self.program.family(id));
+            }
+        }
+        for id in baseless {
+            let class = self.program.class(id);
+            let source = self.class_sources.get(id.index());
+            let members = source.and_then(|source| source.class?.members.as_ref());
+            let methods = class.methods.iter();
+            let methods = methods.filter_map(|method| self.method_sources.get(method.index()));
+            let constructors = class.constructors.iter();
+            let constructors =
+                constructors.filter_map(|id| self.constructor_sources.get(id.index()));
+            let outside = methods
+                .chain(constructors)
+                .filter_map(|source| source.definition);
+            let outside =
+                outside.filter_map(|function| Some(function.head.to(function.body.as_ref()?.span)));
+            let members = members.into_iter().flatten().map(|member| member.span);
+            self.form.lacks_base(&class.name, members.chain(outside));
+        }
     }
 }

@@ -2,14 +2,14 @@
 
 use cmsl_parser::{Diagnostic, ast};
 
+use super::documentation;
 use super::signatures::OVERLOADS_MAX;
-use super::{Checker, Member, Scope, Source, documentation};
-use crate::check::{classes, names};
+use crate::checker::{Checker, Facts, Member, Scope, Source};
+use crate::codes::{classes, names};
 use crate::ir::{
     Class, ClassId, ClassKind, Constructor, ConstructorId, Effects, Field, FieldId, Method,
     MethodId, Multiplicity, Type,
 };
-use crate::lower::Facts;
 
 impl<'a> Checker<'a> {
     /// Declares the members of all classes.

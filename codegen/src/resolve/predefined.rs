@@ -2,17 +2,16 @@
 
 use cmsl_parser::Span;
 
-use super::{Checker, ClassSource, Member, Scope, Source, Symbol};
+use crate::checker::{Checker, ClassSource, Facts, Member, Scope, Source, Symbol};
 use crate::ir::{
     Body, ClassId, ClassKind, Constructor, ConstructorId, Effects, Field, FieldId, Local, ModuleId,
     Multiplicity, PredefinedClass, Type,
 };
-use crate::lower::Facts;
 
 impl Checker<'_> {
     /// Declares the predefined classes. [`PredefinedClass::id`] requires them to come before all
     /// others.
-    pub fn declare_predefined(&mut self) {
+    pub(super) fn declare_predefined(&mut self) {
         let root = ModuleId(0);
         for predefined in PredefinedClass::ALL {
             let source = ClassSource {

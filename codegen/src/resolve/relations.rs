@@ -4,8 +4,9 @@
 
 use cmsl_parser::{Diagnostic, Span};
 
-use super::{Checker, Found, Symbol};
-use crate::check::{classes, names};
+use super::Found;
+use crate::checker::{Checker, Symbol};
+use crate::codes::{classes, names};
 use crate::index::Entity;
 use crate::ir::{ClassId, ClassKind, FieldId, Type};
 

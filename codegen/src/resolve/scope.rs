@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use cmsl_parser::{Diagnostic, FileId, Span, ast};
 
-use super::{Checker, Member, Scope, Symbol};
-use crate::check::names;
+use crate::checker::{Checker, Member, Scope, Symbol};
+use crate::codes::names;
 use crate::index::Entity;
 use crate::ir::{ClassId, FieldId, MethodId, ModuleId};
 

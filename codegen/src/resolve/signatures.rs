@@ -5,13 +5,14 @@ use std::collections::BTreeMap;
 
 use cmsl_parser::{Diagnostic, Span, ast};
 
-use super::{Checker, Found, Member, OutOfLine, Scope, Source, Symbol, documentation};
-use crate::check::{classes, names};
-use crate::index::{Entity, predefined};
+use super::{Found, documentation};
+use crate::checker::{Checker, Member, OutOfLine, Scope, Source, Symbol};
+use crate::codes::{classes, names};
+use crate::index::Entity;
 use crate::ir::{
     Body, ClassId, ClassKind, ConstructorId, FunctionId, GlobalId, Local, MethodId, ModuleId, Type,
 };
-use crate::lower::predefined_signature;
+use crate::predefined::{self, predefined_signature};
 
 /// Maximum number of overloads of a function, method or constructor in one scope. Every call has to
 /// check all of them.

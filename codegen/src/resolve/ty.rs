@@ -3,26 +3,11 @@
 
 use cmsl_parser::{Diagnostic, Span, ast, diagnostic, words};
 
-use super::{Checker, Found, Scope, Symbol, TypedefState};
-use crate::check::{names, types};
+use super::Found;
+use crate::checker::{Checker, Scope, Symbol, TypedefState};
+use crate::codes::{names, types};
 use crate::ir::{ClassId, Type};
-
-/// The predefined types whose names are not keywords.
-pub(crate) const PREDEFINED_TYPES: [(&str, Type); 6] = [
-    ("date", Type::Date),
-    ("error", Type::Error),
-    ("host", Type::Host),
-    ("interval", Type::Interval),
-    ("time", Type::Time),
-    ("timestamp", Type::Timestamp),
-];
-
-pub(crate) fn predefined_type(name: &str) -> Option<Type> {
-    PREDEFINED_TYPES
-        .iter()
-        .find(|(known, _)| *known == name)
-        .map(|&(_, ty)| ty)
-}
+use crate::predefined::{PREDEFINED_TYPES, predefined_type};
 
 impl<'a> Checker<'a> {
     /// Resolves the type of a variable, parameter or element. Rejects `void`.

@@ -15,9 +15,8 @@ use cmsl_parser::Span;
 
 use crate::check::deadlock::owner;
 use crate::check::effects;
+use crate::checker::{Call, Checker, ClassPart, Facts, Receiver};
 use crate::ir::{CallTarget, ClassId, ClassKind, ExprKind, MethodId, Program};
-use crate::lower::{Call, ClassPart, Facts, Receiver};
-use crate::resolve::Checker;
 
 /// A node of the call graph: a body, or the initial values or invariants of a class.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -10,10 +10,9 @@ use std::collections::BTreeMap;
 
 use cmsl_parser::{Diagnostic, Span, ast};
 
+use super::{Checker, Facts, Replicated, Source};
 use crate::index::{Area, Use};
 use crate::ir::{Block, Body, CallTarget, ClassId};
-use crate::lower::{Facts, Replicated};
-use crate::resolve::{Checker, Source};
 
 /// Cached results, keyed by function, method or constructor. `known` holds those of the previous
 /// version, and `next` collects those of the current one.

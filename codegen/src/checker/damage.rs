@@ -14,8 +14,8 @@ use std::sync::Arc;
 use cmsl_parser::diagnostic::{FIELD_KEYWORD, RESULT_MISSING, UNBALANCED};
 use cmsl_parser::{Code, Diagnostic, Sources, Span, ast};
 
-use crate::check::{classes, names, types};
-use crate::resolve::PREDEFINED_TYPES;
+use crate::codes::{classes, names, types};
+use crate::predefined::PREDEFINED_TYPES;
 use lost::{Declares, Names, quoted, words};
 
 /// Maximum number of syntax errors for which semantic diagnostics are still reported. Beyond it,

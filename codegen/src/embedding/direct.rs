@@ -13,7 +13,8 @@ use proc_macro2::{TokenStream, TokenTree};
 use quote::ToTokens as _;
 use syn::{Attribute, ImplItem, Item, UseTree};
 
-use super::{DIRECT_USE, RustFile};
+use super::RustFile;
+use crate::codes::embedding::DIRECT_USE;
 
 /// The kind of item that a disallowed path refers to.
 #[derive(Clone, Copy, PartialEq, Eq)]

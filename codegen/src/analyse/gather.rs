@@ -2,11 +2,11 @@
 
 use cmsl_parser::{Span, ast};
 
-use super::{Area, Code, Entity, Index, Use, Variable};
+use crate::checker::{Checker, Source};
+use crate::index::{Area, Code, Entity, Index, Variable};
 use crate::ir::{
     Body, ClassId, ConstructorId, EnumId, FieldId, FunctionId, GlobalId, MethodId, Program,
 };
-use crate::resolve::{Checker, Source};
 
 impl Index {
     /// Completes the index with declarations, variables and regions, and sorts it.
@@ -28,27 +28,8 @@ impl Index {
         self
     }
 
-    /// Returns the recorded names, sorted by position, without adding declarations.
-    pub(crate) fn into_uses(mut self) -> Vec<Use> {
-        self.settle();
-        self.uses
-    }
-
-    /// Sorts the names and keeps only the last record for each span.
-    fn settle(&mut self) {
-        self.uses.retain(|known| known.span != Span::default());
-        self.uses.reverse();
-        self.uses.sort_by_key(|known| known.span);
-        self.uses.dedup_by_key(|known| known.span);
-    }
-
-    fn named(&self, span: Span) -> Option<Entity> {
-        let place = self.uses.binary_search_by_key(&span, |known| known.span);
-        self.uses.get(place.ok()?).map(|known| known.entity)
-    }
-
     fn declarations(&mut self, program: &Program) {
-        let mut note = |span, entity| self.uses.push(Use { span, entity });
+        let mut note = |span, entity| self.note(span, entity);
         for (index, class) in program.classes.iter().enumerate() {
             note(class.span, Entity::Class(ClassId::at(index)));
         }

@@ -173,8 +173,8 @@ pub(crate) fn described(place: usize) -> Option<(&'static str, &'static str)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::index::{function_names, method_names};
     use crate::ir::TypeId;
+    use crate::predefined::{FORMATTING, function_names, method_names};
 
     #[test]
     fn table_lists_exactly_the_predefined_items() {
@@ -191,7 +191,8 @@ mod tests {
             Type::Interval,
             Type::Host,
         ];
-        let mut known: Vec<Option<usize>> = function_names().map(function).collect();
+        let mut known: Vec<Option<usize>> =
+            function_names().chain(FORMATTING).map(function).collect();
         for ty in types {
             known.extend(method_names(ty).into_iter().map(|name| method(ty, name)));
         }

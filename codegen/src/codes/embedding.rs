@@ -1,0 +1,49 @@
+//! Diagnostic codes for the Rust code that implements `extern "rust"` declarations.
+
+use cmsl_parser::rules;
+
+rules! {
+    /// Diagnostic codes for the Rust code that implements `extern "rust"` declarations.
+    pub static EMBEDDING;
+
+    /// The Rust code does not match an `extern "rust"` declaration. A function, class or method is
+    /// missing, is not `pub`, or has different parameters or a different return type. The help line
+    /// shows the expected signature. `docs/book/src/extern.md` describes how types and names map to
+    /// Rust.
+    ///
+    /// For example, this declaration:
+    ///
+    /// ```text
+    /// extern "rust" { double great_circle (double lat1, double lon1, double lat2, double lon2); }
+    /// ```
+    ///
+    /// requires this Rust function:
+    ///
+    /// ```text
+    /// pub fn great_circle(lat1: f64, lon1: f64, lat2: f64, lon2: f64) -> f64 { … }
+    /// ```
+    EMBEDDING_MISMATCH = "E0701" Error "the Rust code does not match its declaration";
+
+    /// Rust code that implements an `extern "rust"` declaration gets time, randomness, threads,
+    /// files, connections or processes directly from the operating system. This works, but `cmsl
+    /// sim` cannot simulate those calls. The same seed no longer reproduces the same run, and
+    /// writes go to real files.
+    ///
+    /// ```text
+    /// pub fn stamp() -> i64 {
+    ///     let now = std::time::SystemTime::now();   // warning
+    /// ```
+    ///
+    /// Use `Outside` instead. A constructor, method or function receives it if its first parameter
+    /// (after `self`) is `outside: &mut Outside`. The CMSL declaration does not mention this
+    /// parameter. `docs/book/src/extern.md` lists the methods of `Outside`.
+    ///
+    /// ```text
+    /// pub fn stamp(outside: &mut Outside) -> i64 {
+    ///     outside.now()
+    /// ```
+    ///
+    /// If the direct call is intended, mark the function with `#[expect(clippy::disallowed_methods,
+    /// reason = "…")]`. This silences both this warning and clippy.
+    DIRECT_USE = "W0701" Warning "Rust code bypasses the simulator";
+}
