@@ -26,39 +26,61 @@ const CRATES: [(&str, &[&str]); 9] = [
     ("tests/embedded", &["cmsl-codegen", "cmsl-runtime"]),
 ];
 
-/// The modules that each low-level module of the runtime may use. Unlisted modules are above all of
-/// these.
-const RUNTIME: [(&str, &[&str]); 9] = [
-    ("clock", &["clock"]),
-    ("wire", &["wire"]),
-    ("identity", &["identity", "wire"]),
-    (
-        "protocol",
-        &["protocol", "clock", "wire", "identity", "random"],
-    ),
-    ("thread", &["thread"]),
-    (
-        "storage",
-        &["storage", "clock", "wire", "identity", "thread"],
-    ),
-    (
-        "transport",
-        &["transport", "clock", "wire", "identity", "thread"],
-    ),
-    ("call", &["call", "identity", "wire"]),
+/// The top-level modules of the runtime, lowest first. A module may use only those before it.
+const LAYERS: [&str; 27] = [
+    "clock",
+    "wire",
+    "json",
+    "random",
+    "thread",
+    "signals",
+    "wall",
+    "output",
+    "limits",
+    "identity",
+    "schema",
+    "storage",
+    "transport",
+    "protocol",
+    "call",
+    "status",
+    "message",
+    "world",
+    "outside",
+    "client",
+    "contact",
+    "object",
+    "kernel",
+    "sim",
+    "program",
+    "embed",
+    "prelude",
+];
+
+/// The names that `lib.rs` re-exports, and the top-level module that defines each.
+const REEXPORTS: [(&str, &str); 2] = [("value", "object"), ("Outside", "outside")];
+
+/// The modules that may use only some of the modules before them.
+const RESTRICTED: [(&str, &[&str]); 8] = [
+    ("wire", &[]),
+    ("thread", &[]),
+    ("identity", &["wire"]),
+    ("storage", &["clock", "wire", "thread", "identity"]),
+    ("transport", &["clock", "wire", "thread", "identity"]),
+    ("protocol", &["clock", "wire", "random", "identity"]),
+    ("call", &["wire", "identity"]),
     (
         "client",
         &[
-            "client",
-            "call",
             "clock",
-            "identity",
-            "message",
-            "protocol",
-            "thread",
-            "transport",
-            "wall",
             "wire",
+            "thread",
+            "wall",
+            "identity",
+            "transport",
+            "protocol",
+            "call",
+            "message",
             "world",
         ],
     ),
@@ -211,48 +233,133 @@ fn crates_use_only_the_crates_below_them() {
     assert_none("dependencies that violate the layering", &found);
 }
 
-/// Returns the path, module name, allowed modules and source code (without tests) of each file in
-/// the runtime's low-level modules.
-fn runtime_modules() -> Vec<(String, &'static str, &'static [&'static str], String)> {
-    let mut modules = Vec::new();
-    for (name, text) in files_with(&["rs"]) {
-        let Some(inside) = name.strip_prefix("runtime/src/") else {
-            continue;
-        };
-        let module = inside.split(['/', '.']).next().unwrap_or("");
-        let is_test = name.ends_with("tests.rs") || name.contains("/tests/");
-        if let Some((module, allowed)) = RUNTIME.iter().find(|(of, _)| *of == module)
-            && !is_test
-        {
-            let code = text.split("#[cfg(test)]").next().unwrap_or("").to_owned();
-            modules.push((name, *module, *allowed, code));
-        }
-    }
-    assert!(
-        modules.len() > RUNTIME.len(),
-        "the modules of the runtime have moved"
-    );
-    modules
+/// A source file of the runtime, without its tests and comments.
+struct RuntimeFile {
+    path: String,
+    /// The top-level module that it belongs to.
+    module: String,
+    /// The number of `super::` that lead from the file to the root of the crate.
+    depth: usize,
+    code: String,
 }
 
-/// Returns a line of code without its comment.
-fn code_of(line: &str) -> &str {
-    line.split("//").next().unwrap_or("")
+fn runtime_files() -> Vec<RuntimeFile> {
+    let mut found = Vec::new();
+    for (path, text) in files_with(&["rs"]) {
+        let Some(inside) = path.strip_prefix("runtime/src/") else {
+            continue;
+        };
+        if inside == "lib.rs" || inside.ends_with("/tests.rs") || inside.contains("/tests/") {
+            continue;
+        }
+        let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap();
+        let lines = code.lines().map(|line| line.split("//").next().unwrap());
+        found.push(RuntimeFile {
+            module: inside.split(['/', '.']).next().unwrap().to_owned(),
+            depth: inside.split('/').count(),
+            code: lines.collect::<Vec<_>>().join("\n"),
+            path,
+        });
+    }
+    found
+}
+
+/// Returns the names that `code` takes from the root of its crate, with their line numbers. A glob
+/// import gives the name `*`.
+fn root_names(code: &str, depth: usize) -> Vec<(usize, &str)> {
+    let mut names = Vec::new();
+    for (at, _) in code
+        .match_indices("crate::")
+        .chain(code.match_indices("super::"))
+    {
+        let (before, path) = code.split_at(at);
+        let rest = path
+            .trim_start_matches("crate::")
+            .trim_start_matches("super::");
+        let ups = path[..path.len() - rest.len()].matches("super::").count();
+        let is_from_root = ups == 0 || ups == depth + usize::from(ends_in_inline_module(before));
+        if before.ends_with("::") || !is_from_root {
+            continue;
+        }
+        let line = before.matches('\n').count() + 1;
+        let paths = rest.strip_prefix('{').map_or(vec![rest], members);
+        for path in paths.into_iter().map(str::trim_start) {
+            let end = path.find(|c: char| !c.is_alphanumeric() && !"_*".contains(c));
+            let name = &path[..end.unwrap_or(path.len())];
+            names.extend((!name.is_empty()).then_some((line, name)));
+        }
+    }
+    names
+}
+
+/// Whether formatted code ends inside a `mod NAME { … }`.
+fn ends_in_inline_module(code: &str) -> bool {
+    let mut unindented = code
+        .lines()
+        .filter(|line| !line.is_empty() && !line.starts_with(' '));
+    unindented
+        .next_back()
+        .is_some_and(|line| line.contains("mod ") && line.ends_with('{'))
+}
+
+/// Splits the text after the opening brace of a `use` group into the group's paths.
+fn members(group: &str) -> Vec<&str> {
+    let mut starts = vec![group];
+    let mut open = 0;
+    for (at, c) in group.char_indices() {
+        match c {
+            '{' => open += 1,
+            '}' if open == 0 => break,
+            '}' => open -= 1,
+            ',' if open == 0 => starts.push(&group[at + 1..]),
+            _ => {}
+        }
+    }
+    starts
+}
+
+#[test]
+fn every_way_to_name_a_top_level_module_is_recognised() {
+    let names = |code, depth| -> Vec<&str> {
+        let found = root_names(code, depth);
+        found.into_iter().map(|(_, name)| name).collect()
+    };
+    assert_eq!(names("let x = crate::sim::run();", 1), ["sim"]);
+    assert_eq!(names("use crate::{a::{b, c},\n d,\n};", 1), ["a", "d"]);
+    assert_eq!(names("use super::kernel::Host;", 1), ["kernel"]);
+    assert_eq!(
+        names("use super::a; use super::super::{b, c};", 2),
+        ["b", "c"]
+    );
+    assert_eq!(
+        names("mod m {\n  use super::a;\n  use super::super::b;\n}", 1),
+        ["b"]
+    );
+    assert_eq!(names("use crate::*;", 2), ["*"]);
+}
+
+#[test]
+fn every_module_of_the_runtime_has_a_layer() {
+    let modules: BTreeSet<String> = runtime_files()
+        .into_iter()
+        .map(|file| file.module)
+        .collect();
+    assert_eq!(modules, LAYERS.map(str::to_owned).into());
 }
 
 #[test]
 fn modules_of_the_runtime_use_only_the_modules_below_them() {
     let mut found = Vec::new();
-    for (name, _, allowed, text) in runtime_modules() {
-        for (number, line) in text.lines().enumerate() {
-            for used in code_of(line).split("crate::").skip(1) {
-                let used: String = used
-                    .chars()
-                    .take_while(|c| c.is_alphanumeric() || *c == '_')
-                    .collect();
-                if !used.is_empty() && !allowed.contains(&used.as_str()) {
-                    found.push(format!("{name}:{}: crate::{used}", number + 1));
-                }
+    for file in runtime_files() {
+        let below = LAYERS.split(|layer| *layer == file.module).next().unwrap();
+        let restricted = RESTRICTED.iter().find(|(module, _)| *module == file.module);
+        for (line, name) in root_names(&file.code, file.depth) {
+            let reexport = REEXPORTS.iter().find(|(alias, _)| *alias == name);
+            let used = reexport.map_or(name, |(_, module)| module);
+            let is_allowed = below.contains(&used)
+                && restricted.is_none_or(|(_, allowed)| allowed.contains(&used));
+            if used != file.module && !is_allowed {
+                found.push(format!("{}:{line}: {name}", file.path));
             }
         }
     }
@@ -264,9 +371,9 @@ fn modules_of_the_runtime_use_only_the_modules_below_them() {
 #[test]
 fn runtime_raises_no_exception_inside_a_closure() {
     let mut found = Vec::new();
-    let modules = ["runtime/src/object/", "runtime/src/value/"];
+
     for (path, text) in files_with(&["rs"]) {
-        if !modules.iter().any(|module| path.starts_with(module)) {
+        if !path.starts_with("runtime/src/object/") {
             continue;
         }
         for (number, pair) in (1..).zip(text.lines().collect::<Vec<_>>().windows(2)) {
@@ -284,13 +391,13 @@ fn runtime_raises_no_exception_inside_a_closure() {
 #[test]
 fn protocols_use_no_clock_network_disk_or_random_order() {
     let mut found = Vec::new();
-    for (name, module, _, text) in runtime_modules() {
-        if !["clock", "wire", "protocol"].contains(&module) {
+    for file in runtime_files() {
+        if !["clock", "wire", "protocol"].contains(&file.module.as_str()) {
             continue;
         }
-        for (number, line) in text.lines().enumerate() {
-            for word in WORLD.iter().filter(|word| code_of(line).contains(**word)) {
-                found.push(format!("{name}:{}: {word}", number + 1));
+        for (number, line) in file.code.lines().enumerate() {
+            for word in WORLD.iter().filter(|word| line.contains(**word)) {
+                found.push(format!("{}:{}: {word}", file.path, number + 1));
             }
         }
     }

@@ -36,8 +36,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub use crate::call::directory::{Model, ServerSpec};
+pub use crate::world::{LinkEvent, LinkId, Links};
 pub use connector::{Connector, Reached};
-pub use link::{LinkEvent, LinkId, Links};
 pub use nested::{Gate, Nested};
 pub(crate) use task::Progress;
 pub use unknown::{Settled, UnknownCall};

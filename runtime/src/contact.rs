@@ -22,6 +22,15 @@ use std::path::Path;
 #[cfg(feature = "host")]
 use std::sync::Arc;
 
+/// The environment variable that names the cluster of `main`: kernel addresses separated by commas,
+/// nearest first, or the file that `kernel invite --client` wrote.
+pub const CLUSTER_VARIABLE: &str = "CMSL_CLUSTER";
+
+/// The environment variable with the address of a connection to the parent of `main`. The process
+/// exits when that connection closes.
+#[cfg(feature = "host")]
+pub(crate) const LIFELINE_VARIABLE: &str = "CMSL_LIFELINE";
+
 /// The addresses of a cluster's hosts, and the keys for encrypted connections to them.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct Contact {

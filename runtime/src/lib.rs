@@ -67,8 +67,7 @@ pub mod storage;
 pub mod thread;
 #[doc(hidden)]
 pub mod transport;
-#[cfg(feature = "host")]
-pub mod value;
+
 #[cfg(feature = "host")]
 #[doc(hidden)]
 pub mod wall;
@@ -78,5 +77,8 @@ pub mod wire;
 #[doc(hidden)]
 pub mod world;
 
+#[cfg(feature = "host")]
+#[doc(inline)]
+pub use object::value;
 #[cfg(feature = "host")]
 pub use outside::Outside;

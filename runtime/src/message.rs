@@ -12,6 +12,8 @@ mod piece;
 pub use digest::{Digest, StateMark};
 pub use piece::{BackupPiece, StatePiece};
 
+pub use crate::transport::{FROM_CLIENT, TO_CLIENT};
+
 use crate::clock::Time;
 use crate::identity::{HostId, HostInfo, JoinState, RequestId, ServerId};
 use crate::status::{DiskSpace, HostStatus};
@@ -19,10 +21,6 @@ use crate::transport::KIND_MIN;
 use crate::wire::{Reader, Wire, WireError, Writer};
 use std::net::SocketAddr;
 
-/// Frame kind of messages from a client.
-pub const FROM_CLIENT: u8 = KIND_MIN;
-/// Frame kind of messages to a client.
-pub const TO_CLIENT: u8 = KIND_MIN + 1;
 /// Frame kind of messages between kernels.
 pub const BETWEEN_KERNELS: u8 = KIND_MIN + 2;
 /// Frame kind of the control messages that kernels exchange about their UDP and multicast traffic.

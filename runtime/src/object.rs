@@ -11,6 +11,10 @@
 //!
 //! Methods get the time, random numbers and access to other servers through [`Environment`].
 //!
+//! The [`value`] types are part of this module because values and objects are defined in terms of
+//! each other: a collection holds references to objects, whose attributes are values, and an
+//! operation on a value raises an exception, which is an object.
+//!
 //! Terms used below:
 //! - An *attribute* is a field of a CMSL class. The state consists of the attributes of all
 //!   objects.
@@ -52,6 +56,7 @@ mod stranger;
 mod surplus;
 mod tracer;
 mod unknown;
+pub mod value;
 mod warnings;
 
 pub use call::{Answer, Arguments, Call, Many, Parameters, answer};
@@ -376,7 +381,7 @@ pub fn inspect(class: &ServerClass, snapshot: &[u8], method: &str) -> Result<Str
         positions: &[],
     };
     let mut cx = Context::of_replica(&NONE);
-    match call::decode_reply::<crate::value::Text>(&execution.reply, &mut cx) {
+    match call::decode_reply::<value::Text>(&execution.reply, &mut cx) {
         Ok(text) => Ok(text.to_string()),
         Err(raised) => Err(format!("{method} raised {raised}")),
     }

@@ -26,8 +26,11 @@ mod network;
 mod system;
 
 pub use channel::{Receiver, Sender};
-pub use files::{FileReader, FileWriter, Files, WriteFile};
-pub use network::{Accept, Connection, Listener, Network, Stream};
+pub use files::{FileReader, FileWriter};
+pub use network::{Connection, Listener};
+
+#[doc(inline)]
+pub use crate::world::{Accept, Files, Network, Stream, WriteFile};
 
 use crate::world::{self, Clock, World};
 use crate::{thread, wall};

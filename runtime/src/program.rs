@@ -10,6 +10,5 @@ mod run;
 #[cfg(feature = "sim")]
 mod simulate;
 
-pub(crate) use lifeline::LIFELINE_VARIABLE;
 pub(crate) use local::Local;
-pub use run::{CLUSTER_VARIABLE, run};
+pub use run::run;

@@ -8,9 +8,8 @@
 //!
 //! A connection begins with a handshake in which both ends send an [`Identity`]. A peer that
 //! belongs to another cluster, or does not speak this protocol, is rejected with one log line.
-//! [`tcp`] is the real transport, and also offers a Unix socket to programs on the kernel's
-//! machine. [`memory`] is a transport for tests. This module does not interpret the contents of
-//! frames.
+//! [`tcp`] is the transport, and also offers a Unix socket to programs on the kernel's machine.
+//! This module does not interpret the contents of frames.
 //!
 //! In addition to connections, [`udp`] sends datagrams to several hosts.
 
@@ -20,8 +19,7 @@ mod handshake;
 mod introduce;
 #[cfg(feature = "host")]
 pub(crate) mod local;
-#[cfg(feature = "host")]
-pub mod memory;
+
 mod stream;
 #[cfg(feature = "host")]
 pub mod tcp;
@@ -52,6 +50,11 @@ pub(crate) use stream::{BlockingConnection, find_key};
 pub(crate) use stream::{Stream, dial};
 #[cfg(feature = "host")]
 pub(crate) use tls::{Tls, feed, sealed};
+
+/// Frame kind of messages from a client.
+pub const FROM_CLIENT: u8 = KIND_MIN;
+/// Frame kind of messages to a client.
+pub const TO_CLIENT: u8 = KIND_MIN + 1;
 
 /// Capacity of a connection's send queue. Frames that would exceed it are rejected.
 pub const QUEUE_BYTES_MAX: usize = 64 << 20;

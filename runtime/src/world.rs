@@ -4,9 +4,15 @@
 //! In production, threads get these from the operating system. The simulator replaces them with a
 //! [`World`], which each of its threads enters, so that it can run the same code as production.
 
-use crate::client::Links;
+mod files;
+mod links;
+mod network;
+
+pub use files::{Files, WriteFile};
+pub use links::{LinkEvent, LinkId, Links};
+pub use network::{Accept, Network, Stream};
+
 use crate::clock::Time;
-use crate::outside::{Files, Network};
 use crate::wall::{self, WallClock};
 use std::cell::RefCell;
 use std::io;

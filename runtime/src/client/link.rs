@@ -10,11 +10,12 @@ mod watch;
 
 use crate::clock::Time;
 use crate::identity::HostInfo;
-use crate::message::{FROM_CLIENT, ToClient, ToKernel};
+use crate::message::{FROM_CLIENT, ToKernel};
 use crate::thread;
 use crate::transport::{Access, Identity, Listed, Role};
 use crate::wall::WallClock;
 use crate::wire::{Wire, frame_with};
+use crate::world::{LinkEvent, LinkId, Links};
 use dial::Dialed;
 use line::Connection;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -32,40 +33,6 @@ use watch::Watch;
 
 /// Capacity of the queue of dial results. Failed attempts are dropped while it is full.
 const UNREAD_MAX: usize = 64;
-
-/// Identifies a link: a connection to one address, which is redialed whenever it breaks.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct LinkId(pub u32);
-
-/// An event on a link.
-pub enum LinkEvent {
-    /// The connection was established.
-    Up,
-    /// A message from the kernel.
-    Message(ToClient),
-    /// The connection broke and is being redialed.
-    Down,
-    /// A connection attempt failed for this reason. Another attempt follows.
-    Unreachable(String),
-}
-
-/// The connections of one client.
-pub trait Links: Send {
-    /// Updates the host list, which determines the keys that connections accept.
-    fn update_hosts(&mut self, _hosts: &[HostInfo]) {}
-    /// Opens a link to `address`, and keeps it connected until it is hung up.
-    fn dial(&mut self, address: SocketAddr) -> LinkId;
-    /// Closes a link.
-    fn hang_up(&mut self, id: LinkId);
-    /// Sends a message if the link is connected. The session resends lost messages.
-    fn send(&mut self, id: LinkId, message: &ToKernel);
-    /// Returns the events since the last call.
-    fn take(&mut self) -> VecDeque<(LinkId, LinkEvent)>;
-    /// Blocks until an event occurs or `deadline` passes.
-    fn wait(&mut self, deadline: Option<Time>);
-    /// The async form of `wait`: returns `Ready` when there is an event.
-    fn poll_wait(&mut self, task: &mut Context<'_>) -> Poll<()>;
-}
 
 struct Link {
     address: SocketAddr,

@@ -1,7 +1,8 @@
 //! The encoding of the messages between a client and a kernel.
 
-use super::{INSPECTION_TAG_MIN, Refusal, ToClient, ToKernel};
+use super::{Refusal, ToClient, ToKernel};
 use crate::identity::ServerId;
+use crate::status::HostStatus;
 use crate::wire::{Reader, Wire, WireError, Writer};
 
 impl Wire for Refusal {
@@ -57,7 +58,7 @@ impl Wire for ToKernel {
                 to.u8(6);
                 request.write(to);
             }
-            Self::Status => to.u8(INSPECTION_TAG_MIN),
+            Self::Status => to.u8(HostStatus::QUERY_TAG),
             Self::ReplicaState {
                 server,
                 committed,
@@ -91,7 +92,7 @@ impl Wire for ToKernel {
             1 => Ok(Self::Probe {
                 request: from.value()?,
             }),
-            2 => Ok(Self::Status),
+            HostStatus::QUERY_TAG => Ok(Self::Status),
             3 => Ok(Self::ReplicaState {
                 server: from.value()?,
                 committed: from.u64()?,
@@ -158,7 +159,7 @@ impl Wire for ToClient {
             }
             Self::Working { request } => tagged(to, 4, request),
             Self::Unknown { request } => tagged(to, 5, request),
-            Self::Status(status) => tagged(to, 6, &**status),
+            Self::Status(status) => tagged(to, HostStatus::ANSWER_TAG, &**status),
             Self::ReplicaState { server, state } => {
                 tagged(to, 7, server);
                 state.write(to);
@@ -213,7 +214,7 @@ impl Wire for ToClient {
             5 => Ok(Self::Unknown {
                 request: from.value()?,
             }),
-            6 => Ok(Self::Status(Box::new(from.value()?))),
+            HostStatus::ANSWER_TAG => Ok(Self::Status(Box::new(from.value()?))),
             7 => Ok(Self::ReplicaState {
                 server: from.value()?,
                 state: from.value()?,

@@ -9,7 +9,7 @@ use super::class::{Class, Field, Object};
 use super::context::Context;
 use super::exception::{Outcome, Predefined, Raised};
 use super::reference::{Handle, Item, Ref, Server, Target};
-use crate::value::{Edit, SET, Value};
+use super::value::{Edit, SET, Value};
 use std::any::TypeId;
 
 impl<T: Class> Ref<T> {

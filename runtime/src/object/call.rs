@@ -8,8 +8,8 @@ use super::Damaged;
 use super::context::Context;
 use super::exception::{Cause, Outcome, Position, Predefined, Raised};
 use super::graph::{Decoder, Encoder};
+use super::value::Value;
 use crate::call::{read_only, with_names};
-use crate::value::Value;
 use std::cell::Cell;
 
 /// The arguments of a call: a tuple of values, or [`Many`].

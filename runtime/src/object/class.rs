@@ -7,7 +7,7 @@
 use super::Damaged;
 use super::graph::{Decoder, Encoder};
 use super::tracer::Tracer;
-use crate::value::Value;
+use super::value::Value;
 use std::any::{Any, TypeId};
 use std::fmt;
 use std::sync::Arc;

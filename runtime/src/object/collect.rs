@@ -7,7 +7,7 @@
 //!
 //! A list, map or set in the heap may share its tree nodes with a copy outside the heap, which the
 //! handle counts do not reveal. All copies of a collection therefore share a reference-counted
-//! marker, their [`Lineage`](crate::value::Lineage). While any copy is outside the heap, all
+//! marker, their [`Lineage`](crate::object::value::Lineage). While any copy is outside the heap, all
 //! elements are treated as roots.
 
 use super::heap::Heap;

@@ -8,7 +8,7 @@ use super::class::{Attribute, Class, ClassInfo, Field, Object};
 use super::context::Context;
 use super::reference::Ref;
 use super::unknown::OutcomeUnknown;
-use crate::value::Text;
+use super::value::Text;
 use std::any::TypeId;
 use std::fmt;
 use std::panic::Location;

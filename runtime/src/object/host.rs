@@ -1,8 +1,8 @@
 //! The CMSL type `host`: a value that identifies a host of the cluster. Values are compared by id.
 
+use super::value::{Text, Value};
 use super::{Damaged, Decoder, Encoder};
 use crate::identity::{HostId, HostInfo};
-use crate::value::{Text, Value};
 use std::cmp::Ordering;
 use std::fmt;
 

@@ -12,7 +12,7 @@ use super::context::Context;
 use super::exception::Outcome;
 use super::graph::Encoder;
 use super::reference::{Identity, Item, Ref};
-use crate::value::{Bag, BagEdit, Edit, List, ListEdit, SET, Set, SetEdit, Value};
+use super::value::{Bag, BagEdit, Edit, List, ListEdit, SET, Set, SetEdit, Value};
 use std::collections::BTreeMap;
 
 /// One side of a relation: a reference, or a collection of references.

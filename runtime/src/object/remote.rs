@@ -11,13 +11,13 @@ use super::exception::{Outcome, Predefined, Raised};
 use super::graph::Encoder;
 use super::parameters::append_names;
 use super::reference::{Item, Ref, Server};
+use super::value::{Array, List, Text, Value};
 use super::{
     ARGUMENT_BYTES_MAX, Damaged, Decoder, Host, arguments_too_large, checked_arguments, method_name,
 };
 use crate::call::directory::Replication;
 use crate::client::{CallError, Client, Model, ServerSpec, Ticket};
 use crate::identity::ServerId;
-use crate::value::{Array, List, Text, Value};
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;

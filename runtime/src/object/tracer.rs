@@ -5,7 +5,7 @@
 //! reference count is the number of copies.
 
 use super::reference::{Handle, Item, Ref, Target};
-use crate::value::Lineage;
+use super::value::Lineage;
 use std::sync::Arc;
 
 /// An event of the traversal.

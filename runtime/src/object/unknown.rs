@@ -15,8 +15,8 @@ use super::exception::{
 };
 use super::reference::Ref;
 use super::remote::raise_call_error;
+use super::value::Text;
 use crate::client::{CallError, Settled, UnknownCall};
-use crate::value::Text;
 
 /// The class number of `outcome_unknown`.
 pub(super) const NUMBER: u32 = 1 << 20;

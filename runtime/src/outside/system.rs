@@ -1,7 +1,6 @@
 //! The production implementation of files and connections, which calls the operating system.
 
-use super::files::{Files, WriteFile};
-use super::network::{Accept, Network, Stream};
+use crate::world::{Accept, Files, Network, Stream, WriteFile};
 use std::collections::BTreeSet;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Write};

@@ -4,11 +4,10 @@
 //! A kernel detects the exit of its parent by watching the pipe on its standard input. `main`
 //! cannot, because its standard input belongs to the user.
 
+use crate::contact::LIFELINE_VARIABLE;
 use std::io::Read;
 use std::net::TcpStream;
 
-/// The environment variable with the address of the lifeline.
-pub const LIFELINE_VARIABLE: &str = "CMSL_LIFELINE";
 /// The exit status when the lifeline closes. It marks a failure outside of `main`.
 const STATUS: i32 = 125;
 

@@ -3,7 +3,7 @@
 use super::inspect::{self, Inspection};
 use super::{Local, help, lifeline};
 use crate::client::{Connector, Reached};
-use crate::contact::Contact;
+use crate::contact::{CLUSTER_VARIABLE, Contact};
 use crate::kernel::commands::arguments::NotRun;
 use crate::kernel::commands::{self, Command};
 use crate::kernel::compact::compact;
@@ -22,9 +22,6 @@ const USAGE: i32 = 2;
 const PANICKED: i32 = 101;
 /// The exit status for a failure outside of `main`.
 const RUNTIME_FAILURE: i32 = 125;
-/// The environment variable that names the cluster of `main`: kernel addresses separated by commas,
-/// nearest first, or the file that `kernel invite --client` wrote.
-pub const CLUSTER_VARIABLE: &str = "CMSL_CLUSTER";
 
 /// Runs the executable and exits the process.
 ///

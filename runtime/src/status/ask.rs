@@ -1,8 +1,9 @@
 //! Queries the hosts of a cluster for their status.
 
 use super::{ClusterStatus, HostStatus};
-use crate::message::{FROM_CLIENT, TO_CLIENT, ToClient, ToKernel};
-use crate::transport::{Access, BlockingConnection, Closed, Identity, Listed, Role, find_key};
+use crate::transport::{
+    Access, BlockingConnection, Closed, FROM_CLIENT, Identity, Listed, Role, TO_CLIENT, find_key,
+};
 use crate::wire::{Wire as _, frame_with};
 use std::collections::BTreeSet;
 use std::fmt;
@@ -12,6 +13,13 @@ use std::time::{Duration, Instant};
 /// Time allowed for a host to accept the connection, and again to answer. A slower host is left
 /// out.
 const TIMEOUT: Duration = Duration::from_secs(1);
+
+impl HostStatus {
+    /// The message that asks a kernel for its status consists of this tag.
+    pub(crate) const QUERY_TAG: u8 = 2;
+    /// The kernel's answer consists of this tag and the status.
+    pub(crate) const ANSWER_TAG: u8 = 6;
+}
 
 /// No host of a cluster answered.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -108,7 +116,7 @@ fn ask_host(address: SocketAddr, access: &Access) -> Answer {
     if talk.peer.identity.role != Role::Kernel {
         return Err(garbage());
     }
-    let question = frame_with(FROM_CLIENT, |to| ToKernel::Status.write(to))
+    let question = frame_with(FROM_CLIENT, |to| to.u8(HostStatus::QUERY_TAG))
         .map_err(|error| Closed::Garbage(error.to_string()))?;
     talk.send(&question)?;
     let deadline = Instant::now() + TIMEOUT;
@@ -117,10 +125,9 @@ fn ask_host(address: SocketAddr, access: &Access) -> Answer {
         if frame.kind != TO_CLIENT {
             return Err(garbage());
         }
-        if let ToClient::Status(status) =
-            ToClient::from_bytes(&frame.payload).map_err(|_| garbage())?
-        {
-            return Ok(*status);
+        // A kernel also sends other messages to its clients, such as the list of hosts.
+        if let Some((&HostStatus::ANSWER_TAG, status)) = frame.payload.split_first() {
+            return HostStatus::from_bytes(status).map_err(|_| garbage());
         }
     }
 }

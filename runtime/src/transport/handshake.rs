@@ -223,7 +223,7 @@ pub(super) fn meet(own: &Identity, first: &Frame) -> Result<Hello, Closed> {
 ///
 /// They must not belong to different clusters. Two kernels must also run programs of the same name
 /// and, until they belong to the same cluster, must have been started with the same host names.
-pub(super) fn admit(own: &Identity, peer: &Identity) -> Result<(), Closed> {
+fn admit(own: &Identity, peer: &Identity) -> Result<(), Closed> {
     if own.role == Role::Kernel && peer.role == Role::Kernel {
         let (here, there) = (&own.host, &peer.host);
         if own.program != peer.program {

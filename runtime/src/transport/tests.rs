@@ -1,4 +1,4 @@
-//! Tests of connections, over TCP and in memory.
+//! Tests of connections.
 
 mod encrypted;
 
@@ -11,7 +11,7 @@ use std::time::Duration;
 use tokio::runtime::Runtime;
 
 use super::handshake::hello;
-use super::memory::Memory;
+
 use super::tcp::Tcp;
 use super::{Closed, Connection, Handler, Identity, Introduction, Role, SendError, Transport};
 use crate::wire::{Frame, frame};
@@ -341,27 +341,6 @@ fn listen_errors_name_the_cause() {
         panic!("the address must be rejected");
     };
     assert!(error.to_string().contains("not an address"), "{error}");
-}
-
-#[test]
-fn memory_network_delivers_only_when_stepped() {
-    let network = Memory::new();
-    let (server, server_events) = Recorder::new(true);
-    let (client, events) = Recorder::new(false);
-    let _listening = network.listen("b", identity(7, "b"), server).unwrap();
-    let _dialing = network.dial("b", None, identity(7, "a"), client);
-    assert!(events.try_recv().is_err());
-    network.settle();
-    let connection = wait(&events, connected);
-    connection.send(&frame(20, b"x").unwrap()).unwrap();
-    network.settle();
-    wait(&events, |event| {
-        matches!(event, Event::Received(_)).then_some(())
-    });
-    network.cut();
-    network.settle();
-    assert!(matches!(wait(&server_events, closed), Closed::Network(_)));
-    assert_eq!(connection.send(b""), Err(SendError::Closed));
 }
 
 #[cfg(target_os = "linux")]

@@ -23,7 +23,8 @@ pub const LOGICAL: [(&str, &str); 1] = [("CMSL_TEST_LOGICAL", "1")];
 
 /// The part of a bundle's crate root that follows the module declarations.
 const ROOT: &str = r#"
-use cmsl_runtime::program::{Program, ServerClass, Start, run};
+use cmsl_runtime::object::{Program, ServerClass, Start};
+use cmsl_runtime::program::run;
 
 fn start_main(start: Start) -> i32 {
     let name = std::env::var("CMSL_TEST_PROGRAM").unwrap();

@@ -96,9 +96,9 @@ fn start(driver: &Driver, arguments: &[String]) -> io::Result<(Child, TcpListene
     let main = Command::new(std::env::current_exe()?)
         .arg("--")
         .args(arguments)
-        .env(crate::program::CLUSTER_VARIABLE, cluster)
+        .env(crate::contact::CLUSTER_VARIABLE, cluster)
         .env(
-            crate::program::LIFELINE_VARIABLE,
+            crate::contact::LIFELINE_VARIABLE,
             lifeline.local_addr()?.to_string(),
         )
         .stdin(Stdio::null())

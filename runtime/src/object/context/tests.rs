@@ -3,7 +3,7 @@
 use super::{Code, Context};
 use crate::limits::{CallLimits, Exceeded, within};
 use crate::object::class::{Class, ClassInfo};
-use crate::value::Text;
+use crate::object::value::Text;
 
 #[derive(Clone, Default)]
 struct Blob {

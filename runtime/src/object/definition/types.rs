@@ -4,9 +4,9 @@
 //! The input is either a whole value or an *edit*: the encoded change to one attribute in a delta,
 //! which replaces the value or changes a collection in place.
 
+use crate::object::value::SET;
 use crate::object::{Damaged, Decoder};
 use crate::schema::{Kind, Type, place_of, whole};
-use crate::value::SET;
 use crate::wire::Writer;
 
 /// Returns the default value of type `was`, encoded as type `is`. The two are the same attribute's

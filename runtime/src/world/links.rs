@@ -1,0 +1,42 @@
+//! The connections to kernels that a world provides to a client.
+
+use crate::clock::Time;
+use crate::identity::HostInfo;
+use crate::message::{ToClient, ToKernel};
+use std::collections::VecDeque;
+use std::net::SocketAddr;
+use std::task::{Context, Poll};
+
+/// Identifies a link: a connection to one address, which is redialed whenever it breaks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct LinkId(pub u32);
+
+/// An event on a link.
+pub enum LinkEvent {
+    /// The connection was established.
+    Up,
+    /// A message from the kernel.
+    Message(ToClient),
+    /// The connection broke and is being redialed.
+    Down,
+    /// A connection attempt failed for this reason. Another attempt follows.
+    Unreachable(String),
+}
+
+/// The connections of one client.
+pub trait Links: Send {
+    /// Updates the host list, which determines the keys that connections accept.
+    fn update_hosts(&mut self, _hosts: &[HostInfo]) {}
+    /// Opens a link to `address`, and keeps it connected until it is hung up.
+    fn dial(&mut self, address: SocketAddr) -> LinkId;
+    /// Closes a link.
+    fn hang_up(&mut self, id: LinkId);
+    /// Sends a message if the link is connected. The session resends lost messages.
+    fn send(&mut self, id: LinkId, message: &ToKernel);
+    /// Returns the events since the last call.
+    fn take(&mut self) -> VecDeque<(LinkId, LinkEvent)>;
+    /// Blocks until an event occurs or `deadline` passes.
+    fn wait(&mut self, deadline: Option<Time>);
+    /// The async form of `wait`: returns `Ready` when there is an event.
+    fn poll_wait(&mut self, task: &mut Context<'_>) -> Poll<()>;
+}
