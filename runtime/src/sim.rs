@@ -11,23 +11,28 @@
 
 mod agreement;
 mod beyond;
+mod clocks;
+mod connections;
 mod directed;
 mod drives;
 mod events;
 mod fault_injection;
 mod faults;
 mod files;
+mod folder;
 mod kernel;
 mod links;
 mod network;
 mod picture;
 mod record;
+mod replacement;
 mod report;
 mod run;
 mod scheduler;
 mod shared;
 mod sockets;
 mod steps;
+mod tolerance;
 mod world;
 
 pub(crate) use directed::Directed;
@@ -39,15 +44,14 @@ pub use run::run;
 pub use sockets::Recordings;
 pub use steps::{Moment, Steps};
 
-use crate::client::LinkEvent;
 use crate::clock::Time;
-use crate::identity::{HostId, ServerId};
-use crate::kernel::replica::ClientId;
+use crate::identity::{HostId, JoinState, ServerId};
+
 use crate::object::Program;
 use crate::random::Random;
 use beyond::Progress;
 use events::{Event, ForKernel};
-use kernel::SimulatedHost;
+use kernel::{Command, SimulatedHost};
 use record::{Names, Record};
 use shared::Shared;
 use sockets::Sockets;
@@ -58,6 +62,9 @@ use world::SimulatedWorld;
 
 /// Virtual time at the start of every run: an arbitrary day in 2001.
 const BEGIN: Time = Time::from_nanos(1_000_000_000_000_000_000);
+/// The id of a cluster that was bootstrapped before the run began.
+const CLUSTER: u128 = 1;
+
 /// The parameters of a run.
 #[derive(Clone, Debug)]
 pub struct Options {
@@ -99,10 +106,13 @@ struct Simulation {
     program: &'static Program,
     options: Options,
     shared: Arc<Shared>,
+    /// The machines, by number.
     hosts: Vec<SimulatedHost>,
     injected: Vec<InjectedFault>,
     /// Indexes into `injected` of the faults that are still active.
     failing: Vec<usize>,
+    /// The time at which a fault last ended.
+    mended: Time,
     /// The record and the time when `main` exited, kept for the picture.
     ended: Option<(Record, Time)>,
     /// Time of the next random fault.
@@ -125,8 +135,24 @@ struct Simulation {
 }
 
 impl Simulation {
-    /// Starts the hosts, and makes the current thread the director.
+    /// Starts the hosts of a bootstrapped cluster, and makes the current thread the director.
     fn new(
+        program: &'static Program,
+        options: &Options,
+        tell: fn(&str),
+        steps: Option<Steps>,
+    ) -> Self {
+        let mut simulation = Self::without_cluster(program, options, tell, steps);
+        for host in &mut simulation.hosts {
+            host.command = Some(Command::Peers(options.hosts));
+            host.folder.store(JoinState::Member(CLUSTER));
+            host.start(None, &simulation.shared);
+        }
+        simulation
+    }
+
+    /// Like `new`, but all data folders are empty and no kernel runs.
+    fn without_cluster(
         program: &'static Program,
         options: &Options,
         tell: fn(&str),
@@ -141,15 +167,16 @@ impl Simulation {
             place: None,
         }));
         let hosts = (0..options.hosts)
-            .map(|host| SimulatedHost::new(HostId(host), &mut shared.inner().random))
+            .map(|host| SimulatedHost::new(HostId(host), program, &mut shared.inner()))
             .collect();
-        let mut simulation = Simulation {
+        Simulation {
             program,
             options: options.clone(),
             hosts,
             shared,
             injected: Vec::new(),
             failing: Vec::new(),
+            mended: Time::ZERO,
             ended: None,
             fault_injection: BEGIN,
             disk_loss: DiskLoss::new(options.seed),
@@ -162,11 +189,7 @@ impl Simulation {
             tell,
             steps,
             newly: Vec::new(),
-        };
-        for host in &mut simulation.hosts {
-            host.start(program, options.hosts, &simulation.shared);
         }
-        simulation
     }
 
     fn count(&mut self, event: &Event, now: Time) {
@@ -210,7 +233,8 @@ impl Simulation {
             Event::FaultInjection => return self.fault_injection(),
             Event::ScheduledFault(injection) => return self.inject(injection),
             Event::Look => self.look(),
-            Event::Mend(injection) => self.mend(injection),
+            Event::Mend(injection) => return self.mend(injection),
+            Event::Order(order) => return order(self),
         }
         Ok(())
     }
@@ -264,106 +288,6 @@ impl Simulation {
         match host.handle(what, &shared) {
             Ok(()) => Ok(()),
             Err(why) => self.stopped(at, why),
-        }
-    }
-
-    fn join(&mut self, pair: (HostId, HostId)) {
-        let shared = Arc::clone(&self.shared);
-        let mut inner = shared.inner();
-        let now = inner.now;
-        let is_cut = inner.network.is_cut(Some(pair.0), Some(pair.1), now);
-        let up = |host: HostId| {
-            self.hosts
-                .get(usize::from(host.0))
-                .is_some_and(|h| h.core.is_some())
-        };
-        let known = |a: HostId, b: HostId| {
-            self.hosts
-                .get(usize::from(a.0))
-                .is_some_and(|host| host.peers.contains_key(&b))
-        };
-        if !up(pair.0) || !up(pair.1) {
-            // A host that is down dials again when it restarts.
-            return;
-        }
-        if is_cut || known(pair.0, pair.1) || known(pair.1, pair.0) {
-            if is_cut || known(pair.0, pair.1) != known(pair.1, pair.0) {
-                inner.at(kernel::dial_again(now), Event::Join { pair });
-            }
-            return;
-        }
-        let connection = inner.number();
-        drop(inner);
-        for (host, other) in [pair, (pair.1, pair.0)] {
-            if let Some(host) = self.host(host) {
-                host.peers.insert(other, connection);
-                host.greet(other, &shared);
-            }
-        }
-    }
-
-    fn dial(&mut self, ends: u64, link: crate::client::LinkId) {
-        let shared = Arc::clone(&self.shared);
-        let mut inner = shared.inner();
-        let now = inner.now;
-        let Some((from, session)) = inner
-            .ends
-            .get(&ends)
-            .map(|ends| (network::end(ends.place), ends.session))
-        else {
-            return;
-        };
-        let Some(to) = inner.link(ends, link).map(|link| link.host) else {
-            return;
-        };
-        let is_cut = inner.network.is_cut(from, Some(to), now);
-        let client = ClientId(inner.number());
-        let Some(host) = self.hosts.get_mut(usize::from(to.0)) else {
-            return;
-        };
-        if host.core.is_none() || is_cut {
-            let why = LinkEvent::Unreachable("connection failed".to_owned());
-            inner.tell_client(ends, link, why);
-            inner.dial_again(ends, link);
-            return;
-        }
-        let incarnation = host.incarnation;
-        host.clients.insert(client, (ends, link));
-        if let Some(known) = inner.link(ends, link) {
-            known.connection = Some((client, incarnation));
-        }
-        inner.tell_client(ends, link, LinkEvent::Up);
-        inner.for_kernel(
-            now,
-            (to, incarnation),
-            ForKernel::ClientJoined { client, session },
-        );
-    }
-
-    fn client(
-        &mut self,
-        ends: u64,
-        link: crate::client::LinkId,
-        connection: Option<ClientId>,
-        (what, sent): (LinkEvent, u64),
-    ) {
-        let mut inner = self.shared.inner();
-        let now = inner.now;
-        let known = inner.link(ends, link).filter(|known| {
-            connection.is_none() || known.connection.map(|(client, _)| client) == connection
-        });
-        let Some(known) = known else {
-            inner.record.lost(sent, now);
-            return;
-        };
-        let is_down = matches!(what, LinkEvent::Down);
-        if is_down {
-            known.connection = None;
-        }
-        inner.record.arrived(sent, now);
-        inner.tell_client(ends, link, what);
-        if is_down {
-            inner.dial_again(ends, link);
         }
     }
 }

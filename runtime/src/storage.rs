@@ -41,6 +41,8 @@ pub use log::Log;
 pub use owner::{FORMAT, NodeIdentity};
 pub use replicas::Kept;
 pub use room::Room;
+#[cfg(feature = "sim")]
+pub(crate) use {owner::Stored, replicas::Replicas};
 
 /// Prefix of the name of a replica's folder. A number follows it.
 pub const LOG_PREFIX: &str = "server-";

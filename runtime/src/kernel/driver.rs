@@ -30,6 +30,7 @@ mod metrics;
 mod process;
 mod replies;
 mod service;
+mod shutdown;
 mod space;
 mod start;
 mod states;
@@ -40,6 +41,16 @@ pub(crate) use limits::LimitSettings;
 pub use process::run;
 pub use start::StartError;
 pub(super) use start::{new_cluster, node_identity};
+// The decisions that the simulator shares with this driver.
+#[cfg(feature = "sim")]
+pub(crate) use {
+    announce::{ANNOUNCE_AGAIN, Announced, announce_once},
+    connections::farewell,
+    dialer::{dialled, known},
+    shutdown::{Departure, POLL_INTERVAL, Shutdown},
+    start::host_options,
+    states::hash_into,
+};
 
 use super::host::{Effect, Event, Host};
 use super::job::{Finished, Job};

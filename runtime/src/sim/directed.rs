@@ -114,17 +114,13 @@ impl Directed {
     /// Restarts a host that the test has stopped.
     pub(crate) fn restart(&self, host: HostId) -> Result<(), String> {
         self.order(move |simulation| {
-            simulation.repair_all(|fault| fault.host == host && fault.restarts());
-            Ok(())
+            simulation.repair_all(|fault| fault.host == host && fault.restarts())
         })
     }
 
     /// Ends all partitions that the test has injected.
     pub(crate) fn heal(&self) -> Result<(), String> {
-        self.order(|simulation| {
-            simulation.heal();
-            Ok(())
-        })
+        self.order(Simulation::heal)
     }
 
     /// Returns the status of every running host.
@@ -136,8 +132,8 @@ impl Directed {
     pub(crate) fn settle(&self) -> Result<(), String> {
         self.order(|simulation| {
             simulation.shared.inner().status = Some(0);
-            simulation.heal();
-            simulation.repair_all(Fault::restarts);
+            simulation.heal()?;
+            simulation.repair_all(Fault::restarts)?;
             let until = simulation.shared.inner().now + SETTLING;
             simulation.run_until(until, || false)?;
             simulation.check_agreement(true)
@@ -161,7 +157,11 @@ fn broken() -> String {
 }
 
 impl Simulation {
-    fn run_until(&mut self, until: Time, interrupted: impl Fn() -> bool) -> Result<(), String> {
+    pub(super) fn run_until(
+        &mut self,
+        until: Time,
+        interrupted: impl Fn() -> bool,
+    ) -> Result<(), String> {
         while !interrupted() {
             let Some(event) = self.shared.inner().next_event_until(until) else {
                 break;
@@ -193,21 +193,23 @@ impl Simulation {
         }
     }
 
-    fn repair_all(&mut self, is_such: impl Fn(Fault) -> bool) {
+    fn repair_all(&mut self, is_such: impl Fn(Fault) -> bool) -> Result<(), String> {
         for number in self.unrepaired(is_such) {
             self.set_end_to_now(number);
-            self.mend(number);
+            self.mend(number)?;
         }
+        Ok(())
     }
 
     /// Ends the partitions, and reschedules the events that they delayed.
-    fn heal(&mut self) {
-        self.repair_all(|fault| !fault.restarts());
+    fn heal(&mut self) -> Result<(), String> {
+        self.repair_all(|fault| !fault.restarts())?;
         let mut inner = self.shared.inner();
         let now = inner.now;
         inner.network.heal(UNTIL_REPAIRED, now);
         for (time, event) in inner.take_events_from(UNTIL_REPAIRED) {
             inner.at(now + time.since(UNTIL_REPAIRED), event);
         }
+        Ok(())
     }
 }

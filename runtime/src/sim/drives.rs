@@ -6,13 +6,11 @@ use crate::clock::Time;
 use crate::identity::ServerId;
 use crate::protocol::{Bytes, WriteSequence};
 use crate::random::Random;
-use crate::storage::disk::Simulated;
+use crate::storage::disk::{Disk, Simulated};
 use crate::storage::{Log, Owner, Recovered, Snapshot, StorageError, Store};
 use crate::wire::Part;
 use std::collections::{BTreeMap, VecDeque};
 
-/// The id of every simulated cluster.
-pub(super) const CLUSTER: u128 = 1;
 /// When a host crashes, each log still completes a random number of its pending disk operations.
 /// That number is below one of these two bounds, picked at random. With the lower bound, the first
 /// pending write is often not synced.
@@ -95,14 +93,50 @@ impl Drives {
         }
     }
 
+    /// Returns a copy of all files, without the writes that are still pending.
+    pub(super) fn copy(&self) -> Self {
+        let copy = |(server, drive): (&ServerId, &Drive)| {
+            let disk = drive.disk.copy();
+            (
+                *server,
+                Drive {
+                    disk,
+                    ..Drive::default()
+                },
+            )
+        };
+        Self {
+            drives: self.drives.iter().map(copy).collect(),
+            segment_bytes: self.segment_bytes,
+        }
+    }
+
+    /// Returns the total size of all files.
+    pub(super) fn bytes(&self) -> u64 {
+        let files = self.drives.values().flat_map(|drive| {
+            let names = drive.disk.list().unwrap_or_default();
+            names.into_iter().filter_map(|name| drive.disk.bytes(&name))
+        });
+        files.map(|file| file.len() as u64).sum()
+    }
+
+    /// Whether a replica's log has been created and not removed since.
+    pub(super) fn has_log(&self, server: ServerId) -> bool {
+        self.drives.contains_key(&server)
+    }
+
     /// Opens a replica's log, or creates it.
     ///
     /// # Errors
     /// Fails if the stored data is corrupt or the disk fails.
-    pub(super) fn open(&mut self, server: ServerId) -> Result<Recovered, StorageError> {
+    pub(super) fn open(
+        &mut self,
+        cluster: u128,
+        server: ServerId,
+    ) -> Result<Recovered, StorageError> {
         let drive = self.drives.entry(server).or_default();
         let owner = Owner {
-            cluster: CLUSTER,
+            cluster,
             replica: u128::from(server.0),
         };
         let disk = Box::new(drive.disk.clone());

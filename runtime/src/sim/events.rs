@@ -4,11 +4,12 @@
 //! connections. `sent` identifies a message in the *record*, the history that is kept for
 //! diagrams and the step debugger. It is 0 if the message is not recorded.
 
+use super::Simulation;
 use super::faults::ScheduledFault;
 use super::scheduler::Actor;
 use super::sockets::ForSocket;
 use crate::client::{LinkEvent, LinkId};
-use crate::identity::{HostId, ServerId};
+use crate::identity::{HostId, JoinState, ServerId};
 use crate::kernel::job::{Finished, Job};
 use crate::kernel::replica::{ClientId, Done, Hashed};
 use crate::protocol::{Step, Ticket};
@@ -26,7 +27,7 @@ pub(super) enum Event {
         incarnation: u64,
         what: ForKernel,
     },
-    /// Two kernels try to connect.
+    /// The kernels on two machines try to connect.
     Join { pair: (HostId, HostId) },
     /// A client tries to connect.
     Dial { ends: u64, link: LinkId },
@@ -50,7 +51,12 @@ pub(super) enum Event {
     Look,
     /// Repairs the fault with this index.
     Mend(usize),
+    /// An action that a simulated thread has asked for.
+    Order(Order),
 }
+
+/// An action of the director. An error ends the run.
+pub(super) type Order = Box<dyn FnOnce(&mut Simulation) -> Result<(), String> + Send>;
 
 impl ForKernel {
     /// Returns the message's number in the record, or 0 if the event is not a message.
@@ -64,7 +70,8 @@ impl ForKernel {
 
 /// An event for a kernel.
 pub(super) enum ForKernel {
-    /// A message from another kernel, on the connection with this id.
+    /// A message from the kernel that has the id `from` in the cluster, on the connection with this
+    /// id.
     Message {
         from: HostId,
         connection: u64,
@@ -72,6 +79,8 @@ pub(super) enum ForKernel {
         /// The message's number in the record.
         sent: u64,
     },
+    /// The last message on a connection that the kernel `from` has rejected.
+    Rejected { from: HostId, message: Vec<u8> },
     /// The kernel `from` closed `connection`.
     PeerLost { from: HostId, connection: u64 },
     /// A client has connected.
@@ -111,4 +120,8 @@ pub(super) enum ForKernel {
     },
     /// A background task has computed the hash of a replica's state.
     Hashed(Hashed),
+    /// This join state has become durable.
+    Stored(JoinState),
+    /// Continues a graceful shutdown.
+    ShutDown,
 }

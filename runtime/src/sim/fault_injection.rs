@@ -1,18 +1,18 @@
 //! Injects and repairs faults. A random or scheduled fault is injected only if the tolerances of
 //! all servers allow it, unless the run may exceed them.
 
+use super::clocks::Skew;
 use super::directed::UNTIL_REPAIRED;
 use super::events::{Event, ForKernel};
 use super::faults::{BUSY, Fault, Kind, QUIET, ScheduledFault};
 use super::kernel::Stop;
 use super::network::CutLinks;
-use super::shared::Skew;
 use super::{BEGIN, Faults, Simulation};
-use crate::identity::{HostId, Replication};
+use crate::identity::HostId;
 use crate::kernel::host::Host;
 use crate::random::Random;
-use crate::status::{ClusterStatus, HostStatus, ServerView};
-use std::collections::{BTreeMap, BTreeSet};
+use crate::status::HostStatus;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -52,15 +52,8 @@ const DISK_LOSS_ONE_IN: u64 = 12;
 /// Maximum error of a wrong clock, in nanoseconds.
 const SKEW: i64 = 3_600_000_000_000;
 
-/// Whether the server keeps a working member if the hosts in `away` fail. Under `protocol logical`,
-/// an expelled replica counts as failed until it has rejoined.
-fn keeps_a_member(view: &ServerView, away: &BTreeSet<HostId>) -> bool {
-    let mut members = view
-        .replicas
-        .iter()
-        .filter(|(_, replica)| view.is_member(replica) && replica.has_quorum);
-    view.about.protocol != Replication::Logical || members.any(|(host, _)| !away.contains(host))
-}
+/// Interval at which the end of a graceful stop checks whether the kernel has exited.
+const AWAIT_EXIT: Duration = Duration::from_millis(50);
 
 impl Simulation {
     /// Schedules the first random fault, or all given faults.
@@ -118,40 +111,8 @@ impl Simulation {
         Ok(())
     }
 
-    /// Whether the fault may be injected. Its host must have no other fault, and every server must
-    /// tolerate it unless the run may exceed the tolerances.
-    fn is_allowed(&mut self, fault: Fault) -> bool {
-        let fails = self.failing().any(|other| other.host == fault.host);
-        let is_gone = self.gone().any(|gone| gone == fault.host);
-        !fails && !is_gone && (self.options.beyond || self.is_tolerated(fault))
-    }
-
-    /// Whether this fault, together with the active ones, is within every server's tolerance.
-    fn is_tolerated(&mut self, fault: Fault) -> bool {
-        let failing: Vec<Fault> = self.failing().collect();
-        let failing = failing.iter().chain([&fault]);
-        let failing = failing.filter(|fault| fault.disables());
-        let mut away: BTreeSet<HostId> = failing.map(|fault| fault.host).collect();
-        // A host with a damaged disk counts as failed, because it stops as soon as it detects the
-        // damage.
-        let hosts = self.hosts.iter().zip((0..).map(HostId));
-        away.extend(
-            hosts
-                .filter(|(host, _)| host.damaged_by_fault.is_some())
-                .map(|(_, id)| id),
-        );
-        let statuses = self.statuses();
-        let servers = statuses.iter().flat_map(|status| &status.servers);
-        servers.into_iter().all(|server| {
-            let lost = server.hosts.iter().filter(|host| away.contains(host));
-            lost.count() <= server.tolerance as usize
-        }) && (!fault.disables()
-            || ClusterStatus::merge(&statuses)
-                .servers
-                .iter()
-                .all(|view| keeps_a_member(view, &away)))
-    }
-
+    /// Returns the status of every running kernel. The ids in it are those of the cluster, not
+    /// numbers of machines.
     pub(super) fn statuses(&mut self) -> Vec<HostStatus> {
         self.hosts
             .iter_mut()
@@ -195,27 +156,34 @@ impl Simulation {
             Kind::Flip | Kind::Zeroed | Kind::Corrupt | Kind::Misdirected | Kind::LostDisk => {
                 return self.disk_loss(fault, number);
             }
+            Kind::Replaced => return self.lose_host(me),
             Kind::Cut => return cut(CutLinks::All(me)),
             Kind::Deaf => return cut(CutLinks::To(me)),
             Kind::Mute => return cut(CutLinks::From(me)),
             Kind::Apart(other) => return cut(CutLinks::Between(me, other)),
             Kind::Lossy => return self.shared.inner().network.make_lossy(me, over, number),
             Kind::Reset => cut(CutLinks::All(me)),
-            Kind::Pause | Kind::Slow | Kind::SlowDisk | Kind::BadDisk | Kind::FullDisk => {}
+            Kind::Pause
+            | Kind::Slow
+            | Kind::SlowDisk
+            | Kind::BadDisk
+            | Kind::FullDisk
+            | Kind::Stop => {}
         }
         let shared = Arc::clone(&self.shared);
         let Some(host) = self.host(me) else { return };
         match fault.kind {
             Kind::Reset => host.reset(&shared),
+            Kind::Stop => host.terminate(&shared),
             Kind::Pause => host.paused_until = over,
             Kind::Slow => host.slow_until = over,
             Kind::SlowDisk => host.slow_disk = (over, fault.lasts / 8),
             Kind::BadDisk => {
-                host.drives.begin_to_fail(&mut shared.inner().random);
+                host.folder.drives.begin_to_fail(&mut shared.inner().random);
                 shared.inner().files_begin_to_fail(me);
             }
             Kind::FullDisk => {
-                host.drives.fill();
+                host.folder.drives.fill();
                 shared.inner().files_are_full(me);
             }
             _ => {}
@@ -258,6 +226,10 @@ impl Simulation {
                 }
                 Ok(())
             }
+            (Stop::Requested, _) => {
+                self.end_kernel(me, false);
+                Ok(())
+            }
             (Stop::Disk(_), _) if expected => {
                 self.end_kernel(me, false);
                 Ok(())
@@ -277,11 +249,13 @@ impl Simulation {
             return;
         };
         if fault.kind == Kind::LostDisk {
-            host.drives.lose();
+            host.folder.drives.lose();
             shared.inner().files_are_lost(fault.host);
             host.is_gone = true;
         } else {
-            host.drives.damage(fault.kind, &mut shared.inner().random);
+            host.folder
+                .drives
+                .damage(fault.kind, &mut shared.inner().random);
             // Reset the count of affected operations, which the crash incremented. This fault
             // counts as having an effect only once the kernel detects the damage.
             host.injected = 0;
@@ -289,7 +263,7 @@ impl Simulation {
         host.damaged_by_fault = Some(number);
     }
 
-    fn end_kernel(&mut self, me: HostId, power: bool) {
+    pub(super) fn end_kernel(&mut self, me: HostId, power: bool) {
         let shared = Arc::clone(&self.shared);
         if let Some(host) = self.host(me) {
             host.crash(power, &shared);
@@ -299,13 +273,17 @@ impl Simulation {
 
     /// Closes a crashed kernel's connections to its peers, as its operating system would.
     fn tell_peers_lost(&mut self, gone: HostId) {
+        let Some(from) = self.host(gone).map(|host| host.id) else {
+            return;
+        };
         let mut inner = self.shared.inner();
         let inner = &mut *inner;
         for (host, me) in self.hosts.iter().zip((0..).map(HostId)) {
-            if let Some(connection) = host.peers.get(&gone).copied() {
+            let open = host.peers.get(&from).filter(|open| open.machine == gone);
+            if let Some(connection) = open.map(|open| open.number) {
                 let (now, random) = (inner.now, &mut inner.random);
                 let arrival = inner.network.arrival(Some(gone), Some(me), now, random);
-                let from = gone;
+
                 inner.for_kernel(
                     arrival.at,
                     (me, 0),
@@ -316,21 +294,37 @@ impl Simulation {
     }
 
     /// Ends a fault, and restarts the kernel if the fault stopped it.
-    pub(super) fn mend(&mut self, number: usize) {
+    pub(super) fn mend(&mut self, number: usize) -> Result<(), String> {
+        let Some(fault) = self.injected.get(number).map(|it| it.strike.fault) else {
+            return Ok(());
+        };
+        if fault.kind == Kind::Replaced {
+            return self.replace(fault.host, number);
+        }
+        let host = self.host(fault.host);
+        if fault.kind == Kind::Stop && host.is_some_and(|host| host.is_shutting_down()) {
+            let mut inner = self.shared.inner();
+            let later = inner.now + AWAIT_EXIT;
+            inner.at(later, Event::Mend(number));
+            return Ok(());
+        }
+        self.end_fault(number);
+        if fault.restarts() {
+            self.restart(fault);
+        }
+        Ok(())
+    }
+
+    /// Removes a fault from the active ones.
+    pub(super) fn end_fault(&mut self, number: usize) {
         self.count_effects();
         self.failing.retain(|failing| *failing != number);
-        let Some(InjectedFault {
-            strike: injection, ..
-        }) = self.injected.get(number).copied()
-        else {
-            return;
-        };
-        let fault = injection.fault;
-        if !fault.restarts() {
-            return;
-        }
-        let program = self.options.next.unwrap_or(self.program);
-        let hosts = self.options.hosts;
+        self.mended = self.shared.inner().now;
+    }
+
+    /// Repairs the machine that a fault has stopped, and starts its kernel.
+    fn restart(&mut self, fault: Fault) {
+        let next = self.options.next;
         let stays_down = self
             .failing()
             .any(|other| other.host == fault.host && other.restarts());
@@ -338,16 +332,17 @@ impl Simulation {
         let Some(host) = self.host(fault.host) else {
             return;
         };
-        host.drives.mend(&mut shared.inner().random);
+        host.folder.drives.mend(&mut shared.inner().random);
         shared.inner().files_mend(fault.host);
         if fault.kind == Kind::Clock {
             let mut inner = shared.inner();
             let nanos = inner.random.below(2 * SKEW.unsigned_abs());
-            let skew = i64::try_from(nanos).unwrap_or(SKEW) - SKEW;
-            inner.clocks.insert(fault.host, Skew(skew));
+            let ahead = i64::try_from(nanos).unwrap_or(SKEW) - SKEW;
+            inner.clocks.set(fault.host, Skew::at(BEGIN, ahead, 0));
         }
-        if host.core.is_none() && !host.is_gone && !stays_down {
-            host.start(program, hosts, &shared);
+        if !host.is_gone && !stays_down {
+            host.program = next.unwrap_or(host.program);
+            host.start(None, &shared);
         }
     }
 }

@@ -70,10 +70,17 @@ pub enum Kind {
     Misdirected,
     /// The kernel crashes and its disk is destroyed, so the host is permanently lost.
     LostDisk,
+    /// The host is permanently lost with its disk. When the fault's duration has passed, an operator
+    /// invites a replacement, which joins with an empty data folder under the same name and
+    /// address. The fault ends once the new host has joined.
+    Replaced,
+    /// The kernel shuts down gracefully, as on SIGTERM. It is restarted when the fault's duration
+    /// has passed, or when it has exited if that is later.
+    Stop,
 }
 
 /// Every kind with its text in `.faults` files. The host in `Apart` is a placeholder.
-const KINDS: [(Kind, &str); 19] = [
+const KINDS: [(Kind, &str); 21] = [
     (Kind::Crash, "ends and is started again after"),
     (Kind::Power, "loses its power, and has it again after"),
     (
@@ -111,11 +118,17 @@ const KINDS: [(Kind, &str); 19] = [
         "ends and is started again with a misplaced block on its disk after",
     ),
     (Kind::LostDisk, "loses its disk, and is given up after"),
+    (
+        Kind::Replaced,
+        "is lost, and is replaced by a new host after",
+    ),
+    (Kind::Stop, "shuts down gracefully, and is restarted after"),
 ];
 
-/// Number of transient kinds, which come first in `KINDS`. The others may cause the permanent loss
-/// of a host.
+/// Number of transient kinds that random faults have. They come first in `KINDS`.
 const TRANSIENT_KINDS: usize = 14;
+/// Number of kinds that may cause the permanent loss of a host. They come next.
+const PERMANENT_KINDS: usize = 5;
 
 impl Fault {
     /// Generates a random transient fault.
@@ -143,7 +156,8 @@ impl Fault {
     /// Returns a fault with the same host and duration, but of a random kind that may cause the
     /// permanent loss of the host.
     pub(super) fn with_permanent_kind(self, random: &mut Random) -> Fault {
-        let kinds = KINDS.get(TRANSIENT_KINDS..).unwrap_or(&[]);
+        let kinds = KINDS.get(TRANSIENT_KINDS..TRANSIENT_KINDS + PERMANENT_KINDS);
+        let kinds = kinds.unwrap_or(&[]);
         let place = random.below((kinds.len() as u64).max(1));
         let drawn = usize::try_from(place)
             .ok()
@@ -168,7 +182,7 @@ impl Fault {
     pub(super) fn restarts(self) -> bool {
         matches!(
             self.kind,
-            Kind::Crash | Kind::Power | Kind::Clock | Kind::BadDisk | Kind::FullDisk
+            Kind::Crash | Kind::Power | Kind::Clock | Kind::BadDisk | Kind::FullDisk | Kind::Stop
         ) || self.kind.damages()
     }
 }
@@ -210,6 +224,8 @@ impl Kind {
             Kind::Corrupt => "corrupt block",
             Kind::Misdirected => "misdirected block",
             Kind::LostDisk => "lost disk",
+            Kind::Replaced => "replaced host",
+            Kind::Stop => "graceful stop",
         }
     }
 
@@ -330,6 +346,9 @@ mod tests {
             if random.one_in(3) {
                 fault = fault.with_permanent_kind(&mut random);
                 assert!(disk_losses(fault));
+            }
+            if let Some(kind) = [Kind::Replaced, Kind::Stop].get(since as usize) {
+                fault.kind = *kind;
             }
             kinds.insert(fault.kind.name());
             let injection = ScheduledFault {

@@ -30,7 +30,8 @@ pub(super) fn address(host: HostId) -> SocketAddr {
     (Ipv4Addr::new(10, 0, high, low), PORT).into()
 }
 
-fn host_at(address: SocketAddr) -> Option<HostId> {
+/// Returns the machine that has this address.
+pub(super) fn machine_at(address: SocketAddr) -> Option<HostId> {
     match address {
         SocketAddr::V4(v4) => {
             let [_, _, high, low] = v4.ip().octets();
@@ -147,7 +148,7 @@ impl Links for Simulated {
         };
         ends.next += 1;
         let link = LinkId(ends.next);
-        if let Some(host) = host_at(address) {
+        if let Some(host) = machine_at(address) {
             ends.links.insert(
                 link,
                 Link {

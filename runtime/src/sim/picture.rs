@@ -381,7 +381,7 @@ fn sort_of(sort: Sort) -> &'static str {
 
 fn class_of(kind: Kind) -> &'static str {
     match kind {
-        Kind::Crash | Kind::Power | Kind::Clock => "band-end",
+        Kind::Crash | Kind::Power | Kind::Clock | Kind::Stop | Kind::Replaced => "band-end",
         Kind::Cut | Kind::Deaf | Kind::Mute | Kind::Apart(_) | Kind::Reset | Kind::Lossy => {
             "band-cut"
         }

@@ -6,6 +6,7 @@
 //! through `SimulatedWorld`, which replaces the operating system's clock, threads, files and
 //! network.
 
+use super::clocks::{Clocks, Skew};
 use super::events::{Event, ForKernel};
 use super::files::Overlays;
 use super::links::ClientLinks;
@@ -14,6 +15,7 @@ use super::record::Record;
 use super::scheduler::{Actor, Scheduler};
 use super::sockets::Sockets;
 use super::world::SimulatedWorld;
+use super::{BEGIN, Simulation};
 use crate::clock::Time;
 use crate::identity::HostId;
 use crate::kernel::host::Configure;
@@ -21,11 +23,12 @@ use crate::random::Random;
 use std::collections::BTreeMap;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::mpsc::channel;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// The location of a thread: a host and its incarnation, or `None` for the separate machine that
-/// runs `main`.
+/// The location of a thread: a machine and the number of its clock's setting, or `None` for the
+/// separate machine that runs `main`.
 pub(super) type Place = Option<(HostId, u64)>;
 
 /// The director's view of one thread.
@@ -35,23 +38,15 @@ pub(super) struct Thread {
     wait: u64,
 }
 
-/// The offset of a host's clock from true time, in nanoseconds. Positive means ahead.
-#[derive(Clone, Copy, Default)]
-pub(super) struct Skew(pub i64);
-
-impl Skew {
-    /// Converts true time to the host's time.
-    pub(super) fn local(self, time: Time) -> Time {
-        Time::from_nanos(time.nanos().saturating_add(self.0))
-    }
-
-    /// Converts the host's time to true time.
-    pub(super) fn true_time(self, shown: Time) -> Time {
-        if shown == Time::NEVER {
-            return shown;
-        }
-        Time::from_nanos(shown.nanos().saturating_sub(self.0))
-    }
+/// A line in the log of a simulated kernel.
+#[derive(Clone, Debug)]
+pub struct LogLine {
+    /// The time, measured from the beginning of the run.
+    pub at: Duration,
+    /// The machine on which the kernel runs.
+    pub machine: HostId,
+    /// The message.
+    pub text: String,
 }
 
 /// The mutable part of the shared state.
@@ -70,12 +65,15 @@ pub(super) struct Inner {
     pub record: Record,
     /// The protocol settings of this run.
     pub configure: Configure,
-    /// The clock offset of each host.
-    pub clocks: BTreeMap<HostId, Skew>,
+    pub clocks: Clocks,
     /// The location of the method that the director is running inline, if any.
     pub inline: Place,
     /// Total time that the inline method has slept.
     pub slept: Duration,
+    /// The value of `--replace-after` on all hosts.
+    pub replace_after: Duration,
+    /// The lines that the kernels have logged, or `None` if they are not kept.
+    pub log: Option<Vec<LogLine>>,
     /// The exit status of `main`.
     pub status: Option<i32>,
     /// The class of the uncaught exception that terminated `main`.
@@ -135,10 +133,21 @@ impl Inner {
         later.into_iter().map(|((time, _), event)| (time, event))
     }
 
-    /// Returns the clock offset at a location.
+    /// Returns the clock error at a location.
     pub(super) fn skew(&self, place: Place) -> Skew {
-        let clock = place.and_then(|(host, _)| self.clocks.get(&host));
-        clock.copied().unwrap_or_default()
+        place.map_or_else(Skew::default, |(_, setting)| self.clocks.setting(setting))
+    }
+
+    /// Returns the location of a thread that starts on a machine now.
+    pub(super) fn place(&self, machine: HostId) -> Place {
+        Some((machine, self.clocks.current(machine)))
+    }
+
+    pub(super) fn log(&mut self, machine: HostId, text: String) {
+        if let Some(log) = &mut self.log {
+            let at = self.now.since(BEGIN);
+            log.push(LogLine { at, machine, text });
+        }
     }
 
     /// Returns a new unique id.
@@ -191,9 +200,11 @@ impl Shared {
                 threads: BTreeMap::new(),
                 ends: BTreeMap::new(),
                 next: 0,
-                clocks: BTreeMap::new(),
+                clocks: Clocks::default(),
                 inline: None,
                 slept: Duration::ZERO,
+                replace_after: Duration::MAX,
+                log: None,
                 status: None,
                 uncaught: None,
             }),
@@ -220,6 +231,28 @@ impl Shared {
             }
         }
         self.scheduler.pause();
+    }
+
+    /// Lets the director run `order` as the next event, and waits for the result. Only simulated
+    /// threads may call this. An error ends the run.
+    pub(super) fn order<T: Send + 'static>(
+        &self,
+        order: impl FnOnce(&mut Simulation) -> Result<T, String> + Send + 'static,
+    ) -> T {
+        let (actor, (tell, done)) = (Scheduler::me(), channel());
+        let order = Box::new(move |simulation: &mut Simulation| {
+            // The thread may have been killed with its host.
+            let _ = tell.send(order(simulation)?);
+            simulation.shared.inner().wake(actor);
+            Ok(())
+        });
+        self.inner().at(Time::ZERO, Event::Order(order));
+        loop {
+            self.wait(None);
+            if let Ok(result) = done.try_recv() {
+                return result;
+            }
+        }
     }
 
     /// Starts a thread at this location, and schedules it to run now.

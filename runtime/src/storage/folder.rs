@@ -104,18 +104,7 @@ impl Folder {
             room,
             _lock: lock,
         };
-        let join_state = match found {
-            None => JoinState::New,
-            // Treat a copy made during bootstrap as new, because the host may have voted since the
-            // copy was made.
-            Some(stored)
-                if matches!(stored.join_state, JoinState::Bootstrap(_))
-                    && stored.fingerprint != Some(fingerprint) =>
-            {
-                JoinState::New
-            }
-            Some(stored) => stored.join_state,
-        };
+        let join_state = found.map_or(JoinState::New, |stored| stored.join_state_in(fingerprint));
         // The first release did not store its classes, so the conversion stores those of the
         // program that is running. They are wrong if that program was edited after it wrote the
         // data. The operator can correct them on a later start, by naming the right program.
@@ -329,16 +318,11 @@ impl Folder {
             move |error: io::Error| StorageError::io(action, at, &error)
         };
         let has_log = has_log(&path, &self.descriptors)?;
-        let kept = self.replicas().kept(name, has_log);
-        if kept == Kept::Lost {
-            // Record the loss before creating a new folder, which could be mistaken for the lost
-            // one.
-            self.replicas().lost(name)?;
-            if path.is_dir() {
-                // Any folder found here is the remainder of an interrupted removal, or holds data
-                // copied by a replica that had no vote yet.
-                self.remove_all(&path).map_err(failed("remove"))?;
-            }
+        let kept = self.replicas().before_open(name, has_log)?;
+        if kept == Kept::Lost && path.is_dir() {
+            // Any folder found here is the remainder of an interrupted removal, or holds data
+            // copied by a replica that had no vote yet.
+            self.remove_all(&path).map_err(failed("remove"))?;
         }
         if !path.is_dir() {
             let created = self.room.run(|| private::create_folder(&path));
@@ -347,9 +331,7 @@ impl Folder {
         }
         let owner = Owner { cluster, replica };
         let (log, recovered) = Log::open(self.disk(path), owner)?;
-        if kept == Kept::All {
-            self.votes(name, true)?;
-        }
+        self.replicas().after_open(name, kept)?;
         Ok((log, recovered, kept))
     }
 

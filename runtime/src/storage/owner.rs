@@ -47,12 +47,24 @@ pub struct NodeIdentity {
 
 /// The fields of the file other than the node identity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Stored {
+pub(crate) struct Stored {
     pub join_state: JoinState,
     /// Fingerprint of the folder when the file was written. `None` in the first format.
     pub fingerprint: Option<u64>,
     /// The folder's original fingerprint, which copies keep. `None` in an invitation.
     pub began: Option<u64>,
+}
+
+impl Stored {
+    /// Returns the join state of a host that finds these fields in a folder with this fingerprint.
+    /// A copy made during bootstrap counts as new, because the host may have voted since the copy
+    /// was made.
+    pub(crate) fn join_state_in(self, fingerprint: u64) -> JoinState {
+        match self.join_state {
+            JoinState::Bootstrap(_) if self.fingerprint != Some(fingerprint) => JoinState::New,
+            JoinState::New | JoinState::Bootstrap(_) | JoinState::Member(_) => self.join_state,
+        }
+    }
 }
 
 impl NodeIdentity {

@@ -40,12 +40,20 @@ enum Line {
     Lost,
 }
 
-/// The open `replicas` file and its parsed contents.
+/// The open `replicas` file.
 #[derive(Debug)]
-pub(super) struct Replicas {
+struct Appender {
     path: PathBuf,
     file: File,
     room: Arc<Room>,
+}
+
+/// The contents of the `replicas` file.
+#[derive(Debug)]
+pub(crate) struct Replicas {
+    /// `None` in a simulated folder.
+    file: Option<Appender>,
+
     lines: BTreeMap<String, Line>,
     /// Fingerprint of the data folder.
     fingerprint: u64,
@@ -95,17 +103,45 @@ impl Replicas {
             .open(&path)
             .map_err(|error| failed("open", &error))?;
         Ok(Self {
-            path,
-            file,
-            room,
+            file: Some(Appender { path, file, room }),
             lines,
             fingerprint,
         })
     }
 
+    /// Creates the table of a simulated folder that is new, or a copy of `original`.
+    #[cfg(feature = "sim")]
+    pub(crate) fn simulated(fingerprint: u64, original: Option<&Self>) -> Self {
+        Self {
+            file: None,
+            lines: original.map_or_else(BTreeMap::new, |original| original.lines.clone()),
+            fingerprint,
+        }
+    }
+
+    /// Returns how much of a replica's data is left, before its log is opened. If that is
+    /// [`Kept::Lost`], the caller must delete whatever the replica's folder contains.
+    pub(crate) fn before_open(&mut self, name: &str, has_log: bool) -> Result<Kept, StorageError> {
+        let kept = self.kept(name, has_log);
+        if kept == Kept::Lost {
+            // Record the loss before creating a new folder, which could be mistaken for the lost
+            // one.
+            self.lost(name)?;
+        }
+        Ok(kept)
+    }
+
+    /// Records that a replica votes, if its log, which is now durable, is complete.
+    pub(crate) fn after_open(&mut self, name: &str, kept: Kept) -> Result<(), StorageError> {
+        match kept {
+            Kept::All => self.votes(name, true),
+            Kept::Copy | Kept::Lost => Ok(()),
+        }
+    }
+
     /// Returns how much of a replica's data is left. `has_folder` is whether its folder exists and
     /// contains a log.
-    pub(super) fn kept(&self, name: &str, has_folder: bool) -> Kept {
+    fn kept(&self, name: &str, has_folder: bool) -> Kept {
         match self.lines.get(name) {
             None => Kept::All,
             Some(Line::Votes(_)) if !has_folder => Kept::Lost,
@@ -117,7 +153,7 @@ impl Replicas {
 
     /// Records that a replica votes from now on or, if `again` is false, that it must not vote
     /// because its data is older than its acknowledgements.
-    pub(super) fn votes(&mut self, name: &str, again: bool) -> Result<(), StorageError> {
+    pub(crate) fn votes(&mut self, name: &str, again: bool) -> Result<(), StorageError> {
         let fingerprint = if again {
             self.fingerprint
         } else {
@@ -146,7 +182,7 @@ impl Replicas {
     }
 
     /// Records that a replica has been removed and can be forgotten.
-    pub(super) fn gone(&mut self, name: &str) -> Result<(), StorageError> {
+    pub(crate) fn gone(&mut self, name: &str) -> Result<(), StorageError> {
         if self.lines.remove(name).is_none() {
             return Ok(());
         }
@@ -163,10 +199,12 @@ impl Replicas {
     }
 
     fn write(&mut self, text: &str) -> Result<(), StorageError> {
-        self.room
-            .write_all(&self.file, text.as_bytes())
-            .and_then(|()| self.file.sync_data())
-            .map_err(|error| StorageError::io("write", self.path.display().to_string(), &error))
+        let Some(Appender { path, file, room }) = &self.file else {
+            return Ok(());
+        };
+        room.write_all(file, text.as_bytes())
+            .and_then(|()| file.sync_data())
+            .map_err(|error| StorageError::io("write", path.display().to_string(), &error))
     }
 }
 

@@ -14,7 +14,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 /// Retry interval for the announcement.
-const ANNOUNCE_AGAIN: Duration = Duration::from_secs(1);
+pub(crate) const ANNOUNCE_AGAIN: Duration = Duration::from_secs(1);
 
 /// Returns the keys to accept before the directory has been read.
 pub(super) fn listed(options: &KernelOptions) -> Listed {
@@ -34,46 +34,66 @@ fn both_names(at: &str) -> impl Iterator<Item = String> {
     std::iter::once(at.to_owned()).chain(found)
 }
 
+/// The result of one attempt to announce a host.
+pub(crate) enum Announced {
+    Accepted,
+    /// The host does not belong to the cluster, and must stop with this message.
+    Rejected(String),
+    /// The attempt must be repeated after [`ANNOUNCE_AGAIN`].
+    Failed(CallError),
+}
+
+/// Sends a host's address to the directory. `began` identifies the host's data folder.
+pub(crate) fn announce_once(
+    peers: &BTreeMap<HostId, Peer>,
+    options: &KernelOptions,
+    began: u64,
+) -> Announced {
+    let Some(own) = peers.get(&options.me) else {
+        return Announced::Accepted;
+    };
+    let found = peers.iter().filter(|(host, _)| **host != options.me);
+    let found = found.filter_map(|(_, peer)| address(&peer.at).ok());
+    // Try this host last, because it may not have a replica of the directory yet. A joining host
+    // certainly has none, so it skips itself.
+    let here = address(&own.at).ok().filter(|_| options.joins.is_none());
+    let addresses: Vec<SocketAddr> = found.chain(here).collect();
+    let (own_key, invitation) = (options.key.clone(), options.invitation.clone());
+    let key = own_key.as_ref().map(Secret::public);
+    let access = Access::new(own_key, listed(options), invitation);
+    let connector = Connector::with_access(addresses, Arc::new(access));
+    match connector.with(|client| client.join(options.me, began.max(1), &own.at, key)) {
+        Ok(()) => Announced::Accepted,
+        Err(CallError::Invalid(why)) => Announced::Rejected(why),
+        // All hosts have been rejecting the invitation for some time, so retrying is pointless.
+        Err(CallError::ServerFailed(why)) if why.contains(NOT_INVITED) => Announced::Rejected(why),
+        Err(why) => Announced::Failed(why),
+    }
+}
+
 /// Announces this host's address, retrying until the directory accepts it or rejects it for good.
 pub(super) fn announce(
     driver: &Weak<Driver>,
     peers: &BTreeMap<HostId, Peer>,
     options: &KernelOptions,
 ) {
-    let joins = options.joins.is_some();
     let began = driver
         .upgrade()
-        .and_then(|driver| Some(driver.folder.as_ref()?.began().max(1)));
-    let Some((own, began)) = peers.get(&options.me).zip(began) else {
-        return;
-    };
+        .and_then(|driver| Some(driver.folder.as_ref()?.began()));
+    let Some(began) = began else { return };
     loop {
-        let found = peers.iter().filter(|(host, _)| **host != options.me);
-        let found = found.filter_map(|(_, peer)| address(&peer.at).ok());
-        // Try this host last, because it may not have a replica of the directory yet. A joining
-        // host certainly has none, so it skips itself.
-        let here = address(&own.at).ok().filter(|_| !joins);
-        let addresses: Vec<SocketAddr> = found.chain(here).collect();
-        let (own_key, invitation) = (options.key.clone(), options.invitation.clone());
-        let key = own_key.as_ref().map(Secret::public);
-        let access = Access::new(own_key, listed(options), invitation);
-        let connector = Connector::with_access(addresses, Arc::new(access));
-        let joined = connector.with(|client| client.join(options.me, began, &own.at, key));
+        let announced = announce_once(peers, options, began);
         let Some(driver) = driver.upgrade() else {
             return;
         };
-        match joined {
-            Ok(()) if joins => {
+        match announced {
+            Announced::Accepted if options.joins.is_some() => {
                 let line = "has joined the cluster. From now on, start this host with `kernel run`";
                 return driver.note(line);
             }
-            Ok(()) => return,
-            Err(CallError::Invalid(why)) => return driver.fail(&why),
-            // All hosts have been rejecting the invitation for some time, so retrying is pointless.
-            Err(CallError::ServerFailed(why)) if why.contains(NOT_INVITED) => {
-                return driver.fail(&why);
-            }
-            Err(why) => driver.note(format_args!(
+            Announced::Accepted => return,
+            Announced::Rejected(why) => return driver.fail(&why),
+            Announced::Failed(why) => driver.note(format_args!(
                 "cannot announce this host to the cluster, will retry: {why}"
             )),
         }

@@ -78,6 +78,14 @@ fn told(host: &Host, why: ToPeer<'_>) -> Vec<u8> {
     bytes.into_bytes()
 }
 
+/// Returns the message that `host` sends to an unknown host before it closes the connection.
+pub(crate) fn farewell(host: &Host, stranger: Stranger) -> Option<Vec<u8>> {
+    match stranger {
+        Stranger::Gone => Some(told(host, ToPeer::Removed)),
+        Stranger::New | Stranger::Other => None,
+    }
+}
+
 impl Handler for Connections {
     fn connected(&self, connection: &Connection) {
         match self.other(connection) {
@@ -86,8 +94,8 @@ impl Handler for Connections {
                 let name = &connection.peer().identity.host;
                 if !core.host.knows(host, name, connection.peer().key) {
                     let stranger = core.host.stranger(host);
-                    if stranger == Stranger::Gone {
-                        super::effects::send_peer(connection, &told(&core.host, ToPeer::Removed));
+                    if let Some(message) = farewell(&core.host, stranger) {
+                        super::effects::send_peer(connection, &message);
                     }
                     connection.close();
                     if stranger != Stranger::New && core.turned_away.insert(host) {

@@ -51,13 +51,12 @@ impl Dialer {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Replaces the set of hosts to connect to. In each pair of hosts, the one with the lower id
-    /// dials.
+    /// Replaces the set of hosts to connect to.
     pub(super) fn follow(&self, driver: &Arc<Driver>, peers: &BTreeMap<HostId, Peer>) {
         let mut state = self.state();
         let stays = |host: &HostId, at: &str| peers.get(host).is_some_and(|peer| peer.at == at);
         state.dialing.retain(|host, (at, _)| stays(host, at));
-        for (host, peer) in peers.iter().filter(|(host, _)| **host > self.me) {
+        for (host, peer) in dialled(self.me, peers) {
             state.dialing.entry(*host).or_insert_with(|| {
                 let handler = Arc::new(Connections(Arc::clone(driver)));
                 let identity = self.identity.clone();
@@ -76,6 +75,14 @@ impl Dialer {
             state.looks_up = started.is_ok();
         }
     }
+}
+
+/// Returns the hosts that `me` dials. In each pair of hosts, the one with the lower id dials.
+pub(crate) fn dialled(
+    me: HostId,
+    peers: &BTreeMap<HostId, Peer>,
+) -> impl Iterator<Item = (&HostId, &Peer)> {
+    peers.iter().filter(move |(host, _)| **host > me)
 }
 
 /// Periodically resolves the DNS names of the hosts.
@@ -134,7 +141,7 @@ impl Driver {
 }
 
 /// Converts the hosts to the form in which the data folder lists them.
-pub(super) fn known(peers: &BTreeMap<HostId, Peer>) -> Vec<Known> {
+pub(crate) fn known(peers: &BTreeMap<HostId, Peer>) -> Vec<Known> {
     let known = |(id, peer): (&HostId, &Peer)| Known {
         number: id.0,
         name: peer.name.clone(),

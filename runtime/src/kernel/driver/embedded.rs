@@ -4,10 +4,11 @@
 //! releases the kernel's port, threads and data folder when it stops.
 
 use super::ending::Ending;
+use super::shutdown::{Departure, PATIENCE, POLL_INTERVAL, Shutdown};
 use super::start::{Running, launch};
 use super::{Driver, LimitSettings, logger};
 use crate::identity::Known;
-use crate::kernel::host::Event;
+
 use crate::kernel::log::Level;
 use crate::kernel::options::KernelOptions;
 use crate::object::Program;
@@ -16,17 +17,9 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::Thread;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 use tokio::runtime::Runtime;
 use tokio::sync::watch;
-
-/// Timeout for each shutdown phase after the first. For example, running methods get this long to
-/// finish before the host stops, and as long again before the shutdown is reported as incomplete.
-pub(super) const PATIENCE: Duration = Duration::from_secs(5);
-pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(2);
-
-/// Timeout for the first shutdown phase, in which methods that call other servers finish.
-const DRAIN_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The result of a stopped kernel, or `None` while it runs.
 type Outcome = Option<Result<(), String>>;
@@ -71,7 +64,8 @@ impl Embedded {
         while !is_to_stop.load(Ordering::Acquire) && !ending.is_over() {
             std::thread::park();
         }
-        hand_over(&running.driver);
+        running.driver.say(Level::Info, "stopping");
+        shut_down(&running.driver, Departure::HandOver);
         finish_folder_writes(&running.driver);
         let outcome = ending.end();
         clean_up(runtime, running, |cleared| {
@@ -112,24 +106,18 @@ impl Drop for Embedded {
     }
 }
 
-/// Blocks until the methods that call other servers have finished on all stopping hosts, or until
-/// [`DRAIN_TIMEOUT`].
-pub(super) fn drain(driver: &Arc<Driver>) {
-    let deadline = Instant::now() + DRAIN_TIMEOUT;
+/// Blocks until the host may stop, or has failed.
+pub(super) fn shut_down(driver: &Arc<Driver>, departure: Departure) {
+    let mut shutdown = Shutdown::new(departure);
     loop {
-        let mut is_drained = true;
-        let ready = driver.handle(|host, now, effects| is_drained = host.drain(now, effects));
+        let mut may_stop = true;
+        let ready =
+            driver.handle(|host, now, effects| may_stop = shutdown.advance(host, now, effects));
         ready
             .into_iter()
             .for_each(|job| driver.schedule_by_priority(job));
-        if is_drained {
+        if may_stop {
             return;
-        }
-        if Instant::now() > deadline {
-            return driver.note(
-                "stopping although a method that calls other servers is still running; only the \
-                 same version of the program can finish it",
-            );
         }
         std::thread::sleep(POLL_INTERVAL);
     }
@@ -144,25 +132,6 @@ pub(super) fn finish_folder_writes(driver: &Driver) {
         && !driver.ending.is_over()
         && Instant::now() < deadline
     {
-        std::thread::sleep(POLL_INTERVAL);
-    }
-}
-
-/// Lets methods that call other servers finish (see `drain`). Then blocks until this host no longer
-/// leads any server, or until the timeout.
-fn hand_over(driver: &Arc<Driver>) {
-    driver.say(Level::Info, "stopping");
-    drain(driver);
-    let deadline = Instant::now() + PATIENCE;
-    while !driver.ending.is_over() && Instant::now() < deadline {
-        // Repeat the event, because more replicas may have started since the last one.
-        let ready = driver.handle(|host, now, effects| host.handle(Event::HandOver, now, effects));
-        ready
-            .into_iter()
-            .for_each(|job| driver.schedule_by_priority(job));
-        if !driver.core().host.leads_any() {
-            return;
-        }
         std::thread::sleep(POLL_INTERVAL);
     }
 }

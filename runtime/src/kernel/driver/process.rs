@@ -1,9 +1,10 @@
 //! A kernel that runs as a standalone process, and exits on a signal.
 
-use super::embedded::{PATIENCE, POLL_INTERVAL, drain, finish_folder_writes};
+use super::embedded::{finish_folder_writes, shut_down};
 use super::ending::Ending;
+use super::shutdown::Departure;
 use super::start::{StartError, launch};
-use super::{Driver, LimitSettings, logger};
+use super::{LimitSettings, logger};
 use crate::kernel::options::KernelOptions;
 use crate::object::Program;
 use crate::output;
@@ -12,7 +13,7 @@ use crate::thread;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::io::{self, Read};
 use std::sync::Arc;
-use std::time::Instant;
+
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::Notify;
 
@@ -33,8 +34,7 @@ pub fn run(program: &'static Program, options: &KernelOptions) -> Result<(), Sta
     output::print_for_host(format_args!("listening {}\n", running.listening.address()));
     runtime.block_on(shutdown_requested(options.with_parent));
     if !options.is_temporary {
-        drain(&running.driver);
-        rest(&running.driver);
+        shut_down(&running.driver, Departure::Rest);
     }
     finish_folder_writes(&running.driver);
     drop(running);
@@ -42,28 +42,6 @@ pub fn run(program: &'static Program, options: &KernelOptions) -> Result<(), Sta
     runtime.shutdown_background();
     logger::flush();
     Ok(())
-}
-
-/// Blocks until the `protocol logical` replicas have shut down cleanly, or until the timeout.
-fn rest(driver: &Arc<Driver>) {
-    let deadline = Instant::now() + PATIENCE;
-    loop {
-        let mut rests = true;
-        let ready = driver.handle(|host, now, effects| rests = host.rest(now, effects));
-        ready
-            .into_iter()
-            .for_each(|job| driver.schedule_by_priority(job));
-        if rests {
-            return;
-        }
-        if Instant::now() > deadline {
-            return driver.note(
-                "this process ends before its servers of protocol logical have saved their \
-                 snapshots: only this version of the program can recover from their logs",
-            );
-        }
-        std::thread::sleep(POLL_INTERVAL);
-    }
 }
 
 /// Raises the limit on open files to the hard limit, because every log and connection needs a file

@@ -43,6 +43,8 @@ use tokio::runtime::{Builder, Runtime};
 /// Default time after which an unnamed server is deleted once the client program that created it
 /// has disconnected.
 const ORPHAN_AFTER: Duration = Duration::from_secs(60);
+/// Default capacity of the receive buffer, in packets.
+const RECEIVE_PACKETS: usize = 1024;
 /// Retry interval for resolving this host's own DNS name.
 const LOOK_UP_AGAIN: Duration = Duration::from_secs(5);
 /// Number of Tokio workers. It is small because they all contend for the lock `Driver::core`, and
@@ -217,9 +219,6 @@ fn start(
     {
         *own = Peer::new(&own.name, listening.address()).with_key(own.key);
     }
-    if let Some(own) = peers.get_mut(&options.me) {
-        own.is_announced = options.announces;
-    }
     let data = (folder, join_state, bootstrapped);
     let carriers = Carriers::new(listening.address()).map_err(StartError::Setting)?;
     let network = (&peers, access, carriers);
@@ -250,6 +249,40 @@ fn start(
     Ok(Running { driver, listening })
 }
 
+/// Returns the options of the `Host` state machine, with defaults for those that depend on the
+/// environment or on the data folder. `new_cluster` and `random` must differ at each start.
+pub(crate) fn host_options(
+    program: &'static Program,
+    options: &KernelOptions,
+    join_state: JoinState,
+    (new_cluster, random): (u128, u64),
+) -> HostOptions {
+    let mut peers = options.peers.clone();
+    if let Some(own) = peers.get_mut(&options.me) {
+        own.is_announced = options.announces;
+    }
+    HostOptions {
+        me: options.me,
+        peers,
+        initial_hosts: u16::try_from(options.initial_hosts.len()).unwrap_or(u16::MAX),
+        replace_after: options.replace_after,
+        classes: program.classes,
+        fingerprint: program.fingerprint,
+        first_classes: Vec::new(),
+        assumes_unchanged: false,
+        programs: Vec::new(),
+        volatile: options.data.is_none(),
+        join_state,
+        new_cluster,
+        incarnation: random | 1,
+        orphan_after: ORPHAN_AFTER,
+        key: options.key.clone(),
+        logs_calls: options.watching.logs_calls,
+        receive_packets: RECEIVE_PACKETS,
+        configure: Arc::new(|_| {}),
+    }
+}
+
 /// Creates the `Host` state machine, which the driver wraps.
 fn host(
     program: &'static Program,
@@ -258,27 +291,19 @@ fn host(
     (folder, join_state): (Option<&Folder>, JoinState),
     now: Time,
 ) -> Result<Host, StartError> {
+    let options = KernelOptions {
+        peers: peers.clone(),
+        ..options.clone()
+    };
+    let random = (new_cluster(), random_bits());
     let mut host = Host::new(
         HostOptions {
-            me: options.me,
-            peers: peers.clone(),
-            initial_hosts: u16::try_from(options.initial_hosts.len()).unwrap_or(u16::MAX),
-            replace_after: options.replace_after,
-            classes: program.classes,
-            fingerprint: program.fingerprint,
             first_classes: first_classes(folder)?,
             assumes_unchanged: is_set("CMSL_ASSUME_UNCHANGED"),
             programs: programs(folder)?,
-
-            volatile: options.data.is_none(),
-            join_state,
-            new_cluster: new_cluster(),
-            incarnation: random_bits() | 1,
             orphan_after: orphan_after(),
-            key: options.key.clone(),
-            logs_calls: options.watching.logs_calls,
             receive_packets: crate::transport::udp::receive_packets(),
-            configure: Arc::new(|_| {}),
+            ..host_options(program, &options, join_state, random)
         },
         now,
     );

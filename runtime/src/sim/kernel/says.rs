@@ -5,7 +5,7 @@ use super::super::events::{Event, ForKernel};
 use super::super::network::{Arrival, Copies, end};
 use super::super::record;
 use super::super::shared::{Inner, Shared};
-use super::{SimulatedHost, dial_again};
+use super::{Connection, SimulatedHost, dial_again};
 use crate::client::{LinkEvent, LinkId};
 use crate::identity::HostId;
 use crate::kernel::replica::ClientId;
@@ -19,7 +19,7 @@ impl SimulatedHost {
         let mut inner = shared.inner();
         let inner = &mut *inner;
         let (now, incarnation) = (inner.now, self.incarnation);
-        self.injected += inner.sockets_reset(self.me);
+        self.injected += inner.sockets_reset(self.machine);
         for (client, (ends, link)) in self.clients.clone() {
             self.injected += 1;
             let what = LinkEvent::Down;
@@ -34,23 +34,41 @@ impl SimulatedHost {
                     sent: 0,
                 },
             );
-            inner.for_kernel(now, (self.me, incarnation), ForKernel::ClientLeft(client));
+            inner.for_kernel(
+                now,
+                (self.machine, incarnation),
+                ForKernel::ClientLeft(client),
+            );
         }
-        for (from, connection) in self.peers.clone() {
+        for host in self.peers.keys().copied().collect::<Vec<_>>() {
             self.injected += 1;
-            let lost = |from| ForKernel::PeerLost { from, connection };
-            inner.for_kernel(now, (self.me, 0), lost(from));
-            inner.for_kernel(now, (from, 0), lost(self.me));
-            let pair = (self.me.min(from), self.me.max(from));
-            inner.at(dial_again(now), Event::Join { pair });
+            self.disconnect(host, inner);
         }
     }
 
-    pub(super) fn send(&self, to: HostId, message: Vec<u8>, inner: &mut Inner) {
-        let Some(connection) = self.peers.get(&to).copied() else {
+    /// Closes the connection to another kernel. Both ends notice at once, and try to reconnect.
+    pub(super) fn disconnect(&self, host: HostId, inner: &mut Inner) {
+        let Some(Connection { machine, number }) = self.peers.get(&host).copied() else {
             return;
         };
-        let (from, now, random) = (self.me, inner.now, &mut inner.random);
+        let (now, connection) = (inner.now, number);
+        let lost = |from| ForKernel::PeerLost { from, connection };
+        inner.for_kernel(now, (self.machine, 0), lost(host));
+        inner.for_kernel(now, (machine, 0), lost(self.id));
+        let pair = (self.machine.min(machine), self.machine.max(machine));
+        inner.at(dial_again(now), Event::Join { pair });
+    }
+
+    /// Sends a message to the kernel that has the id `to` in the cluster, if it is connected.
+    pub(super) fn send(&self, to: HostId, message: Vec<u8>, inner: &mut Inner) {
+        let Some(Connection {
+            machine: to,
+            number: connection,
+        }) = self.peers.get(&to).copied()
+        else {
+            return;
+        };
+        let (from, now, random) = (self.machine, inner.now, &mut inner.random);
         let Copies { at, injected } = inner.network.arrivals(from, to, now, random);
         let content = |names: &_| record::of_peer(&message, names);
         let ends = (Some(from), Some(to));
@@ -61,7 +79,7 @@ impl SimulatedHost {
         for arrival in at.into_iter().flatten() {
             let message = message.clone();
             let what = ForKernel::Message {
-                from,
+                from: self.id,
                 connection,
                 message,
                 sent,
@@ -92,7 +110,7 @@ impl SimulatedHost {
             return;
         };
         let (now, random) = (inner.now, &mut inner.random);
-        let from = Some(self.me);
+        let from = Some(self.machine);
         let Arrival { at, injected } = inner.network.arrival(from, to, now, random);
         let content = |names: &_| record::of_link(&what, names);
         let sent = inner.record.sent((from, to), now, injected, content);

@@ -171,6 +171,16 @@ impl Simulated {
         })
     }
 
+    /// Returns a new folder with durable copies of all files.
+    #[must_use]
+    pub fn copy(&self) -> Self {
+        let copy = Self::new();
+        for name in self.list().unwrap_or_default() {
+            copy.put(&name, self.bytes(&name).unwrap_or_default());
+        }
+        copy
+    }
+
     /// Creates a file whose name and contents are already durable.
     pub fn put(&self, name: &str, bytes: Vec<u8>) {
         let mut state = self.state();

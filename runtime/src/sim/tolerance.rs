@@ -1,0 +1,59 @@
+//! Decides whether the servers of a simulated cluster tolerate one more fault.
+
+use super::Simulation;
+use super::faults::Fault;
+use crate::identity::{HostId, Replication};
+use crate::status::{ClusterStatus, HostStatus, ServerView};
+use std::collections::BTreeSet;
+
+/// Whether the server keeps a working member if the hosts in `away` fail. Under `protocol logical`,
+/// an expelled replica counts as failed until it has rejoined.
+fn keeps_a_member(view: &ServerView, away: &BTreeSet<HostId>) -> bool {
+    let mut members = view
+        .replicas
+        .iter()
+        .filter(|(_, replica)| view.is_member(replica) && replica.has_quorum);
+    view.about.protocol != Replication::Logical || members.any(|(host, _)| !away.contains(host))
+}
+
+impl Simulation {
+    /// Whether the fault may be injected. Its host must have no other fault, and every server must
+    /// tolerate it unless the run may exceed the tolerances.
+    pub(super) fn is_allowed(&mut self, fault: Fault) -> bool {
+        let fails = self.failing().any(|other| other.host == fault.host);
+        let is_gone = self.gone().any(|gone| gone == fault.host);
+        !fails && !is_gone && (self.options.beyond || self.is_tolerated(fault))
+    }
+
+    /// Whether this fault, together with the active ones, is within every server's tolerance.
+    fn is_tolerated(&mut self, fault: Fault) -> bool {
+        let statuses = self.statuses();
+        let away = self.away(fault, &statuses);
+        let mut servers = statuses.iter().flat_map(|status| &status.servers);
+        servers.all(|server| {
+            let lost = server.hosts.iter().filter(|host| away.contains(host));
+            lost.count() <= server.tolerance as usize
+        }) && (!fault.disables()
+            || ClusterStatus::merge(&statuses)
+                .servers
+                .iter()
+                .all(|view| keeps_a_member(view, &away)))
+    }
+
+    /// Returns the ids of the hosts that count as failed once `fault` is injected. They include the
+    /// hosts that were replaced, for as long as a server lists them.
+    fn away(&self, fault: Fault, statuses: &[HostStatus]) -> BTreeSet<HostId> {
+        let failing = self.failing().chain([fault]);
+        let disabled: Vec<Fault> = failing.filter(|fault| fault.disables()).collect();
+        let machines = self.hosts.iter().zip((0..).map(HostId));
+        // A host with a damaged disk counts as failed, because it stops as soon as it detects the
+        // damage.
+        let sound = machines.filter(|(host, machine)| {
+            host.damaged_by_fault.is_none() && disabled.iter().all(|fault| fault.host != *machine)
+        });
+        let sound: BTreeSet<HostId> = sound.map(|(host, _)| host.id).collect();
+        let servers = statuses.iter().flat_map(|status| &status.servers);
+        let listed = servers.flat_map(|server| server.hosts.iter().copied());
+        listed.filter(|host| !sound.contains(host)).collect()
+    }
+}
