@@ -3,6 +3,7 @@
 //! Ids are plain numbers that mean the same on every host of a cluster. They appear inside
 //! arguments, replies and replicated state, so their width must never change.
 
+mod encoding;
 mod key_file;
 mod keys;
 mod known;

@@ -31,6 +31,7 @@ pub mod kernel;
 #[cfg(feature = "host")]
 #[doc(hidden)]
 pub mod limits;
+#[cfg(feature = "host")]
 #[doc(hidden)]
 pub mod message;
 #[cfg(feature = "host")]

@@ -1,0 +1,75 @@
+//! The binary form of ids and of the description of a host.
+
+use super::{HostId, HostInfo, JoinState, ServerId};
+use crate::wire::{Reader, Wire, WireError, Writer};
+use std::net::SocketAddr;
+
+impl Wire for ServerId {
+    const BYTES_MIN: usize = 8;
+    fn write(&self, to: &mut Writer) {
+        to.u64(self.0);
+    }
+    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
+        from.u64().map(Self)
+    }
+}
+
+impl Wire for HostId {
+    const BYTES_MIN: usize = 2;
+    fn write(&self, to: &mut Writer) {
+        to.u16(self.0);
+    }
+    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
+        from.u16().map(Self)
+    }
+}
+
+impl Wire for JoinState {
+    const BYTES_MIN: usize = 1;
+    fn write(&self, to: &mut Writer) {
+        match self {
+            Self::New => to.u8(0),
+            Self::Bootstrap(cluster) => {
+                to.u8(1);
+                to.u128(*cluster);
+            }
+            Self::Member(cluster) => {
+                to.u8(2);
+                to.u128(*cluster);
+            }
+        }
+    }
+    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
+        match from.u8()? {
+            0 => Ok(Self::New),
+            1 => from.u128().map(Self::Bootstrap),
+            2 => from.u128().map(Self::Member),
+            _ => Err(WireError::BadTag("join state")),
+        }
+    }
+}
+
+impl Wire for HostInfo {
+    const BYTES_MIN: usize = 6;
+    fn write(&self, to: &mut Writer) {
+        self.id.write(to);
+        to.str(&self.name);
+        to.str(&self.address.to_string());
+        to.bool(self.alive);
+        self.key.write(to);
+    }
+    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
+        Ok(Self {
+            id: HostId::read(from)?,
+            name: from.str()?.to_owned(),
+            address: read_address(from)?,
+            alive: from.bool()?,
+            key: from.value()?,
+        })
+    }
+}
+fn read_address(from: &mut Reader<'_>) -> Result<SocketAddr, WireError> {
+    from.str()?
+        .parse()
+        .map_err(|_| WireError::BadValue("address"))
+}
