@@ -57,6 +57,40 @@ const LAYERS: [&str; 27] = [
     "prelude",
 ];
 
+/// The top-level modules of the compiler, in the same sense.
+const PHASES: [&str; 19] = [
+    "ir",
+    "codes",
+    "predefined",
+    "load",
+    "index",
+    "checker",
+    "resolve",
+    "lower",
+    "check",
+    "fingerprint",
+    "optimise",
+    "passes",
+    "emit",
+    "embedding",
+    "package",
+    "analyse",
+    "report",
+    "replicate",
+    "build",
+];
+
+/// Modules of generated crates, which the compiler names in the code that it emits.
+const GENERATED: [&str; 2] = ["externs", "data"];
+
+/// The parts of the runtime that may name a particular replication protocol.
+const PROTOCOL_SPECIFIC: [&str; 4] = [
+    "protocol",
+    "kernel/replication",
+    "client/route",
+    "sim/record/",
+];
+
 /// The names that `lib.rs` re-exports, and the top-level module that defines each.
 const REEXPORTS: [(&str, &str); 2] = [("value", "object"), ("Outside", "outside")];
 
@@ -234,7 +268,7 @@ fn crates_use_only_the_crates_below_them() {
 }
 
 /// A source file of the runtime, without its tests and comments.
-struct RuntimeFile {
+struct SourceFile {
     path: String,
     /// The top-level module that it belongs to.
     module: String,
@@ -243,10 +277,10 @@ struct RuntimeFile {
     code: String,
 }
 
-fn runtime_files() -> Vec<RuntimeFile> {
+fn source_files(folder: &str) -> Vec<SourceFile> {
     let mut found = Vec::new();
     for (path, text) in files_with(&["rs"]) {
-        let Some(inside) = path.strip_prefix("runtime/src/") else {
+        let Some(inside) = path.strip_prefix(folder) else {
             continue;
         };
         if inside == "lib.rs" || inside.ends_with("/tests.rs") || inside.contains("/tests/") {
@@ -254,7 +288,7 @@ fn runtime_files() -> Vec<RuntimeFile> {
         }
         let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap();
         let lines = code.lines().map(|line| line.split("//").next().unwrap());
-        found.push(RuntimeFile {
+        found.push(SourceFile {
             module: inside.split(['/', '.']).next().unwrap().to_owned(),
             depth: inside.split('/').count(),
             code: lines.collect::<Vec<_>>().join("\n"),
@@ -340,7 +374,7 @@ fn every_way_to_name_a_top_level_module_is_recognised() {
 
 #[test]
 fn every_module_of_the_runtime_has_a_layer() {
-    let modules: BTreeSet<String> = runtime_files()
+    let modules: BTreeSet<String> = source_files("runtime/src/")
         .into_iter()
         .map(|file| file.module)
         .collect();
@@ -350,7 +384,7 @@ fn every_module_of_the_runtime_has_a_layer() {
 #[test]
 fn modules_of_the_runtime_use_only_the_modules_below_them() {
     let mut found = Vec::new();
-    for file in runtime_files() {
+    for file in source_files("runtime/src/") {
         let below = LAYERS.split(|layer| *layer == file.module).next().unwrap();
         let restricted = RESTRICTED.iter().find(|(module, _)| *module == file.module);
         for (line, name) in root_names(&file.code, file.depth) {
@@ -364,6 +398,52 @@ fn modules_of_the_runtime_use_only_the_modules_below_them() {
         }
     }
     assert_none("imports that violate the layering", &found);
+}
+
+#[test]
+fn modules_of_the_compiler_use_only_the_modules_before_them() {
+    let files = source_files("codegen/src/");
+    let modules: BTreeSet<&str> = files.iter().map(|file| file.module.as_str()).collect();
+    assert_eq!(modules, PHASES.into());
+    let mut found = Vec::new();
+    for file in &files {
+        let before = PHASES.split(|phase| *phase == file.module).next().unwrap();
+        for (line, name) in root_names(&file.code, file.depth) {
+            if name != file.module && !before.contains(&name) && !GENERATED.contains(&name) {
+                found.push(format!("{}:{line}: {name}", file.path));
+            }
+        }
+    }
+    assert_none("imports that violate the order of the phases", &found);
+}
+
+#[test]
+fn only_the_modules_of_a_protocol_name_it() {
+    let names = [
+        "executive::",
+        "multicast::",
+        "logical::",
+        "Replication::Executive",
+        "Replication::Logical",
+        "ProtocolRecord::Executive",
+        "ProtocolRecord::Logical",
+    ];
+    let mut found = Vec::new();
+    for file in source_files("runtime/src/") {
+        let inside = file.path.trim_start_matches("runtime/src/");
+        let is_specific = PROTOCOL_SPECIFIC
+            .iter()
+            .any(|part| inside.starts_with(part));
+        let is_interface = inside == "protocol.rs" || inside.starts_with("protocol/interface");
+        if is_specific && !is_interface {
+            continue;
+        }
+        for (number, line) in (1..).zip(file.code.lines()) {
+            let named = names.iter().filter(|name| line.contains(**name));
+            found.extend(named.map(|name| format!("{}:{number}: {name}", file.path)));
+        }
+    }
+    assert_none("code that depends on a particular protocol", &found);
 }
 
 /// `#[track_caller]` does not extend into closures, so an exception raised in one would report a
@@ -391,7 +471,7 @@ fn runtime_raises_no_exception_inside_a_closure() {
 #[test]
 fn protocols_use_no_clock_network_disk_or_random_order() {
     let mut found = Vec::new();
-    for file in runtime_files() {
+    for file in source_files("runtime/src/") {
         if !["clock", "wire", "protocol"].contains(&file.module.as_str()) {
             continue;
         }
