@@ -41,6 +41,9 @@ pub fn failing(rounds: u32, hosts: usize) -> Option<CampaignResults> {
         let log = scene.cluster.log(host);
         let last = log.lines().last().unwrap();
         assert!(last.contains("cannot sync "), "{log}");
+        // A kernel that stops only at its next write has acknowledged the failed one. The replies
+        // seldom leave before it stops, so the history would rarely show that.
+        assert!(!last.contains("after an earlier error"), "{log}");
         reached.effective.0 += tracer.injected();
         let (file, bytes) = tracer.lost().unwrap();
         assert!(last.contains(file.to_str().unwrap()), "{last}: {file:?}");
