@@ -6,6 +6,7 @@ use crate::project::HOSTS_MAX;
 use crate::schedule::TimedTarget;
 use clap::{ArgGroup, Args, Parser, Subcommand, ValueHint};
 use clap_complete::Shell;
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 
 const OVERVIEW: &str = "\
@@ -49,7 +50,7 @@ pub enum Command {
     Run(Run),
     /// Install or upgrade a program on several machines, over ssh.
     Deploy(Deploy),
-    /// Run a program in the deterministic simulator, with virtual time, network and disks.
+    /// Test a program in the deterministic simulator, which injects faults.
     Sim(Sim),
     /// Edit the source code to turn objects of a class into fault-tolerant servers.
     Replicate(Replicate),
@@ -227,18 +228,18 @@ pub struct Run {
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
-  cmsl sim .                  run once, with faults within the program's tolerances
-  cmsl sim . --seed 7 --hosts 5 --for 1h
+  cmsl sim . --seeds 1..200   test with 200 seeds, and show the smallest example of each failure
+  cmsl sim . --seed 7         run one seed, and show the program's output and the faults
   cmsl sim . --faults none    run without faults
-  cmsl sim . --outside 127.0.0.1:30005=feed.bin      serve feed.bin at this address
   cmsl sim . --beyond         exceed the tolerances: servers may stop, but must stay correct
-  cmsl sim --replay sim-7.faults             repeat a run that found a violation
+  cmsl sim . --outside 127.0.0.1:30005=feed.bin      serve feed.bin at this address
+  cmsl sim --replay sim-7.faults --history   repeat a run that failed, and list all its calls
   cmsl sim --replay sim-7.faults --step      step through it and inspect the replicas
 
-The same seed produces the same run. The exit status is 0 if no violation was found, and 1 if a
-replica diverged or main did not finish successfully. With --beyond, main is also allowed to run out
-of time, or to fail with an uncaught resource_exhausted, server_failed, outcome_unknown or
-timeout_expired.")]
+The same seed produces the same run. A run fails if an assert, invariant or postcondition fails in a
+server, if main does not finish successfully, or if replicas diverge. After an outage, and with
+--beyond, main may stop with an uncaught server_failed, outcome_unknown, timeout_expired or
+resource_exhausted. The exit status is 1 if a run failed, and 0 otherwise.")]
 pub struct Sim {
     /// A source file, or a folder with a cmsl.toml.
     #[arg(value_name = "FILE", required_unless_present = "replay", value_hint = ValueHint::AnyPath)]
@@ -246,12 +247,24 @@ pub struct Sim {
     /// The random seed, which determines the whole run (default: 1).
     #[arg(long, value_name = "N")]
     pub seed: Option<u64>,
+    /// Run these seeds on all cores, including the last, and print a summary.
+    #[arg(long, value_name = "FIRST..LAST", value_parser = seeds)]
+    #[arg(conflicts_with_all = ["seed", "replay", "step", "picture"])]
+    pub seeds: Option<RangeInclusive<u64>>,
+    /// Print the summary as JSON, without the program's output.
+    #[arg(long, conflicts_with_all = ["step", "picture"])]
+    pub json: bool,
+    /// List all calls and faults of the run, not only those around a failure.
+    #[arg(long)]
+    pub history: bool,
     /// The number of hosts (default: `hosts` in cmsl.toml, or 4).
     #[arg(long, value_name = "N")]
     #[arg(value_parser = hosts)]
     pub hosts: Option<u16>,
-    /// The faults to inject (default: all).
-    #[arg(long, value_name = "all|none", value_parser = ["all", "none"], conflicts_with = "replay")]
+    /// The faults to inject (default: all). `tolerated` leaves out the outages, in which calls can
+    /// fail.
+    #[arg(long, value_name = "all|tolerated|none", conflicts_with = "replay")]
+    #[arg(value_parser = ["all", "tolerated", "none"])]
     pub faults: Option<String>,
     /// Inject more faults than the declared tolerances cover. The program may then stop, but must
     /// not return wrong results.
@@ -261,7 +274,7 @@ pub struct Sim {
     /// other option that the command line omits.
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub replay: Option<PathBuf>,
-    /// Step through the run one command at a time, and show the state of each replica.
+    /// Step through the run one command at a time, and show the calls and each replica's state.
     #[arg(long)]
     pub step: bool,
     /// Write an SVG diagram of the last seconds of the run to this file.
@@ -277,6 +290,14 @@ pub struct Sim {
     /// Arguments for the program.
     #[arg(last = true, value_name = "ARGS")]
     pub arguments: Vec<String>,
+}
+
+/// Parses `FIRST..LAST`.
+fn seeds(text: &str) -> Result<RangeInclusive<u64>, String> {
+    let ends = text.split_once("..");
+    let range = ends.and_then(|(first, last)| Some(first.parse().ok()?..=last.parse().ok()?));
+    let range = range.filter(|range| !range.is_empty());
+    range.ok_or_else(|| format!("\"{text}\" is not a range of seeds, such as 1..200"))
 }
 
 /// A file that replaces an external network address in a simulation.

@@ -37,6 +37,7 @@ mod item;
 mod literal;
 mod loops;
 mod name;
+mod operands;
 mod place;
 mod print;
 mod reserved;
@@ -72,6 +73,7 @@ const STACK_BYTES: usize = 256 << 20;
 
 struct Emitter<'a> {
     program: &'a Program,
+    sources: &'a Sources,
     names: Names,
     /// The items of each module, indexed by `ModuleId`.
     contents: Vec<Contents>,
@@ -105,6 +107,7 @@ pub fn emit(program: &Program, sources: &Sources, name: &str) -> Result<Emitted,
     on_large_stack(|| {
         let emitter = Emitter {
             program,
+            sources,
             names: Names::of(program),
             contents: Contents::of(program),
             module: None,

@@ -26,7 +26,8 @@ use crate::clock::Time;
 use crate::identity::{Caller, HostId, HostInfo, ServerId};
 use crate::message::{ToClient, session_name};
 use crate::transport::{Access, Identity, Role, find_key};
-use crate::world::{Clock, random_bits};
+use crate::wire::checksum;
+use crate::world::{self, Clock, Observation, random_bits};
 use link::Sockets;
 use session::Session;
 use std::collections::BTreeMap;
@@ -315,7 +316,10 @@ impl Client {
                         self.set_hosts(hosts);
                     }
                 }
-                LinkEvent::Message(message) => self.session.handle(host, message, now, &mut out),
+                LinkEvent::Message(message) => {
+                    observe_reply(&message);
+                    self.session.handle(host, message, now, &mut out);
+                }
                 LinkEvent::Down | LinkEvent::Unreachable(_) => {
                     self.session.disconnected(host, now);
                     if let Some(known) = self.hosts.iter_mut().find(|known| known.id == host) {
@@ -400,6 +404,16 @@ impl Client {
             let wake = [deadline, self.session.due()].into_iter().flatten().min();
             self.links.wait(wake);
         }
+    }
+}
+
+/// Tells a simulation about a reply when it arrives, because the program may never read it.
+fn observe_reply(message: &ToClient) {
+    if let ToClient::Reply { request, reply } = message {
+        world::observe(|| Observation::Replied {
+            server: request.server,
+            reply: checksum(&[reply.get(1..).unwrap_or_default()]),
+        });
     }
 }
 

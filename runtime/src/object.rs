@@ -42,6 +42,7 @@ mod heap;
 mod host;
 mod ids;
 mod main;
+mod observe;
 mod parameters;
 mod program;
 mod reference;
@@ -78,6 +79,7 @@ pub use host::Host;
 pub use main::{
     Flow, assertion, attempt, invariant, postcondition, precondition, run_main, several,
 };
+
 pub(crate) use parameters::append_names;
 pub use program::{Program, ServerClass, Start};
 pub use reference::{Identity, Item, Ref};

@@ -7,10 +7,14 @@
 mod files;
 mod links;
 mod network;
+mod observer;
 
 pub use files::{Files, WriteFile};
 pub use links::{LinkEvent, LinkId, Links};
 pub use network::{Accept, Network, Stream};
+pub use observer::{
+    CallId, Ending, ExecutionId, Failure, Finished, Observation, Observer, SentCall, Target,
+};
 
 use crate::clock::Time;
 use crate::wall::{self, WallClock};
@@ -34,8 +38,8 @@ pub trait World: Send + Sync {
     fn spawn(&self, run: Box<dyn FnOnce() + Send>) -> io::Result<()>;
     /// Returns the connections for a client that uses this name in its handshakes.
     fn links(&self, name: &str) -> Box<dyn Links>;
-    /// Reports that `main` is exiting with an uncaught exception of this class.
-    fn uncaught(&self, class: &str);
+    /// Returns the observer of the program's calls, if they are observed.
+    fn observer(self: Arc<Self>) -> Option<Arc<dyn Observer>>;
     /// Returns a parker for the current thread.
     fn parker(&self) -> Arc<dyn Parker>;
     /// Returns the file system for Rust code behind `extern`.
@@ -144,11 +148,22 @@ pub fn sleep(pause: Duration) {
     }
 }
 
-/// Reports to the world, if there is one, that `main` is exiting with an uncaught exception of this
-/// class.
-pub(crate) fn uncaught(class: &str) {
-    if let Some(world) = here() {
-        world.uncaught(class);
+/// Returns the observer of the current thread's world. Without the feature `sim` this is a constant
+/// `None`, so observing costs nothing in production.
+#[inline]
+pub(crate) fn observer() -> Option<Arc<dyn Observer>> {
+    if cfg!(feature = "sim") {
+        here()?.observer()
+    } else {
+        None
+    }
+}
+
+/// Reports an observation, which is computed only if there is an observer.
+#[inline]
+pub(crate) fn observe(observation: impl FnOnce() -> Observation) {
+    if let Some(observer) = observer() {
+        observer.observe(observation());
     }
 }
 

@@ -38,10 +38,12 @@ fn the_same_seed_gives_the_same_run_and_each_run_the_same_tracks() {
         "--json",
     ];
     let unreplicated = Audit::of(&alone([&words[..], &["--speed", "max"]].concat()));
-    let one = simulate(&["--seed", "1"]);
-    assert_eq!(one.stdout, simulate(&["--seed", "1"]).stdout);
+    // Live data is lost in an outage, so the tracks are the same only within the tolerance.
+    let first = ["--seed", "1", "--faults", "tolerated"];
+    let one = simulate(&first);
+    assert_eq!(one.stdout, simulate(&first).stdout);
     // With seven hosts, the simulator can fail some without exceeding a tolerance.
-    let other = simulate(&["--seed", "5", "--hosts", "7"]);
+    let other = simulate(&["--seed", "5", "--hosts", "7", "--faults", "tolerated"]);
     assert!(
         other.stdout.contains("-- faults that had an effect: "),
         "{}",
@@ -78,6 +80,7 @@ fn recording_can_stand_in_for_a_receiver() {
     let sim = || {
         Cmsl::new(["sim"])
             .arg(repository().join("examples/air-traffic-control"))
+            .args(["--faults", "tolerated"])
             .args(["--outside", &recording, "--", "--json", "--sensors", "1"])
             .args(["--feed", "tcp://127.0.0.1:30002", "--once"])
             .run()

@@ -37,8 +37,15 @@ fn printed(outcome: &Outcome) -> Vec<&str> {
 
 fn talk(folder: &Path, seed: &str) -> Outcome {
     let recorded = "127.0.0.1:30005=heard.bin";
-    let words = ["--seed", seed, "--outside", recorded, "--", "talk", "notes"];
-    simulate(folder, &words).expect_status(0)
+    let words = [
+        "--seed",
+        seed,
+        "--outside",
+        recorded,
+        "--faults",
+        "tolerated",
+    ];
+    simulate(folder, &[&words[..], &["--", "talk", "notes"]].concat()).expect_status(0)
 }
 
 #[test]

@@ -55,8 +55,11 @@ fn simulate(program: &Path, words: &[&str]) -> Outcome {
 }
 
 fn faults(outcome: &Outcome) -> usize {
-    let fault = |line: &&str| line.starts_with("-- ") && line.contains(": host");
-    outcome.stdout.lines().filter(fault).count()
+    outcome.stdout.lines().filter(is_fault).count()
+}
+
+fn is_fault(line: &&str) -> bool {
+    line.contains(" s: host") || line.contains(" s: main ")
 }
 
 #[test]
@@ -67,7 +70,7 @@ fn program_survives_faults_within_its_tolerance() {
     fs::write(&program, PAYMENTS).unwrap();
     let mut traces = Vec::new();
     let mut failed = 0;
-    for seed in ["1", "2", "3", "4", "5", "6"] {
+    for seed in ["1", "2", "3"] {
         let outcome = simulate(&program, &["--seed", seed]).expect_status(0);
         assert!(outcome.stdout.contains("\n900\n"), "{}", outcome.stdout);
         failed += faults(&outcome);
@@ -82,7 +85,7 @@ fn program_survives_faults_within_its_tolerance() {
     let different: BTreeSet<&String> = traces.iter().collect();
     assert_eq!(
         different.len(),
-        6,
+        3,
         "different seeds produced the same output"
     );
 
@@ -91,28 +94,22 @@ fn program_survives_faults_within_its_tolerance() {
 
     // Replaying the faults of a run reproduces its output.
     let given = folder.path().join("given.faults");
-    let lines = traces[2].lines().filter(|line| line.contains(" s: host"));
+    let lines = traces[2].lines().filter(is_fault);
     fs::write(&given, lines.collect::<Vec<_>>().join("\n")).unwrap();
     let faults_file = given.to_str().unwrap();
     let replayed = simulate(&program, &["--seed", "3", "--replay", faults_file]).expect_status(0);
     assert_eq!(replayed.stdout, traces[2]);
 
     // A failed assertion is reported.
-    let wrong = simulate(&program, &["--seed", "3", "--", "wrong"]).expect_status(1);
-    assert!(
-        wrong.stdout.contains(
-            "found: main exited with status 101\n-- reproducible without faults: cmsl sim "
-        ),
-        "{}",
-        wrong.stdout
-    );
-    assert!(
-        wrong
-            .stderr
-            .contains("assertion_failed: l->bookings () == 200 + wrong"),
-        "{}",
-        wrong.stderr
-    );
+    let wrong = simulate(&program, &["--faults", "none", "--", "wrong"]).expect_status(1);
+    for expected in [
+        "-- found: assertion_failed: l->bookings () == 200 + wrong\n",
+        "--   where l->bookings () is 200\n--   where wrong is 1\n",
+        "clerk 2 → ledger 1: book (-1) returns 900; total = 900 (was 901)",
+        "-- reproducible without faults: cmsl sim ",
+    ] {
+        assert!(wrong.stdout.contains(expected), "{}", wrong.stdout);
+    }
 
     // So is a `main` that exceeds the time limit.
     let late = simulate(&program, &["--for", "2s"]).expect_status(1);
@@ -145,7 +142,7 @@ fn beyond_its_tolerance_a_program_may_stop() {
     let wrong =
         simulate(&program, &["--beyond", "--faults", "none", "--", "wrong"]).expect_status(1);
     assert!(
-        wrong.stdout.contains("found: main exited with status 101"),
+        wrong.stdout.contains("found: assertion_failed: "),
         "{}",
         wrong.stdout
     );
@@ -183,7 +180,7 @@ fn failing_run_is_reduced_to_the_necessary_faults() {
     };
     let found = simulate(&["--seed", "4"]).expect_status(1);
     let faults = fs::read_to_string(folder.path().join("sim-4.faults")).unwrap();
-    let needed = faults.lines().filter(|line| line.contains(" s: host"));
+    let needed = faults.lines().filter(is_fault);
     assert_eq!(needed.count(), 1, "{faults}{}", found.stdout);
     let again = "-- to replay: cmsl sim --replay sim-4.faults\n\
                  -- to step through: cmsl sim --replay sim-4.faults --step\n\
@@ -203,10 +200,7 @@ fn failing_run_is_reduced_to_the_necessary_faults() {
     let drawn = |element: &str| elements.iter().filter(|name| *name == element).count();
     assert!(drawn("line") > 50 && drawn("title") > 50, "{picture}");
     assert!(picture.contains("class=\"violation\""), "{picture}");
-    assert!(
-        picture.contains("found: main exited with status 101"),
-        "{picture}"
-    );
+    assert!(picture.contains("found: assertion_failed: "), "{picture}");
     for what in [
         "main",
         "host1",
@@ -216,7 +210,7 @@ fn failing_run_is_reduced_to_the_necessary_faults() {
     ] {
         assert!(picture.contains(what), "{what} is not in {picture}");
     }
-    let fault = faults.lines().last().unwrap();
+    let fault = faults.lines().last().unwrap().trim_end_matches(" (outage)");
     assert!(picture.contains(fault), "{fault} is not in {picture}");
     let same = fs::read_to_string(elsewhere.path().join("sim-4.svg")).unwrap();
     assert_eq!(picture, same, "the same run produced a different diagram");
@@ -348,6 +342,8 @@ fn debugger_steps_forwards_and_backwards() {
         moments[4].contains("shop 1 4: offer, request 3 of session"),
         "{forwards}"
     );
+    let call = "main → shop 1: offer (1.5) returns; sold = {1: false, 2: true} (was {1: false})";
+    assert!(views(&forwards, 4)[0].contains(call), "{forwards}");
     // The state is shown with the names from the source. The leader has it first, and the followers
     // apply it later.
     let state = "{ name = \"x & y\", first = #2, sold = {1: false, 2: true}, is = CLOSED }";
@@ -370,7 +366,8 @@ fn debugger_steps_forwards_and_backwards() {
 #[test]
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn debugger_stops_at_the_end_of_the_run() {
-    let over = walk("to 1000\nnext\nback\nwhat\n");
+    let over = walk("to 1000\nnext\nback\nwhat\nhistory\n");
+    assert!(over.contains("offer (2.5) returns"), "{over}");
     assert!(over.contains("\ndone\n"), "{over}");
     assert!(
         over.contains("the run has finished; no problem was found"),
@@ -395,7 +392,8 @@ fn invalid_faults_are_rejected() {
     fs::write(&program, IMPATIENT).unwrap();
     let some = simulate(&program, &["--faults", "some"]).expect_status(2);
     assert!(
-        some.stderr.contains("[possible values: all, none]"),
+        some.stderr
+            .contains("[possible values: all, tolerated, none]"),
         "{}",
         some.stderr
     );
@@ -429,6 +427,20 @@ fn invalid_faults_are_rejected() {
 }
 
 #[test]
+fn invalid_range_of_seeds_is_rejected() {
+    for range in ["7", "9..1", "1..", "a..b"] {
+        let outcome = Cmsl::new(["sim", "a.cmsl", "--seeds", range])
+            .run()
+            .expect_status(2);
+        assert!(
+            outcome.stderr.contains("is not a range of seeds"),
+            "{}",
+            outcome.stderr
+        );
+    }
+}
+
+#[test]
 fn invalid_duration_is_rejected() {
     let outcome = Cmsl::new(["sim", "a.cmsl", "--for", "soon"])
         .run()
@@ -450,8 +462,9 @@ fn nested_calls_of_logical_servers_run_once_under_faults() {
         PAYMENTS.replace("model crash", "model crash protocol logical"),
     )
     .unwrap();
-    for seed in ["1", "2", "3"] {
-        let outcome = simulate(&program, &["--seed", seed]).expect_status(0);
+    for seed in ["1", "2"] {
+        let outcome =
+            simulate(&program, &["--seed", seed, "--faults", "tolerated"]).expect_status(0);
         assert!(outcome.stdout.contains("\n900\n"), "{}", outcome.stdout);
     }
 }

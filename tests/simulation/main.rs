@@ -1,4 +1,5 @@
 //! Whole programs in the simulator.
 
+mod bugs;
 mod programs;
 mod versions;

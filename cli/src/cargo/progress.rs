@@ -1,9 +1,9 @@
 //! Displays the progress of a build: one updating line on a terminal, or a periodic plain line if
 //! stderr is redirected.
 
-use super::Job;
 use super::activity::Activity;
 use super::platform::Platform;
+use super::{Job, Profile};
 use crate::say;
 use indicatif::{ProgressBar, ProgressStyle};
 use std::time::{Duration, Instant};
@@ -107,10 +107,54 @@ impl Drop for Progress {
 fn is_first(job: &Job<'_>) -> bool {
     let built = job.target.join(job.platform.map_or("", Platform::target));
     let built = built.join(job.profile.folder()).join("deps");
+    let is_simulation = matches!(job.profile, Profile::Simulation);
     let mut files = built.read_dir().into_iter().flatten().flatten();
     !files.any(|file| {
         let name = file.file_name();
         let name = name.to_string_lossy();
-        name.starts_with("libcmsl_runtime-") && name.ends_with(".rlib")
+        let runtime = name
+            .strip_prefix("lib")
+            .and_then(|name| name.strip_suffix(".rlib"));
+        let Some(runtime) = runtime.filter(|name| name.starts_with("cmsl_runtime-")) else {
+            return false;
+        };
+        // The runtime is compiled separately with and without the simulator. The list of source
+        // files that rustc writes tells the two apart.
+        let sources = std::fs::read_to_string(built.join(format!("{runtime}.d")));
+        sources.unwrap_or_default().contains("src/sim.rs") == is_simulation
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn first_simulation_is_a_first_build_even_after_a_run() {
+        let target = tempfile::tempdir().unwrap();
+        let deps = target.path().join("debug/deps");
+        std::fs::create_dir_all(&deps).unwrap();
+        let compile = |hash: &str, sources: &str| {
+            std::fs::write(deps.join(format!("libcmsl_runtime-{hash}.rlib")), "").unwrap();
+            std::fs::write(deps.join(format!("cmsl_runtime-{hash}.d")), sources).unwrap();
+        };
+        let are_first = || {
+            [Profile::Quick, Profile::Simulation].map(|profile| {
+                is_first(&Job {
+                    folder: target.path(),
+                    name: "program",
+                    target: target.path(),
+                    profile,
+                    platform: None,
+                    user_files: &[],
+                    origin: None,
+                })
+            })
+        };
+        assert_eq!(are_first(), [true, true]);
+        compile("1", "runtime/src/lib.rs");
+        assert_eq!(are_first(), [false, true]);
+        compile("2", "runtime/src/lib.rs runtime/src/sim.rs");
+        assert_eq!(are_first(), [false, false]);
+    }
 }

@@ -9,6 +9,7 @@ use quote::quote;
 
 use super::Emitter;
 use super::name;
+use super::operands::Operand;
 use crate::ir::{self, ClassId, Label, ModuleId, Type};
 
 /// Generates the code of one body.
@@ -24,6 +25,8 @@ pub(super) struct BodyEmitter<'a> {
     pub result: Type,
     /// The enclosing loops, switches and closures, innermost last.
     pub scopes: Vec<Scope>,
+    /// The operands to report, while the condition of a check is generated.
+    pub operands: Vec<Operand>,
 }
 
 /// A construct that `break`, `continue` or `return` can leave.
@@ -74,6 +77,7 @@ impl<'a> BodyEmitter<'a> {
             body,
             result,
             scopes: Vec::new(),
+            operands: Vec::new(),
         }
     }
 

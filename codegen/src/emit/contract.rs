@@ -41,14 +41,19 @@ pub(super) fn conditions(
     kind: &str,
     owner: &str,
 ) -> TokenStream {
+    let is_reported = kind != "precondition";
     let kind = super::name::ident(kind);
     conditions
         .iter()
         .map(|condition| {
             let position = marker(condition.span);
-            let holds = body.owned(&condition.expr).value();
+            let (operands, holds) = if is_reported {
+                body.checked(&condition.expr, &condition.text)
+            } else {
+                (TokenStream::new(), body.owned(&condition.expr).value())
+            };
             let text = string(&format!("{owner}: {}", condition.text));
-            quote!(#position #kind(#holds, #text)?;)
+            quote!(#position #operands #kind(#holds, #text)?;)
         })
         .collect()
 }

@@ -28,6 +28,7 @@ fn module_text(program: &Program, sources: &Sources, name: &str) -> Result<Strin
     let module = ident(name);
     let emitter = Emitter {
         program,
+        sources,
         names: Names::of(program),
         contents: Contents::of(program),
         module: Some(quote!(#module)),

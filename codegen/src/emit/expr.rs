@@ -19,6 +19,9 @@ use crate::ir::{
 impl BodyEmitter<'_> {
     /// Generates the expression as an owned value.
     pub(super) fn owned(&mut self, expr: &Expr) -> Code {
+        if let Some(operand) = self.operand(expr) {
+            return operand;
+        }
         match &expr.kind {
             ExprKind::Local(_) | ExprKind::This | ExprKind::Field(..) => {
                 let place = self.place(expr);
@@ -77,6 +80,9 @@ impl BodyEmitter<'_> {
 
     /// Generates the expression as a place if it is one, and otherwise as an owned value.
     pub(super) fn place(&mut self, expr: &Expr) -> Code {
+        if let Some(operand) = self.operand(expr) {
+            return operand;
+        }
         match &expr.kind {
             ExprKind::Local(id) => {
                 let name = &self.locals[id.index()];

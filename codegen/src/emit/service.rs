@@ -78,6 +78,7 @@ fn module_text(
     let module = ident(name);
     let emitter = Emitter {
         program,
+        sources,
         names: Names::of(program),
         contents: Contents::of(program),
         module: Some(quote!(#module::program)),

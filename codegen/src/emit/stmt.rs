@@ -71,9 +71,9 @@ impl BodyEmitter<'_> {
             }
             StmtKind::Rethrow => quote!(return Err(raised.clone());),
             StmtKind::Assert { condition, text } => {
-                let condition = self.owned(condition).value();
+                let (operands, condition) = self.checked(condition, text);
                 let text = string(text);
-                quote!(assertion(#condition, #text)?;)
+                quote!(#operands assertion(#condition, #text)?;)
             }
             StmtKind::Delete(server) => {
                 let server = self.borrowed_from_outside(server).value();

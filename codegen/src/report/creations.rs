@@ -1,9 +1,11 @@
 //! Lists the servers that a program creates, with their replica counts where these are known at
-//! compile time.
+//! compile time, and says how else the program deals with servers.
 
 use cmsl_parser::Span;
 
-use crate::ir::{Block, Expr, ExprKind, Program, Stmt, StmtKind};
+use crate::ir::{
+    Block, Body, Catch, ClassKind, Expr, ExprKind, PredefinedClass, Program, Stmt, StmtKind,
+};
 
 /// A `server` expression.
 #[derive(Clone, Debug)]
@@ -55,18 +57,48 @@ pub fn finds_servers(program: &Program) -> bool {
     found
 }
 
+/// Whether the program has a `catch` that would catch `server_failed` or `outcome_unknown`.
+#[must_use]
+pub fn catches_failed_calls(program: &Program) -> bool {
+    use PredefinedClass::{Exception, OutcomeUnknown, ServerFailed};
+    let is_suitable = |catch: &Catch| {
+        let kind = &program.class(catch.class).kind;
+        matches!(
+            kind,
+            ClassKind::Predefined(Exception | ServerFailed | OutcomeUnknown)
+        )
+    };
+    let mut found = false;
+    let mut look = |stmt: &Stmt| {
+        found |=
+            matches!(&stmt.kind, StmtKind::Try { catches, .. } if catches.iter().any(is_suitable));
+    };
+    bodies(program).for_each(|body| body.block.each_stmt(&mut look));
+    each_expr(program, &mut |expr| {
+        if let ExprKind::Accept(accept) = &expr.kind
+            && let Some(block) = accept.timeout.as_ref().and_then(|it| it.block.as_ref())
+        {
+            block.each_stmt(&mut look);
+        }
+    });
+    found
+}
+
 fn created(expr: &Expr) -> Option<Span> {
     matches!(expr.kind, ExprKind::Server(_)).then_some(expr.span)
 }
 
-fn each_expr(program: &Program, each: &mut dyn FnMut(&Expr)) {
+fn bodies(program: &Program) -> impl Iterator<Item = &Body> {
     let functions = program.functions.iter().map(|function| &function.body);
     let methods = program.methods.iter().map(|method| &method.body);
     let constructors = program.constructors.iter();
-    let bodies = functions
+    functions
         .chain(methods)
-        .chain(constructors.map(|constructor| &constructor.body));
-    for body in bodies {
+        .chain(constructors.map(|constructor| &constructor.body))
+}
+
+fn each_expr(program: &Program, each: &mut dyn FnMut(&Expr)) {
+    for body in bodies(program) {
         body.block
             .each_stmt(&mut |stmt| stmt.expressions(&mut |expr| expr.each(each)));
     }

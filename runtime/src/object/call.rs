@@ -5,6 +5,7 @@
 //! was raised.
 
 use super::Damaged;
+use super::class::Attribute;
 use super::context::Context;
 use super::exception::{Cause, Outcome, Position, Predefined, Raised};
 use super::graph::{Decoder, Encoder};
@@ -16,6 +17,9 @@ use std::cell::Cell;
 pub trait Arguments {
     /// Encodes the arguments in order.
     fn write_all(&self, out: &mut Encoder);
+
+    /// Visits the arguments in order.
+    fn each(&self, visit: &mut dyn FnMut(&dyn Attribute));
 }
 
 /// The parameters of a method, as the server decodes them: a tuple of values, or [`Many`].
@@ -33,6 +37,11 @@ macro_rules! tuples {
             fn write_all(&self, out: &mut Encoder) {
                 let _ = &out;
                 $(self.$position.write(out);)*
+            }
+
+            fn each(&self, visit: &mut dyn FnMut(&dyn Attribute)) {
+                let _ = &visit;
+                $(visit(&self.$position);)*
             }
         }
 
@@ -68,6 +77,11 @@ impl<First: Arguments, Others: Arguments> Arguments for Many<First, Others> {
     fn write_all(&self, out: &mut Encoder) {
         self.0.write_all(out);
         self.1.write_all(out);
+    }
+
+    fn each(&self, visit: &mut dyn FnMut(&dyn Attribute)) {
+        self.0.each(visit);
+        self.1.each(visit);
     }
 }
 
@@ -177,6 +191,7 @@ const EXCEPTION: u8 = 3;
 /// `resource_exhausted` if the value cannot be copied to another process.
 #[track_caller]
 pub fn answer<T: Value>(value: &T, cx: &Context) -> Outcome<Answer> {
+    super::observe::returned(value, cx);
     let mut encoder = Encoder::copy(cx.heap());
     encoder.out().u8(RESULT);
     value.write(&mut encoder);

@@ -5,6 +5,7 @@
 //! `main` or to one replica, and is used by one thread at a time.
 
 use super::class::{Class, ClassInfo};
+use super::describe::abridged;
 use super::exception::{Outcome, Position, Raised};
 use super::heap::Heap;
 use super::reference::Ref;
@@ -14,7 +15,9 @@ use super::value::{List, Text, Timestamp};
 use super::{Environment, Host};
 use crate::client::Connector;
 use crate::identity::{HostId, ServerId};
+use crate::world::{self, Observation};
 use std::cell::Cell;
+use std::panic::Location;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -171,12 +174,13 @@ impl Context {
     pub(crate) fn position_text(&self, raised: &Raised) -> String {
         match raised.position() {
             Position::Source(text) => text.clone(),
-            Position::Code(location) => self
-                .code
-                .position(location.line())
-                .unwrap_or_default()
-                .to_owned(),
+            Position::Code(location) => self.position_of(location).to_owned(),
         }
+    }
+
+    /// Returns the source position of a location in generated code, or an empty string.
+    pub(super) fn position_of(&self, location: &Location<'_>) -> &'static str {
+        self.code.position(location.line()).unwrap_or_default()
     }
 }
 
@@ -185,18 +189,23 @@ impl Context {
     #[must_use]
     pub fn now(&self) -> Timestamp {
         let floor = self.latest_time.get().unwrap_or(self.time_floor);
+        let observed = |now: i64| {
+            world::observe(|| Observation::Clock(now));
+            now
+        };
         let live = || {
-            let clock =
-                crate::world::here().map_or_else(crate::wall::system_time, |world| world.now());
-            clock
-                .nanos()
-                .saturating_add(self.time_correction)
-                .max(floor)
+            let clock = world::here().map_or_else(crate::wall::system_time, |world| world.now());
+            observed(
+                clock
+                    .nanos()
+                    .saturating_add(self.time_correction)
+                    .max(floor),
+            )
         };
         let drawn = || self.connector.as_ref()?.drawn(live).ok();
         let now = self
             .now
-            .map(|now| now.max(floor))
+            .map(|now| observed(now.max(floor)))
             .or_else(drawn)
             .unwrap_or_else(live);
         // Only methods get a monotonic time. `main` follows the system clock, even backwards.
@@ -264,7 +273,7 @@ pub fn sleep(seconds: f64, cx: &mut Context) {
     }
     if let Ok(duration) = Duration::try_from_secs_f64(seconds) {
         crate::thread::waits();
-        match crate::world::here() {
+        match world::here() {
             Some(world) => world.sleep(duration),
             None => crate::limits::sleep(duration),
         }
@@ -273,11 +282,13 @@ pub fn sleep(seconds: f64, cx: &mut Context) {
 
 /// `print`
 pub fn print(text: impl std::fmt::Display, _: &mut Context) {
+    world::observe(|| Observation::Printed(abridged(text.to_string())));
     crate::output::print(text);
 }
 
 /// `println`
 pub fn println(text: impl std::fmt::Display, _: &mut Context) {
+    world::observe(|| Observation::Printed(abridged(text.to_string())));
     crate::output::print(format_args!("{text}\n"));
 }
 

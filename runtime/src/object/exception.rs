@@ -417,7 +417,11 @@ pub fn throw<T: Class>(object: &Ref<T>, _: &mut Context) -> Raised {
 /// Returns the exception as an object if its class is `T` or derives from `T`.
 #[must_use]
 pub fn caught<T: Class>(raised: &Raised, cx: &mut Context) -> Option<Ref<T>> {
-    raised.caught(cx)
+    let caught = raised.caught(cx)?;
+    if raised.is_of(Predefined::ServerFailed) || raised.is_of(Predefined::OutcomeUnknown) {
+        crate::world::observe(|| crate::world::Observation::CaughtUnavailable);
+    }
+    Some(caught)
 }
 
 impl fmt::Debug for Raised {

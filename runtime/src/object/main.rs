@@ -3,6 +3,7 @@
 use super::Start;
 use super::context::{Code, Context};
 use super::exception::{Outcome, Predefined, Raised};
+use super::observe;
 use super::reference::Ref;
 use std::io::Write as _;
 
@@ -21,7 +22,7 @@ pub fn run_main(
         Ok(status) => status,
         Err(raised) => {
             let (class, message) = raised.describe(&cx);
-            crate::world::uncaught(&class);
+            observe::uncaught(&raised, &cx);
             let position = cx.position_text(&raised);
             // Ignore write errors: the exit status still reports the failure.
             let mut stderr = std::io::stderr().lock();
@@ -64,6 +65,7 @@ macro_rules! conditions {
         /// false.
         #[track_caller]
         pub fn $name(holds: bool, what: &str) -> Outcome<()> {
+            observe::checked(what, (!holds).then_some(Predefined::$kind));
             if holds {
                 Ok(())
             } else {

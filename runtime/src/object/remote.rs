@@ -9,6 +9,7 @@ use super::class::{Class, ClassInfo};
 use super::context::Context;
 use super::exception::{Outcome, Predefined, Raised};
 use super::graph::Encoder;
+use super::observe;
 use super::parameters::append_names;
 use super::reference::{Item, Ref, Server};
 use super::value::{Array, List, Text, Value};
@@ -18,6 +19,7 @@ use super::{
 use crate::call::directory::Replication;
 use crate::client::{CallError, Client, Model, ServerSpec, Ticket};
 use crate::identity::ServerId;
+use crate::world::{self, CallId, Observation, Target};
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -27,19 +29,22 @@ use std::time::Duration;
 pub(crate) fn raise_call_error<T>(result: Result<T, CallError>) -> Outcome<T> {
     match result {
         Ok(value) => Ok(value),
-        Err(CallError::Stopped | CallError::Diverged) => Err(Raised::stopped()),
-        Err(error) => {
-            let kind = match &error {
-                CallError::ResourceExhausted(_) | CallError::Invalid(_) => {
-                    Predefined::ResourceExhausted
-                }
-                CallError::Reentrant(_) => Predefined::ReentrantCall,
-                CallError::OutcomeUnknown { .. } => Predefined::OutcomeUnknown,
-                _ => Predefined::ServerFailed,
-            };
-            Err(Raised::predefined(kind, error.to_string()))
-        }
+        Err(error) => Err(match exception_for(&error) {
+            Some(kind) => Raised::predefined(kind, error.to_string()),
+            None => Raised::stopped(),
+        }),
     }
+}
+
+/// Returns the exception that a client error raises, or `None` if it aborts the method.
+pub(super) fn exception_for(error: &CallError) -> Option<Predefined> {
+    Some(match error {
+        CallError::Stopped | CallError::Diverged => return None,
+        CallError::ResourceExhausted(_) | CallError::Invalid(_) => Predefined::ResourceExhausted,
+        CallError::Reentrant(_) => Predefined::ReentrantCall,
+        CallError::OutcomeUnknown { .. } => Predefined::OutcomeUnknown,
+        _ => Predefined::ServerFailed,
+    })
 }
 
 /// Encodes the arguments of a call to a server of this class, followed by the parameter names.
@@ -75,14 +80,18 @@ pub fn call<T: Value>(
     arguments: impl Arguments,
     cx: &mut Context,
 ) -> Outcome<T> {
-    let arguments = encode_call(cx.heap().class_at(server.class), number, &arguments, cx)?;
-    let connector = cx.connector()?.clone();
-    let reply = raise_call_error(connector.with(|client| {
-        let ticket = client.invoke(server.id, number, &arguments)?;
+    let class = cx.heap().class_at(server.class);
+    let mut encoded = encode_call(class, number, &arguments, cx)?;
+    let target = Target::Call(server.id);
+    let call = observe::send(target, (class, number), (&arguments, &mut encoded), cx);
+    let reply = cx.connector()?.with(|client| {
+        let ticket = client.invoke(server.id, number, &encoded)?;
         let reply = client.reply(ticket);
         client.forget(ticket);
         reply
-    }))?;
+    });
+    observe::answered(call, &reply);
+    let reply = raise_call_error(reply)?;
     decode_reply(&reply.body, cx)
 }
 
@@ -102,12 +111,15 @@ pub fn invoke<C, A: Arguments, T: Value>(
     let Some(server) = object.server()? else {
         return Ok(Future::done(locally(object, arguments, cx)));
     };
-    let arguments = encode_call(cx.heap().class_at(server.class), number, &arguments, cx)?;
-    let ticket = raise_call_error(
-        cx.connector()?
-            .with(|client| client.invoke(server.id, number, &arguments)),
-    )?;
-    Ok(Future::with(State::Sent(ticket)))
+    let class = cx.heap().class_at(server.class);
+    let mut encoded = encode_call(class, number, &arguments, cx)?;
+    let target = Target::Invoke(server.id);
+    let call = observe::send(target, (class, number), (&arguments, &mut encoded), cx);
+    let ticket = cx
+        .connector()?
+        .with(|client| client.invoke(server.id, number, &encoded));
+    let ticket = ticket.inspect_err(|error| observe::failed(call, error));
+    Ok(Future::with(State::Sent(raise_call_error(ticket)?, call)))
 }
 
 /// `future<T>`: a handle to the reply of one call. Clones share the reply.
@@ -130,7 +142,8 @@ struct Shared<T> {
 
 enum State<T> {
     Empty,
-    Sent(Ticket),
+    /// The call has an id only if it is observed.
+    Sent(Ticket, Option<CallId>),
     Done(Outcome<T>),
 }
 
@@ -168,7 +181,7 @@ impl<T: Value> Future<T> {
     #[track_caller]
     pub fn result(&self, cx: &mut Context) -> Outcome<T> {
         let mut shared = self.lock();
-        if let State::Sent(ticket) = shared.state {
+        if let State::Sent(ticket, call) = shared.state {
             let reply = cx.connector()?.with(|client| {
                 let reply = client.reply(ticket);
                 if !matches!(reply, Err(CallError::OutcomeUnknown { .. })) {
@@ -176,6 +189,7 @@ impl<T: Value> Future<T> {
                 }
                 reply
             });
+            observe::answered(call, &reply);
             if let Err(CallError::OutcomeUnknown { .. }) = &reply {
                 // Keep the request's ticket, so that the reply can still be read if `settle ()`
                 // finds that the call was executed.
@@ -186,7 +200,7 @@ impl<T: Value> Future<T> {
         }
         match &shared.state {
             State::Done(outcome) => outcome.clone(),
-            State::Sent(_) | State::Empty => Err(Raised::predefined(
+            State::Sent(..) | State::Empty => Err(Raised::predefined(
                 Predefined::NullReference,
                 "a future of no invocation",
             )),
@@ -310,6 +324,7 @@ fn next_reply<T: Value>(
     }
     let mut tickets = Vec::new();
     let mut waiting = Vec::new();
+    let mut calls = Vec::new();
     for (place, future) in (0i32..).zip(futures.iter()) {
         if i64::from(place) >= count {
             break;
@@ -320,11 +335,12 @@ fn next_reply<T: Value>(
                 shared.accepted = true;
                 return Ok(Some(place));
             }
-            State::Sent(ticket) if !shared.accepted => {
+            State::Sent(ticket, call) if !shared.accepted => {
+                calls.extend(call);
                 tickets.push(ticket);
                 waiting.push((place, future));
             }
-            State::Empty | State::Done(_) | State::Sent(_) => {}
+            State::Empty | State::Done(_) | State::Sent(..) => {}
         }
     }
     if tickets.is_empty() {
@@ -337,6 +353,8 @@ fn next_reply<T: Value>(
             .with(|client| client.wait_any(&tickets, limit)),
     )?;
     let Some((place, future)) = ready.and_then(|ready| waiting.get(ready)) else {
+        let seconds = timeout.unwrap_or_default();
+        world::observe(|| Observation::TimedOut { calls, seconds });
         return Ok(None);
     };
     future.lock().accepted = true;
@@ -397,8 +415,13 @@ pub fn start_server<T: Class, A: Arguments>(
     options: ServerOptions,
     cx: &mut Context,
 ) -> Outcome<Ref<T>> {
-    let arguments = encode_call(Some(&T::INFO), constructor, &arguments, cx)?;
-    start_encoded((constructor, &arguments), options, Client::create, cx)
+    let class = Some(&T::INFO);
+    let mut encoded = encode_call(class, constructor, &arguments, cx)?;
+    let arguments = (&arguments, &mut encoded);
+    let call = observe::send(Target::Creation, (class, constructor), arguments, cx);
+    let created = start_encoded((constructor, &encoded), options, Client::create, cx);
+    observe::created(call, created.as_ref().err(), cx);
+    created
 }
 
 /// The client method that creates the servers.
@@ -582,6 +605,9 @@ pub fn delete<T>(reference: &Ref<T>, cx: &mut Context) -> Outcome<()> {
         .collect();
     if servers.is_empty() {
         return Ok(());
+    }
+    for server in &servers {
+        world::observe(|| Observation::Deleted(*server));
     }
     raise_call_error(cx.connector()?.with(|client| client.delete(&servers)))
 }

@@ -11,6 +11,7 @@ use super::class::Class;
 use super::context::{Code, Context};
 use super::exception::{Cause, Outcome, Predefined, Raised};
 use super::header::{Header, Headers};
+use super::observe::{self, Executions};
 use super::parameters::{self, Names};
 use super::reference::Ref;
 use super::refusal::{exhausted_without_position, named, stopped, too_large};
@@ -45,6 +46,7 @@ pub struct ServerObject<T> {
     context: Context,
     replies: Replies,
     headers: Headers,
+    executions: Executions,
     /// Whether the latest call was refused before its method started.
     has_refused: bool,
     /// The invariants and inverse relations of the classes that the state can hold.
@@ -62,6 +64,7 @@ impl<T: Served> ServerObject<T> {
             context: Context::of_replica(code),
             replies: Replies::default(),
             headers: Headers::default(),
+            executions: Executions::default(),
             has_refused: false,
             rules: rules::of(&T::INFO, code.classes),
             is_reviewed: true,
@@ -73,6 +76,38 @@ impl<T: Served> ServerObject<T> {
     #[must_use]
     pub fn boxed(code: &'static Code) -> Box<dyn Service> {
         Box::new(ServerObject::<T>::blank(code))
+    }
+
+    /// Executes a call of the kernel itself, or one of the program.
+    fn dispatch(&mut self, call: &[u8], environment: &Environment) -> Execution {
+        let method = call
+            .first_chunk()
+            .map_or(0, |bytes| u64::from_le_bytes(*bytes));
+        if method == RESET_CLOCK {
+            self.context.heap_mut().push_empty_record();
+            self.replies.push(None);
+            let delta = self.headers.reset_time(environment);
+            return Execution {
+                delta,
+                reply: Vec::new(),
+                verdict: Verdict::Completed,
+            };
+        }
+        let mut execution = match self.surplus() {
+            _ if method == ROLL_BACK => {
+                self.roll_back(call.get(size_of::<u64>()..).unwrap_or_default())
+            }
+            Some(surplus) => self.without_effect(&surplus.reason),
+            None => self.execute_once(call, environment),
+        };
+        let latest = self.context.take_latest_time();
+        self.headers.executed(
+            &mut execution.delta,
+            latest,
+            is_read_only(method),
+            environment,
+        );
+        execution
     }
 
     /// Executes a `ROLL_BACK` call. It drops the surplus attributes, which a newer version of the
@@ -172,6 +207,7 @@ impl<T: Served> ServerObject<T> {
             Err(raised) => {
                 let raised = named(T::INFO.name, raised, call, environment);
                 let raised = convert_escaping(raised, &self.context);
+                observe::raised(&raised, &self.context);
                 let reply = encode_raised(&raised, &self.context);
                 self.context.heap_mut().abandon();
                 let verdict = match raised.cause() {
@@ -260,33 +296,10 @@ impl<T: Served> Service for ServerObject<T> {
     }
 
     fn execute(&mut self, call: &[u8], environment: &Environment) -> Execution {
-        let method = call
-            .first_chunk()
-            .map_or(0, |bytes| u64::from_le_bytes(*bytes));
-        if method == RESET_CLOCK {
-            self.context.heap_mut().push_empty_record();
-            self.replies.push(None);
-            let delta = self.headers.reset_time(environment);
-            return Execution {
-                delta,
-                reply: Vec::new(),
-                verdict: Verdict::Completed,
-            };
-        }
-        let mut execution = match self.surplus() {
-            _ if method == ROLL_BACK => {
-                self.roll_back(call.get(size_of::<u64>()..).unwrap_or_default())
-            }
-            Some(surplus) => self.without_effect(&surplus.reason),
-            None => self.execute_once(call, environment),
-        };
-        let latest = self.context.take_latest_time();
-        self.headers.executed(
-            &mut execution.delta,
-            latest,
-            is_read_only(method),
-            environment,
-        );
+        let (call, running) = Executions::start(call, environment.server, &self.context);
+        let mut execution = self.dispatch(call, environment);
+        self.executions
+            .finish(running, &mut execution, &self.context);
         execution
     }
 
@@ -307,12 +320,14 @@ impl<T: Served> Service for ServerObject<T> {
     }
 
     fn apply(&mut self, delta: &[u8]) -> Result<(), Damaged> {
+        let (delta, execution) = Executions::split(delta);
         let (header, delta) = Header::split(delta)?;
         let (reply, delta) = Reply::in_delta(delta)?;
         self.context.heap_mut().apply(delta)?;
         self.is_reviewed &= delta.is_empty();
         self.replies.push(reply);
         self.headers.applied(header);
+        self.executions.applied(execution);
         self.context.heap_mut().collect_if_due();
         Ok(())
     }
@@ -341,12 +356,14 @@ impl<T: Served> Service for ServerObject<T> {
         self.context.heap_mut().undo_newest();
         self.replies.undo();
         self.headers.undo();
+        self.executions.undo();
     }
 
     fn discard_undo(&mut self) {
         self.context.heap_mut().discard_oldest_undo();
         self.replies.discard_undo();
         self.headers.discard_undo();
+        self.executions.discard_undo();
     }
 
     fn snapshot(&self) -> Vec<u8> {
@@ -367,6 +384,7 @@ impl<T: Served> Service for ServerObject<T> {
         *self.context.heap_mut() = heap;
         self.replies = replies;
         self.headers = Headers::restored(header.unwrap_or_default());
+        self.executions = Executions::default();
         self.is_reviewed = false;
         Ok(())
     }

@@ -17,6 +17,7 @@ use super::reference::Ref;
 use super::remote::raise_call_error;
 use super::value::Text;
 use crate::client::{CallError, Settled, UnknownCall};
+use crate::world::{self, Observation};
 
 /// The class number of `outcome_unknown`.
 pub(super) const NUMBER: u32 = 1 << 20;
@@ -35,7 +36,17 @@ impl OutcomeUnknown {
     #[track_caller]
     pub fn settle(this: &Ref<OutcomeUnknown>, cx: &mut Context) -> Outcome<bool> {
         let message = this.read(cx)?.base.base.message.clone();
-        match settle(&message, cx)? {
+        let settled = settle(&message, cx)?;
+        world::observe(|| {
+            Observation::Settled(match &settled {
+                Settled::Executed(reply) if reply.raised => "raises the exception of the call",
+                Settled::Executed(_) => "returns true",
+                Settled::Never => "returns false",
+                Settled::UnderWay => "raises outcome_unknown",
+                Settled::Forgotten => "raises no_such_element",
+            })
+        });
+        match settled {
             Settled::Executed(reply) if reply.raised => decode_reply(&reply.body, cx),
             Settled::Executed(_) => Ok(true),
             Settled::Never => Ok(false),

@@ -1,12 +1,13 @@
 //! `BIN sim`, where `BIN` is the program's executable: runs the program once in the simulator.
 //! `cmsl sim` starts this command as a child process.
 
+use crate::client::UNAVAILABLE_AFTER;
 use crate::kernel::commands::arguments::{
     self, NotRun, command, main_arguments, option, value, values,
 };
 use crate::object::Program;
-use crate::sim::{Faults, Moment, Options, Recordings, Report, ScheduledFault, Steps, run};
-use clap::{ArgAction, ArgMatches};
+use crate::sim::{Faults, Moment, Options, Recordings, Steps};
+use clap::{Arg, ArgAction, ArgMatches};
 use std::io::Write;
 use std::str::FromStr;
 use std::time::Duration;
@@ -17,20 +18,40 @@ const FOUND: i32 = 1;
 /// Runs the simulation and returns the exit status.
 ///
 /// # Errors
-/// If the picture cannot be written.
-pub(super) fn simulate(program: &'static Program, options: SimOptions) -> Result<i32, String> {
-    let SimOptions {
-        options,
-        picture,
-        step,
-    } = options;
-    let steps = step.map(|next| Steps {
+/// If the faults are invalid, or the picture cannot be written.
+pub(super) fn simulate(program: &'static Program, given: SimOptions) -> Result<i32, String> {
+    let mut trial = given.options.trial();
+    match (given.faults, given.baseline) {
+        (Injected::Listed(text), _) => trial
+            .add_faults(&text)
+            .map_err(|why| format!("--faults: {why}"))?,
+        (Injected::Tolerated, Some((lasted, progress))) => trial.spread_faults(lasted, progress),
+        (Injected::Outages(longest), Some((lasted, progress))) => {
+            trial.spread_faults(lasted, progress);
+            trial.spread_outages(longest);
+        }
+        (Injected::Tolerated | Injected::Outages(_), None) => {}
+    }
+    if let Some((lasted, _)) = given.baseline.filter(|_| given.is_impatient) {
+        trial.suspect_hangs(lasted);
+    }
+    let steps = given.step.map(|next| Steps {
         next,
         show: Box::new(stop),
     });
-    let report = run(program, &options, |line| println!("{line}"), steps);
-    let status = print_report(&report);
-    if let Some((file, drawn)) = picture.zip(report.picture) {
+    let mut outcome = trial.run(program, |line| println!("{line}"), steps);
+    outcome.shows_everything = given.shows_history;
+    if given.is_json {
+        println!("{MARK}outcome {}", outcome.json());
+    } else {
+        print!("{}", outcome.text());
+    }
+    let status = if outcome.report.found.is_some() {
+        FOUND
+    } else {
+        0
+    };
+    if let Some((file, drawn)) = given.picture.zip(outcome.report.picture) {
         let written = std::fs::write(&file, drawn);
         written.map_err(|error| format!("--picture: cannot write {file}: {error}"))?;
     }
@@ -42,11 +63,28 @@ pub(super) fn simulate(program: &'static Program, options: SimOptions) -> Result
 /// The arguments of `BIN sim`.
 pub(super) struct SimOptions {
     options: Options,
+    faults: Injected,
+    /// The duration and the progress of a run without faults. Without them, random faults come at
+    /// fixed average intervals, and include no outages.
+    baseline: Option<(Duration, u64)>,
+    is_impatient: bool,
+    shows_history: bool,
+    is_json: bool,
     /// The file for the diagram of the run.
     picture: Option<String>,
     /// The step debugger first pauses once this many commands are committed, counted over all
     /// servers.
     step: Option<u64>,
+}
+
+/// The value of `--faults`.
+enum Injected {
+    /// Random faults, and outages up to this duration.
+    Outages(Duration),
+    /// Random faults without outages.
+    Tolerated,
+    /// The faults in this text.
+    Listed(String),
 }
 
 impl SimOptions {
@@ -58,7 +96,14 @@ impl SimOptions {
 
 fn syntax() -> clap::Command {
     let about = "Run this program once in the simulator. `cmsl sim` calls this command.";
-    let faults = "`all` for random faults (default), `none`, or a file of faults";
+    let faults = "`all` (default), `delays`, `tolerated`, `none`, or a file of faults";
+    let baseline = "Spread the faults over a run of this duration and progress";
+    let flag = |name, help| {
+        Arg::new(name)
+            .long(name)
+            .help(help)
+            .action(ArgAction::SetTrue)
+    };
     let beyond = "Whether faults may exceed the declared tolerance (default no)";
     let outside = "Replay FILE to Rust code that connects to ADDRESS";
     command("sim", about, &["BIN sim [OPTIONS] [-- ARGUMENTS]"])
@@ -68,6 +113,13 @@ fn syntax() -> clap::Command {
             option("hosts", "N", "The number of hosts (default 4)"),
             option("seconds", "N", "The limit of simulated time (default 3600)"),
             option("faults", "FAULTS", faults),
+            option("baseline", "MICROSECONDS,PROGRESS", baseline),
+            flag(
+                "impatient",
+                "End the run if main takes much longer than in the baseline",
+            ),
+            flag("history", "Print the whole history"),
+            flag("json", "Print the outcome for `cmsl sim` to read"),
             option("beyond", "yes|no", beyond),
             option("outside", "ADDRESS=FILE", outside).action(ArgAction::Append),
             option("picture", "FILE", "Write an SVG diagram of the run"),
@@ -87,13 +139,22 @@ fn number<T: FromStr>(matches: &ArgMatches, name: &str) -> Result<Option<T>, Str
 fn sim_options(matches: &ArgMatches) -> Result<SimOptions, String> {
     let picture = value(matches, "picture").map(str::to_owned);
     let step = number(matches, "step")?;
+    let faults = match value(matches, "faults") {
+        None | Some("all") => Injected::Outages(Duration::MAX),
+        Some("delays") => Injected::Outages(UNAVAILABLE_AFTER),
+        Some("tolerated") => Injected::Tolerated,
+        Some("none") => Injected::Listed(String::new()),
+        Some(file) => Injected::Listed(read_faults(file)?),
+    };
+    let baseline = value(matches, "baseline").map(baseline).transpose()?;
     let mut options = Options {
         seed: number(matches, "seed")?.unwrap_or(1),
         hosts: number(matches, "hosts")?.unwrap_or(4),
-        faults: match value(matches, "faults") {
-            None | Some("all") => Faults::Random,
-            Some("none") => Faults::None,
-            Some(file) => read_faults(file)?,
+        faults: match (&faults, baseline) {
+            (Injected::Outages(_) | Injected::Tolerated, None) => Faults::Random,
+            (Injected::Outages(_) | Injected::Tolerated, Some(_)) | (Injected::Listed(_), _) => {
+                Faults::None
+            }
         },
         beyond: match value(matches, "beyond") {
             None | Some("no") => false,
@@ -113,19 +174,27 @@ fn sim_options(matches: &ArgMatches) -> Result<SimOptions, String> {
         let (address, bytes) = recording(&outside)?;
         options.outside.insert(address, bytes.into());
     }
-    if let Faults::These(injections) = &options.faults
-        && let Some(host) = injections
-            .iter()
-            .flat_map(ScheduledFault::hosts)
-            .find(|host| host.0 >= options.hosts)
-    {
-        return Err(format!("--faults: there is no host{}", host.0 + 1));
-    }
     Ok(SimOptions {
         options,
+        faults,
+        baseline,
+        is_impatient: matches.get_flag("impatient"),
+        shows_history: matches.get_flag("history"),
+        is_json: matches.get_flag("json"),
         picture,
         step,
     })
+}
+
+/// Parses `MICROSECONDS,PROGRESS`.
+fn baseline(text: &str) -> Result<(Duration, u64), String> {
+    let numbers = text.split_once(',').and_then(|(lasted, progress)| {
+        Some((
+            Duration::from_micros(lasted.parse().ok()?),
+            progress.parse().ok()?,
+        ))
+    });
+    numbers.ok_or_else(|| format!("--baseline: {text} is not MICROSECONDS,PROGRESS"))
 }
 
 /// Parses `ADDRESS=FILE`, and returns the address with the contents of the file.
@@ -137,22 +206,20 @@ fn recording(value: &str) -> Result<(String, Vec<u8>), String> {
     Ok((address.to_owned(), bytes))
 }
 
-fn read_faults(file: &str) -> Result<Faults, String> {
-    let text = std::fs::read_to_string(file);
-    let text = text.map_err(|error| format!("--faults: cannot read {file}: {error}"))?;
-    Faults::of_text(&text).map_err(|why| format!("--faults: {file}, {why}"))
+fn read_faults(file: &str) -> Result<String, String> {
+    std::fs::read_to_string(file).map_err(|error| format!("--faults: cannot read {file}: {error}"))
 }
 
 /// Starts a control line for the parent process, `cmsl sim`, which does not show it to the user.
 const MARK: char = '\u{1}';
 
 /// Prints the state of a paused run, and returns the number of the command to pause at next, read
-/// from stdin. Any other input, such as `state`, prints the full state.
+/// from stdin. The input `history` prints the history, and any other prints the full state.
 fn stop(moment: &Moment) -> u64 {
     let committed = moment.committed.join("; ");
     println!("{MARK}at {}", moment.command);
     println!("{:.6} s: {committed}", moment.at.as_secs_f64());
-    show(&moment.changed);
+    show(&[moment.recent.as_slice(), &moment.changed].concat());
     loop {
         let mut line = String::new();
         match std::io::stdin().read_line(&mut line) {
@@ -161,6 +228,7 @@ fn stop(moment: &Moment) -> u64 {
         }
         match line.trim().parse() {
             Ok(next) => return next,
+            Err(_) if line.trim() == "history" => show(&moment.history),
             Err(_) => show(&moment.all),
         }
     }
@@ -172,12 +240,6 @@ fn show(lines: &[String]) {
     }
     println!("{MARK}ready");
     let _ = std::io::stdout().flush();
-}
-
-/// Prints the report and returns the exit status.
-fn print_report(report: &Report) -> i32 {
-    print!("{report}");
-    if report.found.is_some() { FOUND } else { 0 }
 }
 
 #[cfg(test)]

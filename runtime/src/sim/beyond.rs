@@ -14,7 +14,7 @@ const LOOK: Duration = Duration::from_secs(5);
 /// for this long.
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// Exceptions that report unavailability. In such a run, `main` may exit with one of them.
-const UNAVAILABLE: [&str; 4] = [
+pub(super) const UNAVAILABLE: [&str; 4] = [
     "outcome_unknown",
     "resource_exhausted",
     "server_failed",

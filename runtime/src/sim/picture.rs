@@ -37,6 +37,8 @@ pub(super) struct Scene<'a> {
     pub record: Record,
     /// All faults of the run.
     pub injected: &'a [InjectedFault],
+    /// The faults that have no band, one line each.
+    pub other_faults: Vec<String>,
     pub hosts: u16,
     /// The end of the time axis.
     pub end: Time,
@@ -124,6 +126,15 @@ impl Scene<'_> {
         }
         for injection in before.iter().skip(skipped) {
             svg.say("word", &format!("before: {injection}"));
+        }
+        for fault in self
+            .other_faults
+            .iter()
+            .rev()
+            .take(EARLIER_FAULTS_MAX)
+            .rev()
+        {
+            svg.say("word", &format!("not drawn: {fault}"));
         }
         svg.legend(&[
             ("call", "call"),

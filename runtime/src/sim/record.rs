@@ -8,16 +8,18 @@ mod commands;
 mod content;
 mod logical;
 mod names;
+mod story;
 
 use super::network::End;
 use crate::clock::Time;
-use crate::identity::{HostId, Replication, ServerId};
+use crate::identity::{HostId, ServerId};
 use crate::kernel::host::ListedReplica;
-use crate::protocol::Bytes;
+use crate::protocol::{Bytes, Quorum};
 use commands::Commands;
 pub(super) use content::{Content, Sort, of_client, of_link, of_peer};
 pub(super) use names::Names;
 use std::collections::{BTreeMap, VecDeque};
+pub(super) use story::{Execution, Executions, Step, Story};
 
 /// Maximum number of messages kept.
 const MESSAGES_MAX: usize = 4_000;
@@ -83,6 +85,10 @@ pub(super) struct Record {
     pub marks: VecDeque<Mark>,
     pub names: Names,
     commands: Commands,
+    /// What the program has done, if the run has a `main`. It does not depend on `on`.
+    pub story: Option<Story>,
+    /// The time of the latest commit that the step debugger has seen.
+    pub stepped: Option<Time>,
     /// Number of commands committed by all servers.
     pub count: u64,
     /// The highest committed log index of each server.
@@ -183,14 +189,16 @@ impl Record {
             let now = (replica.leads, replica.ballot, replica.issued);
             let before = self.seen.insert((host, server), now);
             let (led, ballot, committed) = before.unwrap_or((false, 0, replica.issued));
-            if *protocol == Replication::Logical {
-                if replica.leads && (!led || ballot != replica.ballot) {
-                    self.mark(host, at, HostEvent::Joins(server, replica.ballot));
+            let change = match (protocol.quorum(), led, replica.leads) {
+                (Quorum::Members, _, true) if !led || ballot != replica.ballot => {
+                    Some(HostEvent::Joins(server, replica.ballot))
                 }
-            } else if replica.leads && !led {
-                self.mark(host, at, HostEvent::Leads(server, replica.ballot));
-            } else if led && !replica.leads {
-                self.mark(host, at, HostEvent::Follows(server, replica.ballot));
+                (Quorum::Majority, false, true) => Some(HostEvent::Leads(server, replica.ballot)),
+                (Quorum::Majority, true, false) => Some(HostEvent::Follows(server, replica.ballot)),
+                (Quorum::Members | Quorum::Majority, ..) => None,
+            };
+            if let Some(change) = change {
+                self.mark(host, at, change);
             }
             let first = self.committed.entry(server).or_default();
             while *first < replica.issued {
@@ -231,6 +239,7 @@ impl Record {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::identity::Replication;
     use crate::status::ReplicaStatus;
     use std::time::Duration;
 

@@ -1,5 +1,13 @@
 //! The result of a simulated run, and its text form.
 
+mod history;
+mod line;
+mod outcome;
+
+pub(super) use history::History;
+pub(super) use line::abridge;
+pub(super) use outcome::Outcome;
+
 use super::{InjectedFault, effects};
 use std::fmt;
 use std::time::Duration;
@@ -26,30 +34,49 @@ pub struct Report {
     pub picture: Option<String>,
 }
 
-impl fmt::Display for Report {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let faults = self.struck.len();
-        writeln!(
-            f,
-            "-- {:.6} s simulated, {faults} faults, {} events, trace {:016x}",
+impl Report {
+    /// Returns the lines about the run as a whole. `others` has the kind of each fault that `struck`
+    /// does not list.
+    fn summary(&self, others: &[&'static str]) -> Vec<String> {
+        let faults = self.struck.len() + others.len();
+        let mut lines = vec![format!(
+            "{:.6} s simulated, {faults} faults, {} events, trace {:016x}",
             self.lasted.as_secs_f64(),
             self.events,
             self.trace
-        )?;
+        )];
+        let mut effects = effects(&self.struck);
+        for name in others {
+            let (all, effective) = effects.entry(name).or_default();
+            (*all, *effective) = (*all + 1, *effective + 1);
+        }
+        let is_untested = effects.values().all(|(_, effective)| *effective == 0);
         if faults > 0 {
             let of_a_kind = |(name, (all, effective)): (_, (usize, usize))| match effective == all {
                 true => format!("{name} {all}"),
                 false => format!("{name} {effective} of {all}"),
             };
-            let kinds: Vec<String> = effects(&self.struck).into_iter().map(of_a_kind).collect();
-            writeln!(f, "-- faults that had an effect: {}", kinds.join(", "))?;
+            let kinds: Vec<String> = effects.into_iter().map(of_a_kind).collect();
+            lines.push(format!("faults that had an effect: {}", kinds.join(", ")));
         }
-        if let Some(how) = &self.stopped {
-            writeln!(f, "-- stopped, which is allowed: {how}")?;
+        if is_untested && self.found.is_none() {
+            lines
+                .push("this run met no fault, so it says nothing about fault tolerance".to_owned());
         }
-        if let Some(found) = &self.found {
-            writeln!(f, "-- found: {found}")?;
-        }
-        Ok(())
+        lines.extend(
+            self.stopped
+                .iter()
+                .map(|how| format!("stopped, which is allowed: {how}")),
+        );
+        lines
+    }
+}
+
+impl fmt::Display for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let found = self.found.iter().map(|found| format!("found: {found}"));
+        found
+            .chain(self.summary(&[]))
+            .try_for_each(|line| writeln!(f, "-- {line}"))
     }
 }

@@ -1,9 +1,19 @@
 //! One run of a program's `main`, from its start to the report.
 
+mod injection;
+mod schedule;
+mod trial;
+mod verdict;
+
+pub(super) use injection::Injection;
+pub(super) use verdict::Problem;
+
 use super::picture::Scene;
-use super::shared::Shared;
+use super::record::Record;
+use super::report::Outcome;
 use super::{BEGIN, Options, Report, Simulation, Steps, links};
 use crate::client::Connector;
+use crate::clock::Time;
 use crate::identity::HostId;
 use crate::object::{Program, Start};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -25,43 +35,59 @@ pub fn run(
     tell: fn(&str),
     steps: Option<Steps>,
 ) -> Report {
-    let mut simulation = Simulation::new(program, options, tell, steps);
-    let played = AssertUnwindSafe(|| simulation.begin().and_then(|()| simulation.run_to_end()));
-    let broken = || Err("an assertion in the runtime failed".to_owned());
-    let violation = catch_unwind(played).unwrap_or_else(|_| broken()).err();
-    simulation.report(violation)
+    options.clone().trial().run(program, tell, steps).report
 }
 
 impl Simulation {
-    pub(super) fn report(&mut self, violation: Option<String>) -> Report {
+    /// Returns the report of the run so far, with the problem that was `found`.
+    pub(super) fn report(&mut self, found: Option<String>) -> Report {
         self.count_effects();
-        let (status, now) = {
-            let inner = self.shared.inner();
-            (inner.status, inner.now)
-        };
-        let stopped = self.how_it_stopped();
-        let to_the_end = violation.is_some();
-        let found = violation.or_else(|| {
-            let status = status.filter(|status| *status != 0 && stopped.is_none())?;
-            Some(format!("main exited with status {status}"))
-        });
-        self.stop_at_the_end(match &found {
-            Some(found) => format!("the run has finished; found: {found}"),
-            None => "the run has finished; no problem was found".to_owned(),
-        });
+        let picture = self
+            .options
+            .draws_picture
+            .then(|| self.picture(found.clone()));
+        let inner = self.shared.inner();
         Report {
-            picture: self
-                .options
-                .draws_picture
-                .then(|| self.picture(to_the_end, found.clone())),
-            status,
-            stopped: stopped.filter(|_| found.is_none()),
+            picture,
+            status: inner.status,
+            stopped: None,
             found,
-            lasted: now.since(BEGIN),
+            lasted: inner.now.since(BEGIN),
             events: self.events,
             trace: self.trace,
             struck: self.injected.clone(),
         }
+    }
+
+    /// Judges a run that has ended. `problem` is what cut it short, if anything did.
+    fn conclude(&mut self, problem: Option<Problem>, exited: Option<Time>) -> Outcome {
+        if problem.is_some() {
+            // The picture must lead up to the problem.
+            self.ended = None;
+        }
+        let problem = problem.or_else(|| {
+            let inner = self.shared.inner();
+            let status = inner.status.filter(|status| *status != 0)?;
+            let uncaught = inner
+                .record
+                .story
+                .as_ref()
+                .and_then(|story| story.uncaught.clone());
+            Some(uncaught.map_or(Problem::Status(status), Problem::Uncaught))
+        });
+        let stopped = self.excuse(problem.as_ref());
+        let problem = problem.filter(|_| stopped.is_none());
+        let story = self.shared.inner().record.story.clone().unwrap_or_default();
+        let report = self.report(problem.as_ref().map(Problem::headline));
+        let outcome = Outcome {
+            report: Report { stopped, ..report },
+            problem,
+            story,
+            exited,
+            shows_everything: false,
+        };
+        self.stop_at_the_end(&outcome);
+        outcome
     }
 
     fn begin(&mut self) -> Result<(), String> {
@@ -86,54 +112,34 @@ impl Simulation {
         Ok(())
     }
 
-    /// Processes events until `main` has exited and the replicas have had time to converge.
-    fn run_to_end(&mut self) -> Result<(), String> {
-        let end = BEGIN + self.options.at_most;
-        let mut settled = None;
-        loop {
-            let (event, now, status) = {
-                let mut inner = self.shared.inner();
-                let event = inner.next_event();
-                (event, inner.now, inner.status)
-            };
-            let Some(event) = event else {
-                return Err("no events are left, but main has not exited".to_owned());
-            };
-            if self.options.beyond && status.is_none() && (self.has_stopped || now > end) {
-                return self.check_agreement(false);
-            }
-            if status.is_none() && now > end {
-                let at_most = self.options.at_most.as_secs_f64();
-                return Err(format!("main has not exited after {at_most} s"));
-            }
-            if status.is_some() {
-                if self.ended.is_none() && self.options.draws_picture {
-                    self.ended = Some((self.shared.inner().record.clone(), now));
-                }
-                let until = *settled.get_or_insert_with(|| now + SETTLING);
-                if now > until {
-                    return self.check_agreement(!self.options.beyond);
-                }
-            }
-            self.count(&event, now);
-            self.perform(event)?;
-            if self.steps.is_some() {
-                self.stop_for_steps();
-            }
-        }
+    /// Keeps the record for the picture when `main` has exited, and returns the time.
+    fn keep_for_picture(&mut self) -> Time {
+        let now = self.shared.inner().now;
+        self.ended = self.options.draws_picture.then(|| self.last_seconds());
+        now
     }
 
-    /// Draws the last seconds before `main` exited, or before the end of the run if `to_the_end` is
-    /// set.
-    fn picture(&mut self, to_the_end: bool, found: Option<String>) -> String {
-        let live = |shared: &Shared| {
-            let inner = shared.inner();
-            (inner.record.clone(), inner.now)
-        };
-        let ended = self.ended.take().filter(|_| !to_the_end);
-        let (record, end) = ended.unwrap_or_else(|| live(&self.shared));
+    /// Returns a copy of the record without the story, and the time.
+    fn last_seconds(&self) -> (Record, Time) {
+        let mut inner = self.shared.inner();
+        let story = inner.record.story.take();
+        let record = inner.record.clone();
+        inner.record.story = story;
+        (record, inner.now)
+    }
+
+    /// Draws the last seconds before `main` exited, or before the end of the run.
+    fn picture(&mut self, found: Option<String>) -> String {
+        let (record, end) = self.ended.take().unwrap_or_else(|| self.last_seconds());
         let Options { seed, hosts, .. } = self.options;
+        let other_faults = {
+            let inner = self.shared.inner();
+            let faults = inner.record.story.iter().flat_map(|story| &story.faults);
+            let others = faults.filter(|(fault, _)| fault.of_host().is_none());
+            others.map(|(fault, _)| fault.to_string()).collect()
+        };
         let scene = Scene {
+            other_faults,
             record,
             injected: &self.injected,
             hosts,

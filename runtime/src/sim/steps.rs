@@ -2,8 +2,10 @@
 //! state.
 
 use super::record::Record;
+use super::report::{History, Outcome, abridge};
 use super::{BEGIN, Simulation};
-use crate::identity::{HostId, Replication, ServerId};
+use crate::identity::{HostId, ServerId};
+use crate::protocol::Quorum;
 use crate::status::{ClusterStatus, HostStatus, ServerView};
 use std::time::Duration;
 
@@ -23,6 +25,10 @@ pub struct Moment {
     pub at: Duration,
     /// Descriptions of the commands just committed, or of the run's outcome.
     pub committed: Vec<String>,
+    /// The calls and faults since the previous command, or the report once the run has finished.
+    pub recent: Vec<String>,
+    /// The abridged history of the run so far.
+    pub history: Vec<String>,
     /// Lines that describe the replicas of the servers that committed those commands.
     pub changed: Vec<String>,
     /// Lines that describe the replicas of all servers, and the active faults.
@@ -32,10 +38,13 @@ pub struct Moment {
 impl Simulation {
     /// Pauses the run if it has reached the breakpoint.
     pub(super) fn stop_for_steps(&mut self) {
-        let (count, newly) = {
+        let (count, newly, previous) = {
             let mut inner = self.shared.inner();
+            let now = inner.now;
             let record: &mut Record = &mut inner.record;
-            (record.count, record.take_committed())
+            let (newly, previous) = (record.take_committed(), record.stepped);
+            record.stepped = previous.max((!newly.is_empty()).then_some(now));
+            (record.count, newly, previous)
         };
         self.newly.extend(newly);
         if self.steps.as_ref().is_none_or(|steps| steps.next > count) {
@@ -53,18 +62,43 @@ impl Simulation {
             told.collect()
         };
         let servers: Vec<ServerId> = newly.into_iter().map(|(server, _)| server).collect();
-        self.show(count, committed, &servers);
+        let history = self.history();
+        let recent = history
+            .lines
+            .iter()
+            .filter(|line| Some(line.known) > previous);
+        let recent = recent.map(ToString::to_string).collect();
+        self.show(count, (committed, recent), &servers);
     }
 
     /// Pauses once more to show the run's outcome.
-    pub(super) fn stop_at_the_end(&mut self, how: String) {
+    pub(super) fn stop_at_the_end(&mut self, outcome: &Outcome) {
         if self.steps.is_some() {
             let count = self.shared.inner().record.count;
-            self.show(count + 1, vec![how], &[]);
+            let how = match outcome.report.found {
+                Some(_) => "the run has finished",
+                None => "the run has finished; no problem was found",
+            };
+            self.show(count + 1, (vec![how.to_owned()], outcome.lines()), &[]);
         }
     }
 
-    fn show(&mut self, command: u64, committed: Vec<String>, servers: &[ServerId]) {
+    fn history(&self) -> History {
+        let inner = self.shared.inner();
+        inner
+            .record
+            .story
+            .as_ref()
+            .map(History::of)
+            .unwrap_or_default()
+    }
+
+    fn show(
+        &mut self,
+        command: u64,
+        (committed, recent): (Vec<String>, Vec<String>),
+        servers: &[ServerId],
+    ) {
         let reports: Vec<HostStatus> = self.statuses();
         let cluster = ClusterStatus::merge(&reports);
         let (mut changed, mut all) = (Vec::new(), Vec::new());
@@ -76,10 +110,13 @@ impl Simulation {
             all.extend(lines);
         }
         all.extend(self.failing().map(|fault| format!("active fault: {fault}")));
+        let history = abridge(&self.history().lines);
         let moment = Moment {
             command,
             at: self.shared.inner().now.since(BEGIN),
             committed,
+            recent,
+            history,
             changed,
             all,
         };
@@ -103,11 +140,11 @@ impl Simulation {
                 lines.push(format!("  host{}  has no replica now", host.0 + 1));
                 continue;
             };
-            let role = match (about.protocol, replica.leads) {
-                (Replication::Executive, true) => "leads ballot",
-                (Replication::Executive, false) => "ballot",
-                (Replication::Logical, true) => "member, epoch",
-                (Replication::Logical, false) => "spare, epoch",
+            let role = match (about.protocol.quorum(), replica.leads) {
+                (Quorum::Majority, true) => "leads ballot",
+                (Quorum::Majority, false) => "ballot",
+                (Quorum::Members, true) => "member, epoch",
+                (Quorum::Members, false) => "spare, epoch",
             };
             let state = self.state(*host, about.server);
             let mut state = state.lines();

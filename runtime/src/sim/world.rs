@@ -4,6 +4,7 @@
 use super::BEGIN;
 use super::files::SimulatedFiles;
 use super::links::{ClientLinks, Simulated};
+use super::network::end;
 use super::scheduler::{Actor, Scheduler};
 use super::shared::{Place, Shared};
 use super::sockets::SimulatedNetwork;
@@ -11,7 +12,7 @@ use crate::client::Links;
 use crate::clock::Time;
 use crate::message::session_of;
 use crate::outside::{Files, Network as OutsideNetwork};
-use crate::world::{Parker, World};
+use crate::world::{CallId, Observation, Observer, Parker, SentCall, World};
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -72,8 +73,9 @@ impl World for SimulatedWorld {
         Box::new(Simulated::new(Arc::clone(&self.shared), number))
     }
 
-    fn uncaught(&self, class: &str) {
-        self.shared.inner().uncaught = Some(class.to_owned());
+    fn observer(self: Arc<Self>) -> Option<Arc<dyn Observer>> {
+        let has_story = self.shared.inner().record.story.is_some();
+        has_story.then_some(self)
     }
 
     fn parker(&self) -> Arc<dyn Parker> {
@@ -92,6 +94,28 @@ impl World for SimulatedWorld {
     fn network(&self) -> Arc<dyn OutsideNetwork> {
         let world = self.clone();
         Arc::new(SimulatedNetwork { world })
+    }
+}
+
+impl Observer for SimulatedWorld {
+    fn send(&self, call: SentCall) -> CallId {
+        let mut inner = self.shared.inner();
+        let now = inner.now;
+        inner
+            .record
+            .story
+            .get_or_insert_default()
+            .send(Scheduler::me(), call, now)
+    }
+
+    fn observe(&self, observation: Observation) {
+        let mut inner = self.shared.inner();
+        if let Observation::Uncaught(failure) = &observation {
+            inner.uncaught = Some(failure.class.clone());
+        }
+        let (now, host) = (inner.now, end(inner.inline.or(self.place)));
+        let story = inner.record.story.get_or_insert_default();
+        story.observe((Scheduler::me(), host), observation, now);
     }
 }
 

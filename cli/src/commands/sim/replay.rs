@@ -1,8 +1,7 @@
 //! The parameters of a simulation, taken from the command line or from a replay file.
 //!
-//! `cmsl sim` writes a replay file when a run finds a violation, such as diverged replicas. The
-//! file has a header with the parameters of the run, followed by one injected fault per line in the
-//! format that the simulator prints.
+//! `cmsl sim` writes a replay file when a run fails. The file has a header with the parameters of
+//! the run, followed by one injected fault per line in the format that the simulator prints.
 
 use crate::args::{self, Recording, Sim};
 use crate::failure::Failure;
@@ -16,7 +15,8 @@ pub(super) struct Plan {
     pub program: PathBuf,
     pub seed: u64,
     pub hosts: Option<u16>,
-    /// `all`, `none`, or the absolute path of a replay file.
+    /// The simulator's `--faults`: `all`, `delays`, `tolerated`, `none`, or the absolute path of a
+    /// replay file.
     pub faults: String,
     /// Whether faults may exceed the declared tolerances.
     pub beyond: bool,
@@ -25,6 +25,8 @@ pub(super) struct Plan {
     /// file whose bytes a connection to it receives.
     pub outside: Vec<Recording>,
     pub arguments: Vec<String>,
+    /// Whether reports have the whole history.
+    pub shows_history: bool,
 }
 
 impl Plan {
@@ -75,12 +77,42 @@ impl Plan {
             beyond: command.beyond || head.beyond,
             at_most: command.at_most.or(head.at_most).unwrap_or(AT_MOST),
             arguments,
+            shows_history: command.history,
         })
+    }
+
+    /// Whether the seed determines the faults.
+    pub(super) fn is_random(&self) -> bool {
+        ["all", "delays", "tolerated"].contains(&self.faults.as_str())
+    }
+
+    /// Returns the command line that runs a seed without faults.
+    pub(super) fn without_faults(&self, seed: u64, hosts: u16) -> String {
+        let program = quoted(&self.program.display().to_string());
+        let mut command = format!("cmsl sim {program} --seed {seed} --hosts {hosts} --faults none");
+        if self.at_most != AT_MOST {
+            command.push_str(&format!(" --for {}s", self.at_most));
+        }
+        for recording in &self.outside {
+            command.push_str(" --outside ");
+            command.push_str(&quoted(&words_of(recording)));
+        }
+        if !self.arguments.is_empty() {
+            command.push_str(" -- ");
+            let words: Vec<String> = self.arguments.iter().map(|word| quoted(word)).collect();
+            command.push_str(&words.join(" "));
+        }
+        command
     }
 
     /// Returns the contents of a replay file with these faults. Paths inside `folder`, where the
     /// file will be stored, are made relative.
-    pub(super) fn file(&self, hosts: u16, faults: &[String], folder: &Path) -> String {
+    pub(super) fn file(
+        &self,
+        (seed, hosts): (u64, u16),
+        faults: &[String],
+        folder: &Path,
+    ) -> String {
         let program = std::fs::canonicalize(&self.program).unwrap_or_else(|_| self.program.clone());
         let folder = std::fs::canonicalize(folder).unwrap_or_else(|_| folder.to_path_buf());
         let program = program.strip_prefix(&folder).unwrap_or(&program);
@@ -89,10 +121,10 @@ impl Plan {
             ".".clone_into(&mut program);
         }
         let mut text = format!(
-            "# A run that found a violation. To repeat it: cmsl sim --replay THIS_FILE\n\
+            "# A run that failed. To repeat it: cmsl sim --replay THIS_FILE\n\
              program: {}\nseed: {}\nhosts: {hosts}\nfor: {}s\n",
             escape(&program),
-            self.seed,
+            seed,
             self.at_most
         );
         if self.beyond {
@@ -112,6 +144,20 @@ impl Plan {
         }
         text
     }
+}
+
+/// Formats an external address and the file that replaces it as the value of `--outside`.
+pub(super) fn words_of(recording: &Recording) -> String {
+    format!("{}={}", recording.address, recording.file.display())
+}
+
+/// Quotes `word` for a shell, if necessary.
+fn quoted(word: &str) -> String {
+    let plain = |c: char| c.is_ascii_alphanumeric() || "-_./:,=+@".contains(c);
+    if !word.is_empty() && word.chars().all(plain) {
+        return word.to_owned();
+    }
+    format!("'{}'", word.replace('\'', "'\\''"))
 }
 
 /// Makes the recording's path absolute. Fails if the file does not exist.
@@ -223,6 +269,7 @@ mod tests {
             hosts: None,
             faults: "all".to_owned(),
             beyond: true,
+            shows_history: false,
             at_most: 90,
             outside: vec![Recording {
                 address: "[::1]:30005".to_owned(),
@@ -233,7 +280,7 @@ mod tests {
                 .to_vec(),
         };
         let faults = ["1.000000 s: host1 is cut off for 1.000000 s".to_owned()];
-        let text = plan.file(5, &faults, Path::new("."));
+        let text = plan.file((plan.seed, 5), &faults, Path::new("."));
         let head = Header::of(&text, Some(Path::new("/there"))).unwrap();
         assert_eq!(
             head,

@@ -1,12 +1,11 @@
-//! Shrinks the injected faults of a failing simulation to those needed to reproduce its violation
-//! (the failure that the simulator reported, such as diverged replicas).
+//! Shrinks the faults of a failing run to those needed to reproduce its failure.
 //!
-//! The search repeats the run with some faults removed: first half of them at a time, then ever
-//! smaller chunks. The result is saved in a replay file for `cmsl sim --replay`.
+//! The search repeats the run with some faults removed: first all of them, then half of them at a
+//! time, then ever smaller chunks.
 
-use super::{Run, Runs};
+use super::example::Example;
+use super::runs::{Outcome, Patience, Run, Runs};
 use crate::failure::Failure;
-use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 /// Maximum number of runs in one search.
@@ -14,91 +13,36 @@ const RUNS_MAX: usize = 200;
 /// Time limit after which the search starts no further run.
 const WITHIN: Duration = Duration::from_secs(60);
 
-/// Minimises the faults and prints how to reproduce the violation. Returns the value for the
-/// simulator's `--faults`: the path of the replay file, or `none` if no fault is needed.
-pub(super) fn shrink(runs: &Runs, run: &Run) -> Result<String, Failure> {
-    let name = format!("sim-{}.faults", runs.plan.seed);
-    // Make the path absolute, because the simulator runs in the project folder.
-    let path = std::env::current_dir().map_or(PathBuf::from(&name), |here| here.join(&name));
-    let mut search = Search {
-        runs,
-        run,
-        path: path.clone(),
-        left: RUNS_MAX,
-        until: Instant::now() + WITHIN,
-    };
-    let needed = search.needed()?;
-    if needed.is_empty() {
-        // The search wrote its candidates to this file, but a run without faults needs no replay
-        // file.
-        let _ = std::fs::remove_file(&path);
-        println!("-- reproducible without faults: {}", runs.alone());
-        return Ok("none".to_owned());
-    }
-    search.write(&needed)?;
-    let (few, all) = (needed.len(), run.faults.len());
-    println!("-- reduced to {few} of {all} faults, written to {name}:");
-    for fault in &needed {
-        println!("--   {fault}");
-    }
-    println!("-- to replay: cmsl sim --replay {name}");
-    println!("-- to step through: cmsl sim --replay {name} --step");
-    Ok(path.to_string_lossy().into_owned())
-}
-
-struct Search<'a> {
-    runs: &'a Runs,
-    run: &'a Run,
-    path: PathBuf,
-    left: usize,
-    until: Instant,
-}
-
-impl Search<'_> {
-    /// Returns the smallest set of faults that the search finds to reproduce the violation.
-    fn needed(&mut self) -> Result<Vec<String>, Failure> {
-        let mut faults = self.run.faults.clone();
-        if self.shows(&[])? {
-            return Ok(Vec::new());
+/// Returns the run with the fewest faults that the search finds to fail like `original`.
+pub(super) fn shrink(
+    runs: &Runs,
+    seed: u64,
+    original: &Outcome,
+    patience: Patience,
+) -> Result<Example, Failure> {
+    let mut smallest = Example::of(seed, original.clone());
+    let until = Instant::now() + WITHIN;
+    let (mut size, mut from) = (original.faults.len(), 0);
+    for _ in 0..RUNS_MAX {
+        let mut fewer = smallest.outcome.faults.clone();
+        if from >= fewer.len() {
+            (size, from) = (if size > 1 { size.div_ceil(2) } else { 0 }, 0);
         }
-        let mut size = faults.len().div_ceil(2);
-        while size > 0 {
-            let mut from = 0;
-            while from < faults.len() {
-                let mut fewer = faults.clone();
-                fewer.drain(from..(from + size).min(fewer.len()));
-                if !fewer.is_empty() && self.shows(&fewer)? {
-                    faults = fewer;
-                } else {
-                    from += size;
-                }
-            }
-            size /= 2;
+        if size == 0 || fewer.is_empty() || Instant::now() > until {
+            break;
         }
-        Ok(faults)
-    }
-
-    /// Whether a run with `faults` reproduces the violation. Always false once the search has
-    /// exceeded its limits.
-    fn shows(&mut self, faults: &[String]) -> Result<bool, Failure> {
-        if self.left == 0 || Instant::now() > self.until {
-            return Ok(false);
+        fewer.drain(from..(from + size).min(fewer.len()));
+        let outcome = runs.run(&Run {
+            faults: Some(&fewer),
+            patience,
+            ..runs.planned(seed)
+        })?;
+        if outcome.signature() == original.signature() {
+            // The outcome lists only the faults that were injected, which may be fewer still.
+            smallest.outcome = outcome;
+        } else {
+            from += size;
         }
-        self.left -= 1;
-        self.write(faults)?;
-        let run = self.runs.run(&self.path.to_string_lossy(), None, false)?;
-        Ok(alike(run.found.as_deref()) == alike(self.run.found.as_deref()))
     }
-
-    /// Writes the replay file with `faults`.
-    fn write(&self, faults: &[String]) -> Result<(), Failure> {
-        let folder = self.path.parent().unwrap_or(&self.path);
-        let text = self.runs.plan.file(self.runs.hosts, faults, folder);
-        std::fs::write(&self.path, text).map_err(|why| Failure::file("write", &self.path, &why))
-    }
-}
-
-/// Strips the digits from a violation message, because numbers may differ with fewer faults.
-fn alike(found: Option<&str>) -> Option<String> {
-    found.map(|found| found.replace(|c: char| c.is_ascii_digit(), ""))
+    Ok(smallest)
 }

@@ -5,7 +5,7 @@
 //! run backwards, so stepping back restarts it from the beginning. Runs are deterministic, so the
 //! result is the same.
 
-use super::Runs;
+use super::runs::Runs;
 use crate::failure::Failure;
 use std::io::{BufRead, BufReader, IsTerminal, Write};
 use std::process::{Child, ChildStdin, ChildStdout, Stdio};
@@ -15,6 +15,7 @@ next [N]   advance by N commands (default 1; an empty line does the same)
 back [N]   go back by N commands (default 1)
 to N       go to command N
 state      show the replicas of all servers, and the active faults
+history    show the calls and faults so far
 quit       exit";
 
 /// Prefix of the simulator's control lines, which are not shown to the user.
@@ -27,6 +28,7 @@ enum DebuggerCommand {
     Back(u64),
     To(u64),
     State,
+    History,
     Help,
     Quit,
 }
@@ -52,6 +54,7 @@ impl DebuggerCommand {
             Some(number) if is("to") => Self::To(number),
             None if is("state") => Self::State,
             None if is("help") => Self::Help,
+            None if is("history") => Self::History,
             None if is("quit") => Self::Quit,
             _ => return None,
         })
@@ -83,6 +86,7 @@ pub(super) fn walk(runs: &Runs) -> Result<(), Failure> {
             Some(DebuggerCommand::Back(count)) => walker.go(walker.at.saturating_sub(count))?,
             Some(DebuggerCommand::To(command)) => walker.go(command)?,
             Some(DebuggerCommand::State) => walker.ask("state", true)?,
+            Some(DebuggerCommand::History) => walker.ask("history", true)?,
             Some(DebuggerCommand::Help) => println!("{HELP}"),
             Some(DebuggerCommand::Quit) => return Ok(()),
             None => println!(
@@ -108,7 +112,7 @@ impl<'a> Stepper<'a> {
     /// if `shows` is set.
     fn start(runs: &'a Runs, command: u64, shows: bool) -> Result<Self, Failure> {
         let mut child = runs
-            .command(&runs.plan.faults)
+            .command(runs.plan.seed, &runs.plan.faults)
             .args(["--step", &command.to_string()])
             .arg("--")
             .args(&runs.plan.arguments)
@@ -204,6 +208,7 @@ mod tests {
             ("s", DebuggerCommand::State),
             ("state", DebuggerCommand::State),
             ("h", DebuggerCommand::Help),
+            ("hi", DebuggerCommand::History),
             ("quit", DebuggerCommand::Quit),
         ];
         for (line, wish) in wishes {

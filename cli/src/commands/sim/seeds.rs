@@ -1,0 +1,262 @@
+//! `cmsl sim --seeds`: runs a range of seeds on all cores, and summarises them with the smallest
+//! example of each distinct failure.
+
+use super::example::Example;
+use super::runs::{Outcome, Patience, Run, Runs};
+use super::shrink::shrink;
+use crate::failure::Failure;
+use crate::say;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use std::fmt;
+use std::num::NonZero;
+use std::ops::RangeInclusive;
+use std::sync::{Mutex, PoisonError};
+
+/// Number of runs with the same failure that are shrunk in search of the smallest example.
+const CANDIDATES: usize = 4;
+/// Maximum number of seeds that the text lists for one failure.
+const SEEDS_LISTED_MAX: usize = 10;
+
+/// The results of a range of seeds.
+#[derive(Default)]
+pub(super) struct Summary {
+    passed: u64,
+    /// Number of runs in which the program stopped, and the faults allowed it to.
+    stopped: u64,
+    /// Number of runs that did not fail, and in which no fault had an effect.
+    without_faults: u64,
+    effective_faults: u64,
+    failures: Vec<Distinct>,
+}
+
+/// One way to fail.
+struct Distinct {
+    seeds: Vec<u64>,
+    example: Example,
+}
+
+/// The failed runs by their signature, each with its seed.
+type Failed = BTreeMap<String, Vec<(u64, Outcome)>>;
+
+pub(super) fn run_all(runs: &Runs, seeds: RangeInclusive<u64>) -> Result<Summary, Failure> {
+    say::note(
+        "simulating",
+        format!("seeds {} to {}", seeds.start(), seeds.end()),
+    );
+    let (mut summary, mut failed) = (Summary::default(), Failed::new());
+    summary.run(runs, seeds, Patience::Short, &mut failed)?;
+    // A hang is only a suspicion until its example has hung for the full time limit.
+    let is_hang =
+        |_: &String, group: &mut Vec<(u64, Outcome)>| group.iter().any(|(_, it)| it.is_hang());
+    let hangs: Vec<_> = failed.extract_if(.., is_hang).collect();
+    for (_, group) in hangs {
+        match smallest(runs, &group, Patience::Short)?
+            .map(|it| it.confirmed(runs))
+            .transpose()?
+            .flatten()
+        {
+            Some(example) => summary.add_failure(runs, &group, example)?,
+            None => summary.run(
+                runs,
+                group.iter().map(|(seed, _)| *seed),
+                Patience::Full,
+                &mut failed,
+            )?,
+        }
+    }
+    for group in failed.values() {
+        let has_hung = group.iter().any(|(_, outcome)| outcome.is_hang());
+        let patience = if has_hung {
+            Patience::Full
+        } else {
+            Patience::Short
+        };
+        if let Some(example) = smallest(runs, group, patience)? {
+            summary.add_failure(runs, group, example)?;
+        }
+    }
+    summary
+        .failures
+        .sort_by_key(|it| (it.example.outcome.faults.len(), it.example.seed));
+    Ok(summary)
+}
+
+/// Shrinks the smallest runs of a group, and returns the best result.
+fn smallest(
+    runs: &Runs,
+    group: &[(u64, Outcome)],
+    patience: Patience,
+) -> Result<Option<Example>, Failure> {
+    let size = |seed: u64, outcome: &Outcome| (outcome.faults.len(), outcome.progress, seed);
+    let mut candidates: Vec<&(u64, Outcome)> = group.iter().collect();
+    candidates.sort_by_key(|(seed, outcome)| size(*seed, outcome));
+    if let Some(found) = candidates
+        .first()
+        .and_then(|(_, outcome)| outcome.failure.as_ref())
+    {
+        say::note("reducing", &found.message);
+    }
+    let mut examples = Vec::new();
+    in_parallel(
+        candidates.into_iter().take(CANDIDATES),
+        |(seed, outcome)| shrink(runs, *seed, outcome, patience),
+        |example| examples.push(example),
+    )?;
+    Ok(examples
+        .into_iter()
+        .min_by_key(|it| size(it.seed, &it.outcome)))
+}
+
+/// Does the `work` for each item on all cores, and passes the results to `take` in any order. Stops
+/// at the first error.
+fn in_parallel<I, T>(
+    items: impl Iterator<Item = I> + Send,
+    work: impl Fn(I) -> Result<T, Failure> + Sync,
+    take: impl FnMut(T) + Send,
+) -> Result<(), Failure> {
+    let shared = Mutex::new((items, take, Ok(())));
+    let lock = || shared.lock().unwrap_or_else(PoisonError::into_inner);
+    let next = || {
+        let (items, _, result) = &mut *lock();
+        items.next().filter(|_| result.is_ok())
+    };
+    std::thread::scope(|scope| {
+        for _ in 0..std::thread::available_parallelism().map_or(1, NonZero::get) {
+            scope.spawn(|| {
+                while let Some(item) = next() {
+                    let done = work(item);
+                    let (_, take, result) = &mut *lock();
+                    match done {
+                        Ok(done) => take(done),
+                        Err(failure) => *result = Err(failure),
+                    }
+                }
+            });
+        }
+    });
+    let (_, _, result) = shared.into_inner().unwrap_or_else(PoisonError::into_inner);
+    result
+}
+
+impl Summary {
+    /// Runs the seeds. Counts the runs that do not fail, and adds the others to `failed`.
+    fn run(
+        &mut self,
+        runs: &Runs,
+        seeds: impl Iterator<Item = u64> + Send,
+        patience: Patience,
+        failed: &mut Failed,
+    ) -> Result<(), Failure> {
+        let run = |seed| {
+            Ok((
+                seed,
+                runs.run(&Run {
+                    patience,
+                    ..runs.planned(seed)
+                })?,
+            ))
+        };
+        in_parallel(seeds, run, |(seed, outcome)| {
+            if let Some(signature) = outcome.signature() {
+                return failed
+                    .entry(signature.to_owned())
+                    .or_default()
+                    .push((seed, outcome));
+            }
+            self.effective_faults += outcome.effective_faults;
+            self.without_faults += u64::from(outcome.effective_faults == 0);
+            match outcome.stopped {
+                Some(_) => self.stopped += 1,
+                None => self.passed += 1,
+            }
+        })
+    }
+
+    fn add_failure(
+        &mut self,
+        runs: &Runs,
+        group: &[(u64, Outcome)],
+        mut example: Example,
+    ) -> Result<(), Failure> {
+        example.save(runs)?;
+        example.draw(runs)?;
+        self.effective_faults += group.iter().map(|(_, it)| it.effective_faults).sum::<u64>();
+        let mut seeds: Vec<u64> = group.iter().map(|(seed, _)| *seed).collect();
+        seeds.sort_unstable();
+        self.failures.push(Distinct { seeds, example });
+        Ok(())
+    }
+
+    pub(super) fn has_failures(&self) -> bool {
+        !self.failures.is_empty()
+    }
+
+    fn failed(&self) -> u64 {
+        self.failures.iter().map(|it| it.seeds.len() as u64).sum()
+    }
+
+    pub(super) fn json(&self) -> Value {
+        let failures = self.failures.iter().map(|Distinct { seeds, example }| {
+            let found = example.outcome.failure.as_ref();
+            json!({
+                "kind": found.map(|found| &found.kind),
+                "message": found.map(|found| &found.message),
+                "position": found.map(|found| &found.position),
+                "seeds": seeds,
+                "example": example.json(),
+            })
+        });
+        json!({
+            "runs": self.passed + self.stopped + self.failed(),
+            "passed": self.passed,
+            "stopped": self.stopped,
+            "failed": self.failed(),
+            "without_faults": self.without_faults,
+            "effective_faults": self.effective_faults,
+            "failures": failures.collect::<Vec<_>>(),
+        })
+    }
+}
+
+impl fmt::Display for Summary {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for Distinct { example, .. } in &self.failures {
+            writeln!(f, "{example}--")?;
+        }
+        let (passed, stopped, failed) = (self.passed, self.stopped, self.failed());
+        let runs = passed + stopped + failed;
+        write!(f, "-- {runs} runs: {passed} passed, {failed} failed")?;
+        if stopped > 0 {
+            write!(f, ", {stopped} stopped in a way that their faults allow")?;
+        }
+        writeln!(f, "\n-- {} faults had an effect", self.effective_faults)?;
+        if self.without_faults > 0 {
+            let count = self.without_faults;
+            writeln!(
+                f,
+                "-- {count} runs met no fault, so they say nothing about fault tolerance"
+            )?;
+        }
+        for Distinct { seeds, example } in &self.failures {
+            let message = example
+                .outcome
+                .failure
+                .as_ref()
+                .map_or("", |it| &it.message);
+            let listed: Vec<String> = seeds
+                .iter()
+                .take(SEEDS_LISTED_MAX)
+                .map(u64::to_string)
+                .collect();
+            let more = if seeds.len() > listed.len() {
+                ", …"
+            } else {
+                ""
+            };
+            let (count, listed) = (seeds.len(), listed.join(", "));
+            writeln!(f, "-- {count} failed with {message} (seeds {listed}{more})")?;
+        }
+        Ok(())
+    }
+}

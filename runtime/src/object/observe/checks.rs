@@ -1,0 +1,106 @@
+//! Remembers the last check that failed on this thread, with the values of its operands.
+//!
+//! A check is an `assert`, an invariant or a postcondition. Its exception has only the text of the
+//! condition, because programs can read that message and old logs must replay it.
+
+use crate::object::context::Context;
+use crate::object::describe::abridged;
+use crate::object::exception::{Predefined, Raised};
+use crate::object::value::Value;
+use crate::world::{self, Failure, Observation};
+use std::cell::RefCell;
+use std::fmt;
+use std::panic::Location;
+
+type Operands = Vec<(&'static str, String)>;
+
+struct FailedCheck {
+    kind: Predefined,
+    text: String,
+    location: &'static Location<'static>,
+    operands: Operands,
+}
+
+thread_local! {
+    /// The operands of the conditions that are being evaluated. There can be several conditions,
+    /// because one may call a function that has checks of its own.
+    static OPERANDS: RefCell<Operands> = const { RefCell::new(Vec::new()) };
+    static FAILED: RefCell<Option<FailedCheck>> = const { RefCell::new(None) };
+}
+
+impl Context {
+    /// Whether this build can report the operands of a failed check.
+    pub const SHOWS_OPERANDS: bool = cfg!(feature = "sim");
+
+    /// Returns `value`, an operand of a check that is written as `text` in the source.
+    #[inline]
+    pub fn operand<T: Value>(text: &'static str, value: T) -> T {
+        Self::operand_at(text, &value);
+        value
+    }
+
+    /// Like [`Context::operand`], for a variable that the check only borrows.
+    #[inline]
+    pub fn operand_at<T: Value>(text: &'static str, value: &T) {
+        if world::observer().is_some() {
+            note(text, &fmt::from_fn(|f| value.describe(f)));
+        }
+    }
+}
+
+fn note(text: &'static str, value: &dyn fmt::Display) {
+    let value = abridged(value.to_string());
+    OPERANDS.with_borrow_mut(|operands| {
+        operands.retain(|(known, _)| *known != text);
+        operands.push((text, value));
+    });
+}
+
+/// Ends the evaluation of the condition `text`. `failed` is the exception to raise, if any.
+#[inline]
+#[track_caller]
+pub(in crate::object) fn checked(text: &str, failed: Option<Predefined>) {
+    if world::observer().is_none() {
+        return;
+    }
+    let is_own = |(operand, _): &mut (&str, String)| text.contains(*operand);
+    let operands = OPERANDS.with_borrow_mut(|all| all.extract_if(.., is_own).collect());
+    // A failed precondition is the caller's mistake, and the caller may expect it.
+    if let Some(kind) = failed.filter(|kind| *kind != Predefined::PreconditionFailed) {
+        FAILED.set(Some(FailedCheck {
+            kind,
+            text: text.to_owned(),
+            location: Location::caller(),
+            operands,
+        }));
+    }
+}
+
+/// Returns the last failed check, and forgets it.
+pub(super) fn take_failed(cx: &Context) -> Option<Failure> {
+    FAILED.take().map(|check| Failure {
+        class: check.kind.name().to_owned(),
+        message: check.text,
+        position: cx.position_of(check.location).to_owned(),
+        operands: check.operands,
+    })
+}
+
+pub(super) fn failure_of(raised: &Raised, cx: &Context) -> Failure {
+    let (class, message) = raised.describe(cx);
+    Failure {
+        class,
+        message,
+        position: cx.position_text(raised),
+        operands: Vec::new(),
+    }
+}
+
+/// Reports the exception that ends `main`.
+pub(in crate::object) fn uncaught(raised: &Raised, cx: &Context) {
+    world::observe(|| {
+        let failure = failure_of(raised, cx);
+        let check = take_failed(cx).filter(|check| check.is_same_exception(&failure));
+        Observation::Uncaught(check.unwrap_or(failure))
+    });
+}

@@ -1,0 +1,170 @@
+//! Reports the executions of one replica, and which of them are committed.
+//!
+//! The id of an execution travels at the end of its delta, so that the other replicas can report
+//! the commit even if the executing replica has crashed.
+
+use super::checks::{failure_of, take_failed};
+use super::{tag, untag};
+use crate::call::is_read_only;
+use crate::identity::ServerId;
+use crate::object::Execution;
+use crate::object::context::Context;
+use crate::object::describe::{DescribedObject, abridged, changes};
+use crate::object::exception::Raised;
+use crate::object::value::Value;
+use crate::wire::{Reader, Wire, WireError, Writer, checksum};
+use crate::world::{self, CallId, Ending, ExecutionId, Finished, Observation};
+use std::any::TypeId;
+use std::cell::RefCell;
+use std::collections::VecDeque;
+
+thread_local! {
+    /// The ending of the method that this thread executes. For an exception, also the state before
+    /// the rollback.
+    static ENDING: RefCell<Option<(Ending, Option<Vec<DescribedObject>>)>> =
+        const { RefCell::new(None) };
+}
+
+/// Notes the result of the running method.
+pub(in crate::object) fn returned<T: Value>(value: &T, cx: &Context) {
+    if world::observer().is_some() {
+        let is_void = TypeId::of::<T>() == TypeId::of::<()>();
+        let result = (!is_void).then(|| cx.heap().describe_value(value));
+        ENDING.set(Some((Ending::Returned(result), None)));
+    }
+}
+
+/// Notes the exception that ends the running method, whose changes are not rolled back yet.
+pub(in crate::object) fn raised(raised: &Raised, cx: &Context) {
+    if world::observer().is_some() {
+        let ending = Ending::Raised(failure_of(raised, cx));
+        ENDING.set(Some((ending, Some(cx.heap().describe_state()))));
+    }
+}
+
+/// The execution that each undo record of a replica belongs to, oldest first. It is empty if there
+/// is no observer.
+#[derive(Default)]
+pub(in crate::object) struct Executions(VecDeque<Option<ExecutionId>>);
+
+/// An execution that has started.
+pub(in crate::object) struct Running {
+    call: CallId,
+    server: ServerId,
+    /// The state before a method that can change it.
+    before: Option<Vec<DescribedObject>>,
+}
+
+impl Executions {
+    /// Reports the start of an execution. Returns the call without its id.
+    pub(in crate::object) fn start<'a>(
+        call: &'a [u8],
+        server: ServerId,
+        cx: &Context,
+    ) -> (&'a [u8], Option<Running>) {
+        let Some(observer) = world::observer() else {
+            return (call, None);
+        };
+        let (bytes, Some(id)) = untag(call, size_of::<u64>()) else {
+            return (call, None);
+        };
+        let call = CallId(id);
+        observer.observe(Observation::Started { call, server });
+        // An execution that was not observed may have left these behind.
+        drop((ENDING.take(), take_failed(cx)));
+        let method = bytes.first_chunk().copied().map(u64::from_le_bytes);
+        let before = (!method.is_some_and(is_read_only)).then(|| cx.heap().describe_state());
+        let running = Running {
+            call,
+            server,
+            before,
+        };
+        (bytes, Some(running))
+    }
+
+    /// Reports the end of an execution, and appends its id to the delta.
+    pub(in crate::object) fn finish(
+        &mut self,
+        running: Option<Running>,
+        execution: &mut Execution,
+        cx: &Context,
+    ) {
+        if world::observer().is_none() {
+            return;
+        }
+        let Some(running) = running else {
+            return self.0.push_back(None);
+        };
+        let id = ExecutionId {
+            call: running.call,
+            server: running.server,
+            digest: checksum(&[&execution.reply, &execution.delta]),
+        };
+        let has_written = !execution.delta.is_empty();
+        if has_written {
+            tag(&mut execution.delta, &id.to_bytes());
+        }
+        // The undo record of a read can be discarded before the replica knows that its state is
+        // current, so only the reply confirms a read.
+        self.0.push_back(running.before.is_some().then_some(id));
+        let (ending, rolled_back) = ENDING.take().unwrap_or((Ending::Returned(None), None));
+        let (changes, state) = running.before.map_or_else(Default::default, |before| {
+            let after = rolled_back.unwrap_or_else(|| cx.heap().describe_state());
+            let root = after.first().filter(|_| has_written);
+            let state = root.map(|root| abridged(root.to_string()));
+            (changes(&before, &after), state)
+        });
+        let finished = Finished {
+            id,
+            reply: checksum(&[&execution.reply]),
+            ending,
+            has_written,
+            changes,
+            state,
+            failed_check: take_failed(cx),
+        };
+        world::observe(|| Observation::Finished(Box::new(finished)));
+    }
+
+    /// Returns another replica's delta without the id of its execution, and that id.
+    pub(in crate::object) fn split(delta: &[u8]) -> (&[u8], Option<ExecutionId>) {
+        match world::observer() {
+            Some(_) => untag(delta, ExecutionId::BYTES_MIN),
+            None => (delta, None),
+        }
+    }
+
+    pub(in crate::object) fn applied(&mut self, id: Option<ExecutionId>) {
+        if world::observer().is_some() {
+            self.0.push_back(id);
+        }
+    }
+
+    pub(in crate::object) fn undo(&mut self) {
+        self.0.pop_back();
+    }
+
+    pub(in crate::object) fn discard_undo(&mut self) {
+        if let Some(Some(id)) = self.0.pop_front() {
+            world::observe(|| Observation::Committed(id));
+        }
+    }
+}
+
+impl Wire for ExecutionId {
+    const BYTES_MIN: usize = 20;
+
+    fn write(&self, to: &mut Writer) {
+        to.u64(self.call.0);
+        to.u64(self.server.0);
+        to.u32(self.digest);
+    }
+
+    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
+        Ok(Self {
+            call: CallId(from.u64()?),
+            server: ServerId(from.u64()?),
+            digest: from.u32()?,
+        })
+    }
+}

@@ -1,0 +1,208 @@
+//! `cmsl sim` as a test command: it must find the bugs in `bugs.cmsl`, explain them, and accept
+//! their corrections.
+
+use cmsl_tests::{Cmsl, Outcome, beside_tests, write_if_changed};
+use serde_json::Value;
+use std::path::{Path, PathBuf};
+
+/// Each scenario of the program, with the start of the failure that its bug causes.
+const BUGS: [(&str, &str); 11] = [
+    ("transfer", "assertion_failed: a->get () + b->get () == 200"),
+    ("retry", "assertion_failed: a->get () == 5"),
+    ("impatience", "assertion_failed: a->get () == 5"),
+    ("lost_update", "assertion_failed: a->get () == 20"),
+    (
+        "check_then_act",
+        "invariant_failed: class account: balance >= 0",
+    ),
+    ("forgotten_lock", "main has not exited"),
+    ("deadlock", "main has not exited"),
+    (
+        "volatile_state",
+        "assertion_failed: !seen.contains (ticket)",
+    ),
+    ("two_clocks", "assertion_failed: r->was_written_since"),
+    ("unread", "postcondition_failed: class account"),
+    ("unread_query", "assertion_failed: balance == n"),
+];
+
+/// Returns a copy of the program that all tests share, so that it is built once.
+fn program() -> PathBuf {
+    static COPY: std::sync::Once = std::sync::Once::new();
+    let path = beside_tests("simulated-bugs").join("bugs.cmsl");
+    COPY.call_once(|| write_if_changed(&path, include_str!("bugs.cmsl")));
+    path
+}
+
+/// Runs `cmsl sim` in `folder` with the words of `line`.
+fn simulate(folder: &Path, line: &str) -> Outcome {
+    let sim = Cmsl::new(["sim"]).arg(program()).args(line.split(' '));
+    sim.current_dir(folder).run()
+}
+
+/// Runs a scenario with these faults.
+fn replay(faults: &str, scenario: &str) -> Outcome {
+    let folder = tempfile::tempdir().unwrap();
+    std::fs::write(folder.path().join("given.faults"), faults).unwrap();
+    simulate(
+        folder.path(),
+        &format!("--replay given.faults -- {scenario}"),
+    )
+}
+
+fn summary(folder: &Path, line: &str) -> Value {
+    let outcome = simulate(folder, &format!("--json --for 200s {line}"));
+    let summary: Value = serde_json::from_str(&outcome.stdout).expect(&outcome.stderr);
+    assert_eq!(outcome.status, Some(i32::from(summary["failed"] != 0)));
+    summary
+}
+
+/// Returns the report up to the statistics, without what depends on the timing of the kernels or on
+/// the location of the program.
+fn report(outcome: &Outcome) -> String {
+    let folder = format!("{}/", program().parent().unwrap().display());
+    let text = outcome.stdout.replace(&folder, "");
+    let lines = text
+        .lines()
+        .skip_while(|line| !line.starts_with("-- found: "));
+    let lines = lines.take_while(|line| !line.contains(" s simulated, "));
+    let is_time = |word: &str| {
+        word.split_once('.')
+            .is_some_and(|(_, decimals)| decimals.len() == 3)
+            && word.parse::<f64>().is_ok()
+    };
+    let masked = lines.map(|line| {
+        let words = line
+            .split_whitespace()
+            .map(|word| if is_time(word) { "TIME" } else { word });
+        words.collect::<Vec<_>>().join(" ") + "\n"
+    });
+    masked.collect()
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn failed_check_counts_even_if_nobody_reads_the_reply() {
+    insta::assert_snapshot!("unread", report(&replay("", "unread").expect_status(1)));
+    let query = report(&replay("", "unread_query").expect_status(1));
+    assert!(
+        query.contains("where balance is 1\n-- where n is 2\n"),
+        "{query}"
+    );
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn failed_precondition_does_not_count_and_a_run_without_faults_says_so() {
+    let outcome = replay("", "unread correct").expect_status(0);
+    assert!(
+        outcome.stdout.contains("-- this run met no fault"),
+        "{}",
+        outcome.stdout
+    );
+}
+
+const OUTAGE: &str = "0.800000 s: main is cut off for 12.000000 s";
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn report_tells_how_a_blind_retry_executes_a_call_twice() {
+    insta::assert_snapshot!("retry", report(&replay(OUTAGE, "retry").expect_status(1)));
+    let correct = replay(OUTAGE, "retry correct").expect_status(0);
+    assert!(!correct.stdout.contains("stopped"), "{}", correct.stdout);
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn program_that_relies_on_its_tolerance_may_stop_in_an_outage() {
+    let outcome = replay(OUTAGE, "lost_update correct").expect_status(0);
+    let stopped = "-- stopped, which is allowed: main exited with outcome_unknown";
+    assert!(outcome.stdout.contains(stopped), "{}", outcome.stdout);
+}
+
+/// The calls of this scenario take a few milliseconds in all.
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn short_program_meets_faults() {
+    let folder = tempfile::tempdir().unwrap();
+    let summary = summary(
+        folder.path(),
+        "--seeds 1..4 --faults tolerated -- impatience correct",
+    );
+    assert_eq!(
+        (&summary["runs"], &summary["passed"]),
+        (&4.into(), &4.into()),
+        "{summary:#}"
+    );
+    assert!(summary["without_faults"].as_u64() < Some(2), "{summary:#}");
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn seeds_with_the_same_failure_share_one_example() {
+    let folder = tempfile::tempdir().unwrap();
+    let summary = summary(
+        folder.path(),
+        "--seeds 1..3 --faults tolerated -- unread_query",
+    );
+    let [failure] = summary["failures"].as_array().unwrap().as_slice() else {
+        panic!("{summary:#}");
+    };
+    assert_eq!(failure["seeds"], serde_json::json!([1, 2, 3]));
+    assert_eq!(failure["kind"], "check");
+    let example = &failure["example"];
+    assert_eq!(example["faults"], serde_json::json!([]));
+    assert_eq!(
+        example["values"][0],
+        serde_json::json!({"expression": "balance", "value": "1"})
+    );
+}
+
+#[test]
+#[ignore = "takes long"]
+fn every_bug_is_found_and_its_example_can_be_replayed() {
+    for (scenario, expected) in BUGS {
+        let folder = tempfile::tempdir().unwrap();
+        let mut batches = (0..10).map(|batch| {
+            let seeds = format!("{}..{}", batch * 20 + 1, batch * 20 + 20);
+            summary(folder.path(), &format!("--seeds {seeds} -- {scenario}"))
+        });
+        let summary = batches
+            .find(|summary| summary["failed"] != 0)
+            .expect(scenario);
+        let failure = &summary["failures"][0];
+        assert!(
+            failure["message"].as_str().unwrap().starts_with(expected),
+            "{summary:#}"
+        );
+        let words = failure["example"]["replay"]
+            .as_str()
+            .unwrap()
+            .split(' ')
+            .skip(1);
+        let again = Cmsl::new(words)
+            .current_dir(folder.path())
+            .run()
+            .expect_status(1);
+        let first = Outcome {
+            stdout: failure["example"]["report"].as_str().unwrap().to_owned(),
+            stderr: String::new(),
+            status: None,
+        };
+        assert_eq!(report(&again), report(&first));
+    }
+}
+
+#[test]
+#[ignore = "takes long"]
+fn no_correct_program_is_accused() {
+    for (scenario, _) in BUGS {
+        let folder = tempfile::tempdir().unwrap();
+        let summary = summary(
+            folder.path(),
+            &format!("--seeds 1..30 -- {scenario} correct"),
+        );
+        assert_eq!(summary["failed"], 0, "{summary:#}");
+        assert_ne!(summary["passed"], 0, "{summary:#}");
+    }
+}
