@@ -29,6 +29,7 @@ mod replacement;
 mod report;
 mod run;
 mod scheduler;
+mod script;
 mod shared;
 mod sockets;
 mod steps;
@@ -39,8 +40,11 @@ pub(crate) use directed::Directed;
 use fault_injection::DiskLoss;
 pub use fault_injection::{InjectedFault, effects};
 pub use faults::{Fault, Kind, ScheduledFault};
+pub use replacement::Invitation;
 pub use report::Report;
 pub use run::run;
+pub use script::{Cluster, FolderCopy, ScriptReport, Settings, run_script};
+pub use shared::LogLine;
 pub use sockets::Recordings;
 pub use steps::{Moment, Steps};
 
@@ -124,8 +128,9 @@ struct Simulation {
     chance: Random,
     progress: Progress,
     has_stopped: bool,
-    /// The first state hash seen for each server and log index, and the host that reported it.
-    seen: BTreeMap<(ServerId, u64), (HostId, [u8; 32])>,
+    /// The first state hash seen for each server, log index and version of the program, and the
+    /// machine that reported it. Versions with different attributes hash a state differently.
+    seen: BTreeMap<(ServerId, u64, String), (HostId, [u8; 32])>,
     events: u64,
     trace: u64,
     tell: fn(&str),
@@ -144,7 +149,7 @@ impl Simulation {
     ) -> Self {
         let mut simulation = Self::without_cluster(program, options, tell, steps);
         for host in &mut simulation.hosts {
-            host.command = Some(Command::Peers(options.hosts));
+            host.command = Command::Peers(options.hosts);
             host.folder.store(JoinState::Member(CLUSTER));
             host.start(None, &simulation.shared);
         }

@@ -38,7 +38,7 @@ impl Simulation {
                 };
                 let (other, known) = self
                     .seen
-                    .entry((server, committed))
+                    .entry((server, committed, status.program.clone()))
                     .or_insert((machine, hash));
                 if *known != hash {
                     return Err(format!(

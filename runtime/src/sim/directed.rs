@@ -44,11 +44,7 @@ impl Directed {
             simulation.begin_fault();
             let _ = tell.send(Arc::clone(&simulation.shared));
             given.into_iter().for_each(|order| order(&mut simulation));
-            simulation.shared.scheduler.end();
-            // Queued events refer to the shared state and take its lock when dropped, so drop them
-            // outside the lock.
-            let events = simulation.shared.inner().take_events_from(Time::ZERO);
-            drop(events);
+            simulation.end();
         })
         .map_err(|why| format!("cannot start a thread for the simulation: {why}"))?;
         let shared = started.recv().map_err(|_| broken())?;

@@ -52,6 +52,14 @@ pub(super) enum Content {
 }
 
 impl Drive {
+    fn finish_snapshot(&mut self) -> Result<(), StorageError> {
+        if let Some((mut snapshot, parts)) = self.snapshot.take() {
+            snapshot.write(&parts, &mut || ())?;
+            snapshot.end()?;
+        }
+        Ok(())
+    }
+
     fn write(&mut self, write: &Write) -> Result<(), StorageError> {
         let Some(log) = &mut self.log else {
             return Ok(());
@@ -62,11 +70,8 @@ impl Drive {
             }
             log.sync()?;
         }
-        if let Some((mut snapshot, parts)) = self.snapshot.take() {
-            snapshot.write(&parts, &mut || ())?;
-            snapshot.end()?;
-        }
-        if let Content::Snapshot(parts) = &write.content {
+        self.finish_snapshot()?;
+        if let (Some(log), Content::Snapshot(parts)) = (&mut self.log, &write.content) {
             let mut snapshot = log.begin_snapshot()?;
             if write.write_sequence.is_none() {
                 self.snapshot = Some((snapshot, parts.clone()));
@@ -152,6 +157,7 @@ impl Drives {
     pub(super) fn close(&mut self, server: ServerId) -> Result<(), StorageError> {
         self.sync(server, Time::NEVER)?;
         if let Some(drive) = self.drives.get_mut(&server) {
+            drive.finish_snapshot()?;
             drive.log = None;
         }
         Ok(())

@@ -340,7 +340,7 @@ impl Simulation {
             let ahead = i64::try_from(nanos).unwrap_or(SKEW) - SKEW;
             inner.clocks.set(fault.host, Skew::at(BEGIN, ahead, 0));
         }
-        if !host.is_gone && !stays_down {
+        if !host.is_gone && !host.stays_down && !stays_down {
             host.program = next.unwrap_or(host.program);
             host.start(None, &shared);
         }

@@ -69,8 +69,9 @@ pub(super) struct SimulatedHost {
     pub incarnation: u64,
     /// The program that the next start runs.
     pub program: &'static Program,
-    /// The command with which the host is restarted after a fault, or `None` if it stays down.
-    pub command: Option<Command>,
+    pub command: Command,
+    /// Whether the end of a fault leaves the host down, because only an operator may start it.
+    pub stays_down: bool,
     pub folder: Folder,
     /// The monotonic clock of the kernel's process.
     clock: Skew,
@@ -103,7 +104,8 @@ impl SimulatedHost {
             core: None,
             incarnation: 0,
             program,
-            command: None,
+            command: Command::Run,
+            stays_down: true,
             folder: Folder::new(Drives::new(&mut inner.random), inner.number()),
             clock: Skew::default(),
             shutdown: None,

@@ -51,7 +51,7 @@ impl Shared {
             if let Some(host) = simulation.host(machine) {
                 host.erase(&mut shared.inner());
                 host.folder.identity = Some(identity);
-                (host.command, host.is_gone) = (Some(Command::Run), false);
+                (host.command, host.is_gone) = (Command::Run, false);
                 host.start(Some(cluster), &shared);
             }
             Ok(())
@@ -86,7 +86,7 @@ impl Simulation {
         let shared = Arc::clone(&self.shared);
         if let Some(host) = self.host(machine) {
             host.erase(&mut shared.inner());
-            host.command = None;
+            host.stays_down = true;
         }
     }
 

@@ -74,6 +74,8 @@ pub(super) struct Inner {
     pub replace_after: Duration,
     /// The lines that the kernels have logged, or `None` if they are not kept.
     pub log: Option<Vec<LogLine>>,
+    /// Whether a simulated thread has panicked.
+    pub has_panicked: bool,
     /// The exit status of `main`.
     pub status: Option<i32>,
     /// The class of the uncaught exception that terminated `main`.
@@ -205,6 +207,7 @@ impl Shared {
                 slept: Duration::ZERO,
                 replace_after: Duration::MAX,
                 log: None,
+                has_panicked: false,
                 status: None,
                 uncaught: None,
             }),
@@ -269,7 +272,8 @@ impl Shared {
             let shared = Arc::clone(&world.shared);
             crate::world::enter(Arc::new(world));
             // The panic has already been reported. It terminates this thread, but not the run.
-            let _ = catch_unwind(AssertUnwindSafe(run));
+            let panicked = catch_unwind(AssertUnwindSafe(run)).is_err();
+            shared.inner().has_panicked |= panicked;
             // Later wake-ups for this thread are ignored.
             shared.inner().threads.remove(&Scheduler::me());
         })?;

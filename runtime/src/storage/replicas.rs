@@ -4,10 +4,12 @@
 //!
 //! A replica votes only after its folder, and then its line in this file, are durable. So a replica
 //! that has a line but no folder has lost its data. A replica whose line has a different
-//! fingerprint is running on a copy, which may be older than its votes. The file is append-only,
-//! and the last line about a replica wins.
+//! fingerprint is running on a copy, which may be older than its votes. So may a replica
+//! without a line, as long as the directory runs on a copy. The file is append-only, and the last
+//! line about a replica wins.
 
-use super::{Room, StorageError, private};
+use super::{Room, StorageError, log_name, private};
+use crate::identity::ServerId;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::fs::{self, File, OpenOptions};
@@ -131,10 +133,11 @@ impl Replicas {
         Ok(kept)
     }
 
-    /// Records that a replica votes, if its log, which is now durable, is complete.
+    /// Records whether a replica may vote, now that its log is durable.
     pub(crate) fn after_open(&mut self, name: &str, kept: Kept) -> Result<(), StorageError> {
         match kept {
             Kept::All => self.votes(name, true),
+            Kept::Copy if !self.lines.contains_key(name) => self.votes(name, false),
             Kept::Copy | Kept::Lost => Ok(()),
         }
     }
@@ -143,12 +146,21 @@ impl Replicas {
     /// contains a log.
     fn kept(&self, name: &str, has_folder: bool) -> Kept {
         match self.lines.get(name) {
+            // The replica may have started, and voted, after the copy was made.
+            None if self.is_directory_stale() => Kept::Copy,
             None => Kept::All,
             Some(Line::Votes(_)) if !has_folder => Kept::Lost,
             Some(Line::Votes(fingerprint)) if *fingerprint != self.fingerprint => Kept::Copy,
             Some(Line::Votes(_)) => Kept::All,
             Some(Line::Lost) => Kept::Lost,
         }
+    }
+
+    /// Whether the replica of the directory has yet to catch up with what a copy lacks. Until it has,
+    /// this table may lack replicas too.
+    fn is_directory_stale(&self) -> bool {
+        let directory = self.lines.get(&log_name(ServerId::DIRECTORY.0.into()));
+        matches!(directory, Some(Line::Votes(fingerprint)) if *fingerprint != self.fingerprint)
     }
 
     /// Records that a replica votes from now on or, if `again` is false, that it must not vote

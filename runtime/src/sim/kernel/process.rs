@@ -29,9 +29,10 @@ pub(in crate::sim) enum Command {
 }
 
 impl SimulatedHost {
-    /// Starts the kernel with its usual command, unless it is running or has none. `joins` is the
+    /// Starts the kernel with its usual command, unless it is running. `joins` is the
     /// id of the cluster if the host uses an invitation for the first time.
     pub(in crate::sim) fn start(&mut self, joins: Option<u128>, shared: &Arc<Shared>) {
+        self.stays_down = false;
         let replace_after = shared.inner().replace_after;
         let options = self.options(joins, replace_after);
         let Some(options) = options.filter(|_| self.core.is_none()) else {
@@ -74,7 +75,7 @@ impl SimulatedHost {
 
     /// Returns the options that the host's command yields, or `None` if the host cannot start.
     fn options(&mut self, joins: Option<u128>, replace_after: Duration) -> Option<KernelOptions> {
-        let command = self.command?;
+        let command = self.command;
         let identity = match command {
             Command::Peers(hosts) => {
                 let identity = Identity::initial(self.machine, hosts);

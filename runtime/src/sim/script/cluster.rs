@@ -1,0 +1,212 @@
+//! What a script can do to the machines of a simulation: their processes, folders and clocks.
+
+use super::super::clocks::Skew;
+use super::super::faults::{Fault, ScheduledFault};
+use super::super::folder::{Folder, name};
+use super::super::kernel::{Command, SimulatedHost};
+use super::super::links::address;
+use super::super::shared::Shared;
+use super::super::{BEGIN, Simulation};
+use crate::clock::Time;
+use crate::identity::{HostId, ServerId};
+use crate::object::Program;
+use crate::status::ClusterStatus;
+use crate::world;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Interval at which `Cluster::stop` checks whether the kernel has exited.
+const AWAIT_EXIT: Duration = Duration::from_millis(20);
+
+/// A script's handle to the simulated machines. Only simulated threads may use it.
+///
+/// Every `machine` parameter is the number of a machine. It is not the id that the host on that
+/// machine has in [`Cluster::status`].
+#[derive(Clone)]
+pub struct Cluster {
+    pub(super) shared: Arc<Shared>,
+}
+
+/// A copy of a data folder.
+pub struct FolderCopy(Folder);
+
+impl Cluster {
+    pub(super) fn new(shared: Arc<Shared>) -> Self {
+        Self { shared }
+    }
+
+    /// The true time at the beginning of every run.
+    pub const BEGIN: Time = BEGIN;
+
+    /// Returns the true time since the beginning of the run.
+    #[must_use]
+    pub fn elapsed(&self) -> Duration {
+        self.shared.inner().now.since(BEGIN)
+    }
+
+    /// Returns the name of a machine, and of each host that runs on it.
+    #[must_use]
+    pub fn name(machine: HostId) -> String {
+        name(machine)
+    }
+
+    #[must_use]
+    pub fn address(machine: HostId) -> SocketAddr {
+        address(machine)
+    }
+
+    pub(super) fn on<T: Send + 'static>(
+        &self,
+        machine: HostId,
+        action: impl FnOnce(&mut SimulatedHost, &Arc<Shared>) -> T + Send + 'static,
+    ) -> T {
+        self.shared.order(move |simulation| {
+            let shared = Arc::clone(&simulation.shared);
+            let host = simulation.host(machine);
+            let host = host.ok_or_else(|| format!("there is no {}", name(machine)))?;
+            Ok(action(host, &shared))
+        })
+    }
+
+    /// Starts a thread on a machine.
+    pub fn spawn(&self, machine: HostId, run: impl FnOnce() + Send + 'static) {
+        let place = self.shared.inner().place(machine);
+        if let Err(error) = self.shared.start(place, run) {
+            let why = format!("cannot start a thread: {error}");
+            self.shared.order(|_| Err::<(), _>(why));
+        }
+    }
+
+    /// Steps a machine's clock to `ahead` nanoseconds after the true time. From then on it gains
+    /// `drift` parts per million.
+    pub fn set_clock(&self, machine: HostId, ahead: i64, drift: i32) {
+        let mut inner = self.shared.inner();
+        let skew = Skew::at(inner.now, ahead, drift);
+        inner.clocks.set(machine, skew);
+    }
+
+    /// Injects a fault regardless of the servers' tolerances, unless its machine already has one.
+    pub fn inject(&self, fault: Fault) {
+        self.shared.order(move |simulation| {
+            let since = simulation.shared.inner().now.since(BEGIN);
+            simulation.inject(ScheduledFault { since, fault })
+        });
+    }
+
+    /// Returns the number of injected faults that have not ended yet.
+    #[must_use]
+    pub fn active_faults(&self) -> usize {
+        self.shared.order(|simulation| Ok(simulation.failing.len()))
+    }
+
+    /// Returns the number of times that a kernel has stopped.
+    #[must_use]
+    pub fn exits(&self) -> u64 {
+        let exits = |host: &SimulatedHost| host.incarnation - u64::from(host.core.is_some());
+        self.shared
+            .order(move |simulation| Ok(simulation.hosts.iter().map(exits).sum()))
+    }
+
+    /// Returns the merged status of all running kernels, including those that are unreachable.
+    #[must_use]
+    pub fn status(&self) -> ClusterStatus {
+        let merged = |simulation: &mut Simulation| Ok(ClusterStatus::merge(&simulation.statuses()));
+        self.shared.order(merged)
+    }
+
+    /// Returns the id of the host that last started on a machine.
+    #[must_use]
+    pub fn id(&self, machine: HostId) -> HostId {
+        self.on(machine, |host, _| host.id)
+    }
+
+    /// Whether the host on a machine knows that it is no longer part of its cluster.
+    #[must_use]
+    pub fn has_left(&self, machine: HostId) -> bool {
+        self.on(machine, |host, _| {
+            let core = host.core.as_mut();
+            core.is_none_or(|core| {
+                !core.peers().contains_key(&host.id) || core.status().absence.is_some()
+            })
+        })
+    }
+
+    /// Ends the run with a failure unless the replicas of each server are at the same log index and
+    /// have the same state. No client may be active.
+    pub fn check_agreement(&self) {
+        self.shared
+            .order(|simulation| simulation.check_agreement(true));
+    }
+
+    /// Starts a host with `--peers`, as one of the hosts on the first `hosts` machines. It keeps
+    /// this command line until it is replaced.
+    pub fn start_with_peers(&self, machine: HostId, hosts: u16) {
+        self.on(machine, move |host, shared| {
+            host.command = Command::Peers(hosts);
+            host.start(None, shared);
+        });
+    }
+
+    /// Starts a stopped host with its previous command line.
+    pub fn start(&self, machine: HostId) {
+        self.on(machine, |host, shared| host.start(None, shared));
+    }
+
+    /// Like `start`, with `CMSL_PREVIOUS_PROGRAM=1`.
+    pub fn start_as_previous(&self, machine: HostId) {
+        self.on(machine, |host, shared| {
+            host.start(None, shared);
+            let id = host.core.as_mut().and_then(|core| core.declare_previous());
+            host.folder.programs.extend(id);
+        });
+    }
+
+    /// Installs the version of the program that a machine runs from its next start.
+    pub fn install(&self, machine: HostId, program: &'static Program) {
+        self.on(machine, move |host, _| host.program = program);
+    }
+
+    /// Sends SIGTERM to a host, and waits until it has exited.
+    pub fn stop(&self, machine: HostId) {
+        self.on(machine, |host, shared| {
+            host.stays_down = true;
+            host.terminate(shared);
+        });
+        while self.on(machine, |host, _| host.core.is_some()) {
+            world::sleep(AWAIT_EXIT);
+        }
+    }
+
+    /// Cuts the power of a machine. Its host stays down until the script starts it.
+    pub fn kill(&self, machine: HostId) {
+        self.on(machine, |host, _| host.stays_down = true);
+        self.shared.order(move |simulation| {
+            simulation.end_kernel(machine, true);
+            Ok(())
+        });
+    }
+
+    /// Deletes everything in the data folder of a stopped host.
+    pub fn erase_folder(&self, machine: HostId) {
+        self.on(machine, |host, shared| host.erase(&mut shared.inner()));
+    }
+
+    /// Deletes the folder of one replica of a stopped host.
+    pub fn erase_replica(&self, machine: HostId, server: ServerId) {
+        self.on(machine, move |host, _| host.folder.drives.remove(server));
+    }
+
+    /// Copies a machine's data folder.
+    #[must_use]
+    pub fn copy_folder(&self, machine: HostId) -> FolderCopy {
+        FolderCopy(self.on(machine, |host, shared| {
+            host.folder.copy(shared.inner().number())
+        }))
+    }
+
+    /// Replaces the data folder of a stopped host with a copy.
+    pub fn use_copy(&self, machine: HostId, copy: FolderCopy) {
+        self.on(machine, |host, _| host.folder = copy.0);
+    }
+}

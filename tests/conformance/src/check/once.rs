@@ -1,0 +1,59 @@
+//! Checks that a call is executed at most once, that an executed call stays in the list, and that a
+//! call which raised `server_failed` never appears in it.
+
+use super::Violation;
+use crate::history::{Call, Operation, Outcome};
+use std::collections::BTreeMap;
+
+/// Returns the operation that appends each id.
+pub(super) fn appends(operations: &[Operation]) -> BTreeMap<i64, &Operation> {
+    let by_id = operations.iter().filter_map(|it| match it.call {
+        Call::Append(id) => Some((id, it)),
+        Call::Size | Call::Contents | Call::Stamp | Call::ReadClock => None,
+    });
+    by_id.collect()
+}
+
+pub(super) fn exactly_once(operations: &[Operation]) -> Result<(), Violation> {
+    let appends = appends(operations);
+    let mut seen: BTreeMap<i64, (i64, &Operation)> = BTreeMap::new();
+    for witness in operations {
+        for (position, id) in witness.entries() {
+            let Some(append) = appends.get(&id).copied() else {
+                let what = format!("exactly once: nobody has appended {id}");
+                return Err(Violation::new(what, [witness]));
+            };
+            if let Outcome::Failed(_) = append.outcome {
+                let what = format!("server_failed: the call that appends {id} was executed");
+                return Err(Violation::new(what, [append, witness]));
+            }
+            let (first, other) = *seen.entry(id).or_insert((position, witness));
+            if first != position {
+                let what = format!("exactly once: {id} is at the positions {first} and {position}");
+                return Err(Violation::new(what, [append, other, witness]));
+            }
+        }
+    }
+    let is_listing =
+        |it: &&Operation| it.call == Call::Contents && matches!(it.outcome, Outcome::Answered(_));
+    let Some(last) = operations
+        .iter()
+        .filter(is_listing)
+        .max_by_key(|it| it.invoked)
+    else {
+        return Ok(());
+    };
+    let listed: BTreeMap<i64, i64> = last
+        .entries()
+        .into_iter()
+        .map(|(at, id)| (id, at))
+        .collect();
+    for (id, append) in appends {
+        let was_executed = matches!(append.outcome, Outcome::Answered(_) | Outcome::Executed);
+        if was_executed && append.returned < last.invoked && !listed.contains_key(&id) {
+            let what = format!("durability: {id} was appended, but is not in the list");
+            return Err(Violation::new(what, [append, last]));
+        }
+    }
+    Ok(())
+}

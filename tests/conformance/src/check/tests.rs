@@ -1,0 +1,129 @@
+//! Each check accepts a correct history, and rejects the smallest wrong ones.
+
+use super::check;
+use crate::history::Call::{Append, Contents, ReadClock, Size, Stamp};
+use crate::history::{Call, History, Operation, Outcome};
+use crate::protocols::PROTOCOLS;
+use cmsl_runtime::sim::Cluster;
+use std::time::Duration;
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// Returns an operation that begins at this second and takes half a second.
+fn ended(second: u32, call: Call, outcome: Outcome) -> Operation {
+    let is_unknown = matches!(outcome, Outcome::Unknown(_));
+    Operation {
+        client: 1,
+        server: "journal".to_owned(),
+        call,
+        through: None,
+        invoked: SECOND * second,
+        returned: if is_unknown {
+            Duration::MAX
+        } else {
+            SECOND * second + SECOND / 2
+        },
+        outcome,
+    }
+}
+
+fn answered(second: u32, call: Call, values: &[i64]) -> Operation {
+    ended(second, call, Outcome::Answered(values.to_vec()))
+}
+
+fn unknown(second: u32, id: i64) -> Operation {
+    ended(second, Append(id), Outcome::Unknown(String::new()))
+}
+
+fn time(millis: u64) -> [i64; 1] {
+    [(Cluster::BEGIN + Duration::from_millis(millis)).nanos()]
+}
+
+/// Returns the name of the guarantee that the history breaks.
+fn verdict(history: History, operations: &[Operation]) -> String {
+    let operations = operations.to_vec();
+    let what = check(
+        &History {
+            operations,
+            ..history
+        },
+        &PROTOCOLS[0],
+    )
+    .err();
+    let what = what.map_or("correct".to_owned(), |violation| violation.what);
+    what.split(':').next().unwrap_or_default().to_owned()
+}
+
+#[track_caller]
+fn assert_verdict(expected: &str, operations: &[Operation]) {
+    assert_eq!(verdict(History::default(), operations), expected);
+}
+
+#[test]
+fn unknown_call_may_take_effect_late_or_never() {
+    let (first, second) = (answered(2, Append(8), &[1]), answered(3, Size, &[1]));
+    let listed = answered(4, Contents, &[8, 7]);
+    assert_verdict(
+        "correct",
+        &[unknown(0, 6), unknown(1, 7), first, second, listed],
+    );
+}
+
+#[test]
+fn stale_read_and_reordered_appends_are_not_linearizable() {
+    let first = answered(1, Append(7), &[2]);
+    for later in [
+        answered(2, Size, &[1]),
+        answered(2, Append(8), &[1]),
+        answered(2, Append(8), &[2]),
+        answered(0, Size, &[2]),
+    ] {
+        assert_verdict("linearizability", &[first.clone(), later]);
+    }
+    let (seen, unseen) = (answered(1, Size, &[1]), answered(2, Size, &[0]));
+    assert_verdict("linearizability", &[unknown(0, 7), seen, unseen]);
+}
+
+#[test]
+fn repeated_lost_and_failed_calls_are_found() {
+    assert_verdict(
+        "exactly once",
+        &[unknown(0, 7), answered(1, Contents, &[7, 7])],
+    );
+    assert_verdict("exactly once", &[answered(1, Contents, &[7])]);
+    let settled = ended(0, Append(7), Outcome::Executed);
+    assert_verdict("durability", &[settled, answered(1, Contents, &[])]);
+    let failed = ended(0, Append(7), Outcome::Failed(String::new()));
+    assert_verdict("server_failed", &[failed, answered(1, Contents, &[7])]);
+}
+
+#[test]
+fn restore_may_lose_only_the_calls_after_the_backup() {
+    let restored = || History {
+        restored: Some(SECOND * 2..SECOND * 4),
+        ..History::default()
+    };
+    let history = |listed: &[i64]| {
+        let (before, after) = (answered(1, Append(7), &[1]), answered(3, Append(8), &[2]));
+        [before, after, answered(5, Contents, listed)]
+    };
+    assert_eq!(verdict(restored(), &history(&[7])), "correct");
+    assert_eq!(verdict(restored(), &history(&[7, 8])), "correct");
+    assert_eq!(verdict(restored(), &history(&[])), "durability");
+}
+
+#[test]
+fn time_follows_the_clock_and_goes_back_only_in_a_reset() {
+    assert_verdict("time", &[answered(5, Stamp, &time(4_900))]);
+    assert_verdict("time", &[answered(5, Stamp, &time(6_600))]);
+    let back = [
+        answered(5, ReadClock, &time(6_400)),
+        answered(6, Stamp, &time(6_100)),
+    ];
+    assert_verdict("time", &back);
+    let reset = History {
+        clock_resets: Vec::from([SECOND * 5..SECOND * 6]),
+        ..History::default()
+    };
+    assert_eq!(verdict(reset, &back), "correct");
+}

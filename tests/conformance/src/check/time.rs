@@ -1,0 +1,53 @@
+//! Checks that `now ()` follows the hosts' clocks, and goes back only when an operator resets it.
+
+use super::Violation;
+use crate::history::{Call, History, Operation};
+use cmsl_runtime::sim::Cluster;
+use std::time::Duration;
+
+/// `margin` is the distance by which the protocol lets `now ()` be ahead of the clocks.
+pub(super) fn follows_the_clock(
+    operations: &[Operation],
+    history: &History,
+    margin: Duration,
+) -> Result<(), Violation> {
+    let readings = operations
+        .iter()
+        .filter(|it| matches!(it.call, Call::Stamp | Call::ReadClock));
+    let readings: Vec<(i64, &Operation)> =
+        readings.filter_map(|it| Some((it.value()?, it))).collect();
+    for (time, reading) in readings.iter().copied() {
+        let (least, most) = errors_during(reading, history);
+        let earliest = (Cluster::BEGIN + reading.invoked).nanos() + least;
+        let latest = (Cluster::BEGIN + reading.returned + margin).nanos() + most;
+        if !(earliest..=latest).contains(&time) {
+            let error = (time - (Cluster::BEGIN + reading.invoked).nanos()) as f64 / 1e9;
+            let what = format!("time: now () is wrong by {error:.3} s");
+            return Err(Violation::new(what, [reading]));
+        }
+        let went_back = readings.iter().find(|(before, earlier)| {
+            let mut resets = history.clock_resets.iter();
+            *before > time
+                && earlier.returned < reading.invoked
+                && !resets.any(|it| earlier.invoked <= it.end && it.start <= reading.returned)
+        });
+        if let Some((_, earlier)) = went_back {
+            return Err(Violation::new(
+                "time: now () went back",
+                [*earlier, reading],
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// Returns the lowest and the highest error that the clocks may cause during an operation.
+fn errors_during(operation: &Operation, history: &History) -> (i64, i64) {
+    let all = &history.clock_errors;
+    let begun = all.partition_point(|it| it.since <= operation.invoked);
+    let periods = all.iter().skip(begun.saturating_sub(1));
+    let periods = periods.take_while(|it| it.since <= operation.returned);
+    let least = periods.clone().map(|it| it.range.start).min();
+    let most = periods.map(|it| it.range.end).max();
+    (least.unwrap_or(0), most.unwrap_or(0))
+}

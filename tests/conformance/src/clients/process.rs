@@ -1,0 +1,211 @@
+//! One client program: chooses its calls, and records them in the history.
+
+use super::{Board, Clients, Habit, JOURNAL, RELAY, Request};
+use crate::history::{Call, Operation, Outcome};
+use cmsl_runtime::random::Random;
+use cmsl_runtime::sim::Cluster;
+
+use std::cell::RefCell;
+use std::time::Duration;
+
+/// Number of calls after which a client gives up a request. The first call may find that the server
+/// has evicted the client's session, and the second that it has evicted the relay's.
+const ATTEMPTS: usize = 3;
+/// Maximum time between two calls of a client.
+const THINKING: Duration = Duration::from_millis(200);
+/// Maximum time for which a relay's method continues after its call.
+const PAUSE: Duration = Duration::from_millis(200);
+
+thread_local! {
+    static PROCESS: RefCell<Option<Process>> = const { RefCell::new(None) };
+}
+
+/// Applies `action` to the client that runs on this thread.
+pub(crate) fn with_process<T>(action: impl FnOnce(&mut Process) -> T) -> T {
+    PROCESS.with_borrow_mut(|process| action(process.as_mut().expect("only clients run `main`")))
+}
+
+pub(crate) struct Process {
+    number: u64,
+    habit: Habit,
+    random: Random,
+    clients: Clients,
+    cluster: Cluster,
+    /// The indexes in the history of the current call, and then of the call that a relay makes for it.
+    current: Vec<usize>,
+    /// The failed calls for the current request. `None` if the current call is not a request.
+    attempts: Option<Vec<Vec<Operation>>>,
+}
+
+/// A call to `server`, which a relay also makes to `target`.
+struct Plan {
+    server: String,
+    call: Call,
+    target: Option<&'static str>,
+}
+
+impl Process {
+    pub(super) fn new(
+        number: u64,
+        habit: Habit,
+        random: Random,
+        clients: Clients,
+        cluster: Cluster,
+    ) -> Self {
+        Self {
+            number,
+            habit,
+            random,
+            clients,
+            cluster,
+            current: Vec::new(),
+            attempts: None,
+        }
+    }
+
+    /// Makes this the client of the current thread.
+    pub(super) fn enter(self) {
+        PROCESS.set(Some(self));
+    }
+
+    /// Ends the current call, and returns the time to wait before the next.
+    pub(crate) fn thinking_time(&mut self) -> Duration {
+        let clients = self.clients.clone();
+        self.review(&mut clients.board());
+        match clients.is_busy(self.number) {
+            true => Duration::ZERO,
+            false => self.random.between(Duration::ZERO, THINKING),
+        }
+    }
+
+    /// Begins the next call, and returns its description for `main`. Returns `None` to exit.
+    pub(crate) fn next_call(&mut self) -> Option<Vec<String>> {
+        let clients = self.clients.clone();
+        let mut board = clients.board();
+        board.last_id += 1;
+        let id = i64::from(board.last_id);
+        let plan = self.plan(&board, Call::Append(id))?;
+        let operation = |server: &str, through: Option<String>| Operation {
+            client: self.number,
+            server: server.to_owned(),
+            call: plan.call,
+            through,
+            invoked: self.cluster.elapsed(),
+            returned: Duration::MAX,
+            outcome: Outcome::Unknown("no reply".to_owned()),
+        };
+        let operations = &mut board.history.operations;
+        let first = operations.len();
+        operations.push(operation(&plan.server, None));
+        operations.extend(
+            plan.target
+                .map(|it| operation(it, Some(plan.server.clone()))),
+        );
+        self.current = (first..operations.len()).collect();
+        let method = match plan.call {
+            Call::Append(_) if plan.target.is_some() => "forward",
+            Call::Append(_) => "append",
+            Call::Size => "size",
+            Call::Contents => "contents",
+            Call::Stamp => "stamp",
+            Call::ReadClock => "read_clock",
+        };
+        let pause = self.random.between(Duration::ZERO, PAUSE).as_secs_f64();
+        let (target, pause) = (plan.target.unwrap_or_default(), format!("{pause:.3}"));
+        Some(
+            [method, &plan.server, &id.to_string(), target, &pause]
+                .map(str::to_owned)
+                .into(),
+        )
+    }
+
+    /// Completes the current request if its call was answered, or has failed too often.
+    fn review(&mut self, board: &mut Board) {
+        let Some(mut attempts) = self.attempts.take() else {
+            return;
+        };
+        let operations = &board.history.operations;
+        let calls: Vec<Operation> = self
+            .current
+            .iter()
+            .map(|at| operations[*at].clone())
+            .collect();
+        if calls
+            .iter()
+            .any(|it| !matches!(it.outcome, Outcome::Answered(_)))
+        {
+            attempts.push(calls);
+            if attempts.len() < ATTEMPTS {
+                self.attempts = Some(attempts);
+                return;
+            }
+            board.given_up.insert(self.number, attempts.concat());
+        }
+        board.requests.entry(self.number).or_default().pop_front();
+    }
+
+    fn plan(&mut self, board: &Board, append: Call) -> Option<Plan> {
+        if let Some(request) = board.requests.get(&self.number).and_then(|it| it.front()) {
+            self.attempts.get_or_insert_default();
+            let (server, call, target) = match request.clone() {
+                Request::Append(server) => (server, append, None),
+                Request::Forward(relay) => (relay, append, Some(JOURNAL)),
+                Request::Contents(server) => (server, Call::Contents, None),
+            };
+            return Some(Plan {
+                server,
+                call,
+                target,
+            });
+        }
+        let durable = &board.durable[self.random.below(board.durable.len() as u64) as usize];
+        let server = match &mut self.habit {
+            _ if board.is_over => return None,
+            Habit::Durable => durable,
+            Habit::Volatile => &board.volatile,
+            Habit::Visit(left) => {
+                *left = left.checked_sub(1)?;
+                durable
+            }
+        };
+        let call = match self.random.below(20) {
+            0 => Call::Contents,
+            1 | 2 => Call::Stamp,
+            3 | 4 => Call::ReadClock,
+            5..10 => Call::Size,
+            _ => append,
+        };
+        Some(Plan {
+            server: server.clone(),
+            call,
+            target: (server == RELAY && call == append).then_some(JOURNAL),
+        })
+    }
+
+    /// Records what the client has learnt about its current call.
+    pub(crate) fn record(&mut self, outcome: Outcome) {
+        // Unless the relay replies, its own call may or may not have been executed.
+        let nested = match &outcome {
+            Outcome::Answered(positions) => positions.get(1).map(|position| match position {
+                0 => Outcome::Failed("the relay caught server_failed".to_owned()),
+                -1 => Outcome::Unknown("the relay caught outcome_unknown".to_owned()),
+                _ => Outcome::Answered(vec![*position]),
+            }),
+            Outcome::Executed | Outcome::Failed(_) | Outcome::Unknown(_) => None,
+        };
+        let now = self.cluster.elapsed();
+        let mut board = self.clients.board();
+        for (index, outcome) in self.current.iter().zip([outcome].into_iter().chain(nested)) {
+            let operation = &mut board.history.operations[*index];
+            if !matches!(outcome, Outcome::Unknown(_)) {
+                operation.returned = now;
+            }
+            operation.outcome = outcome;
+        }
+    }
+
+    /// Decides whether to settle a call with an unknown outcome.
+    pub(crate) fn settles(&mut self) -> bool {
+        !self.random.one_in(3)
+    }
+}

@@ -1,0 +1,151 @@
+//! The episodes of a run: things that happen to a cluster, each followed by the remedy that the
+//! manual prescribes. An episode begins with a healthy cluster.
+
+mod clocks;
+mod folders;
+mod hosts;
+mod load;
+mod upgrades;
+
+use crate::clients::{Habit, JOURNAL, RELAY};
+use crate::operator::{KIOSK, MACHINES, OFFICE, Operator, SECOND, Step, Storage};
+use crate::versions::Version;
+use cmsl_runtime::world;
+
+/// Number of episodes in a run.
+const EPISODES_PER_RUN: usize = 3;
+/// Number of clients that call the durable servers throughout a run.
+const OLD_CLIENTS: usize = 3;
+
+pub(crate) struct Episode {
+    pub name: &'static str,
+    is_possible: fn(&Operator) -> bool,
+    play: fn(&mut Operator) -> Step,
+}
+
+const fn episode(
+    name: &'static str,
+    is_possible: fn(&Operator) -> bool,
+    play: fn(&mut Operator) -> Step,
+) -> Episode {
+    Episode {
+        name,
+        is_possible,
+        play,
+    }
+}
+
+fn always(_: &Operator) -> bool {
+    true
+}
+
+fn has_a_host_to_spare(operator: &Operator) -> bool {
+    operator.members.len() > hosts::HOSTS_MIN
+}
+
+fn runs_first_version(operator: &Operator) -> bool {
+    operator.version == Version::First
+}
+
+pub(crate) const EPISODES: &[Episode] = &[
+    episode("transient faults", always, load::transient_faults),
+    episode("power failure of all hosts", always, load::blackout),
+    episode("long outage", always, load::long_outage),
+    episode(
+        "crowd of callers",
+        |it| it.settings.sessions.is_some(),
+        load::crowd,
+    ),
+    episode(
+        "host added",
+        |it| it.members.len() < MACHINES.into(),
+        hosts::add,
+    ),
+    episode("host removed", has_a_host_to_spare, hosts::remove),
+    episode("host replaced", always, hosts::replace),
+    episode(
+        "host replaced automatically",
+        |it| has_a_host_to_spare(it) && it.settings.replace_after < SECOND * 60,
+        hosts::abandon,
+    ),
+    episode("stale copy of a folder", always, folders::stale_copy),
+    episode("folder of a replica lost", always, folders::lost_replica),
+    episode("rolling upgrade", runs_first_version, upgrades::rolling),
+    episode(
+        "upgrade of killed hosts",
+        runs_first_version,
+        upgrades::abrupt,
+    ),
+    episode(
+        "upgrade of one host undone",
+        runs_first_version,
+        upgrades::trial,
+    ),
+    episode("one wrong clock", always, clocks::one_wrong),
+];
+
+/// Plays a whole run.
+pub(crate) fn play(operator: &mut Operator) -> Step {
+    clocks::set_all(operator, 0);
+    hosts::bootstrap(operator)?;
+    operator.create("journal", JOURNAL, Storage::Durable)?;
+    operator.create("relay", RELAY, Storage::Durable)?;
+    operator.clients.board().durable = vec![JOURNAL.to_owned(), RELAY.to_owned()];
+    operator.renew_volatile()?;
+    start_clients(operator);
+    operator.await_health()?;
+    for _ in 0..EPISODES_PER_RUN {
+        let possible: Vec<&Episode> = EPISODES
+            .iter()
+            .filter(|it| (it.is_possible)(operator))
+            .collect();
+        let episode = possible[operator.random.below(possible.len() as u64) as usize];
+        operator.note(format!("EPISODE: {}", episode.name));
+        (episode.play)(operator)?;
+        operator.expect_recovery()?;
+        operator.count(episode.name);
+    }
+    finish(operator)
+}
+
+fn start_clients(operator: &mut Operator) {
+    let (cluster, clients) = (operator.cluster.clone(), operator.clients.clone());
+    let start = |habit| clients.start(&cluster, OFFICE, habit, Vec::new());
+    operator.old_clients = (0..OLD_CLIENTS).map(|_| start(Habit::Durable)).collect();
+    start(Habit::Volatile);
+    let mut random = cmsl_runtime::random::Random::new(operator.random.bits());
+    operator.cluster.spawn(OFFICE, move || {
+        while !clients.board().is_over {
+            clocks::set_any(&cluster, KIOSK, &mut random);
+            clients.start(&cluster, KIOSK, Habit::Visit(2), Vec::new());
+            world::sleep(random.between(SECOND / 2, SECOND * 3));
+        }
+    });
+}
+
+/// Lets the clients exit, and checks that the replicas agree.
+fn finish(operator: &mut Operator) -> Step {
+    operator.clients.board().is_over = true;
+    operator.insist("waiting for the clients to exit", || {
+        let board = operator.clients.board();
+        let first = board.requests.keys().next();
+        first.map_or(Ok(()), |client| {
+            Err(format!("a call of client {client} does not return"))
+        })
+    })?;
+    let servers = operator.clients.board().durable.clone();
+    let last = operator.visit(
+        servers
+            .into_iter()
+            .map(crate::clients::Request::Contents)
+            .collect(),
+    );
+    operator.await_client(last, "the last client")?;
+    // A replica gets five seconds to catch up after a fault.
+    world::sleep(SECOND * 5);
+    operator.cluster.check_agreement();
+    let failed_with = operator.clients.board().failed_with;
+    failed_with.map_or(Ok(()), |status| {
+        Err(format!("a client exited with status {status}").into())
+    })
+}

@@ -1,0 +1,70 @@
+//! Episodes with wrong clocks, and the small errors that clocks always have.
+
+use crate::history::ClockErrors;
+use crate::operator::{MACHINES, Operator, SECOND, Step};
+use cmsl_runtime::identity::HostId;
+use cmsl_runtime::random::Random;
+use cmsl_runtime::sim::Cluster;
+use cmsl_runtime::world;
+
+const MILLISECOND: i64 = 1_000_000;
+const HOUR: i64 = 3_600_000 * MILLISECOND;
+/// Maximum error of a clock that has just been set.
+const OFFSET_MAX: i64 = 100 * MILLISECOND;
+/// Maximum drift, in parts per million.
+const DRIFT_MAX: i64 = 200;
+/// Maximum error of a correct clock, including its drift in the longest run.
+const ERROR_MAX: i64 = 300 * MILLISECOND;
+
+/// Sets a clock to about `ahead` nanoseconds after the true time, and lets it drift.
+fn set(cluster: &Cluster, machine: HostId, ahead: i64, random: &mut Random) {
+    let mut around = |most: i64| random.below(2 * most.unsigned_abs()) as i64 - most;
+    cluster.set_clock(
+        machine,
+        ahead + around(OFFSET_MAX),
+        around(DRIFT_MAX) as i32,
+    );
+}
+
+/// Sets the clock of a client's machine, in half of the cases to another day.
+pub(super) fn set_any(cluster: &Cluster, machine: HostId, random: &mut Random) {
+    let ahead = [0, 0, -24 * HOUR, 24 * HOUR][random.below(4) as usize];
+    set(cluster, machine, ahead, random);
+}
+
+/// Sets the clocks of all hosts.
+pub(super) fn set_all(operator: &mut Operator, ahead: i64) {
+    for machine in (0..MACHINES).map(HostId) {
+        set(&operator.cluster, machine, ahead, &mut operator.random);
+    }
+    if operator.clients.board().history.clock_errors.is_empty() {
+        expect_errors(operator, 0, 0);
+    }
+}
+
+/// Records by how much `now ()` may differ from a correct clock from now on.
+fn expect_errors(operator: &Operator, least: i64, most: i64) {
+    let errors = ClockErrors {
+        since: operator.cluster.elapsed(),
+        range: least - ERROR_MAX..most + ERROR_MAX,
+    };
+    operator.clients.board().history.clock_errors.push(errors);
+}
+
+/// One clock steps, and is corrected later. A clock that is far ahead must have no effect.
+pub(super) fn one_wrong(operator: &mut Operator) -> Step {
+    let machine = operator.shuffled()[0];
+    let ahead = [HOUR, HOUR, -HOUR, -3_000 * MILLISECOND][operator.random.below(4) as usize];
+    let (name, seconds) = (Cluster::name(machine), ahead / 1_000 / MILLISECOND);
+    operator.note(format!("the clock of {name} steps by {seconds} s"));
+    expect_errors(operator, ahead.min(0), 0);
+    set(&operator.cluster, machine, ahead, &mut operator.random);
+    operator.maybe_start_noise();
+    world::sleep(SECOND * 5);
+    operator.note(format!("the clock of {name} is corrected"));
+    set(&operator.cluster, machine, 0, &mut operator.random);
+    operator.calm()?;
+    operator.await_health()?;
+    expect_errors(operator, 0, 0);
+    Ok(())
+}

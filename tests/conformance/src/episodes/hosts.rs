@@ -1,0 +1,125 @@
+//! Episodes that change the set of hosts.
+
+use crate::operator::{MACHINES, Operator, SECOND, Step};
+use cmsl_runtime::identity::HostId;
+use cmsl_runtime::sim::{Cluster, Invitation};
+use cmsl_runtime::status::Availability;
+
+/// The number of hosts that the servers need.
+pub(super) const HOSTS_MIN: usize = 3;
+
+/// Starts a cluster of three to five hosts from empty folders, in one of the manual's two ways.
+pub(super) fn bootstrap(operator: &mut Operator) -> Step {
+    let hosts = (HOSTS_MIN as u64 + operator.random.below(3)) as u16;
+    operator.members = (0..hosts).map(HostId).collect();
+    operator.maybe_start_noise();
+    if operator.random.one_in(2) {
+        for machine in operator.shuffled() {
+            operator.note(format!("{} starts with --peers", Cluster::name(machine)));
+            operator.cluster.start_with_peers(machine, hosts);
+            operator.pause(SECOND / 2);
+        }
+        operator.count("bootstrap with --peers");
+    } else {
+        operator.note("host1 starts with `kernel init`");
+        operator.cluster.init();
+        (1..hosts).try_for_each(|machine| operator.invite(HostId(machine), Invitation::Add))?;
+        operator.count("bootstrap with invitations");
+    }
+    operator.calm()?;
+    operator.await_health()
+}
+
+pub(super) fn add(operator: &mut Operator) -> Step {
+    operator.maybe_start_noise();
+    let mut free = (0..MACHINES).map(HostId);
+    let free = free.find(|machine| !operator.members.contains(machine));
+    free.map_or(Ok(()), |machine| operator.invite(machine, Invitation::Add))?;
+    operator.pause(SECOND * 2);
+    Ok(())
+}
+
+pub(super) fn remove(operator: &mut Operator) -> Step {
+    let machine = operator.shuffled()[0];
+    let (name, id) = (Cluster::name(machine), operator.cluster.id(machine));
+    let is_listed = |operator: &Operator| operator.status().hosts.iter().any(|host| host.id == id);
+    operator.maybe_start_noise();
+    operator.note(format!("kernel remove {name}"));
+    // The command may have taken effect although it has failed.
+    operator.insist("kernel remove", || match is_listed(operator) {
+        true => operator.command(|client| client.remove_host(&name)),
+        false => Ok(()),
+    })?;
+    operator.members.remove(&machine);
+    operator.pause(SECOND * 3);
+    operator.calm()?;
+    // The replica of a volatile server does not move, and would keep the host in the cluster.
+    operator.renew_volatile()?;
+    operator.insist("removing a host", || {
+        match operator.cluster.has_left(machine) {
+            true => Ok(()),
+            false => Err(format!("{name} is still a member")),
+        }
+    })?;
+    // The host has no data that is still needed.
+    operator.kill(machine);
+    operator.cluster.erase_folder(machine);
+    operator.calm()?;
+    let status = operator.status();
+    match status
+        .servers
+        .iter()
+        .find(|view| view.about.hosts.contains(&id))
+    {
+        Some(view) => {
+            Err(format!("membership: {name} left with a replica of {}", view.title()).into())
+        }
+        None => Ok(()),
+    }
+}
+
+/// A host loses its data folder, is perhaps restarted without it, and is replaced.
+pub(super) fn replace(operator: &mut Operator) -> Step {
+    let machine = operator.shuffled()[0];
+    operator.kill(machine);
+    operator.note("its data folder is lost");
+    operator.cluster.erase_folder(machine);
+    operator.maybe_start_noise();
+    if operator.random.one_in(2) {
+        operator.start(machine, operator.version);
+        operator.pause(SECOND * 2);
+        operator.kill(machine);
+    }
+    operator.pause(SECOND * 2);
+    operator.invite(machine, Invitation::Replace)?;
+    operator.pause(SECOND * 3);
+    Ok(())
+}
+
+/// A host is down for so long that its replicas move to other hosts. Then it returns.
+pub(super) fn abandon(operator: &mut Operator) -> Step {
+    let machine = operator.shuffled()[0];
+    let id = operator.cluster.id(machine);
+    operator.kill(machine);
+    operator.maybe_start_noise();
+    cmsl_runtime::world::sleep(operator.settings.replace_after + SECOND);
+    operator.calm()?;
+    operator.insist("automatic replacement", || {
+        let status = operator.status();
+        // The directory may have no other host to turn to.
+        let mut servers = status
+            .servers
+            .iter()
+            .filter(|view| view.about.name.is_some());
+        let lagging = servers.find(|view| {
+            view.about.hosts.contains(&id) || view.availability != Availability::Available
+        });
+        lagging.map_or(Ok(()), |view| {
+            Err(format!("{} has not moved", view.title()))
+        })
+    })?;
+    operator.maybe_start_noise();
+    operator.start(machine, operator.version);
+    operator.pause(SECOND * 2);
+    Ok(())
+}

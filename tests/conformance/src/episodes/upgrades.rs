@@ -1,0 +1,80 @@
+//! Episodes in which the hosts change to another version of the program.
+
+use crate::operator::{Operator, SECOND, Step};
+use crate::protocols::Takeover;
+use crate::versions::Version;
+use cmsl_runtime::identity::HostId;
+use cmsl_runtime::sim::Kind;
+
+fn restart(operator: &mut Operator, machine: HostId, version: Version) {
+    operator.stop(machine);
+    operator.start(machine, version);
+}
+
+/// Upgrades one host at a time. Without other faults, this needs no remedy.
+pub(super) fn rolling(operator: &mut Operator) -> Step {
+    for machine in operator.shuffled() {
+        restart(operator, machine, Version::Second);
+        operator.pause(SECOND);
+        operator.insist("rolling upgrade", || operator.is_ready(machine))?;
+    }
+    operator.version = Version::Second;
+    Ok(())
+}
+
+/// Kills all hosts, and starts them with the second version.
+pub(super) fn abrupt(operator: &mut Operator) -> Step {
+    operator.pause(SECOND);
+    let members = operator.shuffled();
+    members.iter().for_each(|machine| operator.kill(*machine));
+    for machine in members {
+        operator.start(machine, Version::Second);
+    }
+    operator.version = Version::Second;
+    unblock(operator);
+    Ok(())
+}
+
+/// Lets the first version finish what only it can finish, on one host at a time.
+fn unblock(operator: &mut Operator) {
+    // The hosts need a moment to read the directory.
+    cmsl_runtime::world::sleep(SECOND);
+    let servers = operator.clients.board().durable.clone();
+    for server in servers {
+        for machine in operator.machines_of(&server) {
+            if operator.answers(&server) {
+                break;
+            }
+            restart(operator, machine, Version::First);
+            if operator.answers(&server) {
+                operator.count("previous version unblocks a server");
+            }
+            restart(operator, machine, Version::Second);
+        }
+    }
+}
+
+/// Upgrades one host while others restart, and then gives it the first version again.
+pub(super) fn trial(operator: &mut Operator) -> Step {
+    let members = operator.shuffled();
+    let (first, others) = (members[0], &members[1..]);
+    // Unless a majority has to agree, a restart of the others would complete the upgrade.
+    let restarts = match operator.protocol.takeover {
+        Takeover::Majority => others,
+        Takeover::LastMember => &[],
+    };
+    // The upgraded host does not learn which version the absent hosts run.
+    let (absent, present) = restarts.split_at(restarts.len() / 2);
+    absent.iter().for_each(|machine| operator.kill(*machine));
+    restart(operator, first, Version::Second);
+    for machine in present.iter().cycle().take(3) {
+        operator.pause(SECOND);
+        operator.inject(*machine, Kind::Crash, SECOND / 4);
+    }
+    operator.pause(SECOND * 2);
+    for machine in absent {
+        operator.start(*machine, Version::First);
+    }
+    restart(operator, first, Version::First);
+    Ok(())
+}

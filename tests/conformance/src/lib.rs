@@ -1,0 +1,27 @@
+//! The conformance suite: what every replication protocol must guarantee, checked on a whole
+//! simulated cluster with the production kernel, storage and client.
+//!
+//! A run bootstraps a cluster, starts concurrent `clients`, and goes through a few `episodes`, such
+//! as an upgrade or the loss of a host. After each, the `operator` does what the manual prescribes,
+//! and every server must answer again. At the end, `check` examines the `history` of all calls.
+//!
+//! Only `protocols` names a protocol. A run is determined by its protocol and its seed.
+
+mod check;
+mod clients;
+mod coverage;
+mod episodes;
+mod externs;
+mod history;
+mod operator;
+mod protocols;
+mod run;
+mod versions;
+
+pub use coverage::Coverage;
+pub use protocols::{PROTOCOLS, Protocol};
+pub use run::{Run, run};
+
+// Generated code must be at the root of the crate.
+include!(concat!(env!("OUT_DIR"), "/first.rs"));
+include!(concat!(env!("OUT_DIR"), "/second.rs"));

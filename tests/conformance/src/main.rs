@@ -1,0 +1,58 @@
+//! Runs the conformance suite for a range of seeds, and prints what the runs exercised.
+
+use cmsl_conformance::{Coverage, PROTOCOLS, Protocol, run};
+use std::ops::Range;
+use std::process::ExitCode;
+use std::time::Duration;
+
+const USAGE: &str = "usage: conformance SEEDS [PROTOCOL]
+
+Runs the suite for one protocol, or for all, and stops at the first failure.
+SEEDS is a count such as 100, which starts at seed 0, or a range such as 100..200.
+The range of a single seed, such as 17..18, also prints the logs of all hosts.";
+
+fn main() -> ExitCode {
+    let words: Vec<String> = std::env::args().skip(1).collect();
+    let Some((seeds, protocols)) = parse(&words) else {
+        eprintln!("{USAGE}");
+        return ExitCode::from(2);
+    };
+    match protocols
+        .into_iter()
+        .try_for_each(|it| search(it, seeds.clone()))
+    {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(failure) => {
+            println!("{failure}");
+            ExitCode::FAILURE
+        }
+    }
+}
+
+fn parse(words: &[String]) -> Option<(Range<u64>, Vec<Protocol>)> {
+    let (seeds, protocols) = match words {
+        [seeds] => (seeds, PROTOCOLS.to_vec()),
+        [seeds, name] => (seeds, vec![*PROTOCOLS.iter().find(|it| it.name == name)?]),
+        _ => return None,
+    };
+    let (first, end) = seeds.split_once("..").unwrap_or(("0", seeds));
+    let seeds = first.parse().ok()?..end.parse().ok()?;
+    (!seeds.is_empty()).then_some((seeds, protocols))
+}
+
+fn search(protocol: Protocol, seeds: Range<u64>) -> Result<(), String> {
+    let (mut coverage, mut lasted) = (Coverage::default(), Duration::ZERO);
+    let count = seeds.end - seeds.start;
+    for seed in seeds {
+        let run = run(protocol, seed)?;
+        if count == 1 {
+            println!("{}", run.log);
+        }
+        run.failure.map_or(Ok(()), Err)?;
+        coverage.add(&run.coverage);
+        lasted += run.lasted;
+    }
+    let (name, seconds) = (protocol.name, lasted.as_secs());
+    println!("{name}: no violation in {count} runs, {seconds} s simulated\n{coverage}");
+    Ok(())
+}

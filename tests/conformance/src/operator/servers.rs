@@ -1,0 +1,107 @@
+//! Creates, finds and deletes the suite's servers.
+
+use super::{Operator, Step};
+use cmsl_runtime::client::{CallError, Client, Model, ServerSpec};
+use cmsl_runtime::identity::HostId;
+use cmsl_runtime::status::{ClusterStatus, ServerView};
+
+/// The tolerance of every server.
+const TOLERANCE: u32 = 1;
+
+/// Where a server keeps its state.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Storage {
+    Durable,
+    Volatile,
+}
+
+/// Returns the server that has this name.
+pub(super) fn named<'a>(status: &'a ClusterStatus, name: &str) -> Option<&'a ServerView> {
+    let mut servers = status.servers.iter();
+    servers.find(|view| view.about.name.as_deref() == Some(name))
+}
+
+impl Operator {
+    /// Runs a command that sends one request, in a new session.
+    pub(crate) fn command<T>(
+        &self,
+        request: impl FnOnce(&mut Client) -> Result<T, CallError>,
+    ) -> Result<T, String> {
+        let connector = self.cluster.contact()?.connector();
+        connector.with(request).map_err(|why| why.to_string())
+    }
+
+    /// Returns a name that no server has had.
+    pub(crate) fn new_name(&mut self, stem: &str) -> String {
+        self.named += 1;
+        format!("{stem}{}", self.named)
+    }
+
+    /// Creates a server with the protocol under test, on random hosts.
+    pub(crate) fn create(&mut self, class: &str, name: &str, storage: Storage) -> Step {
+        let known = self.version.program().class(class);
+        let constructor = known.and_then(|it| it.calls.iter().find(|(name, _)| *name == class));
+        let (_, constructor) = constructor.ok_or_else(|| format!("{class} has no constructor"))?;
+        let machines = self.shuffled().into_iter();
+        let spec = ServerSpec {
+            class: class.to_owned(),
+            args: constructor.to_le_bytes().to_vec(),
+            tolerance: TOLERANCE,
+            model: Model::Crash,
+            protocol: self.protocol.replication,
+            hosts: machines.map(|machine| self.cluster.id(machine)).collect(),
+            name: Some(name.to_owned()),
+            durable: storage == Storage::Durable,
+            ..ServerSpec::default()
+        };
+        self.insist(&format!("creating {name}"), || {
+            self.command(|client| match client.find(&[class], name)? {
+                Some(_) => Ok(()),
+                None => client.create(&spec).map(drop),
+            })
+        })?;
+        let hosts = self
+            .machines_of(name)
+            .into_iter()
+            .map(|it| (it.0 + 1).to_string());
+        let hosts = Vec::from_iter(hosts).join(", ");
+        self.note(format!("{name} is created on the hosts {hosts}"));
+        Ok(())
+    }
+
+    /// Deletes a server if it exists.
+    pub(crate) fn delete(&self, class: &str, name: &str) -> Step {
+        self.insist(&format!("deleting {name}"), || {
+            self.command(|client| match client.find(&[class], name)? {
+                Some((_, server)) => client.delete(&[server]),
+                None => Ok(()),
+            })
+        })
+    }
+
+    /// Replaces the volatile server with a new one, because lost replicas of it never return.
+    pub(crate) fn renew_volatile(&mut self) -> Step {
+        let name = self.new_name("volatile");
+        (self.exits, self.noise.was_heard) = (self.cluster.exits(), false);
+        self.create("journal", &name, Storage::Volatile)?;
+        let old = std::mem::replace(&mut self.clients.board().volatile, name);
+        self.delete("journal", &old)
+    }
+
+    /// Whether the volatile server must still have its state. A replica that was unreachable may
+    /// count as failed, so after any such fault, one exit can exceed the tolerance.
+    pub(super) fn has_volatile_survived(&self) -> bool {
+        let tolerated = if self.noise.was_heard { 0 } else { TOLERANCE };
+        self.cluster.exits() - self.exits <= u64::from(tolerated)
+    }
+
+    /// Returns the members that have a replica of a server.
+    pub(crate) fn machines_of(&self, name: &str) -> Vec<HostId> {
+        let status = self.cluster.status();
+        let hosts = named(&status, name).map_or(&[][..], |view| &view.about.hosts);
+        let members = self.members.iter().copied();
+        members
+            .filter(|machine| hosts.contains(&self.cluster.id(*machine)))
+            .collect()
+    }
+}

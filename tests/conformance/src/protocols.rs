@@ -1,0 +1,45 @@
+//! The protocols under test, with the properties in which the manual lets them differ.
+
+use crate::check::{Check, linearizable};
+use cmsl_runtime::identity::Replication;
+use std::time::Duration;
+
+/// A replication protocol, and what the suite expects of it.
+#[derive(Clone, Copy, Debug)]
+pub struct Protocol {
+    /// The name in `server` expressions.
+    pub name: &'static str,
+    pub(crate) replication: Replication,
+    /// Checks the replies of one server against the protocol's consistency model.
+    pub(crate) consistency: Check,
+    /// Distance by which `now ()` may be ahead of the clocks.
+    pub(crate) time_margin: Duration,
+    pub(crate) takeover: Takeover,
+}
+
+/// The condition under which a new version of the program begins to execute a server's methods.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Takeover {
+    /// A majority of the server's hosts run it.
+    Majority,
+    /// The last active replica restarts with it.
+    LastMember,
+}
+
+/// Every protocol. Add a new one here.
+pub const PROTOCOLS: [Protocol; 2] = [
+    Protocol {
+        name: "executive",
+        replication: Replication::Executive,
+        consistency: linearizable,
+        time_margin: Duration::from_secs(1),
+        takeover: Takeover::Majority,
+    },
+    Protocol {
+        name: "logical",
+        replication: Replication::Logical,
+        consistency: linearizable,
+        time_margin: Duration::from_millis(250),
+        takeover: Takeover::LastMember,
+    },
+];
