@@ -8,13 +8,33 @@
 
 mod fetch;
 mod file;
+#[cfg(feature = "sim")]
+mod memory;
 mod restore;
 
 pub use fetch::backup;
+#[cfg(feature = "sim")]
+pub use memory::MemoryBackup;
 pub use restore::restore;
 
 use super::driver::StartError;
+use crate::identity::ServerId;
+use crate::wire::Part;
 use std::fmt;
+
+/// A backup that is being written. It has one *part* for each server, the directory first.
+trait Sink {
+    /// Starts the part of `server`, which is `bytes` long.
+    fn begin(&mut self, server: ServerId, bytes: u64) -> Result<(), Failed>;
+    fn append(&mut self, bytes: &[u8]) -> Result<(), Failed>;
+}
+
+/// A complete backup.
+trait Source {
+    /// Returns the servers that have a part, including the directory.
+    fn servers(&self) -> Vec<ServerId>;
+    fn read(&self, server: ServerId) -> Result<Part, Failed>;
+}
 
 /// The error of a failed backup or restore.
 #[derive(Debug)]

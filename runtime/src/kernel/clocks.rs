@@ -16,15 +16,27 @@ const AHEAD_MAX: i64 = 5_000_000_000;
 const NOISE: u64 = 1_000_000;
 /// Time for which the clock of an unreachable host is still taken into account.
 const MEMORY: Duration = Duration::from_secs(60);
+/// A heartbeat that was delayed, as by a partition, makes its sender's clock seem to have gone back.
+/// A clock that goes back by more than this is believed only after it has stayed back for as long.
+const DELAY_MAX: Duration = Duration::from_secs(1);
 /// Maximum time that a starting host waits for the clocks of the other hosts.
 const START: Duration = Duration::from_millis(500);
+
+/// The clock of another host.
+#[derive(Clone, Copy, Debug)]
+struct Reading {
+    offset: i64,
+    /// The time of the host's last heartbeat.
+    heard: Time,
+    /// The time since which all heartbeats have shown a much earlier clock than `offset`.
+    behind_since: Option<Time>,
+}
 
 /// The clock offsets, in nanoseconds.
 #[derive(Debug, Default)]
 pub struct Clocks {
     own: i64,
-    /// The offset of each other host, and when it was measured.
-    others: BTreeMap<HostId, (i64, Time)>,
+    others: BTreeMap<HostId, Reading>,
     /// The offset that methods use.
     used: i64,
     are_known: bool,
@@ -45,7 +57,19 @@ impl Clocks {
     /// Records the clock of another host. Returns whether the offset for methods has changed.
     pub fn heard(&mut self, host: HostId, clock: Time, now: Time) -> bool {
         let offset = clock.nanos().saturating_sub(now.nanos());
-        self.others.insert(host, (offset, now));
+        let fresh = Reading {
+            offset,
+            heard: now,
+            behind_since: None,
+        };
+        let known = self.others.entry(host).or_insert(fresh);
+        let expected = Time::from_nanos(now.nanos().saturating_add(known.offset));
+        let since = known.behind_since.unwrap_or(now);
+        if expected.since(clock) > DELAY_MAX && now.since(since) < DELAY_MAX {
+            (known.heard, known.behind_since) = (now, Some(since));
+        } else {
+            *known = fresh;
+        }
         self.choose()
     }
 
@@ -53,7 +77,7 @@ impl Clocks {
     /// Returns whether the offset for methods has changed.
     pub fn tick(&mut self, hosts: usize, uptime: Duration, now: Time) -> bool {
         self.others
-            .retain(|_, (_, heard)| now.since(*heard) < MEMORY);
+            .retain(|_, other| now.since(other.heard) < MEMORY);
         self.are_known |= uptime >= START || 2 * (self.others.len() + 1) > hosts;
         self.choose()
     }
@@ -61,7 +85,7 @@ impl Clocks {
     /// Returns the median of all offsets. Of two middle values it picks the earlier clock, because
     /// only a clock that is ahead does lasting harm.
     fn median(&self) -> i64 {
-        let others = self.others.values().map(|(offset, _)| *offset);
+        let others = self.others.values().map(|other| other.offset);
         let mut all: Vec<i64> = others.chain([self.own]).collect();
         all.sort_unstable();
         all.get((all.len() - 1) / 2).copied().unwrap_or(self.own)
@@ -142,6 +166,21 @@ mod tests {
         assert_eq!(used(&[106, 100]), at(100));
         assert_eq!(used(&[106, 104, 7]), at(106));
         assert_eq!(used(&[7, 100, 100]), at(7));
+    }
+
+    #[test]
+    fn delayed_heartbeats_do_not_set_the_time_back() {
+        let mut clocks = Clocks::default();
+        clocks.heard(HostId(1), at(0), at(0));
+        // A partition ends, and the heartbeats of ten seconds arrive at once.
+        for sent in 1..=10 {
+            clocks.heard(HostId(1), at(sent), at(10));
+            assert_eq!(clocks.time(at(10)), at(10));
+        }
+        // The other clock is really set back.
+        clocks.heard(HostId(1), at(2), at(11));
+        clocks.heard(HostId(1), at(3), at(12));
+        assert_eq!(clocks.time(at(12)), at(3));
     }
 
     #[test]

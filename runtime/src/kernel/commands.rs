@@ -22,6 +22,8 @@ use clap::ArgMatches;
 use clap::error::ErrorKind;
 pub use error::CommandError;
 use running::contact;
+#[cfg(feature = "sim")]
+pub(crate) use running::register;
 pub use running::{admit, invite, remove, require_keys, status};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -49,7 +49,6 @@ pub(crate) use {
     dialer::{dialled, known},
     shutdown::{Departure, POLL_INTERVAL, Shutdown},
     start::host_options,
-    states::hash_into,
 };
 
 use super::host::{Effect, Event, Host};

@@ -129,6 +129,8 @@ pub struct Host {
     told: Logged,
     /// Servers whose only replica was on this host, and whose data is lost.
     lost: BTreeSet<ServerId>,
+    /// Whether the directory's replica votes again, and the data folder does not record it yet.
+    has_directory_recovered: bool,
     seen: Observations,
     /// A hash of the program's fingerprint and of the code of its server classes.
     program: u64,
@@ -182,6 +184,7 @@ impl Host {
             started: now,
             told: Logged::default(),
             lost: BTreeSet::new(),
+            has_directory_recovered: false,
             seen: Observations::default(),
             program,
             clocks,
@@ -189,6 +192,8 @@ impl Host {
             space: Space::default(),
             disks: Disks::default(),
         };
+        // A heartbeat, which carries the time, can be requested before the first event.
+        host.seen.now = now;
         host.publish_hosts();
         host.listed = host.keys();
         if host.bootstrap.cluster().is_some() {
@@ -208,6 +213,7 @@ impl Host {
             effects.push(Effect::Fail(why.to_string()));
         }
         self.record_program(effects);
+        self.record_recovery(now, effects);
     }
 
     fn follow_directory(&mut self, now: Time, effects: &mut Vec<Effect>) -> Result<(), Fatal> {

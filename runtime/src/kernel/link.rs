@@ -1,9 +1,15 @@
 //! A blocking connection from an operator's command to one host.
 
+mod simulated;
+
+pub(super) use simulated::simulated_status;
+
 use crate::identity::{HostId, HostInfo};
 use crate::message::{FROM_CLIENT, TO_CLIENT, ToClient, ToKernel};
 use crate::transport::{Access, BlockingConnection, Closed, Identity, Listed, Role};
 use crate::wire::{Wire, WireError, frame_with};
+use crate::world;
+use simulated::Simulated;
 use std::fmt;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -39,7 +45,10 @@ impl fmt::Display for LinkError {
 impl std::error::Error for LinkError {}
 
 /// A connection to a host.
-pub(super) struct Link(BlockingConnection);
+pub(super) enum Link {
+    Socket(Box<BlockingConnection>),
+    Simulated(Simulated),
+}
 
 impl Link {
     /// Connects to a host as the command `name`.
@@ -48,10 +57,15 @@ impl Link {
         access: &Access,
         name: &str,
     ) -> Result<Self, LinkError> {
-        let identity = Identity::outside(Role::Status, name);
-        let talk = BlockingConnection::open(address, &identity, access, CONNECT);
-        talk.map(Self)
-            .map_err(|why| LinkError::Connect(address, why))
+        let link = match world::here() {
+            Some(world) => Simulated::open(world, address, name, CONNECT).map(Self::Simulated),
+            None => {
+                let identity = Identity::outside(Role::Status, name);
+                let talk = BlockingConnection::open(address, &identity, access, CONNECT);
+                talk.map(Box::new).map(Self::Socket)
+            }
+        };
+        link.map_err(|why| LinkError::Connect(address, why))
     }
 
     /// Connects to the first of these addresses that answers. Returns that host's id and the hosts
@@ -79,9 +93,12 @@ impl Link {
         Err(why)
     }
 
-    /// The id of the host's cluster.
+    /// The id of the host's cluster. It is 0 in a simulation, whose connections have no handshake.
     pub(super) fn cluster(&self) -> u128 {
-        self.0.peer.identity.cluster
+        match self {
+            Self::Socket(talk) => talk.peer.identity.cluster,
+            Self::Simulated(_) => 0,
+        }
     }
 
     /// Sends a request, and waits for the first message that `pick` accepts.
@@ -91,9 +108,14 @@ impl Link {
         timeout: Duration,
         pick: impl Fn(ToClient) -> Option<T>,
     ) -> Result<T, LinkError> {
-        let frame = frame_with(FROM_CLIENT, |to| question.write(to));
-        let frame = frame.map_err(LinkError::Malformed)?;
-        self.0.send(&frame).map_err(LinkError::Lost)?;
+        match self {
+            Self::Socket(talk) => {
+                let frame = frame_with(FROM_CLIENT, |to| question.write(to));
+                let frame = frame.map_err(LinkError::Malformed)?;
+                talk.send(&frame).map_err(LinkError::Lost)?;
+            }
+            Self::Simulated(link) => link.send(question),
+        }
         self.wait(timeout, pick)
     }
 
@@ -102,9 +124,13 @@ impl Link {
         timeout: Duration,
         pick: impl Fn(ToClient) -> Option<T>,
     ) -> Result<T, LinkError> {
+        let talk = match self {
+            Self::Socket(talk) => talk,
+            Self::Simulated(link) => return link.wait(timeout, pick).map_err(LinkError::Lost),
+        };
         let deadline = Instant::now() + timeout;
         loop {
-            let frame = self.0.next(deadline).map_err(LinkError::Lost)?;
+            let frame = talk.next(deadline).map_err(LinkError::Lost)?;
             if frame.kind != TO_CLIENT {
                 return Err(LinkError::NotAKernel);
             }

@@ -5,13 +5,14 @@
 //! *frozen* at that time until the clock catches up.
 
 use super::commands::CommandError;
-use super::link::Link;
+use super::link::{Link, simulated_status};
 use crate::call::RESET_CLOCK;
 use crate::contact::Contact;
 use crate::message::{ServerRequest, ToClient, ToKernel};
 use crate::status::{self, ClusterStatus, Running, ServerView};
 use crate::transport::Access;
-use std::time::{Duration, Instant};
+use crate::world::{self, Clock};
+use std::time::Duration;
 
 /// Timeout for an abandoned method to stop.
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -20,7 +21,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const ANSWER: Duration = Duration::from_secs(2);
 
 pub(super) fn status_of(cluster: &Contact, access: &Access) -> Result<ClusterStatus, CommandError> {
-    status::ask_with(&cluster.addresses, access).map_err(CommandError::NoAnswer)
+    match world::here() {
+        Some(_) => simulated_status(&cluster.addresses, access).map_err(CommandError::Link),
+        None => status::ask_with(&cluster.addresses, access).map_err(CommandError::NoAnswer),
+    }
 }
 
 /// Finds the server with this name or, failing that, with this class or id.
@@ -65,12 +69,13 @@ pub fn abandon(cluster: &Contact, name: &str) -> Result<String, CommandError> {
         server,
         id: method.request,
     };
-    let deadline = Instant::now() + TIMEOUT;
+    let clock = Clock::here();
+    let deadline = clock.now() + TIMEOUT;
     // Resend in each round: a replica may not have been a member yet, or may have missed the
     // message.
-    while Instant::now() < deadline {
+    while clock.now() < deadline {
         tell_hosts(&access, &status, request)?;
-        std::thread::sleep(POLL_INTERVAL);
+        world::sleep(POLL_INTERVAL);
         let latest = status_of(cluster, &access)?;
         let Some(latest) = latest
             .servers

@@ -18,8 +18,9 @@ use crate::object::Program;
 use crate::status::{Availability, ClusterStatus, ReplicaStatus, ServerView, Unreadable};
 use crate::transport::Access;
 use crate::wire::Wire;
+use crate::world::{self, Clock};
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// Timeout for newly started hosts to load their data.
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -117,12 +118,13 @@ fn await_replicas(
     cluster: &Contact,
     access: &Access,
 ) -> Result<ClusterStatus, CommandError> {
-    let start = Instant::now();
+    let clock = Clock::here();
+    let start = clock.now();
     loop {
         let status = status_of(cluster, access);
         let is_complete = |it: &ClusterStatus| it.answered.len() == it.hosts.len();
-        if !status.as_ref().is_ok_and(is_complete) && start.elapsed() < STARTUP {
-            std::thread::sleep(POLL_INTERVAL);
+        if !status.as_ref().is_ok_and(is_complete) && clock.now().since(start) < STARTUP {
+            world::sleep(POLL_INTERVAL);
             continue;
         }
         let status = status?;
@@ -139,12 +141,12 @@ fn await_replicas(
         let mut servers = status.servers.iter();
         match servers.find(|view| !is_known(&status, view)) {
             None => return Ok(status),
-            Some(view) if start.elapsed() > TIMEOUT => {
+            Some(view) if clock.now().since(start) > TIMEOUT => {
                 return Err(CommandError::NoResponse {
                     server: title(view),
                 });
             }
-            Some(_) => std::thread::sleep(POLL_INTERVAL),
+            Some(_) => world::sleep(POLL_INTERVAL),
         }
     }
 }

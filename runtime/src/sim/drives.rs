@@ -150,6 +150,19 @@ impl Drives {
         Ok(recovered)
     }
 
+    /// Writes the first snapshot of a log that has just been created, and closes the log.
+    ///
+    /// # Errors
+    /// Fails if the disk fails.
+    pub(super) fn restore(
+        &mut self,
+        server: ServerId,
+        parts: Vec<Part>,
+    ) -> Result<(), StorageError> {
+        self.write(server, None, Content::Snapshot(parts), Time::ZERO);
+        self.close(server)
+    }
+
     /// Completes pending writes and closes the log. The files are kept in case the replica returns.
     ///
     /// # Errors

@@ -5,7 +5,8 @@ use super::folder::{Identity, name};
 use super::kernel::Command;
 use super::shared::Shared;
 use crate::contact::Contact;
-use crate::identity::{HostId, HostInfo, JoinState, Known};
+use crate::identity::{HostId, HostInfo, JoinState};
+use crate::kernel::commands::register;
 use crate::status::{ClusterStatus, ServerView};
 use crate::world;
 use std::sync::Arc;
@@ -33,17 +34,11 @@ impl Shared {
         let replaces = (invitation == Invitation::Replace).then_some(name.as_str());
         let connector = Contact::of(inviter.me.0, &inviter.known, None).connector();
         let invited =
-            connector.with(|client| Ok((client.invite(&name, replaces, None)?, client.hosts()?)));
-        let (me, hosts) = invited.map_err(|why| why.to_string())?;
-        let known = hosts.into_iter().map(|host| Known {
-            number: host.id.0,
-            name: host.name,
-            address: host.address.to_string(),
-            key: host.key,
-        });
+            connector.with(|client| register(client, &inviter.known, &name, replaces, None));
+        let (me, known) = invited.map_err(|why| why.to_string())?;
         let identity = Identity {
             me,
-            known: known.collect(),
+            known,
             ..inviter
         };
         self.order(move |simulation| {

@@ -2,19 +2,9 @@
 
 use super::Simulation;
 use super::faults::Fault;
-use crate::identity::{HostId, Replication};
-use crate::status::{ClusterStatus, HostStatus, ServerView};
+use crate::identity::HostId;
+use crate::status::{ClusterStatus, HostStatus};
 use std::collections::BTreeSet;
-
-/// Whether the server keeps a working member if the hosts in `away` fail. Under `protocol logical`,
-/// an expelled replica counts as failed until it has rejoined.
-fn keeps_a_member(view: &ServerView, away: &BTreeSet<HostId>) -> bool {
-    let mut members = view
-        .replicas
-        .iter()
-        .filter(|(_, replica)| view.is_member(replica) && replica.has_quorum);
-    view.about.protocol != Replication::Logical || members.any(|(host, _)| !away.contains(host))
-}
 
 impl Simulation {
     /// Whether the fault may be injected. Its host must have no other fault, and every server must
@@ -37,7 +27,7 @@ impl Simulation {
             || ClusterStatus::merge(&statuses)
                 .servers
                 .iter()
-                .all(|view| keeps_a_member(view, &away)))
+                .all(|view| view.survives(&away)))
     }
 
     /// Returns the ids of the hosts that count as failed once `fault` is injected. They include the

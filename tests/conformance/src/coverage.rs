@@ -11,6 +11,7 @@ use std::fmt;
 const PROCEDURES: &[&str] = &[
     "bootstrap with --peers",
     "bootstrap with invitations",
+    "interrupted method is abandoned",
     "previous version unblocks a server",
 ];
 

@@ -81,7 +81,14 @@ pub(crate) const EPISODES: &[Episode] = &[
         runs_first_version,
         upgrades::trial,
     ),
+    episode("rollback", always, upgrades::rollback),
+    episode(
+        "restore of a backup",
+        |it| it.clients.board().history.restored.is_none(),
+        folders::restore,
+    ),
     episode("one wrong clock", always, clocks::one_wrong),
+    episode("all clocks ahead", always, clocks::all_ahead),
 ];
 
 /// Plays a whole run.

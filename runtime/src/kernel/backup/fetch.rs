@@ -2,7 +2,7 @@
 //! thread, and writes the snapshots to the backup file.
 
 use super::file::BackupWriter;
-use super::{Failed, counted};
+use super::{Failed, Sink, counted};
 use crate::contact::Contact;
 use crate::identity::{HostId, HostInfo, ServerId};
 use crate::kernel::directory::{Catalogue, Entry};
@@ -12,11 +12,12 @@ use crate::message::{BackupPiece, ToClient, ToKernel};
 use crate::object::Program;
 use crate::transport::Access;
 use crate::wire::Wire;
+use crate::world::{self, Clock};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// The name under which the command connects to hosts.
 const NAME: &str = "backup";
@@ -37,20 +38,37 @@ pub fn backup(
     (path, cluster): (&Path, &Contact),
     names: &[String],
 ) -> Result<String, Failed> {
+    let create = |id| BackupWriter::create(path, id, program.name);
+    let (file, copied) = download(cluster, names, create)?;
+    file.finish()?;
+    Ok(format!(
+        "backed up {} to {}",
+        counted(copied),
+        path.display()
+    ))
+}
+
+/// Copies the directory and the selected servers to the sink that `create` returns for the id of the
+/// cluster. Returns the sink and the number of servers.
+pub(super) fn download<S: Sink>(
+    cluster: &Contact,
+    names: &[String],
+    create: impl FnOnce(u128) -> Result<S, Failed>,
+) -> Result<(S, usize), Failed> {
     let mut hosts = Hosts::find(&cluster.addresses, cluster.access())?;
     let (listed_at, directory) = hosts.directory()?;
     hosts.listed_at = listed_at;
     let servers = chosen(&directory, names)?;
-    let mut file = BackupWriter::create(path, hosts.cluster, program.name)?;
-    file.begin(ServerId::DIRECTORY, directory.len() as u64)?;
-    file.append(&directory)?;
+    let mut sink = create(hosts.cluster)?;
+    sink.begin(ServerId::DIRECTORY, directory.len() as u64)?;
+    sink.append(&directory)?;
     let mut copied = 0;
     for server in &servers {
-        let file = std::cell::RefCell::new(&mut file);
+        let sink = std::cell::RefCell::new(&mut sink);
         let index = hosts.copy(
             server.id,
-            |total| file.borrow_mut().begin(server.id, total),
-            |bytes| file.borrow_mut().append(bytes),
+            |total| sink.borrow_mut().begin(server.id, total),
+            |bytes| sink.borrow_mut().append(bytes),
         )?;
         copied += usize::from(index.is_some());
     }
@@ -59,12 +77,7 @@ pub fn backup(
             "the selected servers were deleted during the backup",
         ));
     }
-    file.finish()?;
-    Ok(format!(
-        "backed up {} to {}",
-        counted(copied),
-        path.display()
-    ))
+    Ok((sink, copied))
 }
 
 /// Decodes a snapshot of the directory.
@@ -148,10 +161,11 @@ impl Hosts {
         mut begin: impl FnMut(u64) -> Result<(), Failed>,
         mut append: impl FnMut(&[u8]) -> Result<(), Failed>,
     ) -> Result<Option<u64>, Failed> {
-        let mut last = Instant::now();
+        let clock = Clock::here();
+        let mut last = clock.now();
         let (mut number, mut offset) = (0, 0);
         let (mut turn, mut checked) = (0, last);
-        while last.elapsed() < PATIENCE {
+        while clock.now().since(last) < PATIENCE {
             let Some(piece) = self.ask(server, number, offset) else {
                 if offset > 0 {
                     let why = format_args!(
@@ -159,11 +173,11 @@ impl Hosts {
                     );
                     return Err(Failed::new(why));
                 }
-                if server != ServerId::DIRECTORY && checked.elapsed() > CHECK_EVERY {
+                if server != ServerId::DIRECTORY && clock.now().since(checked) > CHECK_EVERY {
                     if self.is_deleted(server)? {
                         return Ok(None);
                     }
-                    checked = Instant::now();
+                    checked = clock.now();
                 }
                 (number, turn) = (0, turn + 1);
                 self.turn_to(turn);
@@ -172,8 +186,8 @@ impl Hosts {
             number = piece.number;
             if piece.total == 0 {
                 // The snapshot is still being taken.
-                last = Instant::now();
-                std::thread::sleep(AGAIN);
+                last = clock.now();
+                world::sleep(AGAIN);
                 continue;
             }
             if piece.offset != offset || piece.piece.is_empty() {
@@ -185,7 +199,7 @@ impl Hosts {
                 begin(piece.total)?;
             }
             append(&piece.piece)?;
-            last = Instant::now();
+            last = clock.now();
             offset += piece.piece.len() as u64;
             if offset >= piece.total {
                 return Ok(Some(number));
@@ -222,7 +236,7 @@ impl Hosts {
     fn turn_to(&mut self, turn: usize) {
         let count = self.hosts.len().max(1);
         if turn.is_multiple_of(count) {
-            std::thread::sleep(AGAIN);
+            world::sleep(AGAIN);
         }
         let known = self.link.as_ref().map(|(host, _)| *host);
         if let Some(host) = self.hosts.get(turn % count)

@@ -8,7 +8,7 @@
 //!
 //! The file is written under a temporary name, and renamed once it is complete and durable.
 
-use super::Failed;
+use super::{Failed, Sink, Source};
 use crate::identity::ServerId;
 use crate::storage::private;
 use crate::thread::Steps;
@@ -78,26 +78,6 @@ impl BackupWriter {
         Ok(unfinished)
     }
 
-    /// Starts the part of `server`, which is `bytes` long.
-    pub(super) fn begin(&mut self, server: ServerId, bytes: u64) -> Result<(), Failed> {
-        self.append(&server.0.to_le_bytes())?;
-        self.append(&bytes.to_le_bytes())
-    }
-
-    pub(super) fn append(&mut self, bytes: &[u8]) -> Result<(), Failed> {
-        self.hasher.update(bytes);
-        let written = self.file.write_all(bytes);
-        written.map_err(failed("write", &self.temporary))?;
-        self.unsynced += bytes.len();
-        if self.unsynced >= BYTES {
-            self.unsynced = 0;
-            let synced = self.file.sync_data();
-            synced.map_err(failed("sync", &self.temporary))?;
-            self.steps.pause();
-        }
-        Ok(())
-    }
-
     /// Writes the end marker and the hash, syncs the file, and renames it.
     pub(super) fn finish(mut self) -> Result<(), Failed> {
         self.append(&END.0.to_le_bytes())?;
@@ -112,6 +92,27 @@ impl BackupWriter {
         let folder = folder.unwrap_or(Path::new("."));
         let synced = File::open(folder).and_then(|folder| folder.sync_all());
         synced.map_err(failed("sync", folder))
+    }
+}
+
+impl Sink for BackupWriter {
+    fn begin(&mut self, server: ServerId, bytes: u64) -> Result<(), Failed> {
+        self.append(&server.0.to_le_bytes())?;
+        self.append(&bytes.to_le_bytes())
+    }
+
+    fn append(&mut self, bytes: &[u8]) -> Result<(), Failed> {
+        self.hasher.update(bytes);
+        let written = self.file.write_all(bytes);
+        written.map_err(failed("write", &self.temporary))?;
+        self.unsynced += bytes.len();
+        if self.unsynced >= BYTES {
+            self.unsynced = 0;
+            let synced = self.file.sync_data();
+            synced.map_err(failed("sync", &self.temporary))?;
+            self.steps.pause();
+        }
+        Ok(())
     }
 }
 
@@ -174,14 +175,14 @@ impl VerifiedBackup {
             parts,
         })
     }
+}
 
-    /// Returns the servers in file order. The directory comes first.
-    pub(super) fn servers(&self) -> impl Iterator<Item = ServerId> {
-        self.parts.iter().map(|(server, ..)| *server)
+impl Source for VerifiedBackup {
+    fn servers(&self) -> Vec<ServerId> {
+        self.parts.iter().map(|(server, ..)| *server).collect()
     }
 
-    /// Reads the part of `server`.
-    pub(super) fn read(&self, server: ServerId) -> Result<Part, Failed> {
+    fn read(&self, server: ServerId) -> Result<Part, Failed> {
         let mut parts = self.parts.iter();
         let (_, begin, length) = parts
             .find(|(known, ..)| *known == server)
@@ -261,8 +262,7 @@ mod tests {
         write(&path);
         let whole = VerifiedBackup::open(&path).unwrap();
         assert_eq!(whole.program, "store");
-        let servers: Vec<ServerId> = whole.servers().collect();
-        assert_eq!(servers, [ServerId(0), ServerId(3)]);
+        assert_eq!(whole.servers(), [ServerId(0), ServerId(3)]);
         assert_eq!(*whole.read(ServerId(3)).unwrap(), *b"state");
         assert_eq!(*whole.read(ServerId(0)).unwrap(), *b"directory");
         whole.read(ServerId(1)).unwrap_err();

@@ -6,7 +6,7 @@
 //! restore does not leave a valid data folder.
 
 use super::file::VerifiedBackup;
-use super::{Failed, counted};
+use super::{Failed, Source, counted};
 use crate::identity::{HostId, JoinState, ServerId};
 use crate::kernel::directory::{Catalogue, Entry};
 use crate::kernel::driver::{new_cluster, node_identity};
@@ -15,7 +15,7 @@ use crate::kernel::options::KernelOptions;
 use crate::kernel::replication::DirectoryBackup;
 use crate::object::Program;
 use crate::protocol::ReplicaId;
-use crate::storage::{Folder, Store, log_name};
+use crate::storage::{Folder, StorageError, Store, log_name};
 use crate::wire::{Part, Wire, WireError};
 use std::fs;
 use std::io;
@@ -42,35 +42,18 @@ pub fn restore(
         )));
     }
     let is_new = is_free(data)?;
-    let directory = read(&whole, ServerId::DIRECTORY, DirectoryBackup::read)?;
-    let catalogue = Catalogue::from_bytes(directory.state()).map_err(Failed::new)?;
-    let servers: Vec<ServerId> = whole
-        .servers()
-        .filter(|server| *server != ServerId::DIRECTORY)
-        .collect();
-    for server in &servers {
-        let entry = catalogue.entry(*server);
-        let entry = entry.ok_or_else(|| {
-            Failed::new(format_args!(
-                "{server} is missing from the directory in the backup"
-            ))
-        })?;
-        let state = read(&whole, *server, |backup| entry.policy().state_in(backup))?;
-        check(program, entry, &state)?;
-    }
-    let catalogue = catalogue.alone(host.me, &servers);
-    let state = Part::from(catalogue.to_bytes());
-    let directory = directory.with_state(state);
+    let restoration = Restoration::prepare(program, &whole, host.me)?;
+    let count = counted(restoration.catalogue.entries().count());
     let written = node_identity(program, host)
         .map_err(Failed::from)
         .and_then(|node_identity| Ok(Folder::open(data, node_identity).map_err(Failed::new)?.0))
-        .and_then(|folder| write((&whole, &catalogue), directory, host.me, &folder));
+        .and_then(|folder| write(&whole, restoration, &folder));
     if let Err(why) = written {
         // Best effort: remove the incomplete data folder.
         let _ = remove(data, is_new);
         return Err(why);
     }
-    let (count, data, name) = (counted(servers.len()), data.display(), &host.name);
+    let (data, name) = (data.display(), &host.name);
     Ok(format!(
         "restored {count} to {data}, as a new cluster with the host {name}"
     ))
@@ -105,7 +88,7 @@ fn remove(data: &Path, is_new: bool) -> io::Result<()> {
 }
 
 fn read<T>(
-    whole: &VerifiedBackup,
+    whole: &impl Source,
     server: ServerId,
     decode: impl FnOnce(&Part) -> Result<T, WireError>,
 ) -> Result<T, Failed> {
@@ -126,33 +109,71 @@ fn check(program: &Program, entry: &Entry, state: &Part) -> Result<(), Failed> {
     read.map_err(|why| Failed::new(format_args!("{server} ({class}): {why}")))
 }
 
-/// Writes the snapshots, and then the identity file that makes the data folder valid.
-fn write(
-    (whole, catalogue): (&VerifiedBackup, &Catalogue),
-    directory: DirectoryBackup,
+/// The directory of a cluster that is restored on one host.
+pub(super) struct Restoration {
     host: HostId,
-    folder: &Folder,
-) -> Result<(), Failed> {
+    catalogue: Catalogue,
+    directory: DirectoryBackup,
+}
+
+impl Restoration {
+    /// Checks that this program can load every server of a backup.
+    pub(super) fn prepare(
+        program: &Program,
+        whole: &impl Source,
+        host: HostId,
+    ) -> Result<Self, Failed> {
+        let directory = read(whole, ServerId::DIRECTORY, DirectoryBackup::read)?;
+        let catalogue = Catalogue::from_bytes(directory.state()).map_err(Failed::new)?;
+        let mut servers = whole.servers();
+        servers.retain(|server| *server != ServerId::DIRECTORY);
+        for server in &servers {
+            let entry = catalogue.entry(*server);
+            let entry = entry.ok_or_else(|| {
+                Failed::new(format_args!(
+                    "{server} is missing from the directory in the backup"
+                ))
+            })?;
+            let state = read(whole, *server, |backup| entry.policy().state_in(backup))?;
+            check(program, entry, &state)?;
+        }
+        let catalogue = catalogue.alone(host, &servers);
+        Ok(Self {
+            host,
+            directory: directory.with_state(Part::from(catalogue.to_bytes())),
+            catalogue,
+        })
+    }
+
+    /// Passes the first snapshot of each replica to `save`.
+    pub(super) fn write(
+        self,
+        whole: &impl Source,
+        mut save: impl FnMut(ServerId, Vec<Part>) -> Result<(), StorageError>,
+    ) -> Result<(), Failed> {
+        let (host, generation) = (self.host, self.directory.next_generation());
+        let parts = self.directory.bootstraps(ReplicaId(host.0), generation);
+        save(ServerId::DIRECTORY, parts).map_err(Failed::new)?;
+        for entry in self.catalogue.entries() {
+            let parts = read(whole, entry.id, |backup| {
+                entry.policy().restore(backup, host, generation)
+            })?;
+            save(entry.id, parts).map_err(Failed::new)?;
+        }
+        Ok(())
+    }
+}
+
+/// Writes the snapshots, and then the identity file that makes the data folder valid.
+fn write(whole: &VerifiedBackup, restoration: Restoration, folder: &Folder) -> Result<(), Failed> {
     let cluster = new_cluster();
-    let generation = directory.next_generation();
-    let save = |server: ServerId, parts: Vec<Part>| {
+    restoration.write(whole, |server, parts| {
         let replica = u128::from(server.0);
         let (mut log, ..) = folder.open_log(cluster, &log_name(replica), replica)?;
         let mut snapshot = log.begin_snapshot()?;
         snapshot.write(&parts, &mut || ())?;
         snapshot.end().map(drop)
-    };
-    save(
-        ServerId::DIRECTORY,
-        directory.bootstraps(ReplicaId(host.0), generation),
-    )
-    .map_err(Failed::new)?;
-    for entry in catalogue.entries() {
-        let parts = read(whole, entry.id, |backup| {
-            entry.policy().restore(backup, host, generation)
-        })?;
-        save(entry.id, parts).map_err(Failed::new)?;
-    }
+    })?;
     folder
         .store(JoinState::Member(cluster))
         .map_err(Failed::new)

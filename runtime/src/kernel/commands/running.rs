@@ -72,24 +72,42 @@ pub fn invite(data: &Path, name: &str, replaces: Option<&str>) -> Result<String,
     let secret = Secret::generate().map_err(CommandError::NoRandomness)?;
     let since = SystemTime::now().duration_since(UNIX_EPOCH);
     let until = since.unwrap_or_default() + INVITATION_LIFETIME;
-    let (number, hosts) = ask(&node_identity, |client| {
-        let admission = Admission {
-            digest: secret.digest(),
-            until: until.as_secs(),
-        };
-        let number = client.invite(name, replaces, Some(admission))?;
-        Ok((number, client.hosts()?))
+    let admission = Admission {
+        digest: secret.digest(),
+        until: until.as_secs(),
+    };
+    let (number, known) = ask(&node_identity, |client| {
+        register(
+            client,
+            &node_identity.known,
+            name,
+            replaces,
+            Some(admission),
+        )
     })?;
     let invited = NodeIdentity {
         host: name.to_owned(),
         number: number.0,
         listen: String::new(),
-        known: merged(node_identity.known.clone(), known(hosts)),
+        known,
         key: None,
         invitation: Some(secret),
         ..node_identity
     };
     Ok(invitation(&invited, cluster))
+}
+
+/// Sends the requests of `invite`. Returns the id of the new host and the hosts to list in its
+/// invitation. `stored` lists the hosts in the data folder of the inviting host.
+pub(crate) fn register(
+    client: &mut Client,
+    stored: &[Known],
+    name: &str,
+    replaces: Option<&str>,
+    admission: Option<Admission>,
+) -> Result<(HostId, Vec<Known>), CallError> {
+    let number = client.invite(name, replaces, admission)?;
+    Ok((number, merged(stored.to_vec(), known(client.hosts()?))))
 }
 
 /// Updates the stored hosts (`known`) from the current ones (`now`). Keeps the stored addresses,

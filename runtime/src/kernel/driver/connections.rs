@@ -81,7 +81,7 @@ fn told(host: &Host, why: ToPeer<'_>) -> Vec<u8> {
 /// Returns the message that `host` sends to an unknown host before it closes the connection.
 pub(crate) fn farewell(host: &Host, stranger: Stranger) -> Option<Vec<u8>> {
     match stranger {
-        Stranger::Gone => Some(told(host, ToPeer::Removed)),
+        Stranger::Gone => Some(host.farewell()),
         Stranger::New | Stranger::Other => None,
     }
 }

@@ -66,11 +66,3 @@ impl Driver {
         });
     }
 }
-
-/// Runs a hash job on the current thread, and adds its result to a status.
-#[cfg(feature = "sim")]
-pub(crate) fn hash_into(status: &mut HostStatus, job: HashJob) -> Hashed {
-    let hashed = job.run();
-    status.set_hash(&hashed);
-    hashed
-}

@@ -186,6 +186,15 @@ impl Host {
         }
     }
 
+    /// Encodes the notice that its recipient was replaced or removed.
+    #[must_use]
+    pub fn farewell(&self) -> Vec<u8> {
+        let mut message = Writer::new();
+        self.sender().write(&mut message);
+        ToPeer::Removed.write(&mut message);
+        message.into_bytes()
+    }
+
     /// Handles a notice from host `at` that this host was replaced or removed.
     pub(super) fn is_removed(&mut self, at: HostId, effects: &mut Vec<Effect>) {
         if !std::mem::replace(&mut self.told.removed, true) {
@@ -285,6 +294,9 @@ impl Host {
         }
         for (id, peer) in &self.peers {
             if !ids.contains(id) {
+                // The host may not have learnt of this command, and will receive no further ones.
+                let message = self.farewell();
+                effects.push(Effect::Tell { to: *id, message });
                 let name = &peer.name;
                 let is_replaced = joined.values().any(|new| new.name == *name);
                 effects.push(Effect::Note(if is_replaced {

@@ -52,7 +52,7 @@ impl HashJob {
 
 impl HostStatus {
     /// Fills in a replica's state hash if the status is for the same log index.
-    pub(in crate::kernel) fn set_hash(&mut self, hashed: &Hashed) {
+    pub(crate) fn set_hash(&mut self, hashed: &Hashed) {
         let same = |replica: &&mut ReplicaStatus| replica.server == hashed.server;
         if let Some(replica) = self.replicas.iter_mut().find(same)
             && replica.issued == hashed.committed

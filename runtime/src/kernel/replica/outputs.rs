@@ -5,7 +5,7 @@
 use super::work::Work;
 use super::{HostContext, InternalInput, Replica};
 use crate::call::Call;
-use crate::identity::HostId;
+use crate::identity::{HostId, ServerId};
 use crate::kernel::host::Effect;
 use crate::kernel::job::StepGate;
 use crate::message::{ServerRequest, ToClient};
@@ -21,6 +21,8 @@ pub(in crate::kernel) enum ForHost {
     /// Log that the replica on the given host computed different results at or before the given log
     /// index, in one of the named methods.
     Differs(HostId, LogIndex, BTreeSet<&'static str>),
+    /// Record that the directory's replica votes again, once the other replicas have started.
+    DirectoryVotes,
 }
 
 impl Replica {
@@ -99,7 +101,11 @@ impl Replica {
             cx.effects
                 .push(Effect::Note(format!("{server}: {}", vote_again(again))));
         }
-        cx.effects.push(Effect::Votes { server, again });
+        if again && server == ServerId::DIRECTORY {
+            cx.for_host.push((server, ForHost::DirectoryVotes));
+        } else {
+            cx.effects.push(Effect::Votes { server, again });
+        }
     }
 
     /// Turns a write into an effect, and queues any other output as work for the service.

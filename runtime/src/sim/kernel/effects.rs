@@ -6,7 +6,7 @@ use super::super::links::machine_at;
 use super::super::shared::{Inner, Shared};
 use super::{OPENING, SimulatedHost, Stop};
 use crate::identity::{HostId, ServerId};
-use crate::kernel::driver::{hash_into, known};
+use crate::kernel::driver::known;
 use crate::kernel::host::{Effect, Peer};
 use crate::kernel::replica::{ClientId, HashJob};
 use crate::message::{ToClient, ToPeer};
@@ -167,7 +167,7 @@ impl SimulatedHost {
     fn follow(&mut self, peers: &BTreeMap<HostId, Peer>, inner: &mut Inner) {
         let connected: Vec<HostId> = self.peers.keys().copied().collect();
         for host in connected.iter().filter(|host| !peers.contains_key(host)) {
-            self.disconnect(*host, inner);
+            self.hang_up(*host, inner);
         }
         if let Some(identity) = &mut self.folder.identity {
             identity.known = known(peers);
@@ -189,8 +189,8 @@ impl SimulatedHost {
         inner: &mut Inner,
     ) {
         let place = (self.machine, self.incarnation);
-        for job in jobs {
-            let hashed = hash_into(&mut status, job);
+        for hashed in jobs.into_iter().map(HashJob::run) {
+            status.set_hash(&hashed);
             inner.for_kernel(inner.now, place, ForKernel::Hashed(hashed));
         }
         self.tell(to, ToClient::Status(status), inner);

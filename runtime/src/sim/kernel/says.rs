@@ -46,8 +46,26 @@ impl SimulatedHost {
         }
     }
 
-    /// Closes the connection to another kernel. Both ends notice at once, and try to reconnect.
-    pub(super) fn disconnect(&self, host: HostId, inner: &mut Inner) {
+    /// Closes the connection to another kernel, after the messages that are in flight.
+    pub(super) fn hang_up(&mut self, host: HostId, inner: &mut Inner) {
+        if let Some(Connection { machine, number }) = self.peers.remove(&host) {
+            let (now, random) = (inner.now, &mut inner.random);
+            let at = inner
+                .network
+                .arrival(Some(self.machine), Some(machine), now, random)
+                .at;
+            let lost = ForKernel::PeerLost {
+                from: self.id,
+                connection: number,
+            };
+            inner.for_kernel(at, (machine, 0), lost);
+            let pair = (self.machine.min(machine), self.machine.max(machine));
+            inner.at(dial_again(at), Event::Join { pair });
+        }
+    }
+
+    /// Breaks the connection to another kernel. Both ends notice at once, and try to reconnect.
+    fn disconnect(&self, host: HostId, inner: &mut Inner) {
         let Some(Connection { machine, number }) = self.peers.get(&host).copied() else {
             return;
         };

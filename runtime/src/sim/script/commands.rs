@@ -1,11 +1,13 @@
 //! The operator's commands that need the data folder of a simulated host. The other commands of
 //! `BIN kernel` need only a [`Contact`], and a script calls them directly.
 
+use super::super::folder::{Identity, known, name};
 use super::super::kernel::Command;
 use super::super::replacement::Invitation;
 use super::Cluster;
 use crate::contact::Contact;
-use crate::identity::HostId;
+use crate::identity::{HostId, JoinState};
+use crate::kernel::backup::MemoryBackup;
 
 impl Cluster {
     /// Runs `kernel init` on the first machine. The host restarts with `kernel run`.
@@ -24,6 +26,36 @@ impl Cluster {
     /// Returns the message of `kernel invite` if it fails.
     pub fn invite(&self, machine: HostId, invitation: Invitation) -> Result<(), String> {
         self.shared.invite(machine, invitation)
+    }
+
+    /// Runs `kernel restore` and `kernel run` on a machine with an empty data folder. No host of the
+    /// previous cluster may be running.
+    ///
+    /// # Errors
+    /// Returns the message of `kernel restore` if it fails.
+    pub fn restore(&self, machine: HostId, backup: MemoryBackup) -> Result<(), String> {
+        // The new cluster reuses log indexes for other commands.
+        self.shared.order(|simulation| {
+            simulation.seen.clear();
+            Ok(())
+        });
+        self.on(machine, move |host, shared| {
+            let (me, cluster) = (HostId(0), u128::from(shared.inner().random.bits() | 1));
+            let restored = backup.restore(host.program, me, |server, parts| {
+                host.folder.open_log(cluster, server)?;
+                host.folder.drives.restore(server, parts)
+            });
+            restored.map_err(|why| why.to_string())?;
+            host.folder.store(JoinState::Member(cluster));
+            host.folder.identity = Some(Identity {
+                me,
+                initial_hosts: vec![name(machine)],
+                known: vec![known(me, machine)],
+            });
+            host.command = Command::Run;
+            host.start(None, shared);
+            Ok(())
+        })
     }
 
     /// Returns the contact that a command finds in the data folder of a random running host.

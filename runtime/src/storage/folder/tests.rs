@@ -183,6 +183,23 @@ fn replica_without_its_folder_stays_lost() {
 }
 
 #[test]
+fn replica_that_a_copy_lacks_counts_as_a_copy_until_the_directory_has_caught_up() {
+    let folder = tempfile::tempdir().unwrap();
+    let host = member(&folder.path().join("data"));
+    host.open_log(CLUSTER, "server-0", 0).unwrap();
+    drop(host);
+    let copied = folder.path().join("copy");
+    copy(&folder.path().join("data"), &copied);
+    let host = member(&copied);
+    assert_eq!(host.open_log(CLUSTER, "server-1", 1).unwrap().2, Kept::Copy);
+    host.votes("server-0", true).unwrap();
+    drop(host);
+    let host = member(&copied);
+    assert_eq!(host.open_log(CLUSTER, "server-1", 1).unwrap().2, Kept::Copy);
+    assert_eq!(host.open_log(CLUSTER, "server-2", 2).unwrap().2, Kept::All);
+}
+
+#[test]
 fn copied_folder_is_detected_until_the_replica_votes() {
     let folder = tempfile::tempdir().unwrap();
     let host = member(&folder.path().join("data"));

@@ -3,6 +3,7 @@
 use crate::history::ClockErrors;
 use crate::operator::{MACHINES, Operator, SECOND, Step};
 use cmsl_runtime::identity::HostId;
+use cmsl_runtime::kernel::remedies::reset_clock;
 use cmsl_runtime::random::Random;
 use cmsl_runtime::sim::Cluster;
 use cmsl_runtime::world;
@@ -66,5 +67,35 @@ pub(super) fn one_wrong(operator: &mut Operator) -> Step {
     operator.calm()?;
     operator.await_health()?;
     expect_errors(operator, 0, 0);
+    Ok(())
+}
+
+/// All clocks step forward, and `now ()` follows. After they are corrected, it needs a reset.
+pub(super) fn all_ahead(operator: &mut Operator) -> Step {
+    operator.note("all clocks step ahead by an hour");
+    expect_errors(operator, 0, HOUR);
+    set_all(operator, HOUR);
+    world::sleep(SECOND);
+    expect_errors(operator, HOUR, HOUR);
+    world::sleep(SECOND * 2);
+    operator.note("all clocks are corrected");
+    expect_errors(operator, 0, HOUR);
+    operator.maybe_start_noise();
+    set_all(operator, 0);
+    world::sleep(SECOND * 2);
+    operator.calm()?;
+    // The command fails at a server that has lost its quorum for good.
+    operator.renew_volatile()?;
+    operator.await_health()?;
+    let begun = operator.cluster.elapsed();
+    let said = operator.insist("kernel reset-clock", || {
+        reset_clock(&operator.cluster.contact()?).map_err(|why| why.to_string())
+    })?;
+    operator.note(format!("kernel reset-clock: {said}"));
+
+    let period = begun..operator.cluster.elapsed();
+    operator.clients.board().history.clock_resets.push(period);
+    expect_errors(operator, 0, 0);
+    world::sleep(SECOND * 2);
     Ok(())
 }

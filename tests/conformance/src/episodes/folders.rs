@@ -3,6 +3,7 @@
 use crate::clients::JOURNAL;
 use crate::operator::{Operator, SECOND, Step, Storage};
 use cmsl_runtime::identity::HostId;
+use cmsl_runtime::kernel::backup::MemoryBackup;
 use cmsl_runtime::sim::{Cluster, Invitation, Kind};
 use cmsl_runtime::world;
 
@@ -52,6 +53,37 @@ pub(super) fn lost_replica(operator: &mut Operator) -> Step {
         operator.invite(victim, Invitation::Replace)?;
     }
     Ok(())
+}
+
+/// All hosts lose their data some time after a backup, from which a new cluster is restored.
+pub(super) fn restore(operator: &mut Operator) -> Step {
+    operator.maybe_start_noise();
+    let (begun, backup) = operator.insist("kernel backup", || {
+        let begun = operator.cluster.elapsed();
+        let backup = MemoryBackup::take(&operator.cluster.contact()?);
+        Ok((begun, backup.map_err(|why| why.to_string())?))
+    })?;
+    operator.note("the backup is complete");
+    operator.pause(SECOND * 2);
+    operator.calm()?;
+    let members = operator.shuffled();
+    for machine in &members {
+        operator.kill(*machine);
+        operator.cluster.erase_folder(*machine);
+    }
+    // The last replies of the old cluster arrive.
+    world::sleep(SECOND);
+    operator.clients.board().history.restored = Some(begun..operator.cluster.elapsed());
+    operator.note(format!(
+        "the backup is restored on {}",
+        Cluster::name(members[0])
+    ));
+    operator.cluster.restore(members[0], backup)?;
+    operator.add_member(members[0]);
+    operator.maybe_start_noise();
+    members[1..]
+        .iter()
+        .try_for_each(|machine| operator.invite(*machine, Invitation::Add))
 }
 
 /// Restarts `victim` after `damage` has made it forget its latest votes.

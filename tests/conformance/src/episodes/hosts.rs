@@ -58,7 +58,7 @@ pub(super) fn remove(operator: &mut Operator) -> Step {
     operator.insist("removing a host", || {
         match operator.cluster.has_left(machine) {
             true => Ok(()),
-            false => Err(format!("{name} is still a member")),
+            false => Err(format!("{name} has not learnt that it was removed")),
         }
     })?;
     // The host has no data that is still needed.

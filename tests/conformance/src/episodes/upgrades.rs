@@ -1,10 +1,14 @@
 //! Episodes in which the hosts change to another version of the program.
 
+use crate::clients::RELAY;
 use crate::operator::{Operator, SECOND, Step};
 use crate::protocols::Takeover;
 use crate::versions::Version;
 use cmsl_runtime::identity::HostId;
+use cmsl_runtime::kernel::remedies::abandon;
+use cmsl_runtime::kernel::rollback::{Confirmation, rollback as roll_back};
 use cmsl_runtime::sim::Kind;
+use cmsl_runtime::world;
 
 fn restart(operator: &mut Operator, machine: HostId, version: Version) {
     operator.stop(machine);
@@ -31,14 +35,54 @@ pub(super) fn abrupt(operator: &mut Operator) -> Step {
         operator.start(machine, Version::Second);
     }
     operator.version = Version::Second;
+    // The hosts need a moment to read the directory.
+    world::sleep(SECOND);
+    if operator.random.one_in(3) {
+        abandon_interrupted(operator);
+    }
     unblock(operator);
+    Ok(())
+}
+
+/// Runs `kernel abandon` if the status shows an interrupted method of the relay.
+fn abandon_interrupted(operator: &Operator) {
+    let status = operator.status();
+    let mut replicas = status.servers.iter().flat_map(|view| &view.replicas);
+    if replicas.any(|(_, replica)| replica.interrupted.is_some()) {
+        let contact = operator.cluster.contact();
+        let said = contact.and_then(|it| abandon(&it, RELAY).map_err(|why| why.to_string()));
+        operator.note(format!("kernel abandon: {said:?}"));
+        said.iter()
+            .for_each(|_| operator.count("interrupted method is abandoned"));
+    }
+}
+
+/// Returns to the first version, after an upgrade that has stored the new attribute.
+pub(super) fn rollback(operator: &mut Operator) -> Step {
+    if operator.version == Version::First {
+        rolling(operator)?;
+        operator.expect_recovery()?;
+    }
+    for machine in operator.shuffled() {
+        restart(operator, machine, Version::First);
+        operator.pause(SECOND / 2);
+    }
+    operator.version = Version::First;
+    let said = operator.insist("kernel rollback", || {
+        let (program, contact) = (Version::First.program(), operator.cluster.contact()?);
+        let said = roll_back(program, &contact, Confirmation::Given);
+        said.map_err(|why| {
+            abandon_interrupted(operator);
+            why.to_string()
+        })
+    })?;
+    operator.note(format!("kernel rollback: {said}"));
+    abandon_interrupted(operator);
     Ok(())
 }
 
 /// Lets the first version finish what only it can finish, on one host at a time.
 fn unblock(operator: &mut Operator) {
-    // The hosts need a moment to read the directory.
-    cmsl_runtime::world::sleep(SECOND);
     let servers = operator.clients.board().durable.clone();
     for server in servers {
         for machine in operator.machines_of(&server) {
