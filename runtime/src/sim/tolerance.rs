@@ -23,11 +23,27 @@ impl Simulation {
         servers.all(|server| {
             let lost = server.hosts.iter().filter(|host| away.contains(host));
             lost.count() <= server.tolerance as usize
-        }) && (!fault.disables()
-            || ClusterStatus::merge(&statuses)
-                .servers
-                .iter()
-                .all(|view| view.survives(&away)))
+        }) && (!fault.disables() || self.keeps_every_state(fault, &statuses, &away))
+    }
+
+    /// Whether every server still has enough replicas with its state, although earlier faults may
+    /// have left some without it.
+    fn keeps_every_state(
+        &mut self,
+        fault: Fault,
+        statuses: &[HostStatus],
+        away: &BTreeSet<HostId>,
+    ) -> bool {
+        let id = self.host(fault.host).map(|host| host.id);
+        ClusterStatus::merge(statuses).servers.iter().all(|view| {
+            let hosts = &view.about.hosts;
+            // A replica that kept its state in memory may never return after a restart.
+            let is_lost = |host: &&HostId| away.contains(host) || view.replica(**host).is_none();
+            let is_safe = view.about.durable
+                || !id.is_some_and(|id| hosts.contains(&id))
+                || hosts.iter().filter(is_lost).count() <= view.about.tolerance as usize;
+            is_safe && view.survives(away)
+        })
     }
 
     /// Returns the ids of the hosts that count as failed once `fault` is injected. They include the

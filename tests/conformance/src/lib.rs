@@ -16,6 +16,8 @@ mod history;
 mod operator;
 mod protocols;
 mod run;
+#[cfg(test)]
+mod schedules;
 mod versions;
 
 pub use coverage::Coverage;

@@ -23,6 +23,8 @@ pub struct Check {
 enum Kind {
     /// Runs the protocol simulator `laboratory`; the words are its arguments.
     Laboratory,
+    /// Runs the conformance suite; the words are its arguments.
+    Conformance,
     /// Runs the named programs of `tests/programs`.
     Programs,
     /// Runs `cargo test`; the words are a package, a test target (or `lib`) and a test name prefix.
@@ -39,11 +41,12 @@ impl Check {
         let mut words = text.split_whitespace().map(str::to_owned);
         let kind = match words.next().as_deref() {
             Some("laboratory") => Kind::Laboratory,
+            Some("conformance") => Kind::Conformance,
             Some("programs") => Kind::Programs,
             Some("test") => Kind::Test,
             _ => {
                 return Err(format!(
-                    "`{text}` must start with `laboratory`, `programs` or `test`"
+                    "`{text}` must start with `laboratory`, `conformance`, `programs` or `test`"
                 ));
             }
         };
@@ -57,7 +60,7 @@ impl Check {
     /// Verifies that the check passes without the fault.
     ///
     /// A test may need tools or privileges that this machine lacks. It would then fail regardless
-    /// of the fault, which proves nothing. The laboratory and the programs need neither, so only
+    /// of the fault, which proves nothing. The simulators and the programs need neither, so only
     /// tests are run here.
     ///
     /// # Errors
@@ -89,7 +92,7 @@ impl Check {
             // Any other exit status means that a program could not be built.
             Kind::Programs if ran.code() == Some(1) => said.lines().next(),
             Kind::Programs => None,
-            Kind::Laboratory | Kind::Test => summary(&said),
+            Kind::Laboratory | Kind::Conformance | Kind::Test => summary(&said),
         };
         let found = found.ok_or_else(|| {
             format!(
@@ -109,6 +112,11 @@ impl Check {
                 command.args(words);
                 let build = vec!["build", "-p", "cmsl-laboratory", "--bin", "laboratory"];
                 (build, command)
+            }
+            (Kind::Conformance, words) => {
+                let mut command = Command::new(copy.executable("conformance"));
+                command.args(words);
+                (vec!["build", "-p", "cmsl-conformance"], command)
             }
             (Kind::Programs, words) => {
                 let mut command = Command::new(copy.executable("programs"));
@@ -152,14 +160,18 @@ impl Check {
     fn cargo(&self, copy: &Copy, words: &[&str]) -> Command {
         let mut cargo = copy.cargo();
         cargo.args(words);
-        if self.kind != Kind::Programs {
-            cargo.args(["--config", OPTIMISED]);
+        match self.kind {
+            Kind::Laboratory | Kind::Test => {
+                cargo.args(["--config", OPTIMISED]);
+            }
+            // These find their fault before an optimised build would have finished.
+            Kind::Conformance | Kind::Programs => {}
         }
         cargo
     }
 }
 
-/// Extracts the failure message: the laboratory's `found:` line, or else the first line of a panic
+/// Extracts the failure message: a simulator's `found:` line, or else the first line of a panic
 /// message.
 fn summary(said: &str) -> Option<&str> {
     let found = said.lines().find_map(|line| line.strip_prefix("found: "));
@@ -180,6 +192,7 @@ impl fmt::Display for Check {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let kind = match self.kind {
             Kind::Laboratory => "laboratory",
+            Kind::Conformance => "conformance",
             Kind::Programs => "programs",
             Kind::Test => "test",
         };

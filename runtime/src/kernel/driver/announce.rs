@@ -52,11 +52,14 @@ pub(crate) fn announce_once(
     let Some(own) = peers.get(&options.me) else {
         return Announced::Accepted;
     };
+    let here = address(&own.at).ok();
     let found = peers.iter().filter(|(host, _)| **host != options.me);
     let found = found.filter_map(|(_, peer)| address(&peer.at).ok());
+    // A host that this one replaces may have had the same address.
+    let found = found.filter(|found| Some(*found) != here);
     // Try this host last, because it may not have a replica of the directory yet. A joining host
     // certainly has none, so it skips itself.
-    let here = address(&own.at).ok().filter(|_| options.joins.is_none());
+    let here = here.filter(|_| options.joins.is_none());
     let addresses: Vec<SocketAddr> = found.chain(here).collect();
     let (own_key, invitation) = (options.key.clone(), options.invitation.clone());
     let key = own_key.as_ref().map(Secret::public);

@@ -119,7 +119,12 @@ impl SimulatedHost {
                 match announce_once(&options.peers, &options, began) {
                     Announced::Accepted => return,
                     Announced::Rejected(why) => break why,
-                    Announced::Failed(_) => world::sleep(ANNOUNCE_AGAIN),
+                    Announced::Failed(why) => {
+                        director
+                            .inner()
+                            .log(machine, format!("cannot announce this host: {why}"));
+                        world::sleep(ANNOUNCE_AGAIN);
+                    }
                 }
             };
             director.order(move |simulation| {

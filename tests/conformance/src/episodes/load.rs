@@ -5,7 +5,12 @@ use crate::clients::{JOURNAL, RELAY, Request};
 use crate::operator::{Operator, SECOND, Step, Storage};
 use cmsl_runtime::client::UNAVAILABLE_AFTER;
 use cmsl_runtime::sim::Kind;
+use cmsl_runtime::status::Running;
 use cmsl_runtime::world;
+use std::time::Duration;
+
+/// Time within which a call between servers is usually executed.
+const CALL: Duration = Duration::from_millis(20);
 
 pub(super) fn transient_faults(operator: &mut Operator) -> Step {
     operator.start_noise();
@@ -35,13 +40,21 @@ pub(super) fn long_outage(operator: &mut Operator) -> Step {
     failing.sort_by_key(|machine| relay.contains(machine));
     failing.truncate(failing.len() / 2 + 1);
     let lasts = UNAVAILABLE_AFTER + operator.random.between(SECOND * 2, SECOND * 5);
-    let kinds = [Kind::Power, Kind::Reset, Kind::Cut];
+    let kinds = [Kind::Power, Kind::Crash, Kind::Reset, Kind::Cut];
     let kind = kinds[operator.random.below(kinds.len() as u64) as usize];
+    // Fail while a method of the relay has made its call, if that happens soon.
+    let _ = operator.within(SECOND * 3, || {
+        let status = operator.status();
+        let mut replicas = status.servers.iter().flat_map(|view| &view.replicas);
+        let has_called = |method: &Running| method.age > CALL;
+        let running = replicas.find(|(_, it)| it.running.as_ref().is_some_and(has_called));
+        running.map(drop).ok_or_else(String::new)
+    });
     for machine in &failing {
         operator.inject(*machine, kind, lasts);
     }
-    for machine in operator.shuffled() {
-        if relay.contains(&machine) && operator.random.one_in(2) {
+    if !operator.random.one_in(4) {
+        for machine in relay {
             operator.inject(machine, Kind::Crash, SECOND / 4);
         }
     }

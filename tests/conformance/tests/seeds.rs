@@ -1,0 +1,43 @@
+//! Runs the conformance suite: a few seeds in CI, and many in `.ci/long`.
+
+use cmsl_conformance::{Coverage, PROTOCOLS, run};
+use std::ops::Range;
+
+/// Runs the seeds for every protocol, and returns the episodes that some protocol never met.
+fn assert_conforms(seeds: Range<u64>) -> Vec<&'static str> {
+    let mut missed = Vec::new();
+    for protocol in PROTOCOLS {
+        let mut coverage = Coverage::default();
+        for seed in seeds.clone() {
+            let run = run(protocol, seed).expect("threads can be started");
+            if let Some(failure) = run.failure {
+                panic!("{failure}");
+            }
+            coverage.add(&run.coverage);
+        }
+        println!("{}\n{coverage}", protocol.name);
+        missed.extend(coverage.missed_episodes());
+    }
+    missed
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn every_protocol_conforms() {
+    assert_conforms(0..2);
+}
+
+#[test]
+#[ignore = "takes long"]
+fn every_protocol_conforms_in_every_episode() {
+    assert_eq!(assert_conforms(0..200), [""; 0]);
+}
+
+#[test]
+#[ignore = "takes long"]
+fn seed_determines_the_run() {
+    for (protocol, seed) in PROTOCOLS.into_iter().zip(0..) {
+        let [one, other] = [seed; 2].map(|seed| run(protocol, seed).unwrap());
+        assert_eq!((one.trace, one.log), (other.trace, other.log));
+    }
+}
