@@ -307,6 +307,13 @@ impl Client {
             };
             match event {
                 LinkEvent::Up => self.session.connected(host, now, &mut out),
+                // Another host answers at this address, as after a restore from a backup. The ids that
+                // this client knows may then all be wrong.
+                LinkEvent::Message(ToClient::Hosts { me, hosts, .. }) if me != host => {
+                    self.session.disconnected(host, now);
+                    self.hang_up(host, link);
+                    self.set_hosts(hosts);
+                }
                 LinkEvent::Message(ToClient::Hosts {
                     hosts, generation, ..
                 }) => {
@@ -341,11 +348,15 @@ impl Client {
     /// request dials the new address.
     fn switch_host(&mut self, host: HostId, link: LinkId) {
         if self.address_of(host) != self.known_at.get(&link).copied() {
-            self.by_host.remove(&host);
-            self.by_link.remove(&link);
-            self.known_at.remove(&link);
-            self.links.hang_up(link);
+            self.hang_up(host, link);
         }
+    }
+
+    fn hang_up(&mut self, host: HostId, link: LinkId) {
+        self.by_host.remove(&host);
+        self.by_link.remove(&link);
+        self.known_at.remove(&link);
+        self.links.hang_up(link);
     }
 
     fn address_of(&self, host: HostId) -> Option<SocketAddr> {

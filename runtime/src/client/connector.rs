@@ -296,7 +296,8 @@ impl Connector {
                 Err(TryLockError::WouldBlock) if world::here().is_some() => {
                     world::sleep(BACKGROUND_PAUSE);
                 }
-                Err(_) => return lock(&self.shared),
+                Err(TryLockError::WouldBlock) => return lock(&self.shared),
+                Err(TryLockError::Poisoned(poisoned)) => return poisoned.into_inner(),
             }
         }
     }
