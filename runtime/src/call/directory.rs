@@ -194,7 +194,7 @@ pub enum DirectoryReply {
     Done,
 }
 
-/// The protocol is encoded in the bits of the model's byte from this one up. It has no
+/// The protocol is encoded in the upper four bits of the model's byte. It has no
 /// byte of its own, because journals store checksums of encoded calls and an extra byte would
 /// change them.
 const PROTOCOL_SHIFT: u8 = 4;

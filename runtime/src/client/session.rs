@@ -8,7 +8,7 @@
 //! sequence only while no sequenced request is unanswered, and sequenced requests are held back
 //! while reads are unanswered.
 //!
-//! A server counts as unavailable only when no leader with a quorum has responded for the
+//! A server counts as unavailable only when no replica that can serve it has responded for the
 //! configured time and every host has been tried.
 //!
 //! A *nested call* is one that a server's method makes. It gets its session id and sequence number
@@ -31,7 +31,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use stream::{Numbering, Origin, Stream, StreamKey};
 
-/// Time without a response after which the client probes the leader.
+/// Time without a response after which the client probes its target.
 const PROBE: Duration = Duration::from_millis(200);
 /// Time without a response to a probe after which the client tries another host.
 const TIMEOUT: Duration = Duration::from_millis(400);

@@ -276,7 +276,7 @@ impl Replica {
             || !self.requests.is_empty()
             || self.state.committed < status.voted.0;
         // If all replicas execute, a method keeps running while the membership changes.
-        let runs_on = self.entry.properties().all_execute && self.state.service.is_none();
+        let runs_on = self.entry.all_execute() && self.state.service.is_none();
         runs_on || (has_work && status.serves && status.quorum_connected)
     }
 

@@ -160,10 +160,6 @@ pub(super) trait Policy {
 /// The properties of a protocol that affect how the kernel runs a replica.
 #[derive(Debug)]
 pub(super) struct Properties {
-    /// Whether the log holds calls, which every replica executes, rather than the changes that one
-    /// replica computed. A restart then executes the calls again, so they are bound to the version
-    /// of the program that stored them, and a host saves a snapshot before it stops.
-    pub all_execute: bool,
     /// Whether the kernel compares hashes of the replicas' states, because the protocol does not
     /// detect divergence itself.
     pub needs_comparison: bool,

@@ -51,6 +51,17 @@ impl Replication {
         }
     }
 
+    /// Whether the log holds calls, which every replica executes, rather than the changes that one
+    /// replica computed. Only the version of the program that stored a call can then execute it.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn all_execute(self) -> bool {
+        match self {
+            Self::Executive => false,
+            Self::Logical => true,
+        }
+    }
+
     /// Returns the number that stands for this protocol in messages and stored calls. It is below
     /// 16.
     pub(crate) fn tag(self) -> u8 {

@@ -3,7 +3,6 @@
 
 use super::{Availability, ClusterStatus, ServerStatus, ServerView};
 use crate::identity::{HostId, ServerId};
-use crate::protocol::Quorum;
 
 impl ClusterStatus {
     /// Returns the reason why `host` is not ready, or `None` if it is. A host is ready when its
@@ -55,10 +54,10 @@ impl ClusterStatus {
             if server.availability != Availability::Available {
                 return Some(format!("{} is not available", server.title()));
             }
-            // Under `protocol logical`, an outdated replica waits until the other hosts run the
+            // If all replicas execute, an outdated replica waits until the other hosts run the
             // same build. Report it as ready, or the rolling upgrade would never reach those hosts.
             let is_outdated = server.replica(host).is_some_and(|replica| replica.outdated);
-            if is_outdated && server.about.protocol.quorum() == Quorum::Members {
+            if is_outdated && server.about.protocol.all_execute() {
                 return None;
             }
             let is_missing = server.missing.contains(&host);

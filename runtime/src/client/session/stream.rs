@@ -6,7 +6,7 @@
 //! *nested call* is one that a server's method makes; that server's journal numbers it.
 //!
 //! Invariant: while reads are unanswered, no pending sequenced request has been sent. Reads
-//! complete in program order, because they are sent in order and the leader answers in order.
+//! complete in program order, because they are sent in order and a replica answers in order.
 //! Resent reads get new numbers, so that late replies to earlier copies are ignored.
 //!
 //! An overloaded server rejects requests. The stream then halves its *window*, the limit on
@@ -121,11 +121,11 @@ pub(super) struct Stream {
     pub retry_at: Option<Time>,
     pause: Duration,
 
-    /// The time of the last response from a leader with a quorum, or when the stream was last idle.
+    /// The time at which a replica last served the stream, or at which it was last idle.
     pub alive: Time,
     /// The start of the current wait for the target: the last resend or response.
     pub last_activity: Time,
-    /// Whether a host has reported, since a leader last responded, that its program cannot read the
+    /// Whether a host has reported, since `alive`, that its program cannot read the
     /// state.
     pub is_unreadable: bool,
     /// Whether the target has been probed since `last_activity`.
@@ -374,7 +374,7 @@ impl Stream {
         unknown.then_some(first)
     }
 
-    /// Resets the timeouts and the backoff after a response from a leader.
+    /// Resets the timeouts and the backoff after a replica has served a request.
     pub(super) fn served(&mut self, now: Time) {
         self.is_unreadable = false;
         self.alive = now;

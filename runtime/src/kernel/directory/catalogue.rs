@@ -47,6 +47,12 @@ impl Entry {
         self.policy().properties()
     }
 
+    /// Whether every replica executes the calls. A restart then executes them again, so a host
+    /// saves a snapshot before it stops.
+    pub(in crate::kernel) fn all_execute(&self) -> bool {
+        self.protocol.kind().all_execute()
+    }
+
     /// Returns `hosts`, plus the hosts of members that are about to leave.
     #[must_use]
     pub fn all_hosts(&self) -> Vec<HostId> {
@@ -224,7 +230,7 @@ impl Wire for Entry {
         to.option(self.owner, |to, session| to.u128(session));
         to.u32(self.tolerance);
         to.i32(self.priority);
-        to.u8(u8::from(self.durable) * DURABLE | self.protocol.kind().tag() << 1);
+        to.u8((u8::from(self.durable) * DURABLE) | (self.protocol.kind().tag() << 1));
         self.hosts.write(to);
         self.policy().write(to);
     }

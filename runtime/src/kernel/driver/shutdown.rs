@@ -91,7 +91,7 @@ impl Shutdown {
             Departure::HandOver => {
                 // Repeat the event, because more replicas may have started since the last one.
                 host.handle(Event::HandOver, now, effects);
-                !host.leads_any() || now > until
+                !host.is_needed() || now > until
             }
         }
     }

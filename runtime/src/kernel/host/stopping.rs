@@ -77,7 +77,7 @@ impl Host {
     fn hand_over_idle(&mut self, now: Time, effects: &mut Vec<Effect>) -> Result<(), Fatal> {
         let stays = |host: HostId| self.stop_of(host) == Some(Stop::Running);
         let idle = self.replicas.values().filter(|replica| {
-            !replica.entry.properties().all_execute
+            replica.protocol_status().leadership.is_some()
                 && replica.may_call_servers()
                 && !replica.is_busy()
                 && replica.group().into_iter().any(stays)
@@ -97,7 +97,7 @@ impl Host {
     /// them, it does not while another member keeps running.
     fn must_finish(&self, replica: &Replica) -> bool {
         let stays = |host: HostId| self.stop_of(host) == Some(Stop::Running);
-        let all_execute = replica.entry.properties().all_execute;
+        let all_execute = replica.entry.all_execute();
         let is_covered = || all_execute && replica.group().into_iter().any(stays);
         replica.may_call_servers() && replica.is_busy() && !is_covered()
     }
@@ -121,7 +121,7 @@ impl Host {
 
     /// Whether any server, or the directory, still depends on its replica on this host.
     #[must_use]
-    pub fn leads_any(&self) -> bool {
+    pub fn is_needed(&self) -> bool {
         self.replicas.values().any(Replica::is_needed)
     }
 
@@ -129,7 +129,7 @@ impl Host {
     /// them has left its group or saved a snapshot from which another version of the program can
     /// continue.
     pub fn rest(&mut self, now: Time, effects: &mut Vec<Effect>) -> bool {
-        let replays = |replica: &&Replica| replica.entry.properties().all_execute;
+        let replays = |replica: &&Replica| replica.entry.all_execute();
         let replicas = self.replicas.values().filter(replays);
         let servers: Vec<ServerId> = replicas.map(|replica| replica.entry.id).collect();
         for server in servers {

@@ -85,7 +85,7 @@ impl Replica {
                 "{server} ({class}): abandoning call {id} at an operator's request"
             )));
         }
-        if self.entry.properties().all_execute && !id.is_read() {
+        if self.entry.all_execute() && !id.is_read() {
             return self.step(Input::Abandon(id), cx);
         }
         self.executions.interrupts.abandoned = Some(id);

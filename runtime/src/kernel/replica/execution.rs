@@ -188,7 +188,7 @@ impl Replica {
             environment: Environment {
                 now: now.nanos(),
                 timing,
-                program: (!self.entry.properties().all_execute).then_some(cx.program),
+                program: (!self.entry.all_execute()).then_some(cx.program),
                 seed: cx.seeds.bits(),
                 host: cx.me,
                 server: self.entry.id,
@@ -226,8 +226,7 @@ impl Replica {
             (job.environment.seed, job.environment.host) = (seed, HostId(replica_id.0));
             job.environment.limits = CallLimits::DETERMINISTIC;
         }
-        let forgets =
-            self.volatile && self.entry.hosts.len() == 1 && !self.entry.properties().all_execute;
+        let forgets = self.volatile && self.entry.hosts.len() == 1 && !self.entry.all_execute();
         if !self.class.may_block || forgets {
             return;
         }
@@ -243,7 +242,7 @@ impl Replica {
     /// a restart executes the logged methods again.
     fn bound_replay(&mut self, took: Duration, cx: &mut HostContext<'_>) -> Result<(), Fatal> {
         self.executions.replay += took;
-        if !self.entry.properties().all_execute || self.executions.replay < REPLAY_MAX {
+        if !self.entry.all_execute() || self.executions.replay < REPLAY_MAX {
             return Ok(());
         }
         let parts = self
@@ -285,7 +284,7 @@ impl Replica {
         match finished.outcome {
             Outcome::Executed => {}
             Outcome::AssumedUnchanged => self.note_assumption(cx),
-            Outcome::LeftOpen if self.entry.properties().all_execute => {
+            Outcome::LeftOpen if self.entry.all_execute() => {
                 return self.step(Input::Contradicted(ticket), cx);
             }
             Outcome::LeftOpen => self.wait_for_former_program(method, cx)?,

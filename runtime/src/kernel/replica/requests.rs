@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The unanswered requests of one replica.
 #[derive(Debug, Default)]
 pub(super) struct Requests {
-    /// The client that sent each request last, and the time of that.
+    /// The client that sent each request last, and when it arrived.
     waiting: BTreeMap<RequestId, (ClientId, Time)>,
     /// Clients that sent the same request earlier, such as other replicas of a calling server.
     also_waiting: BTreeMap<RequestId, BTreeSet<ClientId>>,
@@ -113,9 +113,12 @@ impl Replica {
             return Ok(());
         }
         let blank = self.state.committed == 0 && self.entry.id != ServerId::DIRECTORY;
-        // If all replicas execute, one that is not a member passes the request to the protocol,
+        // Without a leader, a replica that is not a member passes the request to the protocol,
         // which redirects it or reports that the state is lost.
-        let is_spare = || self.entry.properties().all_execute && !self.machine.status().serves;
+        let is_spare = || {
+            let status = self.machine.status();
+            status.leadership.is_none() && !status.serves
+        };
         if blank && !is_spare() && (id.is_read() || !self.requests.constructing) {
             // Nothing may run before the constructor, and a read would bypass it in the queue.
             let message = ToClient::Redirect {

@@ -171,8 +171,7 @@ impl Replica {
         // If the log holds calls, only the version of the program that logs a request can execute
         // it. So accept no request while it is still unknown whether this version can read the
         // state.
-        let is_early =
-            fit.is_reading && self.entry.properties().all_execute && self.machine.status().serves;
+        let is_early = fit.is_reading && self.entry.all_execute() && self.machine.status().serves;
         let is_rollback = || Call::decode(&request.call).is_ok_and(|it| it.method() == ROLL_BACK);
         let answers = if is_early {
             let request = named;

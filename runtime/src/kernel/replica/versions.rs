@@ -102,7 +102,7 @@ impl Replica {
         program: u64,
         inner: &mut VecDeque<InternalInput>,
     ) {
-        self.versions.is_incumbent = self.entry.properties().all_execute
+        self.versions.is_incumbent = self.entry.all_execute()
             || match service.last_program() {
                 Some(last) => last == program,
                 None => service.has_same_classes(),
@@ -113,7 +113,7 @@ impl Replica {
     /// Steps down instead of starting an execution if this program must not execute yet. Returns
     /// whether it did. A lagging replica may detect this only after it has become leader.
     pub(super) fn yields(&mut self, inner: &mut VecDeque<InternalInput>) -> bool {
-        let is_excluded = self.versions.fit.excludes() && !self.entry.properties().all_execute;
+        let is_excluded = self.versions.fit.excludes() && !self.entry.all_execute();
         let yields = self.versions.awaits_majority() || is_excluded;
         if yields {
             self.versions.told = MayServe::No;

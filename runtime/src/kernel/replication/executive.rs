@@ -26,7 +26,6 @@ pub(in crate::kernel) type DirectoryBackup = Backup;
 const CLOCK_LEAD: Duration = Duration::from_secs(1);
 
 const PROPERTIES: Properties = Properties {
-    all_execute: false,
     needs_comparison: true,
     yields_on_full_disk: true,
     clock_lead: CLOCK_LEAD,

@@ -26,7 +26,6 @@ use std::time::Duration;
 const SPARE_AFTER: Duration = Duration::from_millis(500);
 
 const PROPERTIES: Properties = Properties {
-    all_execute: true,
     // The members compare their results themselves.
     needs_comparison: false,
     // The other members exclude a replica whose writes take too long.

@@ -55,7 +55,7 @@ pub enum Input<'a> {
     /// replica that drops out of the set is suspected immediately instead of after a timeout. The
     /// hint may be wrong, and the protocol works without it.
     Reachable {
-        /// May or may not include this replica.
+        /// May include this replica, and hosts that are not members.
         replica_ids: BTreeSet<ReplicaId>,
     },
     /// The number of nanoseconds by which the system clock is ahead of the `now` of events.
