@@ -1,7 +1,7 @@
 //! Connections between hosts, clients and tools. They carry *frames*: messages with a kind, a
 //! length and a checksum (see `wire::frame`).
 //!
-//! A [`Transport`] listens and dials, and reports the events of each connection to a [`Handler`] in
+//! `Tcp` listens and dials, and reports the events of each connection to a [`Handler`] in
 //! order. Any thread can send on a [`Connection`] without blocking: the bytes go directly to the
 //! socket if it accepts them, and into a bounded queue otherwise. Frames may be lost when a
 //! connection breaks, but within a connection they are never reordered, changed or duplicated.
@@ -221,31 +221,6 @@ pub trait Handler: Send + Sync + 'static {
     fn note(&self, line: &str) {
         let _ = writeln!(std::io::stderr(), "{line}");
     }
-}
-
-/// Accepts and opens connections.
-#[cfg(feature = "host")]
-pub trait Transport: Send + Sync {
-    /// Accepts connections at an address until the result is dropped.
-    ///
-    /// # Errors
-    /// Fails if the address cannot be bound.
-    fn listen(
-        &self,
-        address: &str,
-        identity: impl Into<Introduction>,
-        handler: Arc<dyn Handler>,
-    ) -> Result<Listening, ListenError>;
-
-    /// Maintains one connection to an address, and redials whenever it is lost, until the result is
-    /// dropped. If `host` is given, any other host at that address is rejected.
-    fn dial(
-        &self,
-        address: &str,
-        host: Option<&str>,
-        identity: impl Into<Introduction>,
-        handler: Arc<dyn Handler>,
-    ) -> Dialing;
 }
 
 /// Runs a cleanup function when dropped.

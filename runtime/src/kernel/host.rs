@@ -206,11 +206,11 @@ impl Host {
     pub fn handle(&mut self, event: Event<'_>, now: Time, effects: &mut Vec<Effect>) {
         self.seen.now = now;
         if let Err(why) = self.try_handle(event, now, effects) {
-            effects.push(Effect::Fail(why.to_string()));
+            effects.push(Effect::Fail(why));
         }
         self.advance_bootstrap(effects);
         if let Err(why) = self.follow_directory(now, effects) {
-            effects.push(Effect::Fail(why.to_string()));
+            effects.push(Effect::Fail(why));
         }
         self.record_program(effects);
         self.record_recovery(now, effects);

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use tokio::runtime::Handle;
 
 use super::local;
-use super::{Dialing, Guard, Handler, Introduction, ListenError, Listening, Transport};
+use super::{Dialing, Guard, Handler, Introduction, ListenError, Listening};
 
 #[derive(Clone, Debug)]
 pub struct Tcp {
@@ -49,10 +49,12 @@ impl Tcp {
             _guard: guard,
         })
     }
-}
 
-impl Transport for Tcp {
-    fn listen(
+    /// Accepts connections at an address until the result is dropped.
+    ///
+    /// # Errors
+    /// Fails if the address cannot be bound.
+    pub fn listen(
         &self,
         address: &str,
         identity: impl Into<Introduction>,
@@ -78,7 +80,9 @@ impl Transport for Tcp {
         })
     }
 
-    fn dial(
+    /// Maintains one connection to an address, and redials whenever it is lost, until the result is
+    /// dropped. If `host` is given, any other host at that address is rejected.
+    pub fn dial(
         &self,
         address: &str,
         host: Option<&str>,

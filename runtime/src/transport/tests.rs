@@ -13,7 +13,7 @@ use tokio::runtime::Runtime;
 use super::handshake::hello;
 
 use super::tcp::Tcp;
-use super::{Closed, Connection, Handler, Identity, Introduction, Role, SendError, Transport};
+use super::{Closed, Connection, Handler, Identity, Introduction, Role, SendError};
 use crate::wire::{Frame, frame};
 
 /// Long enough for a busy machine, so only a failing test reaches it.

@@ -7,7 +7,7 @@ use crate::identity::{HostId, JoinState, Known};
 use crate::kernel::host::{Event, Peer};
 use crate::thread;
 use crate::transport::tcp::Tcp;
-use crate::transport::{Dialing, Introduction, Transport};
+use crate::transport::{Dialing, Introduction};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};

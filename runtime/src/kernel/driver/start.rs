@@ -27,7 +27,7 @@ use crate::schema::Schema;
 use crate::storage::{Folder, GroupCommit, NodeIdentity, StorageError};
 use crate::thread;
 use crate::transport::tcp::Tcp;
-use crate::transport::{Access, Identity, Introduction, ListenError, Listening, Role, Transport};
+use crate::transport::{Access, Identity, Introduction, ListenError, Listening, Role};
 use crate::wall::{WallClock, random_bits};
 use crate::wire::checksum;
 use std::collections::BTreeMap;

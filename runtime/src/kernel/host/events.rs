@@ -6,6 +6,7 @@
 
 use super::{Kept, Peer, Stored};
 use crate::identity::{HostId, JoinState, ServerId};
+use crate::kernel::fatal::Fatal;
 use crate::kernel::job::{Finished, Job};
 use crate::kernel::log::Level;
 use crate::kernel::replica::{BackgroundTask, ClientId, Done, HashJob, Hashed};
@@ -194,6 +195,6 @@ pub enum Effect {
     /// Run slow work on another thread, so that it delays at most one server, then deliver
     /// [`Event::BackgroundTask`].
     BackgroundTask(Box<BackgroundTask>),
-    /// Stop the kernel with this message, because an invariant is broken or state is damaged.
-    Fail(String),
+    /// Stop the kernel.
+    Fail(Fatal),
 }

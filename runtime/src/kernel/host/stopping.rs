@@ -66,7 +66,7 @@ impl Host {
             && now.since(since) >= GRACE
             && let Err(why) = self.hand_over_idle(now, effects)
         {
-            effects.push(Effect::Fail(why.to_string()));
+            effects.push(Effect::Fail(why));
         }
         self.stopping.is_over
     }
@@ -134,7 +134,7 @@ impl Host {
         let servers: Vec<ServerId> = replicas.map(|replica| replica.entry.id).collect();
         for server in servers {
             if let Err(why) = self.with_replica(server, now, effects, Replica::hand_over) {
-                effects.push(Effect::Fail(why.to_string()));
+                effects.push(Effect::Fail(why));
             }
         }
         !self

@@ -13,7 +13,7 @@ impl Host {
         if self.clocks.set_own(system, now)
             && let Err(why) = self.clock_changed(correction, now, effects)
         {
-            effects.push(Effect::Fail(why.to_string()));
+            effects.push(Effect::Fail(why));
         }
     }
 

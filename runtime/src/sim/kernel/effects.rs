@@ -108,7 +108,7 @@ impl SimulatedHost {
                 inner.for_kernel(done, place, ForKernel::Stored(join_state));
             }
             Effect::Note(line) | Effect::Log(_, line) => inner.log(self.machine, line),
-            Effect::Fail(why) => return Err(Stop::Fault(why)),
+            Effect::Fail(why) => return Err(Stop::Fault(why.to_string())),
         }
         Ok(())
     }

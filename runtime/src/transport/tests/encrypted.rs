@@ -4,7 +4,7 @@ use super::{Event, Recorder, closed, connected, frames_come_back, identity, runt
 use crate::identity::{HostId, PublicKey, Secret};
 use crate::transport::tcp::Tcp;
 use crate::transport::{
-    Access, Closed, Identity, Introduction, Invited, Listed, Peer, Rights, Role, Transport as _,
+    Access, Closed, Identity, Introduction, Invited, Listed, Peer, Rights, Role,
 };
 use crate::wire::frame;
 use std::collections::BTreeSet;
