@@ -11,7 +11,7 @@ use std::process::Command;
 const FOREIGN: [&str; 3] = ["target", ".git", "snapshots"];
 
 /// The workspace crates that each crate may depend on.
-const CRATES: [(&str, &[&str]); 9] = [
+const CRATES: [(&str, &[&str]); 10] = [
     ("cmsl-parser", &[]),
     ("codegen", &["cmsl-parser"]),
     ("runtime", &[]),
@@ -21,6 +21,7 @@ const CRATES: [(&str, &[&str]); 9] = [
         &["cmsl", "cmsl-codegen", "cmsl-parser", "cmsl-runtime"],
     ),
     ("tests/laboratory", &["cmsl-runtime"]),
+    ("tests/conformance", &["cmsl-codegen", "cmsl-runtime"]),
     ("tests/faults", &[]),
     ("examples/job-queue", &["cmsl-codegen", "cmsl-runtime"]),
     ("tests/embedded", &["cmsl-codegen", "cmsl-runtime"]),

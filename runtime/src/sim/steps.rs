@@ -5,6 +5,7 @@ use super::record::Record;
 use super::report::{History, Outcome, abridge};
 use super::{BEGIN, Simulation};
 use crate::identity::{HostId, ServerId};
+use crate::kernel::host::Host;
 use crate::protocol::Quorum;
 use crate::status::{ClusterStatus, HostStatus, ServerView};
 use std::time::Duration;
@@ -135,9 +136,10 @@ impl Simulation {
             .map_or(String::new(), |name| format!(" {name:?}"));
         let mut lines = vec![format!("{server}{name}, tolerance {}", about.tolerance)];
         for host in &about.hosts {
+            let (machine, core) = self.machine_of(*host);
             let known = view.replicas.iter().find(|(known, _)| known == host);
             let Some((_, replica)) = known else {
-                lines.push(format!("  host{}  has no replica now", host.0 + 1));
+                lines.push(format!("  {machine}  has no replica now"));
                 continue;
             };
             let role = match (about.protocol.quorum(), replica.leads) {
@@ -146,24 +148,26 @@ impl Simulation {
                 (Quorum::Members, true) => "member, epoch",
                 (Quorum::Members, false) => "spare, epoch",
             };
-            let state = self.state(*host, about.server);
+            let state = core.and_then(|core| core.describe(about.server));
+            let state = state.unwrap_or_else(|| "a method is running".to_owned());
             let mut state = state.lines();
             let first = state.next().unwrap_or("");
             lines.push(format!(
-                "  host{}  {role} {}  committed {}  {first}",
-                host.0 + 1,
-                replica.ballot,
-                replica.issued
+                "  {machine}  {role} {}  committed {}  {first}",
+                replica.ballot, replica.issued
             ));
             lines.extend(state.map(|line| format!("      {line}")));
         }
         lines
     }
 
-    fn state(&self, host: HostId, server: ServerId) -> String {
-        let core = self.hosts.get(usize::from(host.0));
-        let core = core.and_then(|host| host.core.as_ref());
-        core.and_then(|core| core.describe(server))
-            .unwrap_or_else(|| "a method is running".to_owned())
+    /// Returns the name of a host's machine, and its kernel if that is running. A host that replaces
+    /// another runs on the same machine under a new id.
+    fn machine_of(&self, id: HostId) -> (String, Option<&Host>) {
+        let mut machines = self.hosts.iter().zip((0..).map(HostId));
+        match machines.find(|(host, _)| host.id == id) {
+            Some((host, machine)) => (super::folder::name(machine), host.core.as_ref()),
+            None => ("a replaced host".to_owned(), None),
+        }
     }
 }
