@@ -95,12 +95,8 @@ fn run_once(runs: &Runs, arguments: &Sim) -> Result<u8, Failure> {
     } else {
         None
     };
-    // A replay that cannot be reduced already has its file.
-    let needs_file = smaller.is_some() || arguments.replay.is_none();
     let mut example = smaller.unwrap_or_else(|| Example::of(run.seed, outcome));
-    if needs_file {
-        example.save(runs)?;
-    }
+    example.save(runs)?;
     if arguments.picture.is_none() {
         example.draw(runs)?;
     }

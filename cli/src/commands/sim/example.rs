@@ -45,6 +45,10 @@ impl Example {
             self.replay = runs.plan.without_faults(self.seed, runs.hosts);
             return Ok(());
         }
+        // A replay that cannot be reduced already has its file.
+        if !runs.plan.is_random() && self.outcome.faults.len() == self.original_faults {
+            return Ok(());
+        }
         let name = format!("sim-{}.faults", self.seed);
         let text = runs.plan.file(
             (self.seed, runs.hosts),
@@ -89,7 +93,7 @@ impl Example {
             "faults": self.outcome.faults,
             "history": found.map(|found| &found.history),
             "report": self.outcome.text,
-            "replay": self.replay,
+            "replay": Some(&self.replay).filter(|replay| !replay.is_empty()),
             "diagram": self.diagram,
         })
     }

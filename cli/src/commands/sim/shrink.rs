@@ -32,12 +32,14 @@ pub(super) fn shrink(
             break;
         }
         fewer.drain(from..(from + size).min(fewer.len()));
-        let outcome = runs.run(&Run {
+        let outcome = runs.attempt(&Run {
             faults: Some(&fewer),
             patience,
             ..runs.planned(seed)
         })?;
-        if outcome.signature() == original.signature() {
+        if let Ok(outcome) = outcome
+            && outcome.signature() == original.signature()
+        {
             // The outcome lists only the faults that were injected, which may be fewer still.
             smallest.outcome = outcome;
         } else {

@@ -63,7 +63,7 @@ pub(in crate::object) fn checked(text: &str, failed: Option<Predefined>) {
     if world::observer().is_none() {
         return;
     }
-    let is_own = |(operand, _): &mut (&str, String)| text.contains(*operand);
+    let is_own = |(operand, _): &mut (&str, String)| mentions(text, operand);
     let operands = OPERANDS.with_borrow_mut(|all| all.extract_if(.., is_own).collect());
     // A failed precondition is the caller's mistake, and the caller may expect it.
     if let Some(kind) = failed.filter(|kind| *kind != Predefined::PreconditionFailed) {
@@ -74,6 +74,15 @@ pub(in crate::object) fn checked(text: &str, failed: Option<Predefined>) {
             operands,
         }));
     }
+}
+
+/// Whether `operand` occurs in a condition other than as part of a longer name.
+fn mentions(condition: &str, operand: &str) -> bool {
+    let is_in_name = |c: char| c.is_alphanumeric() || c == '_';
+    condition.match_indices(operand).any(|(at, _)| {
+        let (before, rest) = condition.split_at(at);
+        !before.ends_with(is_in_name) && !rest.split_at(operand.len()).1.starts_with(is_in_name)
+    })
 }
 
 /// Returns the last failed check, and forgets it.
@@ -103,4 +112,15 @@ pub(in crate::object) fn uncaught(raised: &Raised, cx: &Context) {
         let check = take_failed(cx).filter(|check| check.is_same_exception(&failure));
         Observation::Uncaught(check.unwrap_or(failure))
     });
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn check_of_a_called_function_does_not_take_the_callers_operand() {
+        assert!(!mentions("function f: x > 0", "n"));
+        assert!(mentions("n == f (x)", "n") && mentions("n == f (x)", "f (x)"));
+    }
 }

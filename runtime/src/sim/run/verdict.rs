@@ -71,9 +71,8 @@ fn excuse(problem: &Problem, story: &Story) -> Option<String> {
         );
     }
     let handling = story.handling;
-    let fails_calls = |fault: &Injection| {
-        handling.has_failed_call || fault.lasts() >= UNAVAILABLE_AFTER || restarts(*fault)
-    };
+    let fails_calls =
+        |fault: &Injection| handling.has_failed_call || fault.lasts() >= UNAVAILABLE_AFTER;
     // A method's calls fail only if hosts are affected, and those of `main` in any outage.
     let is_handled = |fault: Injection| match fault.host() {
         Some(_) if handling.has_ended_method => false,
