@@ -5,7 +5,9 @@ use crate::call::Call;
 use crate::kernel::membership::ProgramMajority;
 use crate::kernel::replication::ProtocolRecord;
 use crate::object::{self, Damaged, Environment};
-use crate::protocol::{Bytes, Footprint, ReplicaId, Request, RequestId, Status, WriteSequence};
+use crate::protocol::{
+    Bytes, Footprint, Leadership, ReplicaId, Request, RequestId, Status, WriteSequence,
+};
 use std::sync::Mutex;
 use std::time::Duration;
 
@@ -57,7 +59,11 @@ impl Protocol for Scripted {
             serves,
             serving_replica: None,
             is_needed: serves,
-            leadership: None,
+            leadership: Some(Leadership {
+                leader: None,
+                changes: 0,
+                reason: None,
+            }),
             round: 1,
             committed: LogIndex(0),
             voted: LogIndex(0),
