@@ -213,7 +213,7 @@ impl Host {
             effects.push(Effect::Fail(why));
         }
         self.record_program(effects);
-        self.record_recovery(now, effects);
+        self.record_recovery(effects);
     }
 
     fn follow_directory(&mut self, now: Time, effects: &mut Vec<Effect>) -> Result<(), Fatal> {

@@ -206,7 +206,8 @@ impl Logical {
                 bootstraps || (is_first && matches!(storage, Storage::Whole | Storage::Copied));
             replica.write(Record::Adopted(u64::from(holds)));
         }
-        if storage == Storage::Lost {
+        // A replica that was created in this incarnation cannot have forgotten anything.
+        if storage == Storage::Lost || (bootstraps && storage == Storage::Copied) {
             replica.trust_storage();
         }
         replica.follow_group();

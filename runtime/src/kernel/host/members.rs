@@ -294,9 +294,12 @@ impl Host {
         }
         for (id, peer) in &self.peers {
             if !ids.contains(id) {
-                // The host may not have learnt of this command, and will receive no further ones.
-                let message = self.farewell();
-                effects.push(Effect::Tell { to: *id, message });
+                // A removed host may not have learnt of this command, and will receive no further
+                // ones. But a host may also be missing because this replica has yet to catch up.
+                if self.stranger(*id) == Stranger::Gone {
+                    let message = self.farewell();
+                    effects.push(Effect::Tell { to: *id, message });
+                }
                 let name = &peer.name;
                 let is_replaced = joined.values().any(|new| new.name == *name);
                 effects.push(Effect::Note(if is_replaced {
@@ -371,5 +374,50 @@ impl Host {
     fn next_generation(&self) -> u64 {
         let directory = self.replicas.get(&ServerId::DIRECTORY);
         directory.map_or(0, Replica::next_generation)
+    }
+}
+
+#[cfg(feature = "sim")]
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::call::directory::DirectoryCall;
+    use crate::identity::JoinState;
+    use crate::kernel::driver::host_options;
+    use crate::kernel::options::KernelOptions;
+    use crate::object::{Environment, Program, Service};
+
+    static PROGRAM: Program = Program {
+        name: "p",
+        fingerprint: "1",
+        classes: &[],
+        main: |_| 0,
+    };
+
+    #[test]
+    fn only_a_removed_host_is_told_so() {
+        let line = "--name a --listen 127.0.0.1:1 --data unused --peers \
+                    a=127.0.0.1:1,b=127.0.0.1:2,c=127.0.0.1:3,d=127.0.0.1:4";
+        let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
+        let options = KernelOptions::parse(&words).unwrap();
+        let options = host_options(&PROGRAM, &options, JoinState::Member(1), (1, 1));
+        let mut host = Host::new(options, Time::ZERO);
+        // The directory has caught up to the removal of c, but not yet to the invitation of d.
+        host.shared().hosts.pop();
+        let mut directory = host.directory();
+        for call in [
+            DirectoryCall::Remove("c".to_owned()),
+            DirectoryCall::Left(HostId(2)),
+        ] {
+            directory.execute(&call.to_bytes(), &Environment::isolated(0, 0));
+            directory.discard_undo();
+        }
+        let mut effects = Vec::new();
+        assert!(host.follow_members(Time::ZERO, &mut effects));
+        let told = effects.iter().filter_map(|effect| match effect {
+            Effect::Tell { to, .. } => Some(*to),
+            _ => None,
+        });
+        assert_eq!(told.collect::<Vec<_>>(), [HostId(2)]);
     }
 }

@@ -42,7 +42,7 @@ impl Host {
                     let call = DirectoryCall::Regroup(server, proposal.to_vec());
                     self.ask_directory(call.to_bytes(), now, effects)?;
                 }
-                ForHost::DirectoryVotes => self.has_directory_recovered = true,
+                ForHost::DirectoryVotes { again } => self.has_directory_recovered = again,
                 ForHost::Differs(host, number, methods) => {
                     let (host, methods) =
                         (self.name_of(host), Vec::from_iter(methods).join(" or "));

@@ -114,12 +114,15 @@ impl Host {
     /// Records that the directory's replica has recovered from stale data. Until then, the data
     /// folder treats every replica that it has no trace of as stale. So this waits until the replicas
     /// that the recovered directory lists have been opened.
-    pub(super) fn record_recovery(&mut self, now: Time, effects: &mut Vec<Effect>) {
+    pub(super) fn record_recovery(&mut self, effects: &mut Vec<Effect>) {
         let server = ServerId::DIRECTORY;
-        let is_ready = |it: &Replica| it.has_read_its_data() && it.cheap_status(now).votes;
+
         if self.has_directory_recovered
             && self.opening.is_empty()
-            && self.replicas.get(&server).is_some_and(is_ready)
+            && self
+                .replicas
+                .get(&server)
+                .is_some_and(Replica::has_read_its_data)
         {
             self.has_directory_recovered = false;
             effects.push(Effect::Votes {

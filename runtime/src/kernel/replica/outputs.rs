@@ -21,8 +21,9 @@ pub(in crate::kernel) enum ForHost {
     /// Log that the replica on the given host computed different results at or before the given log
     /// index, in one of the named methods.
     Differs(HostId, LogIndex, BTreeSet<&'static str>),
-    /// Record that the directory's replica votes again, once the other replicas have started.
-    DirectoryVotes,
+    /// The directory's replica has recovered from stale data, or has found its data to be stale. A
+    /// recovery is recorded once the other replicas have started.
+    DirectoryVotes { again: bool },
 }
 
 impl Replica {
@@ -101,9 +102,11 @@ impl Replica {
             cx.effects
                 .push(Effect::Note(format!("{server}: {}", vote_again(again))));
         }
-        if again && server == ServerId::DIRECTORY {
-            cx.for_host.push((server, ForHost::DirectoryVotes));
-        } else {
+        if server == ServerId::DIRECTORY {
+            cx.for_host
+                .push((server, ForHost::DirectoryVotes { again }));
+        }
+        if !again || server != ServerId::DIRECTORY {
             cx.effects.push(Effect::Votes { server, again });
         }
     }

@@ -157,3 +157,19 @@ fn corrupted_messages_and_records_do_not_panic() {
         assert_eq!(start(replica_id, &stored).unwrap().status().committed.0, 4);
     }
 }
+
+#[test]
+fn new_replica_in_a_copied_folder_trusts_its_storage() {
+    let (storage, mut out) = (Storage::Copied, Vec::new());
+    let config = Config {
+        storage,
+        ..config(0)
+    };
+    let mut replica = Logical::recover(config, 1, at(0), &Recovered::default(), &mut out).unwrap();
+    for output in std::mem::take(&mut out) {
+        if let Output::Persist { write_sequence, .. } = output {
+            replica.step(Input::Durable { write_sequence }, at(1), &mut out);
+        }
+    }
+    assert!(out.contains(&Output::Votes { again: true }), "{out:?}");
+}
