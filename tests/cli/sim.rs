@@ -70,7 +70,7 @@ fn program_survives_faults_within_its_tolerance() {
     fs::write(&program, PAYMENTS).unwrap();
     let mut traces = Vec::new();
     let mut failed = 0;
-    for seed in ["1", "2", "3"] {
+    for seed in ["1", "2", "3", "4", "5", "6"] {
         let outcome = simulate(&program, &["--seed", seed]).expect_status(0);
         assert!(outcome.stdout.contains("\n900\n"), "{}", outcome.stdout);
         failed += faults(&outcome);
@@ -85,7 +85,7 @@ fn program_survives_faults_within_its_tolerance() {
     let different: BTreeSet<&String> = traces.iter().collect();
     assert_eq!(
         different.len(),
-        3,
+        6,
         "different seeds produced the same output"
     );
 
@@ -462,7 +462,7 @@ fn nested_calls_of_logical_servers_run_once_under_faults() {
         PAYMENTS.replace("model crash", "model crash protocol logical"),
     )
     .unwrap();
-    for seed in ["1", "2"] {
+    for seed in ["1", "2", "3"] {
         let outcome =
             simulate(&program, &["--seed", seed, "--faults", "tolerated"]).expect_status(0);
         assert!(outcome.stdout.contains("\n900\n"), "{}", outcome.stdout);
