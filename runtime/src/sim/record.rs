@@ -85,7 +85,7 @@ pub(super) struct Record {
     pub marks: VecDeque<Mark>,
     pub names: Names,
     commands: Commands,
-    /// What the program has done, if the run has a `main`. It does not depend on `on`.
+    /// The history of calls, if the run has a `main`. It is kept even if `on` is false.
     pub story: Option<Story>,
     /// The time of the latest commit that the step debugger has seen.
     pub stepped: Option<Time>,

@@ -31,7 +31,7 @@ pub(crate) enum Request {
     Contents(String),
 }
 
-/// What a client does while it has no requests.
+/// The workload of a client while it has no requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Habit {
     /// It calls the durable servers until the run ends.

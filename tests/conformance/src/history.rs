@@ -18,7 +18,7 @@ pub(crate) enum Call {
     ReadClock,
 }
 
-/// What a client has learnt about its call.
+/// The outcome of a call, as its client sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Outcome {
     Answered(Vec<i64>),

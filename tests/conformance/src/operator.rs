@@ -34,7 +34,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The result of a step of the operator.
 pub(crate) type Step<T = ()> = Result<T, Violation>;
 
-/// What the operator has done, and what came of it.
+/// The operator's actions and their results.
 #[derive(Debug, Default)]
 pub(crate) struct Diary {
     pub lines: Vec<(Duration, String)>,

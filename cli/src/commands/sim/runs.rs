@@ -42,7 +42,7 @@ pub(super) enum Patience {
     Short,
 }
 
-/// What becomes of the program's own output, and of the lines about faults.
+/// The handling of the program's own output, and of the lines about faults.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Output {
     Shown,

@@ -1,4 +1,4 @@
-//! What a program has done in a run, in its own terms: the steps of `main`, and every execution of
+//! The history of a run, in the program's own terms: the steps of `main`, and every execution of
 //! every call.
 //!
 //! Executions that are later rolled back are recorded too. They may have seen an outdated state, so

@@ -1,4 +1,4 @@
-//! What a script can do to the machines of a simulation: their processes, folders and clocks.
+//! A script's operations on the processes, folders and clocks of the simulated machines.
 
 use super::super::clocks::Skew;
 use super::super::faults::{Fault, ScheduledFault};
