@@ -353,7 +353,7 @@ impl Client {
         self.tell_directory(&DirectoryCall::Remove(name.to_owned()))
     }
 
-    fn tell_directory(&mut self, call: &DirectoryCall) -> Result<(), CallError> {
+    pub(crate) fn tell_directory(&mut self, call: &DirectoryCall) -> Result<(), CallError> {
         match self.ask_directory(call)? {
             DirectoryReply::Done => Ok(()),
             reply => Err(unexpected(&reply)),

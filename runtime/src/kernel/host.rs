@@ -31,11 +31,12 @@ use super::directory::{HostIncarnation, Shared};
 use super::fatal::Fatal;
 use super::membership::{FailureDetector, ProgramId};
 use super::replica::{ClientId, Done, ForHost, HostContext, Replica};
+use super::replication::Starter;
 use crate::clock::Time;
 use crate::identity::{HostId, JoinState, Secret, ServerId};
 use crate::message::ToPeer;
 use crate::object::ServerClass;
-use crate::protocol::{Input, ReplicaId, Settings};
+use crate::protocol::{Input, ReplicaId};
 use crate::random::Random;
 use crate::transport::{Listed, Rights};
 use change_log::Observations;
@@ -53,9 +54,6 @@ pub use crate::storage::{Kept, Recovered as Stored};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-
-/// Hook that overrides the default protocol settings.
-pub type Configure = Arc<dyn Fn(&mut Settings) + Send + Sync>;
 
 /// Startup configuration of a host.
 pub struct HostOptions {
@@ -94,8 +92,8 @@ pub struct HostOptions {
     pub logs_calls: bool,
     /// Capacity of the UDP receive buffer, in packets.
     pub receive_packets: usize,
-    /// Hook that overrides the default protocol settings of the replicas.
-    pub configure: Configure,
+    /// Starts the state machines of the replicas.
+    pub starter: Starter,
 }
 
 /// The core of a kernel. See the module documentation.

@@ -23,6 +23,7 @@ use crate::protocol::{Output, Protocol, Recovered, ReplicaId, Settings, Status};
 use crate::status::{DiskSpace, ReplicaStatus, ServerView};
 use crate::storage::Kept;
 use crate::wire::{Part, Reader, WireError, Writer};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// A server's protocol, with the data that the directory stores for that protocol.
@@ -55,6 +56,21 @@ impl ProtocolRecord {
             Self::Executive(_) => Replication::Executive,
             Self::Logical(_) => Replication::Logical,
         }
+    }
+
+    /// Recovers the state machine of a replica, and appends its first outputs to `out`.
+    ///
+    /// # Errors
+    /// Fails if the stored data is damaged.
+    pub fn start(&self, start: Start, out: &mut Vec<Output>) -> Result<Box<dyn Protocol>, Fatal> {
+        self.policy().start(start, out)
+    }
+
+    /// Returns the payload of [`Input::Directory`](crate::protocol::Input::Directory) if the
+    /// directory decides the membership.
+    #[must_use]
+    pub fn decision(&self) -> Option<Vec<u8>> {
+        self.policy().decision()
     }
 
     pub(super) fn policy(&self) -> &dyn Policy {
@@ -176,8 +192,16 @@ pub(super) struct Properties {
     pub logs_votes: bool,
 }
 
+/// [`ProtocolRecord::start`], or a simulation's replacement for it, which can change the settings and
+/// wrap the state machine.
+pub type Starter = Arc<
+    dyn Fn(&ProtocolRecord, Start, &mut Vec<Output>) -> Result<Box<dyn Protocol>, Fatal>
+        + Send
+        + Sync,
+>;
+
 /// The inputs for starting a state machine.
-pub(super) struct Start {
+pub struct Start {
     pub server: ServerId,
     pub me: ReplicaId,
     /// The incarnation of this host.

@@ -6,6 +6,7 @@ mod output;
 mod settings;
 mod status;
 
+use std::any::Any;
 use std::fmt;
 use std::sync::Arc;
 
@@ -23,7 +24,7 @@ pub use settings::{PACKET_BYTES_MAX, REPLICAS_MAX, Settings};
 pub use status::{Footprint, Leadership, Reason, Status};
 
 /// One replica's side of a replication protocol.
-pub trait Protocol: Send {
+pub trait Protocol: Any + Send {
     /// Handles one event and appends the resulting actions to `out`.
     fn step(&mut self, input: Input<'_>, now: Time, out: &mut Vec<Output>);
 

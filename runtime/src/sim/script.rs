@@ -100,11 +100,12 @@ impl Simulation {
         let simulation = Self::without_cluster(program, &options, |_| {}, None);
         let mut inner = simulation.shared.inner();
         (inner.replace_after, inner.log) = (settings.replace_after, Some(Vec::new()));
-        let configure = Arc::clone(&inner.configure);
-        inner.configure = Arc::new(move |config| {
-            configure(config);
-            config.sessions.count = settings.sessions.unwrap_or(config.sessions.count);
-            config.sessions.bytes = settings.reply_bytes.unwrap_or(config.sessions.bytes);
+        let starter = Arc::clone(&inner.starter);
+        inner.starter = Arc::new(move |record, mut start, out| {
+            let sessions = &mut start.settings.sessions;
+            sessions.count = settings.sessions.unwrap_or(sessions.count);
+            sessions.bytes = settings.reply_bytes.unwrap_or(sessions.bytes);
+            starter(record, start, out)
         });
         drop(inner);
         simulation

@@ -18,7 +18,7 @@ use super::world::SimulatedWorld;
 use super::{BEGIN, Simulation};
 use crate::clock::Time;
 use crate::identity::HostId;
-use crate::kernel::host::Configure;
+use crate::kernel::replication::Starter;
 use crate::random::Random;
 use std::collections::BTreeMap;
 use std::io;
@@ -64,7 +64,7 @@ pub(super) struct Inner {
     pub sockets: Sockets,
     pub record: Record,
     /// The protocol settings of this run.
-    pub configure: Configure,
+    pub starter: Starter,
     pub clocks: Clocks,
     /// The location of the method that the director is running inline, if any.
     pub inline: Place,
@@ -197,7 +197,7 @@ impl Shared {
                 files: Overlays::new(),
                 sockets: Sockets::default(),
                 record: Record::default(),
-                configure: settings(&mut random),
+                starter: starter(&mut random),
                 random,
                 threads: BTreeMap::new(),
                 ends: BTreeMap::new(),
@@ -286,15 +286,16 @@ impl Shared {
 
 /// Picks the protocol settings. With the default settings most runs would never take a snapshot, so
 /// some runs take snapshots early, keep little of the log, and send snapshots in small pieces.
-fn settings(random: &mut Random) -> Configure {
+fn starter(random: &mut Random) -> Starter {
     let (snapshot_bytes, log_keep) = match random.below(3) {
         0 => (16 << 20, 1_024),
         1 => (20_000, 10),
         _ => (3_000, 0),
     };
-    Arc::new(move |config| {
-        config.snapshot_bytes = snapshot_bytes;
-        config.log_keep = log_keep;
-        config.piece_bytes = snapshot_bytes / 8;
+    Arc::new(move |record, mut start, out| {
+        start.settings.snapshot_bytes = snapshot_bytes;
+        start.settings.log_keep = log_keep;
+        start.settings.piece_bytes = snapshot_bytes / 8;
+        record.start(start, out)
     })
 }

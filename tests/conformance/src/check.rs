@@ -8,7 +8,8 @@ mod time;
 
 pub(crate) use order::linearizable;
 
-use crate::history::{History, Operation};
+use crate::clients::{JOURNAL, RELAY};
+use crate::history::{History, Operation, Outcome};
 use crate::protocols::Protocol;
 
 /// A check of the operations of one server.
@@ -16,9 +17,9 @@ pub(crate) type Check = fn(&[Operation]) -> Result<(), Violation>;
 
 /// A broken guarantee, with the operations that show it.
 #[derive(Clone, Debug)]
-pub(crate) struct Violation {
-    pub what: String,
-    pub operations: Vec<Operation>,
+pub struct Violation {
+    pub(crate) what: String,
+    pub(crate) operations: Vec<Operation>,
 }
 
 impl Violation {
@@ -41,9 +42,23 @@ impl From<String> for Violation {
 
 /// Returns the first violation in a history.
 pub(crate) fn check(history: &History, protocol: &Protocol) -> Result<(), Violation> {
+    servers_are_found(history)?;
+    once::restore_keeps_positions(history)?;
     history.by_server().iter().try_for_each(|operations| {
         once::exactly_once(operations)?;
         (protocol.consistency)(operations)?;
+        once::no_surplus(operations)?;
         time::follows_the_clock(operations, history, protocol.time_margin)
+    })
+}
+
+/// Checks that `find` always finds the two servers that are never deleted.
+fn servers_are_found(history: &History) -> Result<(), Violation> {
+    let missed = history.operations.iter().find(|it| {
+        matches!(&it.outcome, Outcome::Failed(why) if why == "not found")
+            && [JOURNAL, RELAY].contains(&&*it.server)
+    });
+    missed.map_or(Ok(()), |call| {
+        Err(Violation::new("directory: a server was not found", [call]))
     })
 }

@@ -16,9 +16,10 @@ use cmsl_runtime::sim::Cluster;
 use process::Process;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 /// The name of the durable server that the relays call.
-pub(crate) const JOURNAL: &str = "journal";
+pub const JOURNAL: &str = "journal";
 /// The name of the durable server that calls another.
 pub(crate) const RELAY: &str = "relay";
 
@@ -43,10 +44,30 @@ pub(crate) enum Habit {
     Visit(u32),
 }
 
+/// The rate and the size of the clients' calls.
+#[derive(Clone, Copy, Debug)]
+pub struct Workload {
+    /// Maximum time between two calls of a client. A relay's method continues for up to the same time
+    /// after its own call.
+    pub thinking: Duration,
+    /// Maximum size of the unused argument that some calls have, in bytes.
+    pub padding_max: u64,
+}
+
+impl Default for Workload {
+    fn default() -> Self {
+        Self {
+            thinking: Duration::from_millis(200),
+            padding_max: 0,
+        }
+    }
+}
+
 /// The state that the clients and the operator share.
 #[derive(Debug, Default)]
 pub(crate) struct Board {
     pub history: History,
+    pub workload: Workload,
     /// The names of the durable servers that the clients call. [`JOURNAL`] comes first.
     pub durable: Vec<String>,
     /// The name of the current volatile server.

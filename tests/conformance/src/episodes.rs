@@ -7,7 +7,7 @@ mod hosts;
 mod load;
 mod upgrades;
 
-use crate::clients::{Habit, JOURNAL, RELAY};
+use crate::clients::Habit;
 use crate::operator::{KIOSK, MACHINES, OFFICE, Operator, SECOND, Step, Storage};
 use crate::versions::Version;
 use cmsl_runtime::world;
@@ -95,9 +95,7 @@ pub(crate) const EPISODES: &[Episode] = &[
 pub(crate) fn play(operator: &mut Operator) -> Step {
     clocks::set_all(operator, 0);
     hosts::bootstrap(operator)?;
-    operator.create("journal", JOURNAL, Storage::Durable)?;
-    operator.create("relay", RELAY, Storage::Durable)?;
-    operator.clients.board().durable = vec![JOURNAL.to_owned(), RELAY.to_owned()];
+    operator.create_servers(Storage::Durable)?;
     operator.renew_volatile()?;
     start_clients(operator);
     operator.await_health()?;
@@ -112,14 +110,14 @@ pub(crate) fn play(operator: &mut Operator) -> Step {
         operator.expect_recovery()?;
         operator.count(episode.name);
     }
-    finish(operator)
+    operator.finish()
 }
 
 fn start_clients(operator: &mut Operator) {
     let (cluster, clients) = (operator.cluster.clone(), operator.clients.clone());
     let start = |habit| clients.start(&cluster, OFFICE, habit, Vec::new());
     operator.old_clients = (0..OLD_CLIENTS).map(|_| start(Habit::Durable)).collect();
-    start(Habit::Volatile);
+    operator.volatile_client = start(Habit::Volatile);
     let mut random = cmsl_runtime::random::Random::new(operator.random.bits());
     operator.cluster.spawn(OFFICE, move || {
         while !clients.board().is_over {
@@ -128,31 +126,4 @@ fn start_clients(operator: &mut Operator) {
             world::sleep(random.between(SECOND / 2, SECOND * 3));
         }
     });
-}
-
-/// Lets the clients exit, and checks that the replicas agree.
-fn finish(operator: &mut Operator) -> Step {
-    operator.clients.board().is_over = true;
-    operator.insist("waiting for the clients to exit", || {
-        let board = operator.clients.board();
-        let first = board.requests.keys().next();
-        first.map_or(Ok(()), |client| {
-            Err(format!("a call of client {client} does not return"))
-        })
-    })?;
-    let servers = operator.clients.board().durable.clone();
-    let last = operator.visit(
-        servers
-            .into_iter()
-            .map(crate::clients::Request::Contents)
-            .collect(),
-    );
-    operator.await_client(last, "the last client")?;
-    // A replica gets five seconds to catch up after a fault.
-    world::sleep(SECOND * 5);
-    operator.cluster.check_agreement();
-    let failed_with = operator.clients.board().failed_with;
-    failed_with.map_or(Ok(()), |status| {
-        Err(format!("a client exited with status {status}").into())
-    })
 }

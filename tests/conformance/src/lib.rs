@@ -20,9 +20,13 @@ mod run;
 mod schedules;
 mod versions;
 
+pub use check::Violation;
+pub use clients::{JOURNAL, Workload};
 pub use coverage::Coverage;
+pub use operator::{OFFICE, Operator, Step, Storage};
 pub use protocols::{PROTOCOLS, Protocol};
-pub use run::{Run, run};
+pub use run::{Run, run, run_with};
+pub use versions::Version;
 
 // Generated code must be at the root of the crate.
 include!(concat!(env!("OUT_DIR"), "/first.rs"));

@@ -1,6 +1,7 @@
 //! The operator of a simulated cluster, who follows the procedures of the manual and knows nothing
 //! about any protocol.
 
+mod custom;
 mod health;
 mod noise;
 mod servers;
@@ -18,12 +19,12 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-pub(crate) use servers::Storage;
+pub use servers::Storage;
 
 /// Number of machines that can run hosts.
 pub(crate) const MACHINES: u16 = 6;
 /// The machine of the operator's helpers, and of the clients that live for the whole run.
-pub(crate) const OFFICE: HostId = HostId(MACHINES);
+pub const OFFICE: HostId = HostId(MACHINES);
 /// The machine of short-lived clients, whose clock is often wrong.
 pub(crate) const KIOSK: HostId = HostId(MACHINES + 1);
 pub(crate) const SECOND: Duration = Duration::from_secs(1);
@@ -32,7 +33,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The result of a step of the operator.
-pub(crate) type Step<T = ()> = Result<T, Violation>;
+pub type Step<T = ()> = Result<T, Violation>;
 
 /// The operator's actions and their results.
 #[derive(Debug, Default)]
@@ -52,20 +53,27 @@ impl SharedDiary {
     }
 }
 
-pub(crate) struct Operator {
+/// The operator of one run.
+pub struct Operator {
+    /// The machines.
     pub cluster: Cluster,
-    pub clients: Clients,
-    pub protocol: Protocol,
-    pub settings: Settings,
+    pub(crate) clients: Clients,
+    pub(crate) protocol: Protocol,
+    pub(crate) settings: Settings,
+    /// The source of the operator's choices.
     pub random: Random,
     /// The machines whose hosts belong to the cluster.
-    pub members: BTreeSet<HostId>,
+    pub(crate) members: BTreeSet<HostId>,
     /// The version that the hosts run between episodes.
-    pub version: Version,
+    pub(crate) version: Version,
     /// The members that have never run the first version.
-    pub newcomers: BTreeSet<HostId>,
+    pub(crate) newcomers: BTreeSet<HostId>,
     /// The clients that live for the whole run and call the durable servers.
-    pub old_clients: Vec<u64>,
+    pub(crate) old_clients: Vec<u64>,
+    /// The client that lives for the whole run and calls the volatile server.
+    pub(crate) volatile_client: u64,
+    /// The number of replicas of new servers, if it is not the protocol's default.
+    replicas: Option<u32>,
     diary: SharedDiary,
     noise: Noise,
     /// The number of kernel exits when the volatile server was created.
@@ -91,6 +99,8 @@ impl Operator {
             version: Version::First,
             newcomers: BTreeSet::new(),
             old_clients: Vec::new(),
+            volatile_client: 0,
+            replicas: None,
             diary,
             noise: Noise::default(),
             exits: 0,
@@ -99,7 +109,7 @@ impl Operator {
     }
 
     /// Adds a line to the story that a failed run prints.
-    pub(crate) fn note(&self, line: impl Into<String>) {
+    pub fn note(&self, line: impl Into<String>) {
         let at = self.cluster.elapsed();
         self.diary.lock().lines.push((at, line.into()));
     }
@@ -137,26 +147,25 @@ impl Operator {
     }
 
     /// Repeats `attempt`, which must succeed in the end.
-    pub(crate) fn insist<T>(
-        &self,
-        what: &str,
-        attempt: impl FnMut() -> Result<T, String>,
-    ) -> Step<T> {
+    pub fn insist<T>(&self, what: &str, attempt: impl FnMut() -> Result<T, String>) -> Step<T> {
         let result = self.within(PATIENCE, attempt);
         result.map_err(|why| format!("liveness: {what}: {why}").into())
     }
 
-    pub(crate) fn kill(&self, machine: HostId) {
+    /// Cuts the power of a machine, whose host stays down.
+    pub fn kill(&self, machine: HostId) {
         self.note(format!("{} loses power", Cluster::name(machine)));
         self.cluster.kill(machine);
     }
 
-    pub(crate) fn stop(&self, machine: HostId) {
+    /// Stops a host gracefully, and waits until it has exited.
+    pub fn stop(&self, machine: HostId) {
         self.note(format!("{} gets SIGTERM", Cluster::name(machine)));
         self.cluster.stop(machine);
     }
 
-    pub(crate) fn start(&mut self, machine: HostId, version: Version) {
+    /// Starts a stopped host with this version of the program.
+    pub fn start(&mut self, machine: HostId, version: Version) {
         let name = Cluster::name(machine);
         self.note(format!("{name} starts, with version {version:?}"));
         self.cluster.install(machine, version.program());

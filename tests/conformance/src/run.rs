@@ -4,7 +4,7 @@ use crate::check::{Violation, check};
 use crate::clients::Clients;
 use crate::coverage::Coverage;
 use crate::episodes::play;
-use crate::operator::{MACHINES, Operator, SECOND, SharedDiary};
+use crate::operator::{MACHINES, Operator, SECOND, SharedDiary, Step};
 use crate::protocols::Protocol;
 use crate::versions::Version;
 use cmsl_runtime::kernel::options::REPLACE_AFTER;
@@ -37,13 +37,25 @@ pub struct Run {
 /// # Errors
 /// Fails if the operating system cannot start a thread.
 pub fn run(protocol: Protocol, seed: u64) -> Result<Run, String> {
+    run_with(protocol, seed, play)
+}
+
+/// Like [`run`], but the operator follows the given script instead of the suite's episodes.
+///
+/// # Errors
+/// Fails if the operating system cannot start a thread.
+pub fn run_with(
+    protocol: Protocol,
+    seed: u64,
+    script: impl FnOnce(&mut Operator) -> Step + Send + 'static,
+) -> Result<Run, String> {
     let settings = settings(seed);
     let (clients, diary) = (Clients::default(), SharedDiary::default());
     let shared = (clients.clone(), diary.clone());
     let report = run_script(Version::First.program(), settings, move |cluster| {
         let (clients, diary) = shared;
         let mut operator = Operator::new(cluster, (protocol, settings), clients, diary.clone());
-        if let Err(violation) = play(&mut operator) {
+        if let Err(violation) = script(&mut operator) {
             operator.note(operator.cluster.status().to_text());
             diary.lock().violation = Some(violation);
         }

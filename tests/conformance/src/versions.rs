@@ -9,8 +9,10 @@ static SECOND: LazyLock<Program> = LazyLock::new(|| Program {
     ..*crate::second::program::client::PROGRAM
 });
 
+/// A version of the suite's program.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Version {
+pub enum Version {
+    /// The version with which every run begins.
     First,
     /// Stores an attribute that the first version cannot read, and has other code in every method
     /// that appends.

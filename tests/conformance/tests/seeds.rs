@@ -30,7 +30,7 @@ fn every_protocol_conforms() {
 #[test]
 #[ignore = "takes long"]
 fn every_protocol_conforms_in_every_episode() {
-    assert_eq!(assert_conforms(0..120), [""; 0]);
+    assert_eq!(assert_conforms(0..200), [""; 0]);
 }
 
 #[test]

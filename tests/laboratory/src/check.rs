@@ -66,19 +66,6 @@ pub fn all() -> Vec<Box<dyn Property>> {
     ]
 }
 
-/// Returns the checkers that apply to every replication protocol.
-pub(crate) fn of_any_protocol() -> Vec<Box<dyn Property>> {
-    vec![
-        Box::new(once::Once::default()),
-        Box::new(hashes::Hashes::default()),
-        Box::new(agreement::Agreement),
-        Box::new(liveness::Liveness),
-        Box::new(linearizable::Linearizable),
-        Box::new(time::Time),
-        Box::new(nested::Nested),
-    ]
-}
-
 /// Passes an observation to each property, and keeps the first violation.
 pub(crate) fn observe(
     properties: &mut [Box<dyn Property>],

@@ -1,197 +1,179 @@
-//! Simulation of `protocol logical` with fault injection.
+//! Checks the invariants of `protocol logical` at every message.
 //!
-//! A [`Cluster`] consists of hosts that act as kernels for a single server, and of the directory,
-//! modelled as one atomic object on the same network. [`run`] derives clients and faults from a
-//! seed; a test can also script them itself. The checkers run in both cases.
+//! The replicas run in a simulated cluster with the production kernel, directory and storage, and
+//! with the servers, clients and history checks of the conformance suite. An `interceptor` wraps each
+//! state machine. It shows every step to the checkers, and passes the protocol's messages through an
+//! unreliable network. That network does not affect the hosts' other traffic, so the directory stays
+//! available, and epochs can change many times in a second.
+//!
+//! [`run`] derives the clients and the faults from a seed. With [`play`], a test scripts them.
 
 mod check;
-mod clients;
-mod directory;
-mod effects;
 mod fault_injection;
-mod host;
-mod method;
+mod interceptor;
+mod probe;
 mod seeds;
 
-use std::fmt::Display;
 use std::time::Duration;
 
+use cmsl_conformance::{JOURNAL, Operator, PROTOCOLS, Step, run_with};
 use cmsl_runtime::clock::Time;
-use cmsl_runtime::protocol::multicast::Proposal;
-use cmsl_runtime::protocol::{Bytes, Input, LogIndex, Refusal, ReplicaId, Request, RequestId};
-use cmsl_runtime::random::Random;
+use cmsl_runtime::identity::{HostId, ServerId};
+use cmsl_runtime::protocol::Status;
+use cmsl_runtime::protocol::multicast::Group;
+use cmsl_runtime::sim::Cluster;
+use cmsl_runtime::world;
 
-pub use host::Host;
-pub use seeds::{Counters, Report, Setup, run};
+pub use probe::{Counters, Difference, Probe};
+pub use seeds::{Setup, run};
 
-use crate::client::Client;
-use crate::event_queue::EventQueue;
-use crate::network::Network;
-use check::Checkers;
-use directory::Entry;
+use probe::SharedProbe;
 
-/// Events that arrive during a pause are handled in random order within this time after it ends.
-const RESUME_JITTER: Duration = Duration::from_millis(1);
+/// The result of a run.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Report {
+    /// The event counters.
+    pub counters: Counters,
+    /// The setup, the faults and the logs of all hosts.
+    pub log: String,
+    /// The first violation, followed by the faults that led to it.
+    pub failure: Option<String>,
+}
 
-/// The hosts, the directory and the clients, on virtual time.
-pub struct Cluster {
-    /// The hosts, indexed by replica id.
-    pub hosts: Vec<Host>,
-    /// The network. The directory is the node after the last host.
-    pub network: Network,
-    /// Reports of divergence: the reporting host, the replica that differs from it, the log index,
-    /// and the calls that may be the cause.
-    pub differences: Vec<(usize, ReplicaId, LogIndex, Vec<Bytes>)>,
+/// A script's handle to a running cluster.
+pub struct Experiment<'a> {
+    /// Starts, stops and kills the hosts.
+    pub operator: &'a mut Operator,
+    probe: SharedProbe,
     setup: Setup,
-    random: Random,
-    now: Time,
-    events: EventQueue<Event>,
-    /// All versions of the server's directory entry, oldest first.
-    directory: Vec<Entry>,
-    clients: Vec<Client>,
-    /// The outcomes of the requests that a test made directly.
-    outcomes: Vec<(RequestId, Result<Bytes, Refusal>)>,
-    checkers: Checkers,
-    /// The time at which the current link cuts are repaired.
-    repair_at: Time,
-    counters: Counters,
-    log: Vec<String>,
+    journal: ServerId,
 }
 
-#[derive(Debug, Clone)]
-enum Event {
-    /// An event for a host. It is dropped if the host is down.
-    At(usize, Local),
-    Proposal(Proposal),
-    Outcome(usize, RequestId, Result<Bytes, Refusal>),
-    Turn(usize),
-    Start(usize),
-    Repair,
-}
-
-#[derive(Debug, Clone)]
-enum Local {
-    Message(ReplicaId, Bytes),
-    Request(Request),
-    /// The version of the directory entry with this index arrives.
-    Entry(usize),
-    Wake,
-    Disk,
-    Work,
-    /// The periodic check of the other hosts and the directory, for this incarnation of the host.
-    Probe(u64),
-}
-
-impl Cluster {
-    /// Creates a cluster with a new server and starts all hosts.
-    #[must_use]
-    pub fn new(setup: Setup, seed: u64) -> Cluster {
-        let mut random = Random::new(seed);
-        let first = Entry::first(setup.members);
-        let mut cluster = Cluster {
-            hosts: (0..setup.hosts)
-                .map(|_| Host::new(&setup, &mut random))
-                .collect(),
-            network: Network::new(setup.hosts + 1),
-            differences: Vec::new(),
-            random,
-            now: Time::ZERO,
-            events: EventQueue::default(),
-            checkers: Checkers::new(&first.group, setup.storage),
-            directory: vec![first],
-            clients: Vec::new(),
-            outcomes: Vec::new(),
-            repair_at: Time::ZERO,
-            counters: Counters::default(),
-            log: vec![format!("{setup:?}")],
+/// Sets up a cluster with the journal and the relay, and runs a script on it.
+///
+/// # Panics
+/// Panics if the operating system cannot start a thread.
+#[must_use]
+pub fn play(
+    setup: Setup,
+    seed: u64,
+    script: impl FnOnce(&mut Experiment<'_>) -> Step + Send + 'static,
+) -> Report {
+    let protocol = PROTOCOLS.into_iter().find(|it| it.name == "logical");
+    let protocol = protocol.expect("the conformance suite has the protocol");
+    let probe = SharedProbe::new(setup.hosts, seed);
+    let shared = probe.clone();
+    let run = run_with(protocol, seed, move |operator| {
+        operator.note(format!("{setup:?}"));
+        let starter = interceptor::starter(shared.clone(), setup.clone());
+        operator.cluster.set_starter(starter);
+        let journal = operator.set_up(setup.hosts, setup.replicas, setup.storage)?;
+        let mut experiment = Experiment {
+            operator,
+            probe: shared,
             setup,
+            journal,
         };
-        cluster.network.conditions = cluster.setup.swarm.conditions;
-        (0..cluster.hosts.len()).for_each(|index| cluster.start(index));
-        cluster
-    }
-
-    /// Runs the simulation for the given time.
-    ///
-    /// # Panics
-    /// Panics if a checker finds a violation.
-    #[track_caller]
-    pub fn pass(&mut self, milliseconds: u64) {
-        self.advance(Duration::from_millis(milliseconds));
-        assert_eq!(self.checkers.violation, None, "{:#?}", self.log);
-    }
-
-    fn advance(&mut self, time: Duration) {
-        let end = self.now + time;
-        while self.checkers.violation.is_none() {
-            if self.events.next_time() > end {
-                self.now = end;
-                return;
-            }
-            let (at, event) = self.events.pop().expect("an event is due");
-            self.now = self.now.max(at);
-            match event {
-                Event::At(index, local) => self.handle(index, local),
-                Event::Proposal(proposal) => self.decide(&proposal),
-                Event::Outcome(client, id, outcome) => self.tell_client(client, id, outcome),
-                Event::Turn(client) => self.turn(client),
-                Event::Start(index) => self.start(index),
-                Event::Repair if self.now >= self.repair_at => self.network.repair(),
-                Event::Repair => {}
-            }
-        }
-    }
-
-    fn handle(&mut self, index: usize, local: Local) {
-        let host = &mut self.hosts[index];
-        if !host.is_up {
-            return;
-        }
-        if host.paused_until > self.now {
-            let at = host.paused_until + self.random.between(Duration::ZERO, RESUME_JITTER);
-            return self.events.push(at, Event::At(index, local));
-        }
-        match local {
-            Local::Message(from, ref message) => {
-                self.drive(index, Input::Message { from, message })
-            }
-            Local::Request(request) if host.replica.protocol.is_none() => {
-                self.answer(index, request.id, Err(Refusal::Redirect { hint: None }));
-            }
-            Local::Request(request) => self.drive(index, Input::Request(request)),
-            Local::Entry(known) if known > host.known => {
-                host.known = known;
-                self.reconcile(index);
-            }
-            Local::Wake if host.wake <= self.now => {
-                host.wake = Time::NEVER;
-                self.drive(index, Input::Tick);
-            }
-            Local::Disk => self.sync(index),
-            Local::Work => self.work(index),
-            Local::Probe(incarnation) if incarnation == host.incarnation => self.probe(index),
-            Local::Entry(_) | Local::Wake | Local::Probe(_) => {}
-        }
-    }
-
-    /// Sends an event over the network, which delivers it zero, one or two times.
-    fn send(&mut self, from: usize, to: usize, event: &Event) {
-        let before = self.network.cut_now;
-        let arrivals = self.network.route(from, to, self.now, &mut self.random);
-        if before == 0 && self.network.cut_now > 0 {
-            self.counters.count("cuts", 1);
-        }
-        for at in arrivals.into_iter().flatten() {
-            self.events.push(at, event.clone());
-        }
-    }
-
-    fn note(&mut self, what: impl Display) {
-        let seconds = self.now.since(Time::ZERO).as_secs_f64();
-        self.log.push(format!("{seconds:8.3} {what}"));
+        experiment.await_members()?;
+        script(&mut experiment)
+    });
+    let run = run.expect("threads can be started");
+    let mut probe = probe.lock();
+    probe.count_traffic();
+    probe.counters.count("seeds", 1);
+    probe
+        .counters
+        .count("simulated seconds", run.lasted.as_secs());
+    // A broken invariant is the cause of whatever the clients saw afterwards.
+    let broken = probe.violation().map(|violation| {
+        let rest = run
+            .failure
+            .as_deref()
+            .and_then(|text| text.split_once('\n'));
+        let story = rest.map_or("", |(_, story)| story);
+        format!("found: logical seed {seed}: {violation}\n{story}")
+    });
+    Report {
+        counters: probe.counters.clone(),
+        log: run.log,
+        failure: broken.or(run.failure),
     }
 }
 
-fn replica_id(index: usize) -> ReplicaId {
-    ReplicaId(index as u16)
+impl Experiment<'_> {
+    /// Lets time pass.
+    ///
+    /// # Errors
+    /// Fails if a checker has found a violation.
+    pub fn pass(&self, time: Duration) -> Step {
+        world::sleep(time);
+        let violation = self.probe.lock().violation();
+        violation.map_or(Ok(()), |violation| Err(violation.to_string().into()))
+    }
+
+    /// Applies an action to the state that the interceptors share. The action must not wait.
+    pub fn probe<T>(&self, action: impl FnOnce(&mut Probe) -> T) -> T {
+        action(&mut self.probe.lock())
+    }
+
+    fn now(&self) -> Time {
+        Cluster::BEGIN + self.operator.cluster.elapsed()
+    }
+
+    /// Makes the replicas on `host` suspect those on `other` for the given time.
+    pub fn suspect(&self, host: HostId, other: HostId, time: Duration) {
+        let until = self.now() + time;
+        self.probe.lock().suspicions.insert((host, other), until);
+    }
+
+    /// Returns the journal's group.
+    #[must_use]
+    pub fn group(&self) -> Group {
+        self.probe.lock().servers[&self.journal].group().clone()
+    }
+
+    /// Returns the hosts of the journal's active epoch, in ascending order.
+    #[must_use]
+    pub fn members(&self) -> Vec<HostId> {
+        let group = self.group();
+        let mut members = Vec::from_iter(group.active.replica_ids().map(|it| HostId(it.0)));
+        members.sort_unstable();
+        members
+    }
+
+    /// Returns the status of the journal's replica on a host, unless that replica is closed.
+    #[must_use]
+    pub fn status(&self, host: HostId) -> Option<Status> {
+        let probe = self.probe.lock();
+        let replica = probe.replicas.get(&(self.journal, host))?;
+        replica.status.clone()
+    }
+
+    /// Whether the journal answers a new client within a few seconds.
+    #[must_use]
+    pub fn answers(&self) -> bool {
+        self.operator.answers(JOURNAL)
+    }
+
+    /// Waits until the members of each server are its target hosts, and serve requests.
+    fn await_members(&self) -> Step {
+        self.operator.insist("the groups do not recover", || {
+            let probe = self.probe.lock();
+            match probe.violation() {
+                Some(_) => Ok(()),
+                None => probe.check_members(),
+            }
+        })?;
+        self.pass(Duration::ZERO)
+    }
+
+    /// Waits until the groups have recovered and all calls are answered, and compares the replicas.
+    ///
+    /// # Errors
+    /// Fails if a group does not recover, or if a checker has found a violation.
+    pub fn finish(&self) -> Step {
+        self.await_members()?;
+        self.operator.finish()?;
+        self.pass(Duration::ZERO)
+    }
 }

@@ -26,7 +26,7 @@ const USAGE: &str = "usage: laboratory COMMAND
   disks COUNT         run a whole program on simulated hosts and disks for COUNT seeds
   disks COUNT beyond  the same, with more failures than the program's tolerance allows
   logical FROM COUNT  like `seeds`, for `protocol logical`; with COUNT 1, print the faults and
-                      epochs
+                      the logs of all hosts
   logical minutes N   run new seeds of `protocol logical` for N minutes
 
 The exit status is 1 if a violation was found.";
@@ -58,10 +58,7 @@ fn main() -> ExitCode {
             )
         }
         (["logical", _, _], [seed, 1]) => {
-            logical::run(*seed)
-                .log
-                .iter()
-                .for_each(|line| println!("{line}"));
+            println!("{}", logical::run(*seed).log);
             logical_seeds(*seed..=*seed, 1)
         }
         (["logical", _, _], [from, count]) => logical_seeds(*from..from + count, 1),
@@ -126,8 +123,8 @@ fn logical_seeds(seeds: impl Iterator<Item = u64>, findings_max: usize) -> usize
     for seed in seeds {
         let report = logical::run(seed);
         all.add(&report.counters);
-        if let Some(violation) = report.violation {
-            println!("found: seed {seed}: {violation}");
+        if let Some(failure) = report.failure {
+            println!("{failure}");
             found += 1;
         }
         if found == findings_max {

@@ -1,331 +1,278 @@
-//! Tests of `protocol logical`: some random seeds, the example traces that define the protocol, and
-//! the cases that seeds do not cover (diverging results, different builds, and the loss of all
-//! members).
+//! Tests of `protocol logical`: some random seeds, and the cases that seeds do not cover (diverging
+//! results, different builds, and the loss of all members).
 
 use std::time::Duration;
 
-use cmsl_laboratory::logical::{Cluster, Counters, Setup, run};
-use cmsl_laboratory::{Answer, Call, Unsynced};
-use cmsl_runtime::protocol::multicast::Storage;
-use cmsl_runtime::protocol::{Bytes, LogIndex, Refusal};
-use cmsl_runtime::wire::Wire;
+use cmsl_conformance::{Step, Storage, Version};
+use cmsl_laboratory::logical::{Counters, Difference, Experiment, Setup, play, run};
+use cmsl_runtime::identity::HostId;
 
-const SEEDS: u64 = 40;
+const SECOND: Duration = Duration::from_secs(1);
+const LOST: &str = "refusals because the state is lost";
 
-/// Returns a cluster whose hosts have exchanged heartbeats, at a time between two heartbeats.
-fn cluster(hosts: usize, members: usize, storage: Storage) -> Cluster {
-    let mut cluster = Cluster::new(Setup::calm(hosts, members, storage), 1);
-    cluster.pass(120);
-    cluster
-}
-
-/// Formats a host's delivered batches, each as its log index, its session in hexadecimal, and its
-/// stamp.
-fn delivered(cluster: &Cluster, host: usize) -> String {
-    let history = cluster.hosts[host]
-        .replica
-        .protocol
-        .as_ref()
-        .unwrap()
-        .history();
-    let mut all: Vec<String> = history
-        .map(|(number, batch)| {
-            format!("{number}={:x}{}", batch.requests[0].id.session, batch.stamp)
-        })
-        .collect();
-    all.reverse();
-    all.join(" ")
-}
-
-fn members(cluster: &Cluster) -> Vec<u16> {
-    let mut members: Vec<u16> = cluster
-        .group()
-        .active
-        .replica_ids()
-        .map(|replica_id| replica_id.0)
-        .collect();
-    members.sort_unstable();
-    members
-}
-
-/// Deposits 1 through a host. Returns the new balance if the host replies within 10 ms.
-fn deposit(cluster: &mut Cluster, host: usize, session: u128) -> Option<i64> {
-    cluster.request(host, session, Call::Deposit(0, 1));
-    cluster.pass(10);
-    match cluster.outcome(session)? {
-        Ok(Answer::Balance(balance)) => Some(balance),
-        _ => None,
+/// Runs a script on a cluster whose journal has answered one call.
+fn check(
+    (hosts, replicas, storage): (u16, u32, Storage),
+    script: impl FnOnce(&mut Experiment<'_>) -> Step + Send + 'static,
+) {
+    let report = play(Setup::calm(hosts, replicas, storage), 1, |it| {
+        assert!(it.answers());
+        script(it)
+    });
+    if let Some(failure) = report.failure {
+        panic!("{failure}\n{}", report.log);
     }
 }
 
-fn start_build(cluster: &mut Cluster, host: usize, build: u64) {
-    assert!(!cluster.hosts[host].is_up, "host {host} has not stopped");
-    cluster.hosts[host].build = build;
-    cluster.start(host);
+fn pair(it: &Experiment<'_>) -> [HostId; 2] {
+    it.members().try_into().unwrap()
 }
 
-fn waits_for_build(cluster: &Cluster, host: usize) -> bool {
-    cluster.hosts[host].status().unwrap().needs_other_build
+fn cut_both(it: &Experiment<'_>, one: HostId, other: HostId) {
+    it.probe(|probe| probe.network.cut_both(one.0.into(), other.0.into()));
+}
+
+fn is_declared_lost(it: &Experiment<'_>) -> bool {
+    !it.answers() && it.probe(|probe| probe.counters.of(LOST)) > 0
+}
+
+fn waits_for_build(it: &Experiment<'_>, host: HostId) -> bool {
+    it.status(host).unwrap().needs_other_build
+}
+
+fn run_seeds(count: u64) -> Counters {
+    let mut all = Counters::default();
+    for seed in 0..count {
+        let report = run(seed);
+        if let Some(failure) = report.failure {
+            panic!("{failure}");
+        }
+        assert!(report.counters.of("epochs begun") > 0, "seed {seed}");
+        all.add(&report.counters);
+    }
+    all
 }
 
 #[test]
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn some_seeds_have_no_violation() {
+    run_seeds(3);
+}
+
+#[test]
+#[ignore = "takes long"]
 fn seeds_cover_all_kinds_of_fault_without_a_violation() {
-    let mut all = Counters::default();
-    for seed in 0..SEEDS {
-        let report = run(seed);
-        assert_eq!(report.violation, None, "seed {seed}");
-        assert!(report.counters.of("cuts") > 0, "seed {seed}");
-        assert!(report.counters.of("wrong suspicions") > 0, "seed {seed}");
-        all.add(&report.counters);
-    }
+    let all = run_seeds(200);
     for kind in [
-        "crashes",
-        "disks lost",
-        "disks replaced by copies",
-        "draws",
-        "ends with lost writes",
-        "orderly stops",
-        "pauses",
-        "reads answered",
-        "replicas closed",
+        "folders replaced by copies",
+        "messages blocked by cuts",
+        "messages duplicated",
+        "messages late",
+        "messages lost",
+        "moves",
+        "recorded values",
+        "replicas erased",
         "snapshots installed",
-        "stalled disks",
+        "wrong suspicions",
     ] {
         assert!(all.of(kind) > 0, "no {kind}:\n{all}");
     }
 }
 
 #[test]
+#[ignore = "takes long"]
 fn same_seed_gives_the_same_run() {
     assert_eq!(run(1), run(1));
 }
 
 #[test]
-fn delivery_waits_for_a_missing_message_with_a_smaller_stamp() {
-    let mut cluster = cluster(3, 3, Storage::Volatile);
-    cluster.network.cut(0, 2);
-    cluster.request(0, 0xa, Call::Deposit(0, 1));
-    cluster.network.repair();
-    cluster.request(1, 0xb, Call::Deposit(0, 1));
-    cluster.pass(2);
-    (0..3).for_each(|host| assert_eq!(delivered(&cluster, host), ""));
-    // A replica requests a missing message 2 ms after it detects the gap.
-    cluster.pass(1);
-    (0..3).for_each(|host| assert_eq!(delivered(&cluster, host), "1=a(1,0) 2=b(1,1)"));
-    assert_eq!(deposit(&mut cluster, 2, 0xc), Some(3));
-    assert_eq!(delivered(&cluster, 0), "1=a(1,0) 2=b(1,1) 3=c(2,2)");
+fn one_of_two_mutually_suspecting_members_continues() {
+    check((3, 2, Storage::Volatile), |it| {
+        let [one, other] = pair(it);
+        cut_both(it, one, other);
+        it.suspect(one, other, SECOND);
+        it.suspect(other, one, SECOND);
+        it.pass(SECOND / 2)?;
+        let [member] = it.members().try_into().unwrap();
+        let serves = [one, other].map(|host| it.status(host).unwrap().serves);
+        assert_eq!(serves, [member == one, member == other]);
+        assert!(it.answers());
+        it.probe(|probe| probe.network.repair());
+        it.finish()
+    });
 }
 
 #[test]
-fn first_of_two_mutually_suspecting_members_continues_with_the_spare() {
-    let mut cluster = cluster(3, 2, Storage::Volatile);
-    assert_eq!(deposit(&mut cluster, 0, 0xa), Some(1));
-    cluster.network.cut_both(0, 1);
-    // Cutting this link prevents the spare from joining as a third member.
-    cluster.network.cut_both(0, 2);
-    cluster.want(&[0, 1, 2]);
-    assert_eq!(deposit(&mut cluster, 0, 0xb), None);
-    assert_eq!(deposit(&mut cluster, 1, 0xc), None);
-    cluster.pass(140);
-    (0..2).for_each(|host| assert_eq!(delivered(&cluster, host), "1=a(1,0)"));
-    cluster.suspect(1, 0, Duration::from_secs(1));
-    cluster.suspect(0, 1, Duration::from_secs(1));
-    cluster.pass(1);
-    assert_eq!(
-        (cluster.group().version(), members(&cluster)),
-        ((2, 2), vec![1, 2])
-    );
-    assert_eq!(cluster.outcome(0xc), Some(Ok(Answer::Balance(2))));
-    assert!(matches!(
-        cluster.outcome(0xb),
-        Some(Err(Refusal::Redirect { .. }))
-    ));
-    assert_eq!(deposit(&mut cluster, 1, 0xb), Some(3));
-    (1..3).for_each(|host| assert_eq!(delivered(&cluster, host), "1=a(1,0) 2=c(2,1) 3=b(3,1)"));
-    assert_eq!(delivered(&cluster, 0), "1=a(1,0)");
-}
-
-/// Returns a cluster in which `host` computes a different lottery amount in the second command.
-fn differing(members: usize, host: usize, storage: Storage) -> Cluster {
-    let mut cluster = cluster(members, members, storage);
-    assert_eq!(deposit(&mut cluster, 0, 1), Some(1));
-    cluster.pass(100);
-    cluster.hosts[host].diverges = true;
-    cluster.request(0, 2, Call::Lottery(1));
-    cluster
-}
-
-fn assert_equal_members(cluster: &Cluster) {
-    assert_eq!(members(cluster).len(), cluster.hosts.len());
-    for host in &cluster.hosts {
-        assert!(!host.diverges && host.status().unwrap().votes);
-        assert_eq!(
-            host.replica.service.balance(1),
-            cluster.hosts[0].replica.service.balance(1)
-        );
-    }
-}
-
-#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn diverged_minority_is_expelled_and_rejoins() {
-    for storage in [Storage::Volatile, Storage::Whole] {
-        for host in 0..3 {
-            let mut cluster = differing(3, host, storage);
-            cluster.pass(1_000);
-            assert_eq!(cluster.group().version(), (3, 3));
-            assert_equal_members(&cluster);
-            assert_eq!(deposit(&mut cluster, host, 3), Some(2));
+    for storage in [Storage::Volatile, Storage::Durable] {
+        for host in (0..3).map(HostId) {
+            check((3, 3, storage), move |it| {
+                it.probe(|probe| probe.diverging.insert(host));
+                assert!(it.answers());
+                it.pass(SECOND)?;
+                assert_eq!((it.group().version(), it.members().len()), ((3, 3), 3));
+                assert!(it.probe(|probe| probe.diverging.is_empty()));
+                it.finish()
+            });
         }
     }
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn two_diverged_members_report_the_call_and_wait_for_a_restart() {
-    for storage in [Storage::Volatile, Storage::Whole] {
-        let mut cluster = differing(2, 1, storage);
-        cluster.pass(10_000);
-        assert_eq!(cluster.differences.len(), 2);
-        for (host, other, number, calls) in &cluster.differences {
-            assert_eq!((usize::from(other.0), *number), (1 - host, LogIndex(2)));
-            assert_eq!(*calls, [Bytes::from(Call::Lottery(1).to_bytes())]);
-        }
-        (0..2).for_each(|host| assert_eq!(deposit(&mut cluster, host, 3), None));
-        cluster.stop(1);
-        cluster.pass(5_000);
-        assert_eq!(deposit(&mut cluster, 0, 3), None);
-        cluster.start(1);
-        // With a disk, the host restarts from its own snapshot, which has the diverged amount.
-        cluster.hosts[1].diverges = storage == Storage::Whole;
-        cluster.pass(1_000);
-        assert_equal_members(&cluster);
-        assert_eq!(deposit(&mut cluster, 1, 4), Some(2));
+    for storage in [Storage::Volatile, Storage::Durable] {
+        check((3, 2, storage), |it| {
+            let [one, other] = pair(it);
+            it.pass(SECOND)?;
+            it.probe(|probe| probe.diverging.insert(other));
+            assert!(it.answers());
+            it.pass(SECOND)?;
+            let mut reports = it.probe(|probe| probe.differences.clone());
+            reports.sort_by_key(|report| report.host);
+            let calls = 1;
+            let report = |(host, other)| Difference { host, other, calls };
+            assert_eq!(reports, [(one, other), (other, one)].map(report));
+            assert!(!it.answers());
+            it.operator.stop(other);
+            it.pass(SECOND * 3)?;
+            assert!(!it.status(one).unwrap().serves);
+            it.probe(|probe| probe.diverging.clear());
+            it.operator.start(other, Version::First);
+            it.finish()
+        });
     }
 }
 
 #[test]
 fn host_with_a_different_build_waits() {
-    for storage in [Storage::Volatile, Storage::Whole] {
-        let mut cluster = cluster(2, 2, storage);
-        assert_eq!(deposit(&mut cluster, 0, 1), Some(1));
-        cluster.kill(1, Unsynced::Kept);
-        start_build(&mut cluster, 1, 2);
-        cluster.pass(10_000);
-        assert_eq!(members(&cluster), [0]);
-        assert!(waits_for_build(&cluster, 1));
-        assert_eq!(deposit(&mut cluster, 1, 2), None);
-        assert_eq!(deposit(&mut cluster, 0, 2), Some(2));
+    for storage in [Storage::Volatile, Storage::Durable] {
+        check((3, 2, storage), |it| {
+            let [one, other] = pair(it);
+            it.operator.kill(other);
+            it.operator.start(other, Version::Second);
+            it.pass(SECOND * 5)?;
+            assert_eq!(it.members(), [one]);
+            assert!(waits_for_build(it, other));
+            assert!(it.answers());
+            Ok(())
+        });
     }
 }
 
 #[test]
 fn hosts_are_upgraded_one_by_one() {
-    let mut cluster = cluster(3, 3, Storage::Whole);
-    for (host, count) in (0..3).zip(1..) {
-        assert_eq!(deposit(&mut cluster, 2, count as u128), Some(count));
-        cluster.stop(host);
-        cluster.pass(200);
-        start_build(&mut cluster, host, 2);
-        cluster.pass(1_000);
-    }
-    assert_eq!(members(&cluster), [0, 1, 2]);
-    assert_eq!(deposit(&mut cluster, 0, 4), Some(4));
+    check((3, 3, Storage::Durable), |it| {
+        for host in it.members() {
+            it.operator.stop(host);
+            it.operator.start(host, Version::Second);
+            it.pass(SECOND)?;
+            assert!(it.answers());
+        }
+        it.finish()
+    });
 }
 
 #[test]
 fn all_hosts_are_upgraded_at_once() {
-    for under_way in 0..3 {
-        let mut cluster = cluster(3, 3, Storage::Whole);
-        assert_eq!(deposit(&mut cluster, 0, 9), Some(1));
-        cluster.request(under_way, 1, Call::Payout(1));
-        cluster.request(under_way, 2, Call::Deposit(0, 1));
-        (0..3).for_each(|host| cluster.stop(host));
-        cluster.pass(500);
-        (0..3).for_each(|host| start_build(&mut cluster, host, 2));
-        cluster.pass(1_000);
-        assert_eq!(members(&cluster), [0, 1, 2]);
-        (0..3).for_each(|host| assert_eq!(deposit(&mut cluster, host, 2), Some(2)));
-    }
+    check((3, 3, Storage::Durable), |it| {
+        it.operator.start_clients(3, Default::default());
+        it.pass(SECOND)?;
+        let hosts = it.members();
+        hosts.iter().for_each(|host| it.operator.stop(*host));
+        for host in hosts {
+            it.operator.start(host, Version::Second);
+        }
+        it.finish()
+    });
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn new_build_waits_after_a_crash_until_the_old_build_stops_gracefully() {
-    let mut cluster = cluster(2, 2, Storage::Whole);
-    assert_eq!(deposit(&mut cluster, 0, 1), Some(1));
-    (0..2).for_each(|host| cluster.kill(host, Unsynced::Lost));
-    (0..2).for_each(|host| start_build(&mut cluster, host, 2));
-    cluster.pass(10_000);
-    assert!((0..2).all(|host| waits_for_build(&cluster, host)));
-    assert_eq!(deposit(&mut cluster, 0, 2), None);
-    for build in [1, 2] {
-        cluster.stop(1);
-        cluster.pass(200);
-        start_build(&mut cluster, 1, build);
-        cluster.pass(1_000);
-    }
-    assert_eq!(deposit(&mut cluster, 0, 2), Some(2));
+    check((3, 2, Storage::Durable), |it| {
+        let hosts = pair(it);
+        hosts.iter().for_each(|host| it.operator.kill(*host));
+        for host in hosts {
+            it.operator.start(host, Version::Second);
+        }
+        assert!(!it.answers());
+        assert!(hosts.iter().all(|host| waits_for_build(it, *host)));
+        for version in [Version::First, Version::Second] {
+            it.operator.stop(hosts[1]);
+            it.operator.start(hosts[1], version);
+            it.pass(SECOND * 2)?;
+        }
+        assert!(it.answers());
+        Ok(())
+    });
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn volatile_state_is_lost_with_its_last_member() {
-    let mut cluster = cluster(2, 2, Storage::Volatile);
-    assert_eq!(deposit(&mut cluster, 0, 1), Some(1));
-    (0..2).for_each(|host| cluster.kill(host, Unsynced::Lost));
-    cluster.start(0);
-    cluster.pass(5_000);
-    // The state is not declared lost yet, because host 1 may only be unreachable.
-    cluster.request(0, 2, Call::Balance(0));
-    assert_eq!(
-        cluster.outcome(2),
-        Some(Err(Refusal::Redirect { hint: None }))
-    );
-    cluster.start(1);
-    cluster.pass(3_000);
-    for host in 0..2 {
-        cluster.request(host, 2, Call::Balance(0));
-        assert_eq!(cluster.outcome(2), Some(Err(Refusal::StateLost)));
-    }
+    check((3, 2, Storage::Volatile), |it| {
+        let [one, other] = pair(it);
+        it.operator.kill(one);
+        it.operator.kill(other);
+        it.operator.start(one, Version::First);
+        // The other host may only be unreachable.
+        assert!(!it.answers());
+        assert!(!it.group().is_lost());
+        it.operator.start(other, Version::First);
+        it.pass(SECOND * 3)?;
+        assert!(is_declared_lost(it));
+        Ok(())
+    });
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn expelled_replica_does_not_replace_the_last_member() {
-    for (storage, outcome) in [
-        (Storage::Volatile, Err(Refusal::StateLost)),
-        (Storage::Whole, Ok(Answer::Balance(2))),
-    ] {
-        let mut cluster = cluster(2, 2, storage);
-        cluster.network.cut_both(0, 1);
-        cluster.suspect(0, 1, Duration::from_secs(1));
-        assert_eq!(deposit(&mut cluster, 0, 1), Some(1));
-        cluster.kill(0, Unsynced::Lost);
-        cluster.network.repair();
-        cluster.pass(10_000);
-        assert_eq!(deposit(&mut cluster, 1, 2), None);
-        cluster.start(0);
-        cluster.pass(3_000);
-        deposit(&mut cluster, 1, 2);
-        assert_eq!(cluster.outcome(2), Some(outcome));
+    for storage in [Storage::Volatile, Storage::Durable] {
+        check((3, 2, storage), move |it| {
+            let [last, expelled] = pair(it);
+            cut_both(it, last, expelled);
+            it.suspect(last, expelled, SECOND);
+            assert!(it.answers());
+            assert_eq!(it.members(), [last]);
+            it.operator.kill(last);
+            it.probe(|probe| probe.network.repair());
+            assert!(!it.answers());
+            it.operator.start(last, Version::First);
+            it.pass(SECOND * 3)?;
+            match storage {
+                Storage::Volatile => assert!(is_declared_lost(it)),
+                Storage::Durable => it.finish()?,
+            }
+            Ok(())
+        });
     }
 }
 
 #[test]
 fn host_with_a_stale_directory_entry_does_not_declare_the_state_lost() {
-    const DIRECTORY: usize = 2;
-    let mut cluster = cluster(2, 2, Storage::Volatile);
-    cluster.suspect(0, 1, Duration::from_secs(1));
-    cluster.pass(500);
-    assert_eq!(members(&cluster), [0]);
-    // Replica 0 now gets group changes only from replica 1, and loses them when it restarts.
-    cluster.network.cut(DIRECTORY, 0);
-    cluster.pass(3_000);
-    assert_eq!(members(&cluster), [0, 1]);
-    assert_eq!(deposit(&mut cluster, 0, 1), Some(1));
-    cluster.kill(0, Unsynced::Lost);
-    cluster.network.cut_both(0, 1);
-    cluster.start(0);
-    cluster.pass(5_000);
-    assert_eq!(deposit(&mut cluster, 0, 2), None);
-    let elsewhere = Refusal::Redirect { hint: None };
-    assert_eq!(cluster.outcome(2), Some(Err(elsewhere)));
-    assert_eq!(deposit(&mut cluster, 1, 2), Some(2));
+    check((3, 2, Storage::Volatile), |it| {
+        let [stale, other] = pair(it);
+        cut_both(it, stale, other);
+        it.suspect(stale, other, SECOND);
+        it.pass(SECOND / 2)?;
+        assert_eq!(it.members(), [stale]);
+        // The first host now learns of changes only from the second, and forgets them in its restart.
+        it.probe(|probe| {
+            probe.network.repair();
+            probe.network.cut(probe.directory, stale.0.into());
+        });
+        it.pass(SECOND * 3)?;
+        assert_eq!(it.members(), [stale, other]);
+        it.operator.kill(stale);
+        cut_both(it, stale, other);
+        it.operator.start(stale, Version::First);
+        it.pass(SECOND * 5)?;
+        assert!(it.answers());
+        assert!(!it.group().is_lost());
+        assert_eq!(it.probe(|probe| probe.counters.of(LOST)), 0);
+        Ok(())
+    });
 }

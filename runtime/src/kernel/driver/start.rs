@@ -20,6 +20,7 @@ use crate::identity::{HostId, JoinState, ServerId};
 use crate::kernel::host::{Host, HostOptions, Peer};
 use crate::kernel::log::Level;
 use crate::kernel::options::KernelOptions;
+use crate::kernel::replication::ProtocolRecord;
 use crate::limits::CallLimits;
 use crate::object::Program;
 use crate::object::texts_of;
@@ -279,7 +280,7 @@ pub(crate) fn host_options(
         key: options.key.clone(),
         logs_calls: options.watching.logs_calls,
         receive_packets: RECEIVE_PACKETS,
-        configure: Arc::new(|_| {}),
+        starter: Arc::new(ProtocolRecord::start),
     }
 }
 

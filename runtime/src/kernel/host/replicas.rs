@@ -174,8 +174,7 @@ impl Host {
         let volatile = self.is_volatile(&entry);
         let (first, contacts) = self.initial_group(&entry);
         let replica_ids = |hosts: Vec<HostId>| hosts.iter().map(|host| ReplicaId(host.0)).collect();
-        let mut settings = Settings::default();
-        (self.options.configure)(&mut settings);
+
         let start = Start {
             server,
             me: ReplicaId(self.options.me.0),
@@ -190,12 +189,12 @@ impl Host {
             kept,
             is_volatile: volatile,
             receive_packets: self.options.receive_packets,
-            settings,
+            settings: Settings::default(),
             seed: self.seeds.bits(),
             now,
         };
         let mut outputs = Vec::new();
-        let machine = entry.policy().start(start, &mut outputs)?;
+        let machine = (self.options.starter)(&entry.protocol, start, &mut outputs)?;
         let first_classes = &self.options.first_classes;
         let class = class.map_or_else(Class::default, |class| {
             Class::of(class, service.as_ref(), first_classes)

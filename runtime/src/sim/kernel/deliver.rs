@@ -42,7 +42,10 @@ impl SimulatedHost {
                 core.handle(KernelEvent::FromPeer { from, message }, clock, effects);
             }
             ForKernel::Tick => {
-                self.scheduled = Time::NEVER;
+                // A tick that an earlier one has superseded must not schedule a successor of its own.
+                if self.scheduled <= now {
+                    self.scheduled = Time::NEVER;
+                }
                 tell(core, KernelEvent::Tick);
             }
             ForKernel::Disk(server) => {

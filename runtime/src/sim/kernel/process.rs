@@ -47,7 +47,7 @@ impl SimulatedHost {
         let standard = host_options(self.program, &options, join_state, (random.into(), random));
         let core = HostOptions {
             programs: self.folder.programs.clone(),
-            configure: Arc::clone(&inner.configure),
+            starter: Arc::clone(&inner.starter),
             ..standard
         };
         self.incarnation += 1;

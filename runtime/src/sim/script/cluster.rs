@@ -9,6 +9,7 @@ use super::super::shared::Shared;
 use super::super::{BEGIN, Simulation};
 use crate::clock::Time;
 use crate::identity::{HostId, ServerId};
+use crate::kernel::replication::Starter;
 use crate::object::Program;
 use crate::status::ClusterStatus;
 use crate::world;
@@ -67,6 +68,12 @@ impl Cluster {
             let host = host.ok_or_else(|| format!("there is no {}", name(machine)))?;
             Ok(action(host, &shared))
         })
+    }
+
+    /// Sets the function with which hosts that start from now on start their replicas. It runs in the
+    /// kernel, and must not use this handle.
+    pub fn set_starter(&self, starter: Starter) {
+        self.shared.inner().starter = starter;
     }
 
     /// Starts a thread on a machine.
@@ -130,6 +137,21 @@ impl Cluster {
                 !core.peers().contains_key(&host.id) || core.status().absence.is_some()
             })
         })
+    }
+
+    /// Whether the kernel on a machine is running, and counts the host with this id as a member.
+    #[must_use]
+    pub fn lists(&self, machine: HostId, id: HostId) -> bool {
+        self.on(machine, move |host, _| {
+            let core = host.core.as_ref();
+            core.is_some_and(|core| core.peers().contains_key(&id))
+        })
+    }
+
+    /// Ends the run with a failure if two replicas have different states at the same log index.
+    pub fn compare_states(&self) {
+        self.shared
+            .order(|simulation| simulation.check_agreement(false));
     }
 
     /// Ends the run with a failure unless the replicas of each server are at the same log index and

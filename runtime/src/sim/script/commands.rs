@@ -5,8 +5,9 @@ use super::super::folder::{Identity, known, name};
 use super::super::kernel::Command;
 use super::super::replacement::Invitation;
 use super::Cluster;
+use crate::call::directory::DirectoryCall;
 use crate::contact::Contact;
-use crate::identity::{HostId, JoinState};
+use crate::identity::{HostId, JoinState, ServerId};
 use crate::kernel::backup::MemoryBackup;
 
 impl Cluster {
@@ -56,6 +57,18 @@ impl Cluster {
             host.start(None, shared);
             Ok(())
         })
+    }
+
+    /// Sets the target hosts of a server whose membership the directory decides. The directory's leader
+    /// makes the same request when it assigns a spare.
+    ///
+    /// # Errors
+    /// Fails if the directory is unavailable or rejects the hosts.
+    pub fn place(&self, server: ServerId, hosts: Vec<HostId>) -> Result<(), String> {
+        let call = DirectoryCall::Place(server, hosts);
+        let connector = self.contact()?.connector();
+        let placed = connector.with(|client| client.tell_directory(&call));
+        placed.map_err(|why| why.to_string())
     }
 
     /// Returns the contact that a command finds in the data folder of a random running host.

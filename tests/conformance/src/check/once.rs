@@ -2,7 +2,7 @@
 //! call which raised `server_failed` never appears in it.
 
 use super::Violation;
-use crate::history::{Call, Operation, Outcome};
+use crate::history::{Call, History, Operation, Outcome};
 use std::collections::BTreeMap;
 
 /// Returns the operation that appends each id.
@@ -53,6 +53,51 @@ pub(super) fn exactly_once(operations: &[Operation]) -> Result<(), Violation> {
         if was_executed && append.returned < last.invoked && !listed.contains_key(&id) {
             let what = format!("durability: {id} was appended, but is not in the list");
             return Err(Violation::new(what, [append, last]));
+        }
+    }
+    Ok(())
+}
+
+/// Checks that no reply shows more entries than there were calls that may have appended one. This
+/// finds a repeated or failed call even if the server is never listed.
+pub(super) fn no_surplus(operations: &[Operation]) -> Result<(), Violation> {
+    let possible = appends(operations).into_values();
+    let possible = possible.filter(|it| !matches!(it.outcome, Outcome::Failed(_)));
+    let mut invoked: Vec<_> = possible.map(|it| it.invoked).collect();
+    invoked.sort_unstable();
+    for witness in operations {
+        let most = invoked.partition_point(|at| *at <= witness.returned) as i64;
+        let length = match witness.call {
+            Call::Append(_) | Call::Size => witness.value(),
+            Call::Contents | Call::Stamp | Call::ReadClock => None,
+        };
+        if let Some(length) = length.filter(|length| *length > most) {
+            let what = format!("exactly once: the list has {length} entries after {most} calls");
+            return Err(Violation::new(what, [witness]));
+        }
+    }
+    Ok(())
+}
+
+/// Checks that a restored server has each entry at the position that its client was told, or not at
+/// all. A relay's call is exempt, because the restored relay may repeat it.
+pub(super) fn restore_keeps_positions(history: &History) -> Result<(), Violation> {
+    let mut told: BTreeMap<(&str, i64), (i64, &Operation)> = BTreeMap::new();
+    let direct = history.operations.iter().filter(|it| it.through.is_none());
+    for append in direct.clone() {
+        if let (Call::Append(id), Some(position)) = (append.call, append.value()) {
+            told.insert((&append.server, id), (position, append));
+        }
+    }
+    let restored = history.restored.as_ref().map(|it| it.end);
+    for witness in direct.filter(|it| restored.is_some_and(|at| it.invoked >= at)) {
+        for (position, id) in witness.entries() {
+            if let Some((first, append)) = told.get(&(&witness.server, id))
+                && *first != position
+            {
+                let what = format!("backup: {id} has moved from position {first} to {position}");
+                return Err(Violation::new(what, [*append, witness]));
+            }
         }
     }
     Ok(())

@@ -42,6 +42,23 @@ pub(crate) fn linearizable(operations: &[Operation]) -> Result<(), Violation> {
             Some(_) | None => latest = Some(operation),
         }
     }
+    reads_include_settled_calls(operations)
+}
+
+/// A call that was settled as executed has no known position, but later reads must count it.
+fn reads_include_settled_calls(operations: &[Operation]) -> Result<(), Violation> {
+    let executed = appends(operations).into_values();
+    let executed =
+        executed.filter(|it| matches!(it.outcome, Outcome::Answered(_) | Outcome::Executed));
+    let mut returned: Vec<_> = executed.map(|it| it.returned).collect();
+    returned.sort_unstable();
+    for read in operations {
+        let least = returned.partition_point(|at| *at < read.invoked) as i64;
+        if let Some(length) = length_seen(read).filter(|length| *length < least) {
+            let what = format!("linearizability: a read saw {length} entries after {least} calls");
+            return Err(Violation::new(what, [read]));
+        }
+    }
     Ok(())
 }
 

@@ -98,6 +98,21 @@ fn repeated_lost_and_failed_calls_are_found() {
 }
 
 #[test]
+fn wrong_lengths_are_found_without_a_listing() {
+    assert_verdict("exactly once", &[answered(0, Append(7), &[2])]);
+    let failed = ended(0, Append(7), Outcome::Failed(String::new()));
+    assert_verdict("exactly once", &[failed, answered(1, Size, &[1])]);
+    let settled = ended(0, Append(7), Outcome::Executed);
+    assert_verdict("linearizability", &[settled, answered(1, Size, &[0])]);
+}
+
+#[test]
+fn existing_server_must_be_found() {
+    let missed = ended(0, Size, Outcome::Failed("not found".to_owned()));
+    assert_verdict("directory", &[missed]);
+}
+
+#[test]
 fn restore_may_lose_only_the_calls_after_the_backup() {
     let restored = || History {
         restored: Some(SECOND * 2..SECOND * 4),
@@ -110,6 +125,9 @@ fn restore_may_lose_only_the_calls_after_the_backup() {
     assert_eq!(verdict(restored(), &history(&[7])), "correct");
     assert_eq!(verdict(restored(), &history(&[7, 8])), "correct");
     assert_eq!(verdict(restored(), &history(&[])), "durability");
+    let mut with_gap = Vec::from(history(&[7, 9]));
+    with_gap.push(answered(3, Append(9), &[3]));
+    assert_eq!(verdict(restored(), &with_gap), "backup");
 }
 
 #[test]

@@ -11,10 +11,6 @@ use std::time::Duration;
 /// Number of calls after which a client gives up a request. The first call may find that the server
 /// has evicted the client's session, and the second that it has evicted the relay's.
 const ATTEMPTS: usize = 3;
-/// Maximum time between two calls of a client.
-const THINKING: Duration = Duration::from_millis(200);
-/// Maximum time for which a relay's method continues after its call.
-const PAUSE: Duration = Duration::from_millis(200);
 
 thread_local! {
     static PROCESS: RefCell<Option<Process>> = const { RefCell::new(None) };
@@ -72,9 +68,10 @@ impl Process {
     pub(crate) fn thinking_time(&mut self) -> Duration {
         let clients = self.clients.clone();
         self.review(&mut clients.board());
+        let most = clients.board().workload.thinking;
         match clients.is_busy(self.number) {
             true => Duration::ZERO,
-            false => self.random.between(Duration::ZERO, THINKING),
+            false => self.random.between(Duration::ZERO, most),
         }
     }
 
@@ -102,20 +99,35 @@ impl Process {
                 .map(|it| operation(it, Some(plan.server.clone()))),
         );
         self.current = (first..operations.len()).collect();
+        let padding = match board.workload.padding_max {
+            most if most > 0 && self.random.one_in(8) => {
+                " ".repeat(self.random.below(most) as usize)
+            }
+            _ => String::new(),
+        };
         let method = match plan.call {
             Call::Append(_) if plan.target.is_some() => "forward",
+            Call::Append(_) if !padding.is_empty() => "append_large",
             Call::Append(_) => "append",
             Call::Size => "size",
             Call::Contents => "contents",
             Call::Stamp => "stamp",
             Call::ReadClock => "read_clock",
         };
-        let pause = self.random.between(Duration::ZERO, PAUSE).as_secs_f64();
+        let pause = self.random.between(Duration::ZERO, board.workload.thinking);
+        let pause = pause.as_secs_f64();
         let (target, pause) = (plan.target.unwrap_or_default(), format!("{pause:.3}"));
         Some(
-            [method, &plan.server, &id.to_string(), target, &pause]
-                .map(str::to_owned)
-                .into(),
+            [
+                method,
+                &plan.server,
+                &id.to_string(),
+                target,
+                &pause,
+                &padding,
+            ]
+            .map(str::to_owned)
+            .into(),
         )
     }
 

@@ -9,7 +9,8 @@ use cmsl_runtime::world;
 
 /// A host restarts on an older copy of its data folder.
 pub(super) fn stale_copy(operator: &mut Operator) -> Step {
-    let victim = operator.shuffled()[0];
+    let machines = operator.machines_of(JOURNAL);
+    let victim = machines[operator.random.below(machines.len() as u64) as usize];
     operator.note(format!("the folder of {} is copied", Cluster::name(victim)));
     let copy = operator.cluster.copy_folder(victim);
     let server = if operator.random.one_in(2) {
@@ -17,7 +18,9 @@ pub(super) fn stale_copy(operator: &mut Operator) -> Step {
     } else {
         // The copy has no trace of this server.
         let name = operator.new_name(JOURNAL);
-        operator.create("journal", &name, Storage::Durable)?;
+        let mut machines = operator.shuffled();
+        machines.sort_by_key(|machine| *machine != victim);
+        operator.create_on(machines, ("journal", &name), Storage::Durable)?;
         operator.clients.board().durable.push(name.clone());
         operator.await_health()?;
         name
@@ -66,6 +69,7 @@ pub(super) fn restore(operator: &mut Operator) -> Step {
     operator.note("the backup is complete");
     operator.pause(SECOND * 2);
     operator.calm()?;
+    operator.cluster.compare_states();
     let members = operator.shuffled();
     for machine in &members {
         operator.kill(*machine);

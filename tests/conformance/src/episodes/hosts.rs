@@ -53,12 +53,18 @@ pub(super) fn remove(operator: &mut Operator) -> Step {
     operator.members.remove(&machine);
     operator.pause(SECOND * 3);
     operator.calm()?;
+    // A host that is unreachable at the moment of its removal may never be notified.
+    let is_notified = !operator.had_faults();
     // The replica of a volatile server does not move, and would keep the host in the cluster.
     operator.renew_volatile()?;
     operator.insist("removing a host", || {
-        match operator.cluster.has_left(machine) {
-            true => Ok(()),
-            false => Err(format!("{name} has not learnt that it was removed")),
+        let cluster = &operator.cluster;
+        if operator.members.iter().any(|it| cluster.lists(*it, id)) {
+            Err(format!("{name} is still a member"))
+        } else if is_notified && !cluster.has_left(machine) {
+            Err(format!("{name} has not learnt that it was removed"))
+        } else {
+            Ok(())
         }
     })?;
     // The host has no data that is still needed.

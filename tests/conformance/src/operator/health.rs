@@ -61,7 +61,7 @@ impl Operator {
     }
 
     /// Whether a server answers a new client soon.
-    pub(crate) fn answers(&self, server: &str) -> bool {
+    pub fn answers(&self, server: &str) -> bool {
         let client = self.visit(vec![exercise(server)]);
         let is_done = || match self.clients.is_busy(client) {
             true => Err(String::new()),
@@ -95,7 +95,11 @@ impl Operator {
         self.await_health()?;
         let mut servers = self.clients.board().durable.clone();
         if self.has_volatile_survived() {
-            servers.push(self.clients.board().volatile.clone());
+            let (volatile, client) = (self.clients.board().volatile.clone(), self.volatile_client);
+            let requests = [exercise(&volatile)].into();
+            self.clients.board().requests.insert(client, requests);
+            self.await_client(client, "the old client of the volatile server")?;
+            servers.push(volatile);
         }
         let listing = servers.iter().cloned().map(Request::Contents);
         let requests: Vec<Request> = servers
@@ -113,6 +117,28 @@ impl Operator {
         self.await_client(new, "a new client")?;
         self.renew_volatile()?;
         self.await_health()
+    }
+
+    /// Lets the clients exit, and checks that the replicas agree.
+    pub fn finish(&self) -> Step {
+        self.clients.board().is_over = true;
+        self.insist("waiting for the clients to exit", || {
+            let board = self.clients.board();
+            let first = board.requests.keys().next();
+            first.map_or(Ok(()), |client| {
+                Err(format!("a call of client {client} does not return"))
+            })
+        })?;
+        let servers = self.clients.board().durable.clone();
+        let last = self.visit(servers.into_iter().map(Request::Contents).collect());
+        self.await_client(last, "the last client")?;
+        // A replica gets five seconds to catch up after a fault.
+        cmsl_runtime::world::sleep(SECOND * 5);
+        self.cluster.check_agreement();
+        let failed_with = self.clients.board().failed_with;
+        failed_with.map_or(Ok(()), |status| {
+            Err(format!("a client exited with status {status}").into())
+        })
     }
 
     /// Waits until the cluster has been healthy twice in a row. A single status may come from hosts

@@ -51,6 +51,11 @@ impl Operator {
         }
     }
 
+    /// Whether a fault has been injected during the current episode.
+    pub(crate) fn had_faults(&self) -> bool {
+        self.noise.was_heard
+    }
+
     /// Injects one fault.
     pub(crate) fn inject(&mut self, host: HostId, kind: Kind, lasts: Duration) {
         self.noise.was_heard = true;
@@ -58,7 +63,7 @@ impl Operator {
     }
 
     /// Stops the noise, and waits until all faults have ended.
-    pub(crate) fn calm(&self) -> Step {
+    pub fn calm(&self) -> Step {
         self.noise.is_over.store(true, Ordering::Relaxed);
         self.insist("waiting for the end of the faults", || {
             match self.cluster.active_faults() {

@@ -1,17 +1,20 @@
 //! Creates, finds and deletes the suite's servers.
 
 use super::{Operator, Step};
+use crate::clients::{JOURNAL, RELAY};
 use cmsl_runtime::client::{CallError, Client, Model, ServerSpec};
 use cmsl_runtime::identity::HostId;
 use cmsl_runtime::status::{ClusterStatus, ServerView};
 
-/// The tolerance of every server.
+/// The tolerance of every server that has more than one replica.
 const TOLERANCE: u32 = 1;
 
 /// Where a server keeps its state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Storage {
+pub enum Storage {
+    /// On disk.
     Durable,
+    /// In memory only.
     Volatile,
 }
 
@@ -39,14 +42,30 @@ impl Operator {
 
     /// Creates a server with the protocol under test, on random hosts.
     pub(crate) fn create(&mut self, class: &str, name: &str, storage: Storage) -> Step {
+        let machines = self.shuffled();
+        self.create_on(machines, (class, name), storage)
+    }
+
+    /// Like `create`, but on the first of the given machines.
+    pub(crate) fn create_on(
+        &mut self,
+        machines: Vec<HostId>,
+        (class, name): (&str, &str),
+        storage: Storage,
+    ) -> Step {
         let known = self.version.program().class(class);
         let constructor = known.and_then(|it| it.calls.iter().find(|(name, _)| *name == class));
         let (_, constructor) = constructor.ok_or_else(|| format!("{class} has no constructor"))?;
-        let machines = self.shuffled().into_iter();
+        let machines = machines.into_iter();
         let spec = ServerSpec {
             class: class.to_owned(),
             args: constructor.to_le_bytes().to_vec(),
-            tolerance: TOLERANCE,
+            tolerance: if self.replicas == Some(1) {
+                0
+            } else {
+                TOLERANCE
+            },
+            replicas: self.replicas.unwrap_or_default(),
             model: Model::Crash,
             protocol: self.protocol.replication,
             hosts: machines.map(|machine| self.cluster.id(machine)).collect(),
@@ -69,8 +88,17 @@ impl Operator {
         Ok(())
     }
 
+    /// Creates the journal and the relay, which most clients call.
+    pub(crate) fn create_servers(&mut self, storage: Storage) -> Step {
+        self.create("journal", JOURNAL, storage)?;
+        self.create("relay", RELAY, storage)?;
+        self.clients.board().durable = vec![JOURNAL.to_owned(), RELAY.to_owned()];
+        Ok(())
+    }
+
     /// Deletes a server if it exists.
     pub(crate) fn delete(&self, class: &str, name: &str) -> Step {
+        self.cluster.compare_states();
         self.insist(&format!("deleting {name}"), || {
             self.command(|client| match client.find(&[class], name)? {
                 Some((_, server)) => client.delete(&[server]),

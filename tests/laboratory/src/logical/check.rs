@@ -1,17 +1,17 @@
-//! The checkers for `protocol logical`, combined with those that apply to every protocol. They
-//! observe what replicas send, write and deliver, and what the directory decides.
+//! The checkers for one server under `protocol logical`. They observe what its replicas send, write
+//! and deliver, and what the directory decides.
 
 mod deliveries;
 mod epochs;
 mod holds;
 
-use cmsl_runtime::protocol::PACKET_BYTES_MAX;
-use cmsl_runtime::protocol::multicast::{Group, Logical, Message, Storage};
-use cmsl_runtime::protocol::{Output, Protocol, ReplicaId};
+use std::collections::BTreeMap;
 
-use crate::check::{self, Property};
-use crate::payout::NestedCall;
-use crate::{History, Observation, Violation};
+use cmsl_conformance::Storage;
+use cmsl_runtime::protocol::multicast::{Epoch, Group, Logical, Message};
+use cmsl_runtime::protocol::{Output, PACKET_BYTES_MAX, Protocol, ReplicaId};
+
+use crate::Violation;
 use deliveries::Deliveries;
 use epochs::Epochs;
 use holds::Holds;
@@ -19,71 +19,87 @@ use holds::Holds;
 pub(super) struct Checkers {
     /// The first violation found.
     pub violation: Option<Violation>,
-    pub history: History,
-    pub deliveries: Deliveries,
     pub holds: Holds,
+    deliveries: Deliveries,
     epochs: Epochs,
-    properties: Vec<Box<dyn Property>>,
+    storage: Storage,
+    /// For each replica that has lost data, the number of the latest epoch at that time.
+    losses: BTreeMap<ReplicaId, u64>,
 }
 
 impl Checkers {
     pub(super) fn new(group: &Group, storage: Storage) -> Checkers {
         Checkers {
             violation: None,
-            history: History::default(),
-            deliveries: Deliveries::default(),
             holds: Holds::new(storage),
+            deliveries: Deliveries::default(),
             epochs: Epochs::new(group),
-            properties: check::of_any_protocol(),
+            storage,
+            losses: BTreeMap::new(),
         }
     }
 
     /// Records a failed check, unless a violation is already recorded.
-    pub(super) fn judge(&mut self, property: &'static str, verdict: Result<(), String>) {
+    fn judge(&mut self, property: &'static str, verdict: Result<(), String>) {
         if let Err(what) = verdict {
             self.violation.get_or_insert(Violation { property, what });
         }
     }
 
-    pub(super) fn observe(&mut self, observation: &Observation<'_>) {
-        check::observe(
-            &mut self.properties,
-            &self.history,
-            observation,
-            &mut self.violation,
-        );
+    /// Returns the latest version of the group that any kernel has received from the directory.
+    pub(super) fn group(&self) -> &Group {
+        self.epochs.group()
     }
 
-    /// Checks a change that the directory made to the group.
+    /// Checks a version of the group that a kernel has received from the directory.
     pub(super) fn decided(&mut self, group: &Group) {
+        if group.version() <= self.group().version() {
+            return;
+        }
         let verdict = self.epochs.decided(group);
         self.judge("epochs", verdict);
+        let keeper = self.keepers(&group.active).next();
+        if let Some(member) = keeper.filter(|_| group.is_lost()) {
+            let what = format!("the state was declared lost, but replica {member} still has it");
+            self.judge("epochs", Err(what));
+        }
+    }
+
+    /// Returns the members of an epoch that have lost no data of that epoch.
+    fn keepers(&self, epoch: &Epoch) -> impl Iterator<Item = ReplicaId> {
+        let keeps = |member: &ReplicaId| self.losses.get(member) < Some(&epoch.number);
+        epoch.replica_ids().filter(keeps)
+    }
+
+    /// Whether the state survives if this replica loses all its data. Both the active and the latest
+    /// epoch need another member that has kept its data.
+    pub(super) fn may_lose_data(&self, replica_id: ReplicaId) -> bool {
+        let survives = |epoch| self.keepers(epoch).any(|other| other != replica_id);
+        survives(&self.group().active) && survives(self.group().latest())
+    }
+
+    /// Records that a replica has lost its data.
+    pub(super) fn lost_data(&mut self, replica_id: ReplicaId) {
+        self.losses.insert(replica_id, self.group().latest().number);
     }
 
     /// Records that a replica has closed or crashed.
     pub(super) fn closed(&mut self, replica_id: ReplicaId) {
+        if self.storage == Storage::Volatile {
+            self.lost_data(replica_id);
+        }
         self.deliveries.closed(replica_id);
         self.holds.closed(replica_id);
         self.epochs.closed(replica_id);
     }
 
-    /// Records a nested call, and checks that a retry has the same arguments as the original.
-    pub(super) fn record_nested_call(&mut self, post: NestedCall) {
-        let (known, _) = *self
-            .history
-            .nested_calls
-            .entry(post.id)
-            .or_insert((post, 0));
-        if known != post {
-            self.judge(
-                "nested calls",
-                Err(format!("{known:?} was retried as {post:?}")),
-            );
-        }
-    }
-
     /// Checks the outputs of one step of a replica, and the batches that it delivered in that step.
-    pub(super) fn stepped(&mut self, replica_id: ReplicaId, logical: &Logical, out: &[Output]) {
+    pub(super) fn stepped(
+        &mut self,
+        (replica_id, build): (ReplicaId, u64),
+        logical: &Logical,
+        out: &[Output],
+    ) {
         for output in out {
             match output {
                 Output::Send { message, .. } => self.sent(replica_id, message),
@@ -119,6 +135,11 @@ impl Checkers {
                     }
                     Err(what) => self.judge("epochs", Err(what)),
                 }
+            }
+        }
+        for output in out {
+            if let Output::Committed { log_index } = output {
+                self.judge("one history", self.deliveries.executed(*log_index, build));
             }
         }
     }

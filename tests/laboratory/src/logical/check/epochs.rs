@@ -41,26 +41,30 @@ impl Epochs {
         epoch.ok_or_else(|| format!("a replica is in epoch {number}, which was never active"))
     }
 
+    pub(super) fn group(&self) -> &Group {
+        &self.group
+    }
+
+    /// Checks a newer version of the group. A kernel may skip versions, but a member must have seen an
+    /// epoch before that epoch can become active.
     pub(super) fn decided(&mut self, group: &Group) -> Result<(), String> {
         let before = std::mem::replace(&mut self.group, group.clone());
-        let number = group.latest().number;
-        if let Some(donor) = group.latest().replica_ids().next()
-            && before.active.place(donor).is_none()
+        let latest = group.latest();
+        if let Some(donor) = group.next.as_ref().and_then(Epoch::donor)
+            && group.active.place(donor.replica_id).is_none()
         {
             return Err(format!(
-                "donor {donor} of epoch {number} is not a member of the active epoch"
+                "donor {} of epoch {} is not a member of the active epoch",
+                donor.replica_id, latest.number
             ));
         }
-        let follows = match group.next {
-            Some(_) => group.active == before.active && number > before.latest().number,
-            None => before.next.as_ref() == Some(&group.active),
-        };
-        if !follows {
-            return Err(format!("invalid transition from {before:?} to {group:?}"));
-        }
-        if group.next.is_some() {
+        if group.active == before.active {
             return Ok(());
         }
+        if before.next.as_ref() != Some(&group.active) {
+            return Err(format!("invalid transition from {before:?} to {group:?}"));
+        }
+        let number = group.active.number;
         self.active.insert(number, group.active.clone());
         let lacks = |replica_id: &ReplicaId| !self.installed.contains(&(number, *replica_id));
         match group.active.replica_ids().skip(1).find(lacks) {
