@@ -6,9 +6,14 @@ use serde_json::Value;
 use std::path::{Path, PathBuf};
 
 /// Each scenario of the program, with the start of the failure that its bug causes.
-const BUGS: [(&str, &str); 11] = [
+const BUGS: [(&str, &str); 13] = [
     ("transfer", "assertion_failed: a->get () + b->get () == 200"),
     ("retry", "assertion_failed: a->get () == 5"),
+    ("nested_retry", "assertion_failed: a->get () == 5"),
+    (
+        "replaced_state",
+        "assertion_failed: !seen.contains (ticket)",
+    ),
     ("impatience", "assertion_failed: a->get () == 5"),
     ("lost_update", "assertion_failed: a->get () == 20"),
     (
@@ -118,6 +123,36 @@ fn program_that_relies_on_its_tolerance_may_stop_in_an_outage() {
     let outcome = replay(OUTAGE, "lost_update correct").expect_status(0);
     let stopped = "-- stopped, which is allowed: main exited with outcome_unknown";
     assert!(outcome.stdout.contains(stopped), "{}", outcome.stdout);
+}
+
+/// Returns the faults that hit these hosts at once, regardless of the tolerance.
+fn outage(hosts: &[u8], fault: &str) -> String {
+    let line = |host| format!("1.000000 s: host{host} {fault} (outage)\n");
+    hosts.iter().map(line).collect()
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn failure_of_a_nested_call_counts_if_main_catches_it() {
+    let faults = outage(&[2, 3], "is cut off for 15.000000 s");
+    let found = report(&replay(&faults, "nested_retry").expect_status(1));
+    assert!(found.contains("where a->get () is 6"), "{found}");
+    let correct = replay(&faults, "nested_retry correct").expect_status(0);
+    assert!(!correct.stdout.contains("stopped"), "{}", correct.stdout);
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn replicated_server_that_has_lost_its_state_raises_server_failed() {
+    let faults = outage(
+        &[1, 2],
+        "loses its power, and has it again after 1.000000 s",
+    );
+    let found = report(&replay(&faults, "replaced_state").expect_status(1));
+    assert!(
+        found.contains("raises server_failed: server 1 lost its state"),
+        "{found}"
+    );
 }
 
 /// The calls of this scenario take a few milliseconds in all.

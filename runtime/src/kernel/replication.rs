@@ -133,6 +133,10 @@ pub(super) trait Policy {
     /// Whether this incarnation of a host has a replica.
     fn has_replica(&self, entry: &Entry, host: HostId, incarnation: u64) -> bool;
 
+    /// Whether a host that has lost its replica in a restart can tell that the server will never be
+    /// available again. `incarnation` returns that of a host, or 0 if it is unknown.
+    fn is_lost(&self, entry: &Entry, incarnation: &dyn Fn(HostId) -> u64) -> bool;
+
     /// Whether a replica has learnt of a later record from its peers. Its host must not close it on
     /// the evidence of this one.
     fn is_outdated(&self, status: &Status) -> bool;

@@ -272,22 +272,30 @@ impl Host {
                 }
             });
         };
-        let only_here = entry.hosts == [self.options.me];
-        Some(
-            if only_here && (!self.has_replica(entry) || self.lost.contains(&server)) {
-                ToClient::Refused {
-                    request,
-                    why: Refusal::StateLost,
-                }
-            } else {
-                ToClient::Redirect {
-                    request,
-                    leader: None,
-                    hosts: entry.hosts.clone(),
-                    is_untaken,
-                }
-            },
-        )
+        let me = self.options.me;
+        let incarnation = |host| match host {
+            _ if host == me => self.options.incarnation,
+            _ if self.membership.is_alive(host) => self.membership.incarnation(host),
+            _ => 0,
+        };
+        let has_restarted = entry.hosts.contains(&me) && !self.has_replica(entry);
+        let is_lost = match entry.hosts == [me] {
+            true => has_restarted || self.lost.contains(&server),
+            false => has_restarted && entry.policy().is_lost(entry, &incarnation),
+        };
+        Some(if is_lost {
+            ToClient::Refused {
+                request,
+                why: Refusal::StateLost,
+            }
+        } else {
+            ToClient::Redirect {
+                request,
+                leader: None,
+                hosts: entry.hosts.clone(),
+                is_untaken,
+            }
+        })
     }
 
     /// Returns this host's status, including the state hashes of its replicas.

@@ -95,6 +95,14 @@ impl Policy for Record {
         position.is_some_and(|at| entry.durable || self.incarnations.get(at) == Some(&incarnation))
     }
 
+    fn is_lost(&self, entry: &Entry, incarnation: &dyn Fn(HostId) -> u64) -> bool {
+        // The host that asks has started after the server was created. So any other incarnation that
+        // it has heard of is a later one.
+        let replicas = entry.hosts.iter().zip(&self.incarnations);
+        let lost = replicas.filter(|(host, first)| ![0, **first].contains(&incarnation(**host)));
+        2 * lost.count() >= entry.hosts.len()
+    }
+
     fn is_outdated(&self, _status: &Status) -> bool {
         false
     }

@@ -152,6 +152,11 @@ impl Policy for Record {
         entry.all_hosts().contains(&host)
     }
 
+    fn is_lost(&self, _entry: &Entry, _incarnation: &dyn Fn(HostId) -> u64) -> bool {
+        // The replicas restart, and declare the loss themselves.
+        false
+    }
+
     fn is_outdated(&self, status: &Status) -> bool {
         status.round > self.0.active.number
     }

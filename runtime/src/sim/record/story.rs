@@ -68,6 +68,7 @@ struct Running {
 #[derive(Clone)]
 struct Unconfirmed {
     finished: Box<Finished>,
+    call: CallId,
     has_failed_call: bool,
     has_caught: bool,
 }
@@ -78,8 +79,9 @@ pub(in crate::sim) struct Handling {
     pub has_failed_call: bool,
     pub is_caught_by_main: bool,
     pub is_caught_by_method: bool,
-    /// Whether such an exception has ended a method.
-    pub has_ended_method: bool,
+    /// Whether such an exception has ended a method that was called with `invoke`, so that possibly
+    /// no caller has seen it.
+    pub has_ended_invoked_method: bool,
 }
 
 /// The story of one run.
@@ -95,8 +97,8 @@ pub(in crate::sim) struct Story {
     pub failed: Option<Box<Finished>>,
     pub uncaught: Option<Failure>,
     pub handling: Handling,
-    /// Whether any method has called a server.
-    pub has_nested_calls: bool,
+    /// Whether any method has called a server with `invoke`.
+    pub has_nested_invoke: bool,
     /// Whether any method has called `now ()`.
     pub has_read_a_clock: bool,
     /// Counts the sending, executing and answering of calls, as a measure of how far `main` is.
@@ -109,6 +111,8 @@ pub(in crate::sim) struct Story {
     pub creating: Option<CallId>,
     entries: usize,
     calls_of_main: u64,
+    /// The calls that were made with `invoke`.
+    invoked: BTreeSet<CallId>,
     running: BTreeMap<Actor, Running>,
     unconfirmed: Vec<Unconfirmed>,
     /// Each server's latest call, and the hosts that have executed it.
@@ -118,8 +122,9 @@ pub(in crate::sim) struct Story {
 impl Story {
     /// Records a call that the thread `actor` sends, and returns its id.
     pub(in crate::sim) fn send(&mut self, actor: Actor, sent: SentCall, now: Time) -> CallId {
+        let is_invoked = matches!(sent.target, Target::Invoke(_));
         let call = if let Some(running) = self.running.get_mut(&actor) {
-            self.has_nested_calls = true;
+            self.has_nested_invoke |= is_invoked;
             CallId(running.ids.bits())
         } else {
             self.calls_of_main += 1;
@@ -127,6 +132,7 @@ impl Story {
             self.creating = (sent.target == Target::Creation).then_some(call);
             call
         };
+        self.invoked.extend(is_invoked.then_some(call));
         self.advance();
         self.step(actor, Step::Sent(call, sent), now);
         call
@@ -241,6 +247,7 @@ impl Story {
         {
             self.unconfirmed.push(Unconfirmed {
                 finished: finished.clone(),
+                call: running.call,
                 has_failed_call: running.has_failed_call,
                 has_caught: running.has_caught,
             });
@@ -259,7 +266,8 @@ impl Story {
         {
             let has_failed = matches!(&it.finished.ending, Ending::Raised(failure) if failure.class == "server_failed");
             self.handling.is_caught_by_method |= it.has_caught;
-            self.handling.has_ended_method |= it.has_failed_call && has_failed;
+            self.handling.has_ended_invoked_method |=
+                it.has_failed_call && has_failed && self.invoked.contains(&it.call);
             if it.finished.failed_check.is_some() {
                 self.failed.get_or_insert(it.finished);
             }

@@ -75,9 +75,9 @@ fn excuse(problem: &Problem, story: &Story) -> Option<String> {
         |fault: &Injection| handling.has_failed_call || fault.lasts() >= UNAVAILABLE_AFTER;
     // A method's calls fail only if hosts are affected, and those of `main` in any outage.
     let is_handled = |fault: Injection| match fault.host() {
-        Some(_) if handling.has_ended_method => false,
+        Some(_) if handling.has_ended_invoked_method => false,
         Some(_) => {
-            handling.is_caught_by_method || (handling.is_caught_by_main && !story.has_nested_calls)
+            handling.is_caught_by_method || (handling.is_caught_by_main && !story.has_nested_invoke)
         }
         None => handling.is_caught_by_main,
     };
