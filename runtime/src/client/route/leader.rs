@@ -19,6 +19,8 @@ pub(in crate::client) struct FindLeader {
     asks_all: bool,
     /// The hosts tried since the search began.
     tried: BTreeSet<HostId>,
+    /// Whether a host has responded since the search began.
+    has_response: bool,
     /// The leader according to the last redirect.
     leader: Option<HostId>,
     /// Number of targets chosen since the last delay or response.
@@ -33,6 +35,7 @@ impl FindLeader {
             replicas: Vec::new(),
             asks_all: false,
             tried: BTreeSet::new(),
+            has_response: false,
             leader: None,
             followed: 0,
         }
@@ -78,14 +81,16 @@ impl Route for FindLeader {
 
     fn begin(&mut self) {
         self.tried.clear();
+        self.has_response = false;
     }
 
     fn served(&mut self) {
-        self.tried.clear();
+        self.begin();
         self.followed = 0;
     }
 
     fn overloaded(&mut self) {
+        self.has_response = true;
         self.tried.insert(self.target);
         self.followed = 0;
     }
@@ -103,7 +108,7 @@ impl Route for FindLeader {
         if !replicas.is_empty() {
             self.replicas = replicas;
         }
-        self.leader = hint;
+        (self.leader, self.has_response) = (hint, true);
         self.switch(hint, all)
     }
 
@@ -127,7 +132,11 @@ impl Route for FindLeader {
             lost => format!("; unreachable hosts: {}", lost.join(", ")),
         };
         let Some(leader) = self.leader else {
-            return format!("{}{lost}", cause.unwrap_or("it has no leader"));
+            let usual = match self.has_response {
+                true => "it has no leader",
+                false => "no host has responded",
+            };
+            return format!("{}{lost}", cause.unwrap_or(usual));
         };
         let host = known.iter().find(|host| host.id == leader);
         let name = host.map_or_else(|| leader.to_string(), |host| host.name.clone());
@@ -180,6 +189,10 @@ mod tests {
             key: None,
         });
         let mut route = FindLeader::new(HostId(0));
+        assert_eq!(
+            route.explain_silence(None, &known[..1]),
+            "no host has responded"
+        );
         route.redirected(None, vec![HostId(0), HostId(1)], &ALL);
         assert_eq!(
             route.explain_silence(None, &known),

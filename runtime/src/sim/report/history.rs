@@ -170,6 +170,9 @@ impl History {
         {
             self.states.insert(server, (at, state.clone()));
         }
+        // A method ends after its last step, although no time passes between the two.
+        let has_steps = !confirmed.execution.steps.is_empty();
+        let at = at + Duration::from_nanos(2 * u64::from(has_steps));
         self.lines.push(Line {
             known: confirmed.known,
             access: Some(Access {

@@ -57,8 +57,11 @@ pub(super) fn starter(shared: SharedProbe, setup: Setup) -> Starter {
         let is_stale = !probe.network.is_intact(probe.directory, host.0.into())
             || probe.random.one_in(setup.stale_one_in);
         let last = &mut probe.replicas.entry((server, host)).or_default().record;
-        let record = last.take().filter(|_| is_stale).unwrap_or(record.clone());
-        *last = Some(record.clone());
+        let older = last
+            .take()
+            .filter(|(of, _)| is_stale && *of != start.incarnation);
+        let record = older.map_or_else(|| record.clone(), |(_, record)| record);
+        *last = Some((start.incarnation, record.clone()));
         drop(locked);
         let mut recovered = Vec::new();
         let machine: Box<dyn Any> = record.start(start, &mut recovered)?;

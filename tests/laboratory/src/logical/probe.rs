@@ -53,8 +53,8 @@ pub struct Difference {
 #[derive(Default)]
 pub(super) struct Replica {
     pub delayed: EventQueue<Delayed>,
-    /// The directory's record with which the replica last started.
-    pub record: Option<ProtocolRecord>,
+    /// The host's incarnation and the directory's record when the replica last started.
+    pub record: Option<(u64, ProtocolRecord)>,
     /// The target membership, as the kernel last reported it.
     pub wanted: BTreeSet<ReplicaId>,
     /// The status at the latest tick, or `None` while the replica is closed.
