@@ -123,6 +123,14 @@ fn program_that_relies_on_its_tolerance_may_stop_in_an_outage() {
     let outcome = replay(OUTAGE, "lost_update correct").expect_status(0);
     let stopped = "-- stopped, which is allowed: main exited with outcome_unknown";
     assert!(outcome.stdout.contains(stopped), "{}", outcome.stdout);
+    let folder = tempfile::tempdir().unwrap();
+    std::fs::write(folder.path().join("given.faults"), OUTAGE).unwrap();
+    let summary = summary(
+        folder.path(),
+        "--replay given.faults -- lost_update correct",
+    );
+    let stop = serde_json::json!({"reason": "main exited with outcome_unknown", "seeds": [1]});
+    assert_eq!(summary["stops"], serde_json::json!([stop]));
 }
 
 /// Returns the faults that hit these hosts at once, regardless of the tolerance.

@@ -39,8 +39,9 @@ impl Report {
     /// does not list.
     fn summary(&self, others: &[&'static str]) -> Vec<String> {
         let faults = self.struck.len() + others.len();
+        let plural = if faults == 1 { "" } else { "s" };
         let mut lines = vec![format!(
-            "{:.6} s simulated, {faults} faults, {} events, trace {:016x}",
+            "{:.6} s simulated, {faults} fault{plural}, {} events, trace {:016x}",
             self.lasted.as_secs_f64(),
             self.events,
             self.trace

@@ -139,7 +139,7 @@ impl Simulation {
             let (machine, core) = self.machine_of(*host);
             let known = view.replicas.iter().find(|(known, _)| known == host);
             let Some((_, replica)) = known else {
-                lines.push(format!("  {machine}  has no replica now"));
+                lines.push(format!("  {machine}  has no running replica"));
                 continue;
             };
             let role = match (about.protocol.quorum(), replica.leads) {

@@ -8,7 +8,8 @@
 //!   effect (an output of the protocol).
 //! - [`exhaustive`] explores all states of a small group.
 //!
-//! These three test Executive Paxos; [`logical`] simulates the other protocol. A seed always
+//! These three test Executive Paxos; [`logical`] checks the other protocol, in a whole cluster.
+//! A seed always
 //! produces the same trace, because the simulation uses neither the system clock nor any other
 //! source of randomness.
 //!

@@ -11,8 +11,7 @@ use cmsl_runtime::clock::Time;
 use cmsl_runtime::object::{self, Environment, Service, Verdict};
 use cmsl_runtime::protocol::executive::{Config, Executive};
 use cmsl_runtime::protocol::{
-    self, Bytes, Execution, Input, Journaled, LogIndex, Output, Protocol, RequestId, Stamped,
-    Ticket,
+    self, Bytes, Execution, Input, Journaled, LogIndex, Output, Protocol, RequestId, Ticket,
 };
 
 use cmsl_runtime::wire::Part;
@@ -22,9 +21,9 @@ use crate::payout::NestedCall;
 
 /// A protocol state machine with its service and disk.
 #[derive(Debug, Clone)]
-pub struct Replica<S, P = Executive> {
+pub struct Replica<S> {
     /// The protocol state machine, or `None` while the replica is down.
-    pub protocol: Option<P>,
+    pub protocol: Option<Executive>,
     /// The disk, which survives a crash.
     pub disk: Disk,
     /// The replicated service.
@@ -47,8 +46,6 @@ pub enum Operation {
         journaled: Option<Box<Journaled>>,
         /// The current time for the method.
         time: Time,
-        /// The inputs that all replicas share, if all of them execute the call.
-        stamped: Option<Stamped>,
     },
     /// Applies a delta.
     Apply(Bytes),
@@ -77,7 +74,7 @@ pub enum Done {
     Damaged(String),
 }
 
-impl<S: Default, P> Default for Replica<S, P> {
+impl<S: Default> Default for Replica<S> {
     fn default() -> Self {
         Replica {
             protocol: None,
@@ -171,9 +168,7 @@ impl<S: Service + Default> Replica<S> {
             Done::Damaged(what) => panic!("{what}"),
         }
     }
-}
 
-impl<S: Service + Default, P> Replica<S, P> {
     /// Stops the process, which loses everything that is not on the disk.
     pub fn stop(&mut self) {
         self.protocol = None;
@@ -190,10 +185,9 @@ impl<S: Service + Default, P> Replica<S, P> {
                 call,
                 journaled,
                 time,
-                stamped,
+                stamped: None,
             } => Operation::Execute {
                 time,
-                stamped,
                 ticket,
                 id,
                 call,

@@ -2,6 +2,7 @@
 
 use super::runs::{Outcome, Patience, Run, Runs};
 use crate::failure::Failure;
+use crate::say;
 use serde_json::{Value, json};
 use std::fmt;
 use std::path::Path;
@@ -35,6 +36,10 @@ impl Example {
         if !self.outcome.is_hang() {
             return Ok(Some(self));
         }
+        say::note(
+            "confirming",
+            "the hang, until the time limit (shorten it with --for)",
+        );
         let outcome = runs.run(&self.run(runs))?;
         Ok(outcome.is_hang().then_some(Self { outcome, ..self }))
     }
@@ -105,7 +110,8 @@ impl fmt::Display for Example {
         let replay = &self.replay;
         if let Some(file) = &self.file {
             let (few, all) = (self.outcome.faults.len(), self.original_faults);
-            writeln!(f, "-- reduced to {few} of {all} faults, written to {file}")?;
+            let all = counted(all as u64, "fault");
+            writeln!(f, "-- reduced to {few} of {all}, written to {file}")?;
             writeln!(f, "-- to replay: {replay}")?;
             writeln!(f, "-- to step through: {replay} --step")?;
         } else if !replay.is_empty() {
@@ -116,4 +122,9 @@ impl fmt::Display for Example {
             None => Ok(()),
         }
     }
+}
+
+/// Formats a number with a noun, such as `1 run` or `2 runs`.
+pub(super) fn counted(count: u64, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }

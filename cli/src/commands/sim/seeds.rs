@@ -1,13 +1,13 @@
 //! `cmsl sim --seeds`: runs a range of seeds on all cores, and summarises them with the smallest
 //! example of each distinct failure.
 
-use super::example::Example;
+use super::example::{Example, counted};
 use super::runs::{Outcome, Patience, Run, Runs};
 use super::shrink::shrink;
 use crate::failure::Failure;
 use crate::say;
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::num::NonZero;
 use std::ops::RangeInclusive;
@@ -15,15 +15,15 @@ use std::sync::{Mutex, PoisonError};
 
 /// Number of runs with the same failure that are shrunk in search of the smallest example.
 const CANDIDATES: usize = 4;
-/// Maximum number of seeds that the text lists for one failure.
+/// Maximum number of seeds that the text lists in one line.
 const SEEDS_LISTED_MAX: usize = 10;
 
 /// The results of a range of seeds.
 #[derive(Default)]
 pub(super) struct Summary {
     passed: u64,
-    /// Number of runs in which the program stopped, and the faults allowed it to.
-    stopped: u64,
+    /// The seeds of the runs in which the program stopped and the faults allowed it to, by reason.
+    stops: BTreeMap<String, BTreeSet<u64>>,
     /// Number of runs that did not fail, and in which no fault had an effect.
     without_faults: u64,
     effective_faults: u64,
@@ -167,7 +167,7 @@ impl Summary {
             self.effective_faults += outcome.effective_faults;
             self.without_faults += u64::from(outcome.effective_faults == 0);
             match outcome.stopped {
-                Some(_) => self.stopped += 1,
+                Some(reason) => drop(self.stops.entry(reason).or_default().insert(seed)),
                 None => self.passed += 1,
             }
         })
@@ -192,6 +192,10 @@ impl Summary {
         !self.failures.is_empty()
     }
 
+    fn stopped(&self) -> u64 {
+        self.stops.values().map(|seeds| seeds.len() as u64).sum()
+    }
+
     fn failed(&self) -> u64 {
         self.failures.iter().map(|it| it.seeds.len() as u64).sum()
     }
@@ -207,10 +211,13 @@ impl Summary {
                 "example": example.json(),
             })
         });
+        let stops = self.stops.iter();
+        let stops = stops.map(|(reason, seeds)| json!({"reason": reason, "seeds": seeds}));
         json!({
-            "runs": self.passed + self.stopped + self.failed(),
+            "stops": stops.collect::<Vec<_>>(),
+            "runs": self.passed + self.stopped() + self.failed(),
             "passed": self.passed,
-            "stopped": self.stopped,
+            "stopped": self.stopped(),
             "failed": self.failed(),
             "without_faults": self.without_faults,
             "effective_faults": self.effective_faults,
@@ -224,18 +231,30 @@ impl fmt::Display for Summary {
         for Distinct { example, .. } in &self.failures {
             writeln!(f, "{example}--")?;
         }
-        let (passed, stopped, failed) = (self.passed, self.stopped, self.failed());
-        let runs = passed + stopped + failed;
-        write!(f, "-- {runs} runs: {passed} passed, {failed} failed")?;
+        let (passed, stopped, failed) = (self.passed, self.stopped(), self.failed());
+        let runs = counted(passed + stopped + failed, "run");
+        write!(f, "-- {runs}: {passed} passed, {failed} failed")?;
         if stopped > 0 {
-            write!(f, ", {stopped} stopped in a way that their faults allow")?;
+            write!(f, ", {stopped} stopped in a way that the faults allow")?;
         }
-        writeln!(f, "\n-- {} faults had an effect", self.effective_faults)?;
+        writeln!(
+            f,
+            "\n-- {} had an effect",
+            counted(self.effective_faults, "fault")
+        )?;
         if self.without_faults > 0 {
-            let count = self.without_faults;
+            let runs = counted(self.without_faults, "run");
             writeln!(
                 f,
-                "-- {count} runs met no fault, so they say nothing about fault tolerance"
+                "-- {runs} met no fault, and did not test fault tolerance"
+            )?;
+        }
+        for (reason, seeds) in &self.stops {
+            writeln!(
+                f,
+                "-- {} stopped: {reason} ({})",
+                seeds.len(),
+                listed(seeds.iter())
             )?;
         }
         for Distinct { seeds, example } in &self.failures {
@@ -244,19 +263,24 @@ impl fmt::Display for Summary {
                 .failure
                 .as_ref()
                 .map_or("", |it| &it.message);
-            let listed: Vec<String> = seeds
-                .iter()
-                .take(SEEDS_LISTED_MAX)
-                .map(u64::to_string)
-                .collect();
-            let more = if seeds.len() > listed.len() {
-                ", …"
-            } else {
-                ""
-            };
-            let (count, listed) = (seeds.len(), listed.join(", "));
-            writeln!(f, "-- {count} failed with {message} (seeds {listed}{more})")?;
+            writeln!(
+                f,
+                "-- {} failed with {message} ({})",
+                seeds.len(),
+                listed(seeds.iter())
+            )?;
         }
         Ok(())
     }
+}
+
+/// Lists the first seeds.
+fn listed<'a>(seeds: impl ExactSizeIterator<Item = &'a u64>) -> String {
+    let (noun, more) = match seeds.len() {
+        1 => ("seed", ""),
+        ..=SEEDS_LISTED_MAX => ("seeds", ""),
+        _ => ("seeds", ", …"),
+    };
+    let seeds: Vec<String> = seeds.take(SEEDS_LISTED_MAX).map(u64::to_string).collect();
+    format!("{noun} {}{more}", seeds.join(", "))
 }

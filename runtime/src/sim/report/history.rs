@@ -181,6 +181,7 @@ impl History {
                 call: call.sent.text.clone(),
                 has_written: finished.has_written,
                 has_changed,
+                has_steps,
             }),
             ..Line::new(at, rank, text)
         });

@@ -48,6 +48,8 @@ pub(in crate::sim) struct Access {
     pub has_written: bool,
     /// Whether it wrote a different value.
     pub has_changed: bool,
+    /// Whether the method has lines of its own, such as calls to other servers.
+    pub has_steps: bool,
 }
 
 impl Line {
@@ -138,6 +140,8 @@ fn without_repetitions(lines: &[Line]) -> Vec<Line> {
     for line in lines {
         match &line.access {
             Some(access) if access.has_changed => drop(repeatable.remove(&access.server)),
+            // Its line must stay after the lines of its method.
+            Some(access) if access.has_steps => {}
             Some(access) => {
                 let places = repeatable.entry(access.server).or_default();
                 let place = *places.entry(&line.text).or_insert(kept.len());
@@ -216,6 +220,7 @@ mod tests {
                 call: format!("{method} ()"),
                 has_written: method != "read",
                 has_changed: method != "read",
+                has_steps: false,
             }),
             ..Line::new(at, Rank::Routine, text.to_owned())
         }
@@ -246,6 +251,15 @@ mod tests {
             "   4.000 s  a read",
         ];
         assert_eq!(abridge(&lines), expected);
+    }
+
+    #[test]
+    fn calls_whose_methods_have_lines_are_not_merged() {
+        let mut lines: Vec<Line> = (0..).zip(["a read"; 2]).map(call).collect();
+        for line in &mut lines {
+            line.access.as_mut().unwrap().has_steps = true;
+        }
+        assert_eq!(abridge(&lines).len(), 2);
     }
 
     #[test]

@@ -81,7 +81,7 @@ fn excuse(problem: &Problem, story: &Story) -> Option<String> {
         }
         None => handling.is_caught_by_main,
     };
-    let why = "calls can fail in an outage, and the program did not catch server_failed";
+    let why = "calls can fail in an outage, and the program did not catch all such failures";
     (!outages().filter(fails_calls).all(is_handled)).then(|| why.to_owned())
 }
 
