@@ -11,6 +11,7 @@ mod change_log;
 mod clients;
 mod disks;
 mod divergence;
+mod elsewhere;
 mod events;
 
 mod joining;

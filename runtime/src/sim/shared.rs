@@ -63,7 +63,7 @@ pub(super) struct Inner {
     pub files: Overlays,
     pub sockets: Sockets,
     pub record: Record,
-    /// The protocol settings of this run.
+    /// Starts the replicas with the protocol settings of this run.
     pub starter: Starter,
     pub clocks: Clocks,
     /// The location of the method that the director is running inline, if any.

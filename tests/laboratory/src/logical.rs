@@ -167,12 +167,13 @@ impl Experiment<'_> {
         self.pass(Duration::ZERO)
     }
 
-    /// Waits until the groups have recovered and all calls are answered, and compares the replicas.
+    /// Waits until the groups have recovered and every client gets answers, and compares the replicas.
     ///
     /// # Errors
     /// Fails if a group does not recover, or if a checker has found a violation.
     pub fn finish(&self) -> Step {
         self.await_members()?;
+        self.operator.expect_answers()?;
         self.operator.finish()?;
         self.pass(Duration::ZERO)
     }

@@ -179,11 +179,10 @@ fn all_hosts_are_upgraded_at_once() {
     check((3, 3, Storage::Durable), |it| {
         it.operator.start_clients(3, Default::default());
         it.pass(SECOND)?;
-        let hosts = it.members();
-        hosts.iter().for_each(|host| it.operator.stop(*host));
-        for host in hosts {
-            it.operator.start(host, Version::Second);
+        for host in it.members() {
+            it.operator.stop_and_upgrade(host);
         }
+        it.operator.calm()?;
         it.finish()
     });
 }

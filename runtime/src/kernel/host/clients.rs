@@ -1,6 +1,7 @@
 //! Handling of client messages: requests for local replicas, redirects to other hosts, and status
 //! queries.
 
+use super::elsewhere::Asked;
 use super::{Effect, Host};
 use crate::call::directory::DirectoryCall;
 use crate::call::{Call, RESET_CLOCK, ROLL_BACK};
@@ -83,7 +84,7 @@ impl Host {
                 call,
             } => self.take_request(client, (request, acknowledged), call, now, effects),
             ToKernel::Probe { request } => {
-                if let Some(message) = self.elsewhere(request, false) {
+                if let Some(message) = self.elsewhere(request, Asked::Probe) {
                     effects.push(to(client, message));
                     return Ok(());
                 }
@@ -245,57 +246,7 @@ impl Host {
                 is_untaken: true,
             });
         }
-        self.elsewhere(request, true)
-    }
-
-    /// Returns the response for a server that has no local replica, or `None` if it has one. Pass
-    /// `is_untaken` as true for a request, which this host has then certainly not accepted, and as
-    /// false for a probe (a query about an earlier request).
-    fn elsewhere(&self, request: ServerRequest, is_untaken: bool) -> Option<ToClient> {
-        let server = request.server;
-        if self.replicas.contains_key(&server) {
-            return None;
-        }
-        let shared = self.shared();
-        let Some(entry) = shared.committed.entry(server) else {
-            return Some(if shared.committed.is_gone(server) {
-                ToClient::Refused {
-                    request,
-                    why: Refusal::Deleted,
-                }
-            } else {
-                ToClient::Redirect {
-                    request,
-                    leader: None,
-                    hosts: Vec::new(),
-                    is_untaken,
-                }
-            });
-        };
-        let me = self.options.me;
-        let incarnation = |host| match host {
-            _ if host == me => self.options.incarnation,
-            _ if self.membership.is_alive(host) => self.membership.incarnation(host),
-            _ => 0,
-        };
-        let has_restarted = entry.hosts.contains(&me) && !self.has_replica(entry);
-        let is_lost = match entry.hosts == [me] {
-            true => has_restarted || self.lost.contains(&server),
-            false => has_restarted && entry.policy().is_lost(entry, &incarnation),
-        };
-        Some(if is_lost {
-            ToClient::Refused {
-                request,
-                why: Refusal::StateLost,
-            }
-        } else {
-            ToClient::Redirect {
-                request,
-                leader: None,
-                hosts: entry.hosts.clone(),
-                is_untaken,
-            }
-        })
+        self.elsewhere(request, Asked::Request)
     }
 
     /// Returns this host's status, including the state hashes of its replicas.

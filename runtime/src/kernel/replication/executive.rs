@@ -96,8 +96,8 @@ impl Policy for Record {
     }
 
     fn is_lost(&self, entry: &Entry, incarnation: &dyn Fn(HostId) -> u64) -> bool {
-        // The host that asks has started after the server was created. So any other incarnation that
-        // it has heard of is a later one.
+        // This host has restarted since the server was placed, so an incarnation that differs from the
+        // recorded one is a later one.
         let replicas = entry.hosts.iter().zip(&self.incarnations);
         let lost = replicas.filter(|(host, first)| ![0, **first].contains(&incarnation(**host)));
         2 * lost.count() >= entry.hosts.len()

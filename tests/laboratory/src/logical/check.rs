@@ -53,6 +53,10 @@ impl Checkers {
 
     /// Checks a version of the group that a kernel has received from the directory.
     pub(super) fn decided(&mut self, group: &Group) {
+        if group.version() == self.group().version() && group != self.group() {
+            let what = format!("{group:?} has the same version as {:?}", self.group());
+            self.judge("epochs", Err(what));
+        }
         if group.version() <= self.group().version() {
             return;
         }

@@ -63,6 +63,7 @@ impl<'a, 'b> Faults<'a, 'b> {
         };
         let pause = self.random.between(Duration::ZERO, most);
         self.pass(pause)?;
+        self.experiment.operator.cluster.compare_states();
         if !self.has_copied && self.random.one_in(8) {
             let (_, host) = self.victim();
             self.copy = Some((host, self.experiment.operator.cluster.copy_folder(host)));

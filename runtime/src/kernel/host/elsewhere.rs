@@ -1,0 +1,127 @@
+//! The responses of a host that has no replica of the server that a client asks for.
+
+use super::Host;
+use crate::identity::HostId;
+use crate::kernel::directory::Entry;
+use crate::message::{Refusal, ServerRequest, ToClient};
+
+/// The kind of a client's message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Asked {
+    Request,
+    /// A query about an earlier request.
+    Probe,
+}
+
+impl Host {
+    /// Returns the response for a server that has no local replica, or `None` if it has one.
+    pub(super) fn elsewhere(&self, request: ServerRequest, asked: Asked) -> Option<ToClient> {
+        let server = request.server;
+        if self.replicas.contains_key(&server) {
+            return None;
+        }
+        let shared = self.shared();
+        let entry = shared.committed.entry(server);
+        let refusal = match entry {
+            Some(entry) => self.is_lost(entry).then_some(Refusal::StateLost),
+            None => shared.committed.is_gone(server).then_some(Refusal::Deleted),
+        };
+        Some(match (refusal, asked) {
+            (Some(why), Asked::Request) => ToClient::Refused { request, why },
+            // A client counts a refusal as the return of one copy of its request. After a refused
+            // probe, it could conclude that no copy was executed.
+            (Some(_), Asked::Probe) | (None, _) => ToClient::Redirect {
+                request,
+                leader: None,
+                hosts: entry.map(|entry| entry.hosts.clone()).unwrap_or_default(),
+                is_untaken: asked == Asked::Request,
+            },
+        })
+    }
+
+    /// Whether this host knows that the server has lost its state.
+    fn is_lost(&self, entry: &Entry) -> bool {
+        let me = self.options.me;
+        let incarnation = |host: HostId| match host {
+            _ if host == me => self.options.incarnation,
+            _ if self.membership.is_alive(host) => self.membership.incarnation(host),
+            _ => 0,
+        };
+        let has_restarted = entry.hosts.contains(&me) && !self.has_replica(entry);
+        match entry.hosts == [me] {
+            true => has_restarted || self.lost.contains(&entry.id),
+            false => has_restarted && entry.policy().is_lost(entry, &incarnation),
+        }
+    }
+}
+
+#[cfg(feature = "sim")]
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::call::directory::ServerSpec;
+    use crate::clock::Time;
+    use crate::identity::{JoinState, RequestId, ServerId};
+    use crate::kernel::directory::Change;
+    use crate::kernel::driver::host_options;
+    use crate::kernel::membership::ProgramId;
+    use crate::kernel::options::KernelOptions;
+    use crate::kernel::replication::ProtocolRecord;
+    use crate::object::Program;
+    use std::sync::Arc;
+
+    static PROGRAM: Program = Program {
+        name: "p",
+        fingerprint: "1",
+        classes: &[],
+        main: |_| 0,
+    };
+
+    /// Returns the refusal of a restarted host, which hears that a second host has this incarnation.
+    /// The server was created in memory on three hosts, each in incarnation 7.
+    fn refusal(second: u64, asked: Asked) -> Option<Refusal> {
+        let line = "--name a --listen 127.0.0.1:1 --data unused --peers \
+                    a=127.0.0.1:1,b=127.0.0.1:2,c=127.0.0.1:3";
+        let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
+        let options = KernelOptions::parse(&words).unwrap();
+        let options = host_options(&PROGRAM, &options, JoinState::Member(1), (1, 9));
+        let mut host = Host::new(options, Time::ZERO);
+        let (server, hosts) = (ServerId(1), [0, 1, 2].map(HostId));
+        let spec = ServerSpec {
+            durable: false,
+            ..ServerSpec::default()
+        };
+        let entry = Entry {
+            id: server,
+            durable: false,
+            protocol: ProtocolRecord::first(&spec, &hosts.map(|host| (host, 7))),
+            ..host.directory_entry()
+        };
+        host.shared().committed.apply(&Change {
+            begin: vec![Arc::new(entry)],
+            ..Change::default()
+        });
+        host.membership.heard(hosts[1], Time::ZERO);
+        host.membership
+            .record_incarnation(hosts[1], second, ProgramId::default());
+        let id = RequestId {
+            session: 1,
+            sequence: 1,
+        };
+        match host.elsewhere(ServerRequest { server, id }, asked).unwrap() {
+            ToClient::Refused { why, .. } => Some(why),
+            _ => None,
+        }
+    }
+
+    #[test]
+    fn state_is_lost_once_a_majority_is_known_to_have_restarted() {
+        let refusals = [0, 7, 11].map(|second| refusal(second, Asked::Request));
+        assert_eq!(refusals, [None, None, Some(Refusal::StateLost)]);
+    }
+
+    #[test]
+    fn probe_is_never_refused() {
+        assert_eq!(refusal(11, Asked::Probe), None);
+    }
+}
