@@ -133,6 +133,14 @@ fn program_that_relies_on_its_tolerance_may_stop_in_an_outage() {
     assert_eq!(summary["stops"], serde_json::json!([stop]));
 }
 
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn calls_that_fail_after_main_has_ended_excuse_nothing() {
+    let delay = "0.800000 s: main is cut off for 1.000000 s";
+    let found = report(&replay(delay, "busy_at_exit").expect_status(1));
+    assert!(found.contains("where a->get () is 0"), "{found}");
+}
+
 /// Returns the faults that hit these hosts at once, regardless of the tolerance.
 fn outage(hosts: &[u8], fault: &str) -> String {
     let line = |host| format!("1.000000 s: host{host} {fault} (outage)\n");

@@ -103,6 +103,9 @@ impl Simulation {
             .start(None, move || {
                 let main = AssertUnwindSafe(|| (program.main)(start));
                 let status = catch_unwind(main).unwrap_or(PANICKED);
+                if let Some(story) = &mut after.inner().record.story {
+                    story.has_main_returned = true;
+                }
                 connector.end();
                 after.inner().status = Some(status);
             })

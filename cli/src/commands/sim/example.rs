@@ -110,8 +110,10 @@ impl fmt::Display for Example {
         let replay = &self.replay;
         if let Some(file) = &self.file {
             let (few, all) = (self.outcome.faults.len(), self.original_faults);
-            let all = counted(all as u64, "fault");
-            writeln!(f, "-- reduced to {few} of {all}, written to {file}")?;
+            match few < all {
+                true => writeln!(f, "-- reduced to {few} of {all} faults, written to {file}")?,
+                false => writeln!(f, "-- faults written to {file}")?,
+            }
             writeln!(f, "-- to replay: {replay}")?;
             writeln!(f, "-- to step through: {replay} --step")?;
         } else if !replay.is_empty() {
@@ -122,9 +124,4 @@ impl fmt::Display for Example {
             None => Ok(()),
         }
     }
-}
-
-/// Formats a number with a noun, such as `1 run` or `2 runs`.
-pub(super) fn counted(count: u64, noun: &str) -> String {
-    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }

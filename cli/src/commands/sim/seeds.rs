@@ -1,7 +1,7 @@
 //! `cmsl sim --seeds`: runs a range of seeds on all cores, and summarises them with the smallest
 //! example of each distinct failure.
 
-use super::example::{Example, counted};
+use super::example::Example;
 use super::runs::{Outcome, Patience, Run, Runs};
 use super::shrink::shrink;
 use crate::failure::Failure;
@@ -265,7 +265,7 @@ impl fmt::Display for Summary {
                 .map_or("", |it| &it.message);
             writeln!(
                 f,
-                "-- {} failed with {message} ({})",
+                "-- {} failed: {message} ({})",
                 seeds.len(),
                 listed(seeds.iter())
             )?;
@@ -283,4 +283,9 @@ fn listed<'a>(seeds: impl ExactSizeIterator<Item = &'a u64>) -> String {
     };
     let seeds: Vec<String> = seeds.take(SEEDS_LISTED_MAX).map(u64::to_string).collect();
     format!("{noun} {}{more}", seeds.join(", "))
+}
+
+/// Formats a number with a noun, such as `1 run` or `2 runs`.
+fn counted(count: u64, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }

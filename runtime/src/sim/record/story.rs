@@ -96,6 +96,7 @@ pub(in crate::sim) struct Story {
     /// The first confirmed execution with a failed check.
     pub failed: Option<Box<Finished>>,
     pub uncaught: Option<Failure>,
+    pub has_main_returned: bool,
     pub handling: Handling,
     /// Whether any method has called a server with `invoke`.
     pub has_nested_invoke: bool,
@@ -166,9 +167,11 @@ impl Story {
             Observation::Created(call) => self.creating = self.creating.filter(|it| *it != call),
             Observation::Failed { call, exception } => {
                 self.creating = self.creating.filter(|it| *it != call);
-                self.handling.has_failed_call = true;
+                // Calls also fail when the exiting program deletes its servers, which excuses nothing.
+                let counts = self.uncaught.is_none() && !self.has_main_returned;
+                self.handling.has_failed_call |= counts;
                 if let Some(running) = self.running.get_mut(&actor) {
-                    running.has_failed_call = true;
+                    running.has_failed_call |= counts;
                 }
                 self.step(actor, Step::Failed(call, exception), now);
             }

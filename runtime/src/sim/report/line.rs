@@ -136,18 +136,26 @@ pub(in crate::sim) fn abridge(lines: &[Line]) -> Vec<String> {
 /// polling loop.
 fn without_repetitions(lines: &[Line]) -> Vec<Line> {
     let mut kept: Vec<(Line, u64, Time)> = Vec::new();
-    let mut repeatable: BTreeMap<ServerId, BTreeMap<&str, usize>> = BTreeMap::new();
+    // The places in `kept` of the lines that a repetition can still be merged into.
+    let mut repeatable: BTreeMap<&str, (&Access, usize)> = BTreeMap::new();
     for line in lines {
         match &line.access {
-            Some(access) if access.has_changed => drop(repeatable.remove(&access.server)),
-            // Its line must stay after the lines of its method.
-            Some(access) if access.has_steps => {}
             Some(access) => {
-                let places = repeatable.entry(access.server).or_default();
-                let place = *places.entry(&line.text).or_insert(kept.len());
-                if let Some((_, count, until)) = kept.get_mut(place) {
+                if access.has_changed {
+                    repeatable.retain(|_, (other, _)| other.server != access.server);
+                }
+                let place = repeatable.get(&*line.text).map(|(_, place)| *place);
+                if let Some((_, count, until)) = place.and_then(|place| kept.get_mut(place)) {
                     (*count, *until) = (*count + 1, line.at);
                     continue;
+                }
+                // A caller that does something between two reads is not polling.
+                if access.has_written || access.has_steps {
+                    repeatable.retain(|_, (other, _)| other.caller != access.caller);
+                }
+                // The line of a method with steps must stay after those steps.
+                if !access.has_changed && !access.has_steps {
+                    repeatable.insert(&line.text, (access, kept.len()));
                 }
             }
             None if line.rank >= Rank::Suspect => repeatable.clear(),
@@ -251,6 +259,16 @@ mod tests {
             "   4.000 s  a read",
         ];
         assert_eq!(abridge(&lines), expected);
+    }
+
+    #[test]
+    fn reads_around_a_write_to_another_server_are_not_merged() {
+        let mut lines: Vec<Line> = (0..)
+            .zip(["a read", "a write", "a read"])
+            .map(call)
+            .collect();
+        lines[1].access.as_mut().unwrap().server = ServerId(2);
+        assert_eq!(abridge(&lines).len(), 3);
     }
 
     #[test]
