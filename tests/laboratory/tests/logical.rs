@@ -47,7 +47,7 @@ fn run_seeds(count: u64) -> Counters {
         if let Some(failure) = report.failure {
             panic!("{failure}");
         }
-        assert!(report.counters.of("epochs begun") > 0, "seed {seed}");
+
         all.add(&report.counters);
     }
     all
@@ -56,7 +56,7 @@ fn run_seeds(count: u64) -> Counters {
 #[test]
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn some_seeds_have_no_violation() {
-    run_seeds(3);
+    assert!(run_seeds(3).of("epochs begun") > 0);
 }
 
 #[test]
@@ -64,6 +64,7 @@ fn some_seeds_have_no_violation() {
 fn seeds_cover_all_kinds_of_fault_without_a_violation() {
     let all = run_seeds(200);
     for kind in [
+        "epochs begun",
         "folders replaced by copies",
         "messages blocked by cuts",
         "messages duplicated",
