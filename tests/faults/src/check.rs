@@ -5,9 +5,8 @@ use std::process::{Command, ExitStatus, Output, Stdio};
 
 use crate::copy::Copy;
 
-/// Cargo setting for simulation-heavy checks, where an optimised runtime saves more time than it
-/// takes to build.
-const OPTIMISED: &str = "profile.dev.package.cmsl-runtime.opt-level=1";
+/// Most checks find their fault before an optimised build would have finished.
+const UNOPTIMISED: &str = "profile.dev.package.cmsl-laboratory.opt-level=0";
 
 /// Maximum length of a failure summary in the table, in characters.
 const SHOWN_MAX: usize = 160;
@@ -133,7 +132,7 @@ impl Check {
                     target => vec!["--test", target],
                 };
                 let test = [&["test", "-p", package], &target[..]].concat();
-                let mut command = self.cargo(copy, &test);
+                let mut command = cargo(copy, &test);
                 command.args(["--", "--include-ignored", name]);
                 ([&test[..], &["--no-run"]].concat(), command)
             }
@@ -141,7 +140,7 @@ impl Check {
                 return Err("a `test` check needs a package, a target and a name".to_owned());
             }
         };
-        let built = output(self.cargo(copy, &build))?;
+        let built = output(cargo(copy, &build))?;
         if !built.status.success() {
             return Err(format!(
                 "the build failed\n{}",
@@ -156,19 +155,12 @@ impl Check {
         }
         Ok((ran.status, said))
     }
+}
 
-    fn cargo(&self, copy: &Copy, words: &[&str]) -> Command {
-        let mut cargo = copy.cargo();
-        cargo.args(words);
-        match self.kind {
-            Kind::Laboratory | Kind::Test => {
-                cargo.args(["--config", OPTIMISED]);
-            }
-            // These find their fault before an optimised build would have finished.
-            Kind::Conformance | Kind::Programs => {}
-        }
-        cargo
-    }
+fn cargo(copy: &Copy, words: &[&str]) -> Command {
+    let mut cargo = copy.cargo();
+    cargo.args(words).args(["--config", UNOPTIMISED]);
+    cargo
 }
 
 /// Extracts the failure message: a simulator's `found:` line, or else the first line of a panic

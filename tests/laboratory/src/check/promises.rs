@@ -1,5 +1,5 @@
-//! Promises: a replica never promises or votes in a ballot below an earlier promise, even after a
-//! restart. It votes for at most one command per log index and ballot.
+//! Promises: a replica never starts, promises or votes in a ballot below an earlier promise, even
+//! after a restart. It votes for at most one command per log index and ballot.
 
 use std::collections::BTreeMap;
 
@@ -70,6 +70,12 @@ impl Property for Promises {
                         ));
                     }
                 }
+            }
+            // A candidate counts its own promise without sending it.
+            Message::NextBallot { ballot, .. } if ballot < promised => {
+                return Err(format!(
+                    "replica {from} started {ballot} after promising {promised}"
+                ));
             }
             Message::Voted { ballot, id } => {
                 if ballot < promised {
