@@ -1,5 +1,5 @@
 //! Nested calls: the amounts that the other server executed for a request add up to the total in
-//! that request's committed reply.
+//! that request's committed reply. All calls belong to the one session that the journal records.
 //!
 //! The simulated other server itself checks, on arrival, that a retry has the same arguments as the
 //! original call.
@@ -23,6 +23,14 @@ impl Property for Nested {
     fn observe(&mut self, observation: &Observation<'_>, history: &History) -> Result<(), String> {
         if !matches!(observation, Observation::Ended { .. }) {
             return Ok(());
+        }
+        let mut sessions = history.nested_calls.keys().map(|id| id.session);
+        if let (Some(first), Some(last)) = (sessions.next(), sessions.next_back())
+            && first != last
+        {
+            return Err(format!(
+                "the server called in the sessions {first:x} and {last:x}"
+            ));
         }
         let mut made: BTreeMap<RequestId, i64> = BTreeMap::new();
         for (post, _) in history.nested_calls.values() {
