@@ -132,8 +132,8 @@ fn a_restarted_host_no_longer_votes_in_a_volatile_server() {
     // Only one of three replicas has the state. If the other two voted, the server could continue
     // from an empty state.
     let ticket = client.invoke(server, APPEND, &2_u64.to_le_bytes()).unwrap();
-    let wait = Some(Duration::from_secs(2));
-    assert_eq!(client.wait_any(&[ticket], wait).unwrap(), None);
+    let why = client.reply(ticket).unwrap_err().to_string();
+    assert!(why.contains("lost its state"), "{why}");
     // The hosts themselves still work.
     client.create(&ledger(3)).unwrap();
 }
