@@ -40,6 +40,8 @@ pub(crate) use embedded::Embedded;
 pub(crate) use limits::LimitSettings;
 pub use process::run;
 pub use start::StartError;
+#[cfg(any(test, feature = "sim"))]
+pub(crate) use start::host_options;
 pub(super) use start::{new_cluster, node_identity};
 // The decisions that the simulator shares with this driver.
 #[cfg(feature = "sim")]
@@ -48,7 +50,6 @@ pub(crate) use {
     connections::farewell,
     dialer::{dialled, known},
     shutdown::{Departure, POLL_INTERVAL, Shutdown},
-    start::host_options,
 };
 
 use super::host::{Effect, Event, Host};

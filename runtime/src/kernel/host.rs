@@ -24,6 +24,8 @@ mod relay;
 mod replicas;
 mod space;
 mod stopping;
+#[cfg(test)]
+mod testing;
 mod time;
 
 use super::bootstrap::Bootstrap;

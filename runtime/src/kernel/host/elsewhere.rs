@@ -55,37 +55,22 @@ impl Host {
     }
 }
 
-#[cfg(feature = "sim")]
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::call::directory::ServerSpec;
     use crate::clock::Time;
-    use crate::identity::{JoinState, RequestId, ServerId};
+    use crate::identity::{RequestId, ServerId};
     use crate::kernel::directory::Change;
-    use crate::kernel::driver::host_options;
+    use crate::kernel::host::testing::first_of_four;
     use crate::kernel::membership::ProgramId;
-    use crate::kernel::options::KernelOptions;
     use crate::kernel::replication::ProtocolRecord;
-    use crate::object::Program;
     use std::sync::Arc;
-
-    static PROGRAM: Program = Program {
-        name: "p",
-        fingerprint: "1",
-        classes: &[],
-        main: |_| 0,
-    };
 
     /// Returns the refusal of a restarted host, which hears that a second host has this incarnation.
     /// The server was created in memory on three hosts, each in incarnation 7.
     fn refusal(second: u64, asked: Asked) -> Option<Refusal> {
-        let line = "--name a --listen 127.0.0.1:1 --data unused --peers \
-                    a=127.0.0.1:1,b=127.0.0.1:2,c=127.0.0.1:3";
-        let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
-        let options = KernelOptions::parse(&words).unwrap();
-        let options = host_options(&PROGRAM, &options, JoinState::Member(1), (1, 9));
-        let mut host = Host::new(options, Time::ZERO);
+        let mut host = first_of_four();
         let (server, hosts) = (ServerId(1), [0, 1, 2].map(HostId));
         let spec = ServerSpec {
             durable: false,
@@ -93,6 +78,7 @@ mod tests {
         };
         let entry = Entry {
             id: server,
+            hosts: hosts.to_vec(),
             durable: false,
             protocol: ProtocolRecord::first(&spec, &hosts.map(|host| (host, 7))),
             ..host.directory_entry()

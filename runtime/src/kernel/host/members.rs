@@ -377,31 +377,16 @@ impl Host {
     }
 }
 
-#[cfg(feature = "sim")]
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::call::directory::DirectoryCall;
-    use crate::identity::JoinState;
-    use crate::kernel::driver::host_options;
-    use crate::kernel::options::KernelOptions;
-    use crate::object::{Environment, Program, Service};
-
-    static PROGRAM: Program = Program {
-        name: "p",
-        fingerprint: "1",
-        classes: &[],
-        main: |_| 0,
-    };
+    use crate::kernel::host::testing::first_of_four;
+    use crate::object::{Environment, Service};
 
     #[test]
     fn only_a_removed_host_is_told_so() {
-        let line = "--name a --listen 127.0.0.1:1 --data unused --peers \
-                    a=127.0.0.1:1,b=127.0.0.1:2,c=127.0.0.1:3,d=127.0.0.1:4";
-        let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
-        let options = KernelOptions::parse(&words).unwrap();
-        let options = host_options(&PROGRAM, &options, JoinState::Member(1), (1, 1));
-        let mut host = Host::new(options, Time::ZERO);
+        let mut host = first_of_four();
         // The directory has caught up to the removal of c, but not yet to the invitation of d.
         host.shared().hosts.pop();
         let mut directory = host.directory();

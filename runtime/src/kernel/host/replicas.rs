@@ -174,7 +174,6 @@ impl Host {
         let volatile = self.is_volatile(&entry);
         let (first, contacts) = self.initial_group(&entry);
         let replica_ids = |hosts: Vec<HostId>| hosts.iter().map(|host| ReplicaId(host.0)).collect();
-
         let start = Start {
             server,
             me: ReplicaId(self.options.me.0),
