@@ -26,7 +26,7 @@ use crate::client::{CallError, Reply, Ticket};
 use crate::clock::Time;
 use crate::identity::{Caller, HostId, HostInfo, ServerId, random_bits_of};
 use crate::message::{Refusal, ServerRequest, ToClient, ToKernel};
-use failure::{failed, outcome_of};
+use failure::{failed, name_of, outcome_of};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use stream::{Numbering, Origin, Stream, StreamKey};
@@ -496,7 +496,8 @@ impl Session {
         }
         let seconds = self.unavailable_after.as_secs_f64();
         for (given_up, server, reason) in given_up {
-            let why = format!("{server} has been unavailable for more than {seconds} s: {reason}");
+            let name = name_of(server);
+            let why = format!("{name} has been unavailable for more than {seconds} s: {reason}");
             self.answer(given_up.ticket, Err(failed(server, given_up, why)));
         }
     }

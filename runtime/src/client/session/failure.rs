@@ -62,7 +62,7 @@ impl Session {
                     return stream.send_all(key.server, now, out);
                 }
                 for given_up in stream.fail_all(generation) {
-                    let why = format!("{} has forgotten this session", key.server);
+                    let why = format!("{} has forgotten this session", name_of(key.server));
                     self.answer(given_up.ticket, Err(failed(key.server, given_up, why)));
                 }
                 return;
@@ -73,6 +73,15 @@ impl Session {
             Numbering::Construction | Numbering::Of(_) => {}
         }
         self.refuse(request, Refusal::Forgotten, now, out);
+    }
+}
+
+/// Returns the name of a server in an error. Programs call the directory without knowing its id.
+pub(super) fn name_of(server: ServerId) -> String {
+    if server == ServerId::DIRECTORY {
+        "the directory of servers".to_owned()
+    } else {
+        server.to_string()
     }
 }
 
@@ -103,13 +112,13 @@ pub(super) fn outcome_of(mut reply: Vec<u8>) -> Option<Result<Reply, CallError>>
 }
 
 fn refused(request: ServerRequest, why: Refusal, unknown: Option<u64>) -> CallError {
-    let server = request.server;
+    let server = name_of(request.server);
     let why = match why {
         Refusal::Deleted | Refusal::Interrupted => format!("{server} was deleted"),
         Refusal::StateLost => {
             format!("{server} lost its state, which was not durable, when its host restarted")
         }
-        Refusal::Reentrant => return CallError::Reentrant(server),
+        Refusal::Reentrant => return CallError::Reentrant(request.server),
         Refusal::Unreadable => UNREADABLE.to_owned(),
         Refusal::Forgotten => format!("{server} has forgotten this call"),
         Refusal::NotAllowed => {

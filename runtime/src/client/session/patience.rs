@@ -1,7 +1,7 @@
 //! Support for callers that set their own timeout.
 
 use super::stream::{Numbering, StreamKey};
-use super::{Session, failed};
+use super::{Session, failed, name_of};
 use crate::clock::Time;
 use crate::identity::ServerId;
 use std::time::Duration;
@@ -18,7 +18,8 @@ impl Session {
         let Some(stream) = self.streams.get_mut(&StreamKey { server, numbers }) else {
             return;
         };
-        let mut why = format!("{server} did not respond within {} s", waited.as_secs_f64());
+        let (name, seconds) = (name_of(server), waited.as_secs_f64());
+        let mut why = format!("{name} did not respond within {seconds} s");
         // Add a reason only if the leader has been silent for long enough. Otherwise it is working
         // on the call, or the timeout was too short to tell.
         if now.since(stream.alive) > super::PROBE + super::TIMEOUT {

@@ -109,3 +109,21 @@ fn rejection_of_later_call_does_not_retry_earlier_one() {
     session.handle(HERE, expired(2), at(1), &mut out);
     assert_eq!(out, []);
 }
+
+/// `find` and `server` call the directory, whose id means nothing to the programmer.
+#[test]
+fn error_for_a_silent_directory_names_it() {
+    for has_own_timeout in [false, true] {
+        let (mut session, mut out) = (session(), Vec::new());
+        let call = Call::encode(&[], &[b"find"]);
+        let ticket = session.invoke(ServerId::DIRECTORY, Kind::Change, call, at(0), &mut out);
+        if has_own_timeout {
+            session.give_up(ServerId::DIRECTORY, Duration::from_secs(1), at(1_000));
+        } else {
+            (1..=220).for_each(|step| session.tick(at(50 * step), &mut out));
+        }
+        let (_, outcome) = session.outcome(ticket).unwrap().unwrap();
+        let error = outcome.as_ref().unwrap_err().to_string();
+        assert!(error.contains("the directory of servers "), "{error}");
+    }
+}
