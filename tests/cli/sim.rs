@@ -292,11 +292,15 @@ int main () {
 }
 "#;
 
-/// Runs `cmsl sim --step` with these debugger commands on stdin, and returns its stdout.
 fn walk(commands: &str) -> String {
+    walk_through(SHOP, commands)
+}
+
+/// Runs `cmsl sim --step` with these debugger commands on stdin, and returns its stdout.
+fn walk_through(source: &str, commands: &str) -> String {
     let folder = tempfile::tempdir().unwrap();
     let [program, said] = ["shop.cmsl", "commands"].map(|name| folder.path().join(name));
-    fs::write(&program, SHOP).unwrap();
+    fs::write(&program, source).unwrap();
     fs::write(&said, commands).unwrap();
     let walked = Cmsl::new(["sim", "--step", "--faults", "none"]).arg(&program);
     let mut walked = walked.into_command();
@@ -335,11 +339,11 @@ fn debugger_steps_forwards_and_backwards() {
         "{forwards}"
     );
     assert!(
-        moments[1].contains("shop 1 1: shop, request 1 of session"),
+        moments[1].contains("shop 1, log index 1: shop, request 1 of session"),
         "{forwards}"
     );
     assert!(
-        moments[4].contains("shop 1 4: offer, request 3 of session"),
+        moments[4].contains("shop 1, log index 4: offer, request 3 of session"),
         "{forwards}"
     );
     let call = "main → shop 1: offer (1.5) returns; sold = {1: false, 2: true} (was {1: false})";
@@ -361,6 +365,19 @@ fn debugger_steps_forwards_and_backwards() {
         "{forwards}{back}"
     );
     assert_eq!(views(&back, 2), views(&forwards, 2));
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn debugger_shows_the_calls_of_a_logical_server() {
+    let source = SHOP.replace("model crash", "model crash protocol logical");
+    let shown = walk_through(&source, &"next\n".repeat(10));
+    let (steps, _report) = shown.split_once("the run has finished").unwrap();
+    let call = "main → shop 1: offer (1.5) returns; sold = {1: false, 2: true} (was {1: false})";
+    assert_eq!(steps.matches(call).count(), 1, "{shown}");
+    let (before, _) = steps.split_once(call).unwrap();
+    let heading = before.lines().rfind(|line| line.starts_with("command "));
+    assert!(heading.unwrap().contains("shop 1, log index "), "{shown}");
 }
 
 #[test]

@@ -56,11 +56,9 @@ impl Simulation {
         let newly = std::mem::take(&mut self.newly);
         let committed = {
             let inner = self.shared.inner();
-            let told = newly.iter().map(|(server, number)| {
-                let command = inner.record.command(*server, *number);
-                format!("{} {number}: {command}", inner.record.names.server(*server))
-            });
-            told.collect()
+            let describe =
+                |(server, number): &(ServerId, u64)| inner.record.command(*server, *number);
+            newly.iter().map(describe).collect()
         };
         let servers: Vec<ServerId> = newly.into_iter().map(|(server, _)| server).collect();
         let history = self.history();

@@ -50,16 +50,18 @@ impl Commands {
         }
     }
 
-    /// Returns a description of a command.
+    /// Returns a command's server and log index, and its entries if they are known. They are not
+    /// known under `protocol logical`, which writes a command before it has a log index.
     pub(super) fn describe(&self, server: ServerId, number: u64, names: &Names) -> String {
+        let position = format!("{}, log index {number}", names.server(server));
         let Some(command) = self.written.get(&(server, number)) else {
-            return "a command".to_owned();
+            return position;
         };
         let entries = command.entries.iter();
         let told: Vec<String> = entries
             .map(|entry| self.entry(server, entry, names))
             .collect();
-        told.join("; ")
+        format!("{position}: {}", told.join("; "))
     }
 
     fn entry(&self, server: ServerId, entry: &Entry, names: &Names) -> String {
