@@ -31,6 +31,22 @@ const BUGS: [(&str, &str); 13] = [
     ("unread_query", "assertion_failed: balance == n"),
 ];
 
+/// The scenarios whose reports need a remark, with the texts of which one must appear.
+const REMARKS: [(&str, &[&str]); 3] = [
+    (
+        "deadlock",
+        &["deadlock: teller 1 waits for teller 2, which waits for teller 1;"],
+    ),
+    (
+        "impatience",
+        &[
+            "waiting for account 1: deposit (1); in fact the call has been executed",
+            "waiting for account 1: deposit (1); the call takes effect later",
+        ],
+    ),
+    ("two_clocks", &["history (0 s is 2001-09-09T01:46:40Z):"]),
+];
+
 /// Returns a copy of the program that all tests share, so that it is built once.
 fn program() -> PathBuf {
     static COPY: std::sync::Once = std::sync::Once::new();
@@ -240,7 +256,12 @@ fn every_bug_is_found_and_its_example_can_be_replayed() {
             stderr: String::new(),
             status: None,
         };
-        assert_eq!(report(&again), report(&first));
+        let shown = report(&again);
+        assert_eq!(shown, report(&first));
+        for (_, texts) in REMARKS.iter().filter(|(name, _)| *name == scenario) {
+            assert!(texts.iter().any(|text| shown.contains(text)), "{shown}");
+        }
+        assert_eq!(shown.contains("deadlock: "), scenario == "deadlock");
     }
 }
 

@@ -1,5 +1,6 @@
 //! The result of a simulated run, and its text form.
 
+mod deadlock;
 mod history;
 mod line;
 mod outcome;

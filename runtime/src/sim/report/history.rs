@@ -6,6 +6,7 @@
 
 use super::super::BEGIN;
 use super::super::record::{Execution, Executions, Step, Story};
+use super::deadlock::{Waits, cycle};
 use super::line::{Access, Line, Rank, mark_interleavings, seconds};
 use crate::clock::Time;
 use crate::identity::ServerId;
@@ -28,11 +29,16 @@ pub(in crate::sim) struct History {
     /// The latest state of each server, and its time.
     pub states: BTreeMap<ServerId, (Time, String)>,
     classes: BTreeMap<ServerId, &'static str>,
+    /// The time at which the execution of each call was confirmed.
+    confirmed: BTreeMap<CallId, Time>,
+    waits: Waits,
 }
 
 /// The steps of `main` or of one call, each at the time at which it was first taken.
 struct Caller<'a> {
     name: String,
+    /// The server that executes the call, or `None` for `main`.
+    server: Option<ServerId>,
     steps: Vec<(Time, &'a Step)>,
 }
 
@@ -40,6 +46,7 @@ struct Caller<'a> {
 struct Call<'a> {
     id: CallId,
     caller: &'a str,
+    calling_server: Option<ServerId>,
     sent: &'a SentCall,
     at: Time,
     /// The checksum of the reply, and the time at which the caller read it.
@@ -69,6 +76,7 @@ impl History {
         let steps = story.main.steps.iter().map(|(at, step)| (*at, step));
         let mut callers = vec![Caller {
             name: "main".to_owned(),
+            server: None,
             steps: steps.collect(),
         }];
         let mut remarks = Vec::new();
@@ -94,6 +102,27 @@ impl History {
         format!("{class} {}", server.0)
     }
 
+    /// Describes a cycle of servers whose methods are blocked in calls to each other, if there is one.
+    pub(super) fn deadlock(&self) -> Option<String> {
+        let cycle = cycle(&self.waits)?;
+        let names = cycle.iter().chain(cycle.first());
+        let names: Vec<String> = names.map(|server| self.server(*server)).collect();
+        let (first, others) = names.split_first()?;
+        Some(format!(
+            "deadlock: {first} waits for {}; a server executes no call while its method waits",
+            others.join(", which waits for ")
+        ))
+    }
+
+    /// Returns the remark on a call that its caller gave up `at` this time, if the call took effect.
+    fn effect(&self, call: CallId, at: Time) -> Option<&'static str> {
+        Some(if *self.confirmed.get(&call)? <= at {
+            "; in fact the call has been executed"
+        } else {
+            "; the call takes effect later"
+        })
+    }
+
     /// Adds the lines of a call, and returns the steps that its method has taken.
     fn tell_call<'a>(&mut self, call: &Call<'_>, story: &'a Story) -> Vec<Caller<'a>> {
         let all = (call.id, ServerId(0))..=(call.id, ServerId(u64::MAX));
@@ -113,10 +142,12 @@ impl History {
             let shown = confirmed.as_ref().map(|it| it.execution).or(furthest);
             callers.extend(shown.filter(|it| !it.steps.is_empty()).map(|shown| Caller {
                 name: self.server(*server),
+                server: Some(*server),
                 steps: first_times(shown, executions),
             }));
             if let Some(confirmed) = confirmed {
                 ended = Some((confirmed.at, confirmed.known));
+                self.confirmed.insert(call.id, confirmed.known);
                 self.tell_end(call, &title, &confirmed);
             }
         }
@@ -218,13 +249,16 @@ impl History {
         if ended.is_none() && call.failures.is_empty() && call.received.is_none() {
             self.unfinished
                 .push((call.at, format!("{title}{position}")));
+            // A method need not wait for a call that it made with `invoke`.
+            if let (Some(from), Target::Call(to)) = (call.calling_server, call.sent.target) {
+                self.waits.insert(from, to);
+            }
         }
         for (at, exception) in &call.failures {
-            let truth = match ended {
-                Some((_, known)) if known <= *at => "; in fact the call has been executed",
-                Some(_) => "; the call takes effect later",
+            let truth = match self.effect(call.id, *at) {
+                Some(effect) => effect,
                 None if exception.starts_with("outcome_unknown") => {
-                    "; the call has not taken effect"
+                    "; in fact the call has not taken effect"
                 }
                 None => "",
             };
@@ -244,7 +278,7 @@ impl History {
     }
 
     /// Adds the lines for the steps that are not calls.
-    fn tell_remarks(&mut self, Caller { name, steps }: &Caller<'_>) {
+    fn tell_remarks(&mut self, Caller { name, steps, .. }: &Caller<'_>) {
         for (at, step) in steps {
             let (rank, text) = match step {
                 Step::Sent(..) | Step::Received(..) | Step::Failed(..) => continue,
@@ -252,12 +286,13 @@ impl History {
                     let first = calls.first().and_then(|call| self.calls.get(call));
                     let first = first.and_then(|title| title.split_once(" → "));
                     let first = first.map_or("a call", |(_, call)| call);
-                    let others = match calls.len() {
-                        0 | 1 => String::new(),
-                        count => format!(" and {} more", count - 1),
+                    let rest = match calls.as_slice() {
+                        [] => String::new(),
+                        [call] => self.effect(*call, *at).unwrap_or_default().to_owned(),
+                        [_, others @ ..] => format!(" and {} more", others.len()),
                     };
                     let text =
-                        format!("accept times out after {seconds} s, waiting for {first}{others}");
+                        format!("accept times out after {seconds} s, waiting for {first}{rest}");
                     (Rank::Suspect, text)
                 }
                 Step::Settled(how) => (Rank::Suspect, format!("settle () {how}")),
@@ -298,6 +333,7 @@ fn calls_of<'a>(caller: &'a Caller<'_>) -> Vec<Call<'a>> {
                 let call = Call {
                     id: *id,
                     caller: &caller.name,
+                    calling_server: caller.server,
                     sent,
                     at,
                     received: None,

@@ -122,8 +122,7 @@ pub(in crate::sim) fn abridge(lines: &[Line]) -> Vec<String> {
     let (mut shown, mut next) = (Vec::new(), 0);
     for (_, place) in order {
         match lines.get(next..place).unwrap_or_default() {
-            [] => {}
-            [line] => shown.push(line.to_string()),
+            gap @ ([] | [_] | [_, _]) => shown.extend(gap.iter().map(ToString::to_string)),
             gap => shown.push(format!("{:>8}    ({} lines left out)", "…", gap.len())),
         }
         shown.extend(lines.get(place).map(ToString::to_string));

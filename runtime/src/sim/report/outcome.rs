@@ -7,6 +7,7 @@ use super::Report;
 use super::history::History;
 use super::line::{abridge, seconds};
 use crate::clock::Time;
+use crate::object::value::Timestamp;
 use crate::world::Failure;
 use serde_json::{Value, json};
 use std::fmt::Write as _;
@@ -67,6 +68,17 @@ impl Problem {
     }
 }
 
+/// Returns the heading of a history. If its lines contain timestamps, it relates them to their times.
+fn heading(shown: &[String]) -> String {
+    let begin = Timestamp(BEGIN.nanos()).to_string();
+    let (day, _) = begin.split_once('T').unwrap_or_default();
+    if shown.iter().any(|line| line.contains(day)) {
+        format!("history (0 s is {begin}):")
+    } else {
+        "history:".to_owned()
+    }
+}
+
 impl Outcome {
     /// Returns the report as text. Every line starts with `-- `.
     pub(crate) fn text(&self) -> String {
@@ -86,7 +98,7 @@ impl Outcome {
                 lines.extend(details.iter().map(|line| format!("  {line}")));
             }
             let shown = self.shown(&history);
-            lines.extend((!shown.is_empty()).then(|| "history:".to_owned()));
+            lines.extend((!shown.is_empty()).then(|| heading(&shown)));
             lines.extend(shown);
             lines.extend((!history.states.is_empty()).then(|| "last state:".to_owned()));
             let states = history.states.iter().take(LISTED_MAX);
@@ -171,6 +183,7 @@ impl Outcome {
                 lines.push(format!("which ended main after {at:.3} s"));
             }
             Problem::Hang(_) => {
+                lines.extend(history.deadlock());
                 let calls = history.unfinished.iter().take(LISTED_MAX);
                 lines.extend(
                     calls.map(|(at, call)| {
