@@ -29,15 +29,16 @@ pub(in crate::sim) struct History {
     /// The latest state of each server, and its time.
     pub states: BTreeMap<ServerId, (Time, String)>,
     classes: BTreeMap<ServerId, &'static str>,
-    /// The time at which the execution of each call was confirmed.
-    confirmed: BTreeMap<CallId, Time>,
+    /// The time at which each call was committed. A read is never committed.
+    committed: BTreeMap<CallId, Time>,
     waits: Waits,
 }
 
 /// The steps of `main` or of one call, each at the time at which it was first taken.
 struct Caller<'a> {
     name: String,
-    /// The server that executes the call, or `None` for `main`.
+    /// The server that executes the call. It is `None` for `main`, and for a call that has failed,
+    /// whose method may no longer be running.
     server: Option<ServerId>,
     steps: Vec<(Time, &'a Step)>,
 }
@@ -116,7 +117,7 @@ impl History {
 
     /// Returns the remark on a call that its caller gave up `at` this time, if the call took effect.
     fn effect(&self, call: CallId, at: Time) -> Option<&'static str> {
-        Some(if *self.confirmed.get(&call)? <= at {
+        Some(if *self.committed.get(&call)? <= at {
             "; in fact the call has been executed"
         } else {
             "; the call takes effect later"
@@ -142,12 +143,14 @@ impl History {
             let shown = confirmed.as_ref().map(|it| it.execution).or(furthest);
             callers.extend(shown.filter(|it| !it.steps.is_empty()).map(|shown| Caller {
                 name: self.server(*server),
-                server: Some(*server),
+                server: call.failures.is_empty().then_some(*server),
                 steps: first_times(shown, executions),
             }));
             if let Some(confirmed) = confirmed {
                 ended = Some((confirmed.at, confirmed.known));
-                self.confirmed.insert(call.id, confirmed.known);
+                if executions.committed.is_some() || confirmed.finished.has_written {
+                    self.committed.insert(call.id, confirmed.known);
+                }
                 self.tell_end(call, &title, &confirmed);
             }
         }
@@ -297,6 +300,7 @@ impl History {
                 }
                 Step::Settled(how) => (Rank::Suspect, format!("settle () {how}")),
                 Step::Deleted(server) => {
+                    self.waits.remove(server);
                     (Rank::Notable, format!("delete {}", self.server(*server)))
                 }
                 Step::Printed(text) => (Rank::Routine, format!("prints {text:?}")),
@@ -386,3 +390,6 @@ fn first_times<'a>(shown: &'a Execution, executions: &Executions) -> Vec<(Time, 
     });
     steps.collect()
 }
+
+#[cfg(test)]
+mod tests;
