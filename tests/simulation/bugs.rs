@@ -261,7 +261,9 @@ fn every_bug_is_found_and_its_example_can_be_replayed() {
         for (_, texts) in REMARKS.iter().filter(|(name, _)| *name == scenario) {
             assert!(texts.iter().any(|text| shown.contains(text)), "{shown}");
         }
-        assert_eq!(shown.contains("deadlock: "), scenario == "deadlock");
+        for text in ["deadlock: ", "help: remove one of these calls"] {
+            assert_eq!(shown.contains(text), scenario == "deadlock", "{shown}");
+        }
     }
 }
 

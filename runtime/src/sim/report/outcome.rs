@@ -15,6 +15,9 @@ use std::fmt::Write as _;
 /// Maximum number of unfinished calls, and of servers, that a report lists.
 const LISTED_MAX: usize = 8;
 
+const DEADLOCK_HELP: &str =
+    "help: remove one of these calls, for example by passing its result as an argument instead";
+
 /// The result of a trial.
 pub(crate) struct Outcome {
     pub(crate) report: Report,
@@ -68,7 +71,7 @@ impl Problem {
     }
 }
 
-/// Returns the heading of a history. If its lines contain timestamps, it relates them to their times.
+/// Returns the heading of a history. If the lines contain timestamps, it gives the one of time zero.
 fn heading(shown: &[String]) -> String {
     let begin = Timestamp(BEGIN.nanos()).to_string();
     let (day, _) = begin.split_once('T').unwrap_or_default();
@@ -183,7 +186,9 @@ impl Outcome {
                 lines.push(format!("which ended main after {at:.3} s"));
             }
             Problem::Hang(_) => {
-                lines.extend(history.deadlock());
+                if let Some(deadlock) = history.deadlock() {
+                    lines.extend([deadlock, DEADLOCK_HELP.to_owned()]);
+                }
                 let calls = history.unfinished.iter().take(LISTED_MAX);
                 lines.extend(
                     calls.map(|(at, call)| {
