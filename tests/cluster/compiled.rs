@@ -120,11 +120,13 @@ impl CompiledCluster {
         usize::from(until("leader", || self.view(class).leader).0)
     }
 
-    /// Waits until a replica of the server of this class runs a method.
-    pub fn await_method(&self, class: &str) {
-        until("running method", || {
-            let mut replicas = self.view(class).replicas.into_iter();
-            replicas.find(|(_, replica)| replica.running.is_some())
+    /// Waits until a replica of the server of this class runs this method. Other methods do not
+    /// count, because a restarted replica first replays the constructor and the earlier calls.
+    pub fn await_method(&self, class: &str, method: &str) {
+        until(method, || {
+            let replicas = self.view(class).replicas.into_iter();
+            let mut running = replicas.filter_map(|(_, replica)| replica.running);
+            running.find(|running| running.method == method)
         });
     }
 

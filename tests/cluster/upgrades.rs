@@ -95,7 +95,7 @@ fn an_operator_abandons_an_endless_method() {
         let mut hosts = CompiledCluster::with_servers(protocol);
         for (class, word) in [("counter", "spin"), ("relay", "relay-spin")] {
             let client = hosts.begin(word);
-            hosts.await_method(class);
+            hosts.await_method(class, "spin");
             if class == "relay" {
                 hosts.await_output("get", "1");
             }
@@ -117,11 +117,11 @@ fn an_operator_abandons_an_endless_method() {
 fn an_endless_logical_method_is_abandoned_after_a_restart() {
     let mut hosts = CompiledCluster::with_servers("logical");
     let client = hosts.begin("spin");
-    hosts.await_method("counter");
+    hosts.await_method("counter", "spin");
     hosts.kill_all();
     drop(client);
     hosts.start_all(&ORIGINAL);
-    hosts.await_method("counter");
+    hosts.await_method("counter", "spin");
     let _ = hosts.operate(&ORIGINAL, "abandon counter").expect_status(0);
     assert_eq!(hosts.says("add"), "1");
 }
