@@ -85,11 +85,12 @@ const PHASES: [&str; 19] = [
 const GENERATED: [&str; 2] = ["externs", "data"];
 
 /// The parts of the runtime that may name a particular replication protocol.
-const PROTOCOL_SPECIFIC: [&str; 4] = [
+const PROTOCOL_SPECIFIC: [&str; 5] = [
     "protocol",
     "kernel/replication",
     "client/route",
     "sim/record/",
+    "sim/liars/",
 ];
 
 /// The names that `lib.rs` re-exports, and the top-level module that defines each.
@@ -424,10 +425,13 @@ fn only_the_modules_of_a_protocol_name_it() {
         "executive::",
         "multicast::",
         "logical::",
+        "bft::",
         "Replication::Executive",
         "Replication::Logical",
         "ProtocolRecord::Executive",
         "ProtocolRecord::Logical",
+        "Replication::Bft",
+        "ProtocolRecord::Bft",
     ];
     let mut found = Vec::new();
     for file in source_files("runtime/src/") {

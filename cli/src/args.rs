@@ -2,6 +2,8 @@
 //!
 //! Only syntax is checked here. Each command checks for itself that the files and hosts exist.
 
+use cmsl_runtime::identity::CONFIGURED_HOSTS_MAX;
+
 use crate::project::HOSTS_MAX;
 use crate::schedule::TimedTarget;
 use clap::{ArgGroup, Args, Parser, Subcommand, ValueHint};
@@ -193,6 +195,13 @@ pub struct Run {
     #[arg(long, value_name = "N")]
     #[arg(value_parser = hosts)]
     pub hosts: Option<u16>,
+    /// Start a Byzantine cluster, in which T of at least 3T + 1 hosts may lie. It runs the servers
+    /// with `model byzantine`, and no others.
+    #[arg(long, value_name = "T", value_parser = faulty_hosts, conflicts_with = "written_by")]
+    pub byzantine: Option<u16>,
+    /// With --byzantine: start this host from another executable, to see it outvoted.
+    #[arg(long, value_name = "HOST=FILE", requires = "byzantine")]
+    pub wrong: Vec<String>,
     /// Store logs and data in this folder, and resume from the data of an earlier run.
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     pub data: Option<PathBuf>,
@@ -232,6 +241,7 @@ Examples:
   cmsl sim . --seed 7         run one seed, and show the program's output and the faults
   cmsl sim . --faults none    run without faults
   cmsl sim . --beyond         exceed the tolerances: servers may stop, but must stay correct
+  cmsl sim . --byzantine 1    test servers with `model byzantine`, while one host lies
   cmsl sim . --outside 127.0.0.1:30005=feed.bin      serve feed.bin at this address
   cmsl sim --replay sim-7.faults --history   repeat a run that failed, and list all its calls
   cmsl sim --replay sim-7.faults --step      step through it and inspect the replicas
@@ -261,6 +271,13 @@ pub struct Sim {
     #[arg(long, value_name = "N")]
     #[arg(value_parser = hosts)]
     pub hosts: Option<u16>,
+    /// Simulate a Byzantine cluster that tolerates T faulty hosts, for servers with `model
+    /// byzantine`.
+    #[arg(long, value_name = "T", value_parser = faulty_hosts)]
+    pub byzantine: Option<u16>,
+    /// The number of hosts that lie in a Byzantine cluster (default: T).
+    #[arg(long, value_name = "N")]
+    pub liars: Option<u16>,
     /// The faults to inject (default: all). `tolerated` leaves out the outages, in which calls can
     /// fail.
     #[arg(long, value_name = "all|tolerated|none", conflicts_with = "replay")]
@@ -403,6 +420,7 @@ Examples:
   cmsl deploy auction.cmsl --to root@h1,root@h2,root@h3
   cmsl deploy ./auction --to h1,h2,h3         deploy an executable from `cmsl build`
   cmsl deploy . --to h1,h2,h3 --dry-run       print the steps without executing them
+  cmsl deploy . --byzantine 1 --key operator.key --to h1,h2,h3,h4
   cmsl deploy . --write kubernetes --image registry/auction:1 | kubectl apply -f -")]
 pub struct Deploy {
     /// A source file, a folder with a cmsl.toml, or an executable from `cmsl build`.
@@ -442,6 +460,15 @@ pub struct Deploy {
     /// Also keep `main` running, on one machine at a time. Same as `service = true` in cmsl.toml.
     #[arg(long, conflicts_with = "write")]
     pub service: bool,
+    /// Run a Byzantine cluster, in which T of at least 3T + 1 hosts may be faulty. This machine must
+    /// be able to reach their port.
+    #[arg(long, value_name = "T", value_parser = faulty_hosts)]
+    #[arg(requires = "key", conflicts_with_all = ["write", "service"])]
+    pub byzantine: Option<u16>,
+    /// With --byzantine: the operator key, which stays on this machine. It is created if it does not
+    /// exist.
+    #[arg(long, value_name = "FILE", requires = "byzantine", value_hint = ValueHint::FilePath)]
+    pub key: Option<PathBuf>,
     /// Inspect the machines and print each step, but change nothing.
     #[arg(long)]
     pub dry_run: bool,
@@ -507,6 +534,15 @@ pub struct Completions {
     /// The shell to generate completions for.
     #[arg(value_name = "SHELL")]
     pub shell: Shell,
+}
+
+/// Parses the value of `--byzantine`.
+fn faulty_hosts(text: &str) -> Result<u16, String> {
+    let most = (CONFIGURED_HOSTS_MAX - 1) / 3;
+    let number = text.parse().ok();
+    number
+        .filter(|number| (1..=most).contains(&usize::from(*number)))
+        .ok_or_else(|| format!("expected a number from 1 to {most}"))
 }
 
 /// Parses the value of `--hosts`.

@@ -6,6 +6,7 @@
 //! Dropping a `Cluster` kills the remaining kernels.
 
 mod addresses;
+mod byzantine;
 mod control;
 mod folder;
 mod host;
@@ -15,11 +16,11 @@ mod supervise;
 use crate::cache::{self, Cache};
 use crate::failure::{Failure, STATUS_ENVIRONMENT};
 use crate::{build, say, status};
+use cmsl_runtime::contact::Contact;
 use cmsl_runtime::schema::Schema;
 pub use folder::Folder;
 use host::Host;
 use signal_hook::consts::signal::SIGCHLD;
-use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::mpsc::Receiver;
@@ -52,6 +53,10 @@ pub struct Setup<'a> {
     /// `--written-by`. Data from release 0.1.0 does not record its own schema, so the kernels need
     /// this one to read it if the program has been edited since.
     pub written_by: Option<Schema>,
+    /// The number of hosts that may lie, if the cluster is Byzantine.
+    pub byzantine: Option<u16>,
+    /// The hosts that run another executable.
+    pub wrong: Vec<(String, PathBuf)>,
     /// Whether to keep the logs and data after the run.
     pub keep: bool,
     /// Provides a temporary folder if `data` is `None`.
@@ -61,8 +66,12 @@ pub struct Setup<'a> {
 }
 
 /// Opens the folder given with `--data`. Fails if it holds the data of a different set of hosts.
-pub fn open_data(path: &Path, hosts: &[String]) -> Result<Folder, Failure> {
+pub fn open_data(path: &Path, hosts: &[String], byzantine: Option<u16>) -> Result<Folder, Failure> {
     let folder = Folder::of_user(path)?;
+    let has_data = hosts
+        .iter()
+        .any(|host| folder.path().join(host).join("cluster").exists());
+    byzantine::check_kind(folder.path(), has_data, byzantine)?;
     addresses::check(&folder.path().join(ADDRESSES), hosts)?;
     Ok(folder)
 }
@@ -74,6 +83,8 @@ pub struct Cluster {
     folder: Folder,
     hosts: Vec<Host>,
     end_within: Duration,
+    /// The key file of main, if the cluster is Byzantine.
+    key_file: Option<PathBuf>,
 }
 
 impl Cluster {
@@ -124,10 +135,19 @@ impl Cluster {
             folder,
             hosts,
             end_within,
+            key_file: None,
         };
-        let started = cluster
-            .start_hosts()
-            .and_then(|()| cluster.wait_until_ready());
+        for (name, executable) in setup.wrong {
+            cluster
+                .host_mut(&name)
+                .into_iter()
+                .for_each(|host| host.set_executable(&executable));
+        }
+        let started = match setup.byzantine {
+            Some(tolerance) => cluster.start_byzantine(tolerance),
+            None => cluster.start_hosts(),
+        };
+        let started = started.and_then(|()| cluster.wait_until_ready());
         if started.is_err() {
             cluster.folder.keep_after_failure();
         }
@@ -138,8 +158,11 @@ impl Cluster {
     /// status. That command lists the data that a newer version of the program added, and drops it
     /// if `flag` is `--yes`.
     pub fn roll_back(mut self, flag: Option<&str>) -> Result<u8, Failure> {
+        let cluster = self
+            .operator_key()
+            .map_or_else(|| self.named(), |key| key.display().to_string());
         let status = Command::new(&self.executable)
-            .args(["kernel", "rollback", "--cluster", &self.address_list()])
+            .args(["kernel", "rollback", "--cluster", &cluster])
             .args(flag)
             .status();
         self.end(None);
@@ -161,32 +184,44 @@ impl Cluster {
     fn wait_until_ready(&mut self) -> Result<(), Failure> {
         let deadline = Instant::now() + READY_WITHIN;
         loop {
-            for host in &mut self.hosts {
-                if let Some(status) = host.ended()? {
-                    return Err(host.failed_at_start(status));
-                }
-            }
-            if status::is_ready(&self.addresses()) {
+            self.check_hosts(deadline)?;
+            if status::is_ready(&self.contact()) {
                 return Ok(());
-            }
-            if Instant::now() >= deadline {
-                return Err(Failure::world(format!(
-                    "the hosts did not become ready within {} s",
-                    READY_WITHIN.as_secs()
-                )));
             }
             std::thread::sleep(READY_POLL);
         }
     }
 
-    fn addresses(&self) -> Vec<SocketAddr> {
-        self.hosts.iter().map(Host::address).collect()
+    /// Fails if a starting host has exited, or the deadline has passed.
+    fn check_hosts(&mut self, deadline: Instant) -> Result<(), Failure> {
+        for host in &mut self.hosts {
+            if let Some(status) = host.ended()? {
+                return Err(host.failed_at_start(status));
+            }
+        }
+        if Instant::now() >= deadline {
+            return Err(Failure::world(format!(
+                "the hosts did not become ready within {} s",
+                READY_WITHIN.as_secs()
+            )));
+        }
+        Ok(())
     }
 
-    /// Returns the addresses in the format of `CMSL_CLUSTER` and `cmsl status --cluster`.
-    fn address_list(&self) -> String {
-        let addresses: Vec<String> = self.addresses().iter().map(ToString::to_string).collect();
-        addresses.join(",")
+    fn contact(&self) -> Contact {
+        Contact::named(&self.named()).unwrap_or_default()
+    }
+
+    /// Returns the cluster in the format of `CMSL_CLUSTER` and `cmsl status --cluster`.
+    fn named(&self) -> String {
+        let addresses: Vec<String> = self
+            .hosts
+            .iter()
+            .map(|host| host.address().to_string())
+            .collect();
+        self.key_file
+            .as_ref()
+            .map_or(addresses.join(","), |file| file.display().to_string())
     }
 
     fn host_mut(&mut self, name: &str) -> Option<&mut Host> {

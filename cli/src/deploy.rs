@@ -5,6 +5,7 @@
 //! resumes an interrupted deployment. Machines are changed one at a time, and each host must be
 //! ready before the next is touched.
 
+mod byzantine;
 mod health;
 mod kubernetes;
 mod remote;
@@ -13,6 +14,7 @@ mod unit;
 use crate::failure::Failure;
 use crate::project::is_name;
 use crate::say;
+pub use byzantine::Operator;
 use health::Health;
 pub use kubernetes::Manifest;
 use remote::{Input, Remote};
@@ -68,6 +70,10 @@ struct Machine {
     had_data: bool,
     /// Whether the service is active and `had_data` is true.
     is_running: bool,
+    /// Whether the data is that of a host of a Byzantine cluster.
+    is_byzantine: bool,
+    /// Whether that host has received a configuration.
+    is_configured: bool,
 }
 
 /// One action on one machine.
@@ -156,8 +162,24 @@ impl Deployment {
         steps
     }
 
-    /// Prints each step, and executes it unless `is_dry`.
-    pub fn execute(&self, is_dry: bool) -> Result<(), Failure> {
+    /// Fails if the data is lost, or belongs to the other kind of cluster.
+    fn check_data(&self, is_byzantine: bool) -> Result<(), Failure> {
+        let is_other = |it: &&Machine| it.has_data && it.is_byzantine != is_byzantine;
+        if let Some(name) = self
+            .machines
+            .iter()
+            .find(is_other)
+            .map(|it| it.remote.name())
+        {
+            return Err(Failure::Usage(match is_byzantine {
+                true => {
+                    format!("{name} belongs to an ordinary cluster, which cannot become Byzantine")
+                }
+                false => {
+                    format!("{name} belongs to a Byzantine cluster; pass `--byzantine` and `--key`")
+                }
+            }));
+        }
         if let Some(machine) = self.lost() {
             let (name, data) = (machine.remote.name(), self.service.data());
             return Err(Failure::world_with_help(
@@ -169,6 +191,12 @@ impl Deployment {
                 ),
             ));
         }
+        Ok(())
+    }
+
+    /// Prints each step, and executes it unless `is_dry`.
+    pub fn execute(&self, is_dry: bool) -> Result<(), Failure> {
+        self.check_data(false)?;
         let steps = self.steps();
         for (at, step) in &steps {
             let Some(machine) = self.machines.get(*at) else {
@@ -360,28 +388,15 @@ impl Deployment {
         let Some(machine) = self.machines.first() else {
             return Ok(());
         };
-        let name = file.file_stem().unwrap_or_default().to_string_lossy();
-        if !is_name(&name) {
-            return Err(Failure::Usage(format!(
-                "`{}`: the file name becomes the client's name in the cluster, so it may contain \
-                 only letters, digits, `-` and `_`",
-                file.display()
-            )));
-        }
         let (program, data) = (
             self.service.executable(&machine.build.version),
             self.service.data(),
         );
-        let key = machine.remote.output(&format!(
-            "{program} kernel invite --client {name} --data {data}"
-        ))?;
-        let written = OpenOptions::new()
-            .create_new(true)
-            .write(true)
-            .mode(0o600)
-            .open(file)
-            .and_then(|mut file| file.write_all(key.as_bytes()));
-        written.map_err(|why| Failure::file("write", file, &why))
+        write_client_key(file, |name| {
+            machine.remote.output(&format!(
+                "{program} kernel invite --client {name} --data {data}"
+            ))
+        })
     }
 
     /// Queries the status of the cluster from `machine`.
@@ -431,21 +446,25 @@ impl Deployment {
             let Err(why) = machine.remote.output(&ready) else {
                 return Ok(());
             };
-            let why = why.to_string();
             if Instant::now() > deadline || !self.is_trying(machine) {
-                let (name, host) = (self.service.name(), machine.remote.name());
-                let log = format!("journalctl --unit {name} --lines 3 --no-pager --output cat");
-                let log = machine.remote.output(&log).unwrap_or_default();
-                let why = Some(log.trim_end())
-                    .filter(|log| !log.is_empty())
-                    .unwrap_or(&why);
-                return Err(Failure::world_with_help(
-                    format!("the host on {host} did not become ready; it reports:\n{why}"),
-                    "the remaining hosts were not changed; run the same command again to resume",
-                ));
+                return Err(self.not_ready(machine, &why));
             }
             std::thread::sleep(POLL_INTERVAL);
         }
+    }
+
+    /// Describes a host that does not come up, with the end of its log or else with `why`.
+    fn not_ready(&self, machine: &Machine, why: &Failure) -> Failure {
+        let (name, host) = (self.service.name(), machine.remote.name());
+        let log = format!("journalctl --unit {name} --lines 3 --no-pager --output cat");
+        let log = machine.remote.output(&log).unwrap_or_default();
+        let why = Some(log.trim_end())
+            .filter(|log| !log.is_empty())
+            .map_or_else(|| why.to_string(), str::to_owned);
+        Failure::world_with_help(
+            format!("the host on {host} did not become ready; it reports:\n{why}"),
+            "the remaining hosts were not changed; run the same command again to resume",
+        )
     }
 
     /// Whether the host may still come up, that is, systemd has not restarted it too often.
@@ -496,13 +515,15 @@ impl Machine {
             "uname -m
              command -v systemctl > /dev/null && echo systemd || echo
              basename \"$(readlink {}/current)\"
-             test -e {}/cluster && echo data || echo
+             test -e {data}/cluster && echo data || echo
+             grep -qs '^operator ' {data}/cluster && echo byzantine || echo
+             grep -qs '^configuration ' {data}/cluster && echo configured || echo
              grep -q ' kernel run ' {} 2> /dev/null && echo founded || echo
              systemctl is-active --quiet {} && echo running || echo",
             service.programs(),
-            service.data(),
             service.unit_file(),
-            service.name()
+            service.name(),
+            data = service.data()
         );
         let found = remote.output(&probe)?;
         let mut found = found.lines();
@@ -515,6 +536,7 @@ impl Machine {
         let version = Some(next()).filter(|version| !version.is_empty());
         let version = version.map(str::to_owned);
         let has_data = next() == "data";
+        let (is_byzantine, is_configured) = (next() == "byzantine", next() == "configured");
         let had_data = next() == "founded";
         let is_running = had_data && next() == "running";
         Ok(Self {
@@ -526,8 +548,33 @@ impl Machine {
             has_data,
             had_data,
             is_running,
+            is_byzantine,
+            is_configured,
         })
     }
+}
+
+/// Writes the key that `invite` returns for the client that is named after `file`.
+fn write_client_key(
+    file: &Path,
+    invite: impl FnOnce(&str) -> Result<String, Failure>,
+) -> Result<(), Failure> {
+    let name = file.file_stem().unwrap_or_default().to_string_lossy();
+    if !is_name(&name) {
+        return Err(Failure::Usage(format!(
+            "`{}`: the file name becomes the client's name in the cluster, so it may contain \
+                 only letters, digits, `-` and `_`",
+            file.display()
+        )));
+    }
+    let key = invite(&name)?;
+    let written = OpenOptions::new()
+        .create_new(true)
+        .write(true)
+        .mode(0o600)
+        .open(file)
+        .and_then(|mut file| file.write_all(key.as_bytes()));
+    written.map_err(|why| Failure::file("write", file, &why))
 }
 
 /// Derives the name of a host from the ssh destination of its machine.
@@ -561,6 +608,8 @@ mod tests {
                 has_data: *has_data,
                 had_data: *is_running,
                 is_running: *is_running,
+                is_byzantine: false,
+                is_configured: false,
             };
         Deployment {
             service: Service::of("auction", None, None),

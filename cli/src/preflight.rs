@@ -1,6 +1,7 @@
 //! Checks that `cmsl run` and `cmsl sim` make before they start a build, which can take minutes.
 //! The program must have a `main`, there must be enough hosts for its servers, and `--kill leader`
 //! needs a replicated server.
+use cmsl_runtime::identity::CONFIGURED_HOSTS_MAX;
 
 use crate::failure::Failure;
 use crate::front::{Generated, Origin, shown};
@@ -14,7 +15,7 @@ use std::path::Path;
 pub fn preflight(
     project: &Project,
     generated: &Generated,
-    hosts: usize,
+    (hosts, byzantine): (usize, Option<u16>),
     kills: &[TimedTarget],
 ) -> Result<(), Failure> {
     let Some(origin) = &generated.origin else {
@@ -24,13 +25,17 @@ pub fn preflight(
         return Err(no_main(project));
     }
     let creations = creations(origin.program());
+    check_kind_of_cluster(generated, byzantine)?;
     let few = |creation: &&Creation| {
         let needed = creation.hosts.and_then(|count| usize::try_from(count).ok());
         needed.is_some_and(|needed| needed > hosts)
     };
     // Report one `server` expression that needs more hosts than the cluster has. If every run
     // evaluates such an expression, report it as an error. Otherwise warn about the first one.
-    let mut short = creations.iter().filter(few);
+    let of_this_kind = creations
+        .iter()
+        .filter(|it| it.is_byzantine == byzantine.is_some());
+    let mut short = of_this_kind.filter(few);
     let worst = short.clone().find(|creation| creation.is_certain);
     if let Some(creation) = worst.or_else(|| short.next()) {
         too_few_hosts(origin, creation, hosts)?;
@@ -46,6 +51,60 @@ pub fn preflight(
         ))),
         _ => Ok(()),
     }
+}
+
+/// Fails if the program is certain to create a server that needs the other kind of cluster, and warns
+/// if it might.
+pub fn check_kind_of_cluster(generated: &Generated, byzantine: Option<u16>) -> Result<(), Failure> {
+    let Some(origin) = &generated.origin else {
+        return Ok(());
+    };
+    let creations = creations(origin.program());
+    let mut misplaced = creations
+        .iter()
+        .filter(|it| it.is_byzantine != byzantine.is_some());
+    let worst = misplaced.clone().find(|creation| creation.is_certain);
+    if let Some(creation) = worst.or_else(|| misplaced.next()) {
+        other_kind_of_cluster(origin, creation)?;
+    }
+    Ok(())
+}
+
+/// Returns the number of hosts to start: `asked`, or else `usual` or as many as `--byzantine` needs.
+pub fn host_count(asked: Option<u16>, usual: u16, byzantine: Option<u16>) -> Result<u16, Failure> {
+    let Some(tolerance) = byzantine else {
+        return Ok(asked.unwrap_or(usual));
+    };
+    let least = 3 * tolerance + 1;
+    let count = asked.unwrap_or(usual.max(least));
+    if count < least || usize::from(count) > CONFIGURED_HOSTS_MAX {
+        return Err(Failure::Usage(format!(
+            "`--byzantine {tolerance}` needs {least} to {CONFIGURED_HOSTS_MAX} hosts, not {count}"
+        )));
+    }
+    Ok(count)
+}
+
+fn other_kind_of_cluster(origin: &Origin, creation: &Creation) -> Result<(), Failure> {
+    let (place, class) = (origin.place(creation.span), &creation.class);
+    let tolerance = creation
+        .hosts
+        .map_or(1, |hosts| (hosts.saturating_sub(1) / 3).max(1));
+    let (why, help) = match creation.is_byzantine {
+        true => (
+            "has `model byzantine`, which needs a Byzantine cluster",
+            format!("pass `--byzantine {tolerance}`"),
+        ),
+        false => (
+            "cannot run in a Byzantine cluster",
+            "give it `model byzantine`, or leave out `--byzantine`".to_owned(),
+        ),
+    };
+    fail_if_certain(
+        creation,
+        format!("{place}: this `server {class}` {why}"),
+        help,
+    )
 }
 
 fn no_main(project: &Project) -> Failure {
@@ -90,11 +149,20 @@ fn too_few_hosts(origin: &Origin, creation: &Creation, hosts: usize) -> Result<(
         "{}: this `server {class}` needs {needed} hosts ({why}), but there {plural}",
         origin.place(creation.span)
     );
-    let help = if needed <= u32::from(HOSTS_MAX) {
+    let help = if creation.is_byzantine {
+        format!(
+            "pass `--byzantine {}` with at least {needed} hosts",
+            (needed.saturating_sub(1) / 3).max(1)
+        )
+    } else if needed <= u32::from(HOSTS_MAX) {
         format!("pass `--hosts {needed}`, or set `hosts = {needed}` in {MANIFEST}")
     } else {
         format!("`cmsl run` starts at most {HOSTS_MAX} hosts; use {less}")
     };
+    fail_if_certain(creation, what, help)
+}
+
+fn fail_if_certain(creation: &Creation, what: String, help: String) -> Result<(), Failure> {
     if creation.is_certain {
         return Err(Failure::world_with_help(what, help));
     }

@@ -1,9 +1,8 @@
 //! Status queries that `cmsl run` sends to its cluster.
 
+use cmsl_runtime::contact::Contact;
 use cmsl_runtime::identity::ServerId;
-use cmsl_runtime::status::{ClusterStatus, ServerView, ask};
-use std::net::SocketAddr;
-
+use cmsl_runtime::status::{ClusterStatus, ServerView, ask_with};
 /// The leader of the first replicated server or, under `protocol logical`, its first member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Leader {
@@ -15,19 +14,24 @@ pub struct Leader {
     pub role: &'static str,
 }
 
+/// Returns the status, or `None` if no host answers.
+pub fn ask(cluster: &Contact) -> Option<ClusterStatus> {
+    ask_with(&cluster.addresses, &cluster.access()).ok()
+}
+
 /// Whether every host is reachable and the directory has a leader, so that servers can be created.
-pub fn is_ready(addresses: &[SocketAddr]) -> bool {
-    ask(addresses).is_ok_and(|status| {
+pub fn is_ready(cluster: &Contact) -> bool {
+    ask(cluster).is_some_and(|status| {
         let directory = status.servers.iter().find(|view| is_directory(view));
-        status.hosts.len() == addresses.len()
+        status.hosts.len() == cluster.addresses.len()
             && status.hosts.iter().all(|host| host.alive)
             && directory.is_some_and(|view| view.leader.is_some())
     })
 }
 
 /// Returns the leader of the first replicated server, if there is one.
-pub fn leader(addresses: &[SocketAddr]) -> Option<Leader> {
-    first_leader(&ask(addresses).ok()?)
+pub fn leader(cluster: &Contact) -> Option<Leader> {
+    first_leader(&ask(cluster)?)
 }
 
 fn first_leader(status: &ClusterStatus) -> Option<Leader> {
@@ -61,6 +65,7 @@ mod tests {
 
     fn server(id: u64, class: &str, hosts: u16) -> ServerView {
         ServerView {
+            verdict: None,
             about: ServerStatus {
                 server: ServerId(id),
                 class: class.to_owned(),

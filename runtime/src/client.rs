@@ -21,6 +21,7 @@ mod route;
 mod session;
 mod task;
 mod unknown;
+mod voting;
 
 use crate::clock::Time;
 use crate::identity::{Caller, HostId, HostInfo, ServerId};
@@ -154,6 +155,8 @@ pub struct Client {
     /// The journal state of the method on whose behalf the client is calling. `None` if the caller
     /// has no journal, such as `main`.
     nested: Option<Nested>,
+    /// `None` unless the cluster is Byzantine.
+    voting: Option<voting::Voting>,
 }
 
 impl Client {
@@ -176,6 +179,7 @@ impl Client {
         let now = clock.now();
         let unavailable_after = unavailable_after();
         let id = Caller::Program.session(0, random_bits());
+        let voting = voting::Voting::new(&access);
         let links: Box<dyn Links> = match &clock {
             Clock::World(world) => world.links(&session_name(id)),
             Clock::Wall(wall) => {
@@ -201,8 +205,12 @@ impl Client {
             sent_since_poll: 0,
             owned: Vec::new(),
             nested: None,
+            voting,
         };
-        client.find_home(addresses)?;
+        match client.voting {
+            Some(_) => client.meet_hosts()?,
+            None => client.find_home(addresses)?,
+        }
         Ok(client)
     }
 
@@ -306,6 +314,7 @@ impl Client {
                 continue;
             };
             match event {
+                event if self.voting.is_some() => self.count_vote(host, event, &mut out),
                 LinkEvent::Up => self.session.connected(host, now, &mut out),
                 // Another host answers at this address, as after a restore from a backup. The ids that
                 // this client knows may then all be wrong.
@@ -338,6 +347,7 @@ impl Client {
             }
         }
         self.session.tick(now, &mut out);
+        self.tick_voting(now, &mut out);
         for host in self.session.wanted() {
             self.dial(host);
         }
@@ -380,8 +390,17 @@ impl Client {
         for (host, message) in out {
             if let Some(link) = self.by_host.get(host) {
                 self.links.send(*link, message);
+            } else if *host == voting::ALL_HOSTS {
+                self.send_to_all(message);
             }
         }
+    }
+
+    /// Returns the time of the next timer, or `None` if no request is in flight.
+    fn due(&self) -> Option<Time> {
+        let due = self.session.due()?;
+        let retry = self.voting.as_ref().and_then(voting::Voting::due);
+        Some(retry.map_or(due, |retry| retry.min(due)))
     }
 
     /// Reads the sockets and processes their events, without blocking.
@@ -412,7 +431,7 @@ impl Client {
                 self.poll();
                 return done(self);
             }
-            let wake = [deadline, self.session.due()].into_iter().flatten().min();
+            let wake = [deadline, self.due()].into_iter().flatten().min();
             self.links.wait(wake);
         }
     }

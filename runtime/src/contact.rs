@@ -15,7 +15,7 @@
 
 #[cfg(feature = "host")]
 use crate::client::Connector;
-use crate::identity::{FORMAT, Facts, Known, Secret, read_key_file};
+use crate::identity::{Known, Secret, SignedConfiguration, Trust, read_keys};
 use crate::transport::{Access, Listed};
 use std::net::{SocketAddr, ToSocketAddrs as _};
 use std::path::Path;
@@ -40,6 +40,8 @@ pub struct Contact {
     pub key: Option<Secret>,
     /// The public keys of the hosts, and the addresses of hosts that have no key.
     pub listed: Listed,
+    /// The configuration to trust, if the cluster is Byzantine.
+    pub configuration: Option<SignedConfiguration>,
 }
 
 impl Contact {
@@ -77,26 +79,32 @@ impl Contact {
         }
     }
 
-    fn of_file(path: &Path) -> Result<Self, String> {
-        let shown = path.display();
-        let text = read_key_file(path, "kernel invite --client NAME")?;
-        let none = || format!("{shown} was not written by `kernel invite --client NAME`");
-        let facts = Facts::of(&text).ok_or_else(none)?;
-        if let Some(format) = facts.newer() {
-            return Err(format!(
-                "{shown} has format {format}, but this program supports formats up to {FORMAT}; \
-                 rebuild it with a later release"
-            ));
+    pub(crate) fn of_file(path: &Path) -> Result<Self, String> {
+        match read_keys(path, "kernel invite --client NAME")? {
+            (
+                Some(key),
+                _,
+                Some(Trust {
+                    configuration: Some(signed),
+                    ..
+                }),
+            ) => Ok(Self::byzantine(key, signed)),
+            (_, _, Some(_)) => Err(format!(
+                "{} has no cluster yet; start one with `kernel configure`",
+                path.display()
+            )),
+            (key, hosts, None) => Ok(Self::of(u16::MAX, &hosts, key)),
         }
-        if facts.one("invitation").is_some() {
-            return Err(format!(
-                "{shown} is a host invitation for `kernel join`; create a key file for a program \
-                 with `kernel invite --client NAME`"
-            ));
+    }
+
+    /// Creates the contact of a Byzantine cluster. Its addresses are those of the configuration.
+    #[must_use]
+    pub fn byzantine(key: Secret, configuration: SignedConfiguration) -> Self {
+        let known = configuration.configuration.known();
+        Self {
+            configuration: Some(configuration),
+            ..Self::of(u16::MAX, &known, Some(key))
         }
-        let key = facts.secret("secret").map_err(|_| none())?;
-        let hosts = facts.hosts().ok_or_else(none)?;
-        Ok(Self::of(u16::MAX, &hosts, key))
     }
 
     /// Creates a contact for the hosts in `known`, with host number `nearest` first. Hosts whose
@@ -120,6 +128,7 @@ impl Contact {
                     .collect(),
                 ..Listed::default()
             },
+            configuration: None,
         }
     }
 
@@ -133,7 +142,10 @@ impl Contact {
     /// Returns the credentials for connections to the cluster.
     #[must_use]
     pub fn access(&self) -> Access {
-        Access::new(self.key.clone(), self.listed.clone(), None)
+        match self.key.clone().zip(self.configuration.clone()) {
+            Some((key, configuration)) => Access::byzantine(key, configuration),
+            None => Access::new(self.key.clone(), self.listed.clone(), None),
+        }
     }
 }
 
@@ -165,6 +177,7 @@ pub fn address(text: &str) -> Result<SocketAddr, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::identity::Facts;
 
     #[test]
     fn contact_is_parsed_from_addresses() {

@@ -3,15 +3,21 @@
 //! Ids are plain numbers that mean the same on every host of a cluster. They appear inside
 //! arguments, replies and replicated state, so their width must never change.
 
+mod configuration;
 mod encoding;
 mod key_file;
 mod keys;
 mod known;
 mod session;
+mod signature;
+mod trust;
 
+pub use configuration::{CONFIGURED_HOSTS_MAX, Configuration, ConfiguredHost, SignedConfiguration};
 pub use key_file::read_key_file;
 pub use keys::{InvalidKey, NoRandomness, PublicKey, Secret};
 pub use known::{FORMAT, Facts, Known};
+pub use signature::{Signature, Signer};
+pub use trust::{Keys, Trust, read_keys};
 
 pub use session::{Caller, generation_of, random_bits_of};
 
@@ -40,6 +46,8 @@ pub enum Replication {
     Executive,
     /// All replicas execute each call, in an order given by logical clocks.
     Logical,
+    /// All replicas execute each call and vote on the result, so that some of them may lie.
+    Bft,
 }
 
 /// Id of a host. For the initial hosts it is the position in the list of peers, sorted by name.

@@ -15,7 +15,8 @@ pub use piece::{BackupPiece, StatePiece};
 pub use crate::transport::{FROM_CLIENT, TO_CLIENT};
 
 use crate::clock::Time;
-use crate::identity::{HostId, HostInfo, JoinState, RequestId, ServerId};
+use crate::identity::{HostId, HostInfo, JoinState, RequestId, ServerId, SignedConfiguration};
+use crate::protocol::Endorsement;
 use crate::status::{DiskSpace, HostStatus};
 use crate::transport::KIND_MIN;
 use crate::wire::{Reader, Wire, WireError, Writer};
@@ -60,6 +61,25 @@ pub enum ToKernel {
         /// number and the arguments.
         call: Vec<u8>,
     },
+    /// A `Request` in a Byzantine cluster, which the client sends to every host.
+    Signed {
+        /// Identifies the request.
+        request: ServerRequest,
+        /// As in `Request`.
+        acknowledged: u64,
+        /// As in `Request`.
+        call: Vec<u8>,
+        /// The client's signature on the other fields.
+        endorsement: Endorsement,
+    },
+    /// Gives a new host of a Byzantine cluster its configuration. The response is
+    /// [`ToClient::Configured`].
+    Configure {
+        /// Must list the host under its name and key.
+        configuration: SignedConfiguration,
+        /// Whether the host only checks the configuration.
+        is_trial: bool,
+    },
     /// Asks whether a request is still in progress.
     Probe {
         request: ServerRequest,
@@ -96,12 +116,12 @@ impl ToKernel {
     pub fn has_large_response(message: &[u8]) -> bool {
         message
             .first()
-            .is_some_and(|tag| *tag >= INSPECTION_TAG_MIN)
+            .is_some_and(|tag| INSPECTION_TAGS.contains(tag))
     }
 }
 
-/// The lowest tag of the inspection and administration messages.
-const INSPECTION_TAG_MIN: u8 = 2;
+/// The tags of the inspection and administration messages.
+const INSPECTION_TAGS: std::ops::RangeInclusive<u8> = 2..=7;
 
 /// A message from a kernel to a client.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -115,6 +135,10 @@ pub enum ToClient {
         /// sessions, according to this host's directory.
         generation: u64,
     },
+    /// Follows `Hosts` in a Byzantine cluster: the latest committed configuration.
+    Configuration(SignedConfiguration),
+    /// The response to [`ToKernel::Configure`], with the reason if the host refuses.
+    Configured(Option<String>),
     /// The reply to a request, sent once its command is committed.
     Reply {
         request: ServerRequest,
@@ -259,8 +283,11 @@ pub enum ToPeer<'a> {
     NameTaken,
     /// The receiver has been removed from the cluster. The connection is closed.
     Removed,
-    /// A directory call, forwarded to the directory's leader for execution.
+    /// A directory call, forwarded to the directory's leader for execution. In a Byzantine cluster,
+    /// a request with the sender's signature, for every replica of the directory.
     Directory(Vec<u8>),
+    /// The newest configuration of a Byzantine cluster that the sender knows.
+    Configuration(SignedConfiguration),
     /// The digest of a replica's state at a log index.
     State(Box<StateMark>),
     /// A message of the replication protocol, between two replicas of `server`.
@@ -295,6 +322,10 @@ impl<'a> ToPeer<'a> {
                 to.u8(stop as u8);
                 short_disk.write(to);
                 at.write(to);
+            }
+            Self::Configuration(signed) => {
+                to.u8(6);
+                signed.write(to);
             }
             Self::NameTaken => to.u8(2),
             Self::Removed => to.u8(3),
@@ -350,6 +381,7 @@ impl<'a> ToPeer<'a> {
                 short_disk: from.value()?,
                 at: from.value()?,
             },
+            6 => Self::Configuration(from.value()?),
             2 => Self::NameTaken,
             3 => Self::Removed,
             4 => Self::Directory(from.bytes()?.to_vec()),

@@ -314,6 +314,11 @@ pub trait Service: Send {
         None
     }
 
+    /// Returns the source positions that the program's exceptions can name.
+    fn source_positions(&self) -> Vec<&'static str> {
+        Vec::new()
+    }
+
     /// Whether every stored class has the same attributes in this program.
     fn has_same_classes(&self) -> bool {
         true

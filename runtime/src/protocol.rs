@@ -3,7 +3,7 @@
 //! A protocol consumes [`Input`]s and produces [`Output`]s. A *driver* (the kernel or the
 //! simulator) owns the sockets, the disk, the clock and the replicated *service*, which is the
 //! object whose methods clients call. The protocols use no clock, system randomness, thread, socket
-//! or file, and depend only on `std` and the crate's own basic types. The same seed and the same
+//! or file, and depend only on `std`, a hash function and the crate's own basic types. The same seed and the same
 //! inputs therefore always produce the same outputs.
 //!
 //! A *group* is the set of replicas of one server. Depending on the protocol, one
@@ -38,8 +38,13 @@
 //! 8. Treat messages and records as opaque bytes. Messages may be lost, duplicated or reordered,
 //!    but must not be altered.
 
+#[cfg(feature = "host")]
+#[macro_use]
+mod encode;
 mod kind;
 
+#[cfg(feature = "host")]
+pub mod bft;
 #[cfg(feature = "host")]
 pub mod executive;
 #[cfg(feature = "host")]

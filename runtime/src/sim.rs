@@ -11,6 +11,7 @@
 
 mod agreement;
 mod beyond;
+mod byzantine;
 mod clocks;
 mod connections;
 mod directed;
@@ -21,6 +22,7 @@ mod faults;
 mod files;
 mod folder;
 mod kernel;
+mod liars;
 mod links;
 mod network;
 mod picture;
@@ -36,6 +38,7 @@ mod steps;
 mod tolerance;
 mod world;
 
+pub use byzantine::Byzantine;
 pub(crate) use directed::Directed;
 use fault_injection::DiskLoss;
 pub use fault_injection::{InjectedFault, effects};
@@ -91,6 +94,8 @@ pub struct Options {
     pub outside: Recordings,
     /// A newer version of the program, which each host runs after its first restart.
     pub next: Option<&'static Program>,
+    /// `None` for an ordinary cluster.
+    pub byzantine: Option<Byzantine>,
 }
 
 /// The faults to inject in a run. Concurrent faults never exceed the servers' tolerances unless
@@ -112,6 +117,8 @@ struct Simulation {
     shared: Arc<Shared>,
     /// The machines, by number.
     hosts: Vec<SimulatedHost>,
+    /// The second kernel of each lying machine.
+    twins: BTreeMap<HostId, liars::Twin>,
     injected: Vec<InjectedFault>,
     /// Indexes into `injected` of the faults that are still active.
     failing: Vec<usize>,
@@ -140,7 +147,8 @@ struct Simulation {
 }
 
 impl Simulation {
-    /// Starts the hosts of a bootstrapped cluster, and makes the current thread the director.
+    /// Starts the hosts of a bootstrapped cluster, and makes the current thread the director. A
+    /// Byzantine cluster is started later, by `start_byzantine`.
     fn new(
         program: &'static Program,
         options: &Options,
@@ -148,7 +156,11 @@ impl Simulation {
         steps: Option<Steps>,
     ) -> Self {
         let mut simulation = Self::without_cluster(program, options, tell, steps);
-        for host in &mut simulation.hosts {
+        for host in simulation
+            .hosts
+            .iter_mut()
+            .filter(|_| options.byzantine.is_none())
+        {
             host.command = Command::Peers(options.hosts);
             host.folder.store(JoinState::Member(CLUSTER));
             host.start(None, &simulation.shared);
@@ -178,6 +190,7 @@ impl Simulation {
             program,
             options: options.clone(),
             hosts,
+            twins: BTreeMap::new(),
             shared,
             injected: Vec::new(),
             failing: Vec::new(),
@@ -241,7 +254,7 @@ impl Simulation {
             Event::Mend(injection) => return self.mend(injection),
             Event::Order(order) => return order(self),
         }
-        Ok(())
+        self.shared.inner().violation.take().map_or(Ok(()), Err)
     }
 
     fn resume(&mut self, actor: scheduler::Actor, wait: u64) {
@@ -278,10 +291,16 @@ impl Simulation {
             self.shared.inner().at(until, event);
             return Ok(());
         }
+        let Some(what) = self.deliver_to_twin((at, incarnation), what) else {
+            return Ok(());
+        };
         let shared = Arc::clone(&self.shared);
         let Some(host) = self.host(at) else {
             return Ok(());
         };
+        if host.is_unconfigured() {
+            return host.await_configuration(&what, &shared);
+        }
         // A message from another kernel has incarnation 0, which matches any incarnation. It is
         // dropped later if its connection has closed.
         if host.core.is_none() || (incarnation != 0 && incarnation != host.incarnation) {

@@ -17,9 +17,10 @@ mod json;
 mod merge;
 mod serving;
 mod text;
+mod voted;
 mod wire;
 
-use crate::identity::{HostId, HostInfo, Replication, RequestId, ServerId};
+use crate::identity::{HostId, HostInfo, Replication, RequestId, ServerId, SignedConfiguration};
 use crate::json::{Json, Layout};
 use crate::protocol::Quorum;
 use crate::transport::Carrier;
@@ -27,6 +28,8 @@ use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::time::Duration;
 
+#[cfg(feature = "host")]
+pub(crate) use ask::ask_rounds;
 pub use ask::{NoAnswer, ask, ask_with};
 
 /// The status of one replica, as reported by its own host.
@@ -74,6 +77,39 @@ pub struct ReplicaStatus {
     /// so if it has returned a time that is ahead of the system clock, it waits for the clock to
     /// catch up.
     pub stands_still_until: Option<String>,
+    /// `None` unless the cluster is Byzantine.
+    pub audit: Option<AuditStatus>,
+}
+
+/// The findings of one replica in a Byzantine cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AuditStatus {
+    /// The epoch of the replica's configuration, or 0 if it has no state yet.
+    pub epoch: u64,
+    /// The hosts whose latest checkpoint differed from the certified one, each with its log index.
+    pub wrong: Vec<(HostId, u64)>,
+    /// Number of signatures that the replica has verified since it started.
+    pub verifications: u64,
+}
+
+/// The facts about a server in a Byzantine cluster that t + 1 hosts confirm.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Verdict {
+    /// The epoch of the server's configuration.
+    pub epoch: u64,
+    /// The hosts whose replicas had a wrong state, each with a log index at which it was wrong.
+    pub wrong: Vec<(HostId, u64)>,
+}
+
+/// The configuration of a Byzantine cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ByzantineStatus {
+    /// Number of hosts that may be faulty.
+    pub tolerance: u16,
+    /// The number of the configuration.
+    pub epoch: u64,
+    /// The hosts that answered and do not run the configured build.
+    pub other_build: Vec<HostId>,
 }
 
 /// The reason why a replica's program cannot read the state of its server.
@@ -191,6 +227,8 @@ pub struct HostStatus {
     /// The carrier (multicast, UDP or TCP) that `me` uses for packets to each other host. Empty
     /// until a server needs one.
     pub carriers: Vec<(HostId, Carrier)>,
+    /// In a Byzantine cluster, the latest configuration and the id of the build that `me` runs.
+    pub byzantine: Option<(SignedConfiguration, u64)>,
 }
 
 /// The merged reports of all reachable hosts.
@@ -206,6 +244,8 @@ pub struct ClusterStatus {
     pub programs: Vec<(HostId, String)>,
     /// The hosts that answered, with the rest of their reports.
     pub answered: Vec<(HostId, HostView)>,
+    /// `None` unless the cluster is Byzantine.
+    pub byzantine: Option<ByzantineStatus>,
 }
 
 /// Details of a host that answered.
@@ -259,6 +299,8 @@ pub struct ServerView {
     pub leader_changes: u64,
     /// The reachable replicas with their hosts.
     pub replicas: Vec<(HostId, ReplicaStatus)>,
+    /// `None` unless the cluster is Byzantine.
+    pub verdict: Option<Verdict>,
 }
 
 impl ServerView {
@@ -284,7 +326,7 @@ impl ServerView {
     #[must_use]
     pub fn survives(&self, away: &BTreeSet<HostId>) -> bool {
         match self.about.protocol.quorum() {
-            Quorum::Majority => true,
+            Quorum::Majority | Quorum::Byzantine => true,
             Quorum::Members => self.replicas.iter().any(|(host, replica)| {
                 self.is_member(replica) && replica.has_quorum && !away.contains(host)
             }),

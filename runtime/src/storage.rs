@@ -36,7 +36,7 @@ use std::sync::Arc;
 
 pub use commit::{Completed, GroupCommit, StoreId};
 pub use error::StorageError;
-pub use folder::{Folder, invitation, owner_file, read_invitation};
+pub use folder::{BACKUP_FILE, Folder, invitation, owner_file, read_invitation};
 pub use log::Log;
 pub use owner::{FORMAT, NodeIdentity};
 pub use replicas::Kept;

@@ -47,7 +47,7 @@ pub use handshake::{FIRST_FRAME_BYTES_MAX, Identity, KIND_MIN, Role};
 pub(crate) use introduce::Established;
 pub(crate) use stream::{BlockingConnection, find_key};
 #[cfg(feature = "host")]
-pub(crate) use stream::{Stream, dial};
+pub(crate) use stream::{Stream, dial, dial_pinned};
 #[cfg(feature = "host")]
 pub(crate) use tls::{Tls, feed, sealed};
 

@@ -10,7 +10,7 @@ mod network;
 mod observer;
 
 pub use files::{Files, WriteFile};
-pub use links::{LinkEvent, LinkId, Links};
+pub use links::{LinkEvent, LinkId, Links, Pinned};
 pub use network::{Accept, Network, Stream};
 pub use observer::{
     CallId, Ending, ExecutionId, Failure, Finished, Observation, Observer, SentCall, Target,

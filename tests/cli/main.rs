@@ -2,6 +2,7 @@
 //! output.
 
 mod building;
+mod byzantine;
 mod changing;
 mod check;
 mod deploy;

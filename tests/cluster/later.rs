@@ -124,6 +124,7 @@ fn one_by_one(seed: u64) -> Faults {
 /// Describes the violation that the simulator found.
 pub fn simulate(seed: u64) -> Result<(), String> {
     let options = Options {
+        byzantine: None,
         seed,
         hosts: 4,
         faults: one_by_one(seed),

@@ -1,6 +1,7 @@
 //! Tests of kernels as real processes, which are killed, restarted and misused.
 
 mod backup;
+mod byzantine;
 mod cables;
 mod campaign;
 mod carriers;

@@ -6,8 +6,8 @@ mod receiver;
 
 use cmsl_runtime::client::{Client, ServerSpec};
 use cmsl_runtime::identity::{Replication, ServerId};
-use cmsl_tests::Outcome;
 use cmsl_tests::cluster::harness::{all, append, ledger};
+use cmsl_tests::{Cmsl, Outcome};
 use machines::{ALL, Machines};
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -126,4 +126,67 @@ fn replace(machines: &mut Machines, program: &Path, client: &mut Client, server:
     append(&mut machines.client(), server, 0);
     let after = all(&mut machines.client(), server);
     assert_eq!(after, [before, vec![0]].concat());
+}
+
+#[test]
+#[ignore = "needs root, iproute2 and openssh-server"]
+fn one_command_bootstraps_upgrades_and_repairs_a_byzantine_cluster() {
+    let mut machines = Machines::new(4);
+    let source =
+        fs::read_to_string(cmsl_tests::repository().join("tests/cluster/relay.cmsl")).unwrap();
+    let (folder, key) = (machines.folder.path().to_owned(), machines.key());
+    let [former, later] = ["++count", "count += 10"].map(|addition| {
+        let version = folder.join(addition.len().to_string());
+        fs::create_dir(&version).unwrap();
+        let (file, executable) = (version.join("relay.cmsl"), version.join("relay"));
+        fs::write(
+            &file,
+            source.replace("return ++count;", &format!("{addition}; return count;")),
+        )
+        .unwrap();
+        let _ = Cmsl::new(["build", "-o"])
+            .arg(&executable)
+            .arg(file)
+            .run()
+            .expect_status(0);
+        executable
+    });
+    let operator = folder.join("operator.key");
+    let options = [
+        "--byzantine",
+        "1",
+        "--key",
+        operator.to_str().unwrap(),
+        "--client",
+        key.to_str().unwrap(),
+    ];
+    let deploy = |machines: &Machines, program: &Path, expected: &str| {
+        let outcome = machines
+            .deploy(program, "m1,m2,m3,m4", &options)
+            .expect_status(0);
+        assert!(outcome.stderr.contains(expected), "{outcome:?}");
+    };
+    let says = |words: &[&str]| {
+        let mut client = std::process::Command::new(&former);
+        client.args(words).env("CMSL_CLUSTER", &key);
+        cmsl_tests::run(client).stdout
+    };
+    deploy(&machines, &former, "operator: bootstrap the cluster");
+    assert_eq!(says(&["create", "byzantine"]) + &says(&["add"]), "1\n");
+    deploy(&machines, &former, "unchanged");
+    let ordinary = machines
+        .deploy(&former, "m1,m2,m3,m4", &[])
+        .expect_status(2);
+    assert!(
+        ordinary
+            .stderr
+            .contains("m1 belongs to a Byzantine cluster"),
+        "{ordinary:?}"
+    );
+
+    machines.lose(2);
+    machines.boot(2);
+    deploy(&machines, &later, "operator: replace the host m3");
+    machines.kill(0);
+    assert_eq!(says(&["add"]), "11\n");
 }

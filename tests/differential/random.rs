@@ -32,11 +32,11 @@ fn assert_match_interpreter(seeds: Range<u64>) {
 #[test]
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn random_programs_match_the_interpreter() {
-    assert_match_interpreter(0..12);
+    assert_match_interpreter(0..6);
 }
 
 #[test]
 #[ignore = "takes long"]
 fn more_random_programs_match_the_interpreter() {
-    assert_match_interpreter(12..62);
+    assert_match_interpreter(6..62);
 }

@@ -18,7 +18,7 @@ Usage: cargo run -p cmsl-tests --bin programs -- [FOLDER/NAME]...
 
 Example: `values/shifts` is tests/programs/values/shifts.cmsl, and its expected output is in shifts.out.
 Without names all programs run, each on one host and, if it has server classes, on a cluster of four,
-both as written and with `protocol logical`.
+as written, with `protocol logical` and with `model byzantine`.
 With UPDATE_EXPECT=1 in the environment, the .out files are rewritten; review them before you commit.
 
 Status: 0 if all outputs match, 1 if one differs, 2 if a program does not exist or cannot be built.";
@@ -51,7 +51,11 @@ fn run(names: &[String]) -> Result<String, String> {
     programs::try_build("programs-chosen", &bundles)?;
     let report: String = bundles
         .iter()
-        .map(|bundle| bundle.differences() + &bundle.differences_under_logical())
+        .map(|bundle| {
+            bundle.differences()
+                + &bundle.differences_under_logical()
+                + &bundle.differences_under_byzantine()
+        })
         .collect();
     match (report.is_empty(), count) {
         (false, _) => {}

@@ -5,11 +5,13 @@
 //!
 //! - `// args: …` gives the arguments, and `// status: …` the exit status (default 0);
 //! - `// stderr: …` gives a string that must occur on standard error;
-//! - `// hosts: 1` or `// hosts: 4` restricts the program to that number of hosts.
+//! - `// hosts: 1` or `// hosts: 4` restricts the program to that number of hosts;
+//! - `// not byzantine: …` names the rule that changes the output under `model byzantine`.
 //!
 //! A program runs on one host and, if it has server classes, on a cluster of four, with the same
 //! output. A program that runs on four hosts runs there a second time, with `protocol logical` and
-//! two or three replicas for each server that uses no Rust code. `UPDATE_EXPECT=1` rewrites the
+//! two or three replicas for each server that uses no Rust code. Every program with server classes
+//! also runs in a Byzantine cluster, with `tolerance (1) model byzantine`. `UPDATE_EXPECT=1` rewrites the
 //! `.out` files; check them against the language reference before you commit them.
 //!
 //! The programs in the book are run too, its other examples are compiled, and its Rust excerpts are
@@ -41,6 +43,16 @@ fn each_program_prints_the_same_under_protocol_logical() {
     let report: String = BUILT
         .iter()
         .map(Bundle::differences_under_logical)
+        .collect();
+    assert!(report.is_empty(), "{report}");
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn each_program_prints_the_same_under_model_byzantine() {
+    let report: String = BUILT
+        .iter()
+        .map(Bundle::differences_under_byzantine)
         .collect();
     assert!(report.is_empty(), "{report}");
 }

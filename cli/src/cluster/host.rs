@@ -24,6 +24,10 @@ pub struct Host {
     written_by: Option<PathBuf>,
     /// Whether no later run will use the data.
     is_temporary: bool,
+    /// The values of `--byzantine` and `--operator`, if the cluster is Byzantine.
+    byzantine: Option<[String; 2]>,
+    /// Replaces the executable of the cluster.
+    executable: Option<PathBuf>,
     child: Option<Child>,
 }
 
@@ -38,6 +42,8 @@ impl Host {
             log: folder.join(format!("{name}.log")),
             written_by: None,
             is_temporary: false,
+            byzantine: None,
+            executable: None,
             child: None,
         }
     }
@@ -46,6 +52,26 @@ impl Host {
     /// running methods.
     pub fn set_temporary(&mut self) {
         self.is_temporary = true;
+    }
+
+    pub fn set_byzantine(&mut self, tolerance: u16, operator: &str) {
+        self.byzantine = Some([tolerance.to_string(), operator.to_owned()]);
+    }
+
+    pub fn set_executable(&mut self, executable: &Path) {
+        self.executable = Some(executable.to_owned());
+    }
+
+    pub fn has_own_executable(&self) -> bool {
+        self.executable.is_some()
+    }
+
+    pub fn data(&self) -> &Path {
+        &self.data
+    }
+
+    pub fn has_logged(&self, text: &str) -> bool {
+        String::from_utf8_lossy(&fs::read(&self.log).unwrap_or_default()).contains(text)
     }
 
     /// Whether the host's data comes from release 0.1.0, which did not record the layout of its
@@ -80,6 +106,12 @@ impl Host {
 
     /// Starts the kernel, with its output appended to the log file.
     pub fn start(&mut self, executable: &Path) -> Result<(), Failure> {
+        let own = self.executable.clone();
+        self.start_with(own.as_deref().unwrap_or(executable))
+    }
+
+    /// Like `start`, even if this host has an executable of its own.
+    pub fn start_with(&mut self, executable: &Path) -> Result<(), Failure> {
         fs::create_dir_all(&self.data).map_err(|why| Failure::file("create", &self.data, &why))?;
         let cannot = |why: std::io::Error| Failure::file("write", &self.log, &why);
         let log = File::options()
@@ -92,10 +124,18 @@ impl Host {
         let second = log.try_clone().map_err(cannot)?;
         let written_by = self.written_by.iter();
         let written_by = written_by.flat_map(|file| [OsStr::new("--written-by"), file.as_os_str()]);
+        let kind: &[&str] = match &self.byzantine {
+            None => &["--peers", &self.peers],
+            Some(_) if self.data.join("cluster").exists() => &["run"],
+            Some([tolerance, operator]) => {
+                &["init", "--byzantine", tolerance, "--operator", operator]
+            }
+        };
         let child = Command::new(executable)
-            .args(["kernel", "--name", &self.name])
+            .arg("kernel")
+            .args(kind)
+            .args(["--name", &self.name])
             .args(["--listen", &self.address.to_string()])
-            .args(["--peers", &self.peers])
             .arg("--data")
             .arg(&self.data)
             .arg("--with-parent")

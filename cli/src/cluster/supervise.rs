@@ -102,12 +102,12 @@ impl Cluster {
             let _ = kill_process(getpid(), Signal::CHILD);
         })
         .map_err(|why| Failure::world(format!("cannot listen on the loopback interface: {why}")))?;
-        say::note("cluster", self.address_list());
+        say::note("cluster", self.named());
         let main = Command::new(&self.executable)
             // Keep arguments such as `kernel` from being parsed as subcommands.
             .arg("--")
             .args(arguments)
-            .env("CMSL_CLUSTER", self.address_list())
+            .env("CMSL_CLUSTER", self.named())
             .env(lifeline::VARIABLE, lifeline.address().to_string())
             .env(control::VARIABLE, control)
             .envs(folder.map(|folder| ("CMSL_FOLDER", folder)))
@@ -209,7 +209,7 @@ impl Supervisor {
     fn kill(&mut self, act: &TimedTarget) -> bool {
         let leader = match &act.who {
             Target::Host(_) => None,
-            Target::Leader => status::leader(&self.cluster.addresses()),
+            Target::Leader => status::leader(&self.cluster.contact()),
         };
         let name = match (&act.who, &leader) {
             (Target::Host(name), _) => name.clone(),
@@ -292,6 +292,7 @@ impl Supervisor {
         if signal.is_none() && (status.code().is_none() || code == STATUS_UNCAUGHT) {
             self.cluster.folder.keep_after_failure();
         }
+        self.cluster.name_wrong_hosts();
         // Discard signals that arrived before main exited, so that they do not rush the shutdown.
         while arrivals.receiver.try_recv().is_ok() {}
         self.cluster.end(Some(&arrivals.receiver));

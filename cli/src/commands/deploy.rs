@@ -4,9 +4,10 @@ use crate::args::{Deploy, System};
 use crate::build;
 use crate::cache::Cache;
 use crate::cargo::{Platform, Profile};
-use crate::deploy::{Deployment, Manifest, Service};
+use crate::deploy::{Deployment, Manifest, Operator, Service};
 use crate::failure::Failure;
 use crate::front::{self, Generated};
+use crate::preflight::{check_kind_of_cluster, host_count};
 use crate::project::{HOSTS_MAX, Project, is_name};
 use crate::say;
 use cmsl_codegen::report::creations;
@@ -35,26 +36,69 @@ pub fn deploy(arguments: &Deploy) -> Result<(), Failure> {
             "arguments for `main` were given, but `main` only runs with --service".to_owned(),
         ));
     }
+    check_kind(arguments, &program, is_service)?;
     let main = is_service.then_some(arguments.arguments.as_slice());
     let reached = (arguments.ssh.as_str(), arguments.port);
     let service = Service::of(program.name(), arguments.metrics.as_deref(), main);
     let build = |architecture: &str| program.executable(&arguments.file, architecture);
     let deployment = Deployment::find(service, build, &arguments.to, reached)?;
-    deployment.execute(arguments.dry_run)?;
+    let operator = match arguments.byzantine.zip(arguments.key.clone()) {
+        Some((tolerance, key)) => {
+            let executable = build(ARCH)?;
+            let executable = executable
+                .canonicalize()
+                .map_err(|why| Failure::file("read", &executable, &why))?;
+            Some(Operator {
+                tolerance,
+                key,
+                executable,
+            })
+        }
+        None => None,
+    };
+    match &operator {
+        Some(operator) => deployment.execute_byzantine(operator, arguments.dry_run)?,
+        None => deployment.execute(arguments.dry_run)?,
+    }
     if arguments.dry_run {
         return Ok(());
     }
     let cluster = match &arguments.client {
+        None if operator.is_some() => "programs need a key file, which --client writes".to_owned(),
         None => format!("on the machines, CMSL_CLUSTER={}", deployment.cluster()),
         Some(file) => {
-            if !file.exists() {
-                deployment.admit_client(file)?;
+            match &operator {
+                Some(operator) if file.exists() => operator.renew_client(file)?,
+                Some(operator) => operator.admit_client(file)?,
+                None if file.exists() => {}
+                None => deployment.admit_client(file)?,
             }
             format!("CMSL_CLUSTER={}", file.display())
         }
     };
     say::note("deployed", cluster);
     Ok(())
+}
+
+/// Fails if the options do not fit the kind of cluster, or the program needs the other kind.
+fn check_kind(arguments: &Deploy, program: &Program, is_service: bool) -> Result<(), Failure> {
+    if let Program::Sources(sources) = program {
+        check_kind_of_cluster(&sources.2, arguments.byzantine)?;
+    }
+    if arguments.byzantine.is_none() {
+        return Ok(());
+    }
+    if is_service {
+        return Err(Failure::Usage(
+            "a Byzantine cluster cannot keep `main` running, because `main` needs a client key, which no host should have".to_owned(),
+        ));
+    }
+    // An existing cluster can be upgraded without a machine that is down.
+    if arguments.key.as_deref().is_some_and(Path::exists) {
+        return Ok(());
+    }
+    let hosts = u16::try_from(arguments.to.len()).unwrap_or(u16::MAX);
+    host_count(Some(hosts), hosts, arguments.byzantine).map(drop)
 }
 
 /// Prints the Kubernetes manifests.
@@ -86,6 +130,7 @@ fn write(arguments: &Deploy, image: &str) -> Result<(), Failure> {
 fn hosts_needed(file: &Path) -> Result<(String, Vec<u32>), Failure> {
     let project = Project::open(file)?;
     let generated = front::compile(&project, &Cache::open()?.runtime()?)?;
+    check_kind_of_cluster(&generated, None)?;
     let origin = generated.origin.as_deref();
     let creations = origin.map(|origin| creations(origin.program()));
     let known = creations.into_iter().flatten();

@@ -7,7 +7,7 @@ use crate::cargo::Profile;
 use crate::cluster::{self, Cluster, Setup};
 use crate::failure::{Failure, exit};
 use crate::front;
-use crate::preflight::preflight;
+use crate::preflight::{host_count, preflight};
 use crate::project::{HOSTS_DEFAULT, Project};
 use crate::schedule;
 use std::os::unix::fs::PermissionsExt as _;
@@ -28,12 +28,14 @@ pub fn run(arguments: &Run) -> ExitCode {
 
 fn attempt(arguments: &Run) -> Result<u8, Failure> {
     let subject = Subject::open(&arguments.file)?;
-    let count = arguments.hosts.unwrap_or(subject.hosts());
+    let count = host_count(arguments.hosts, subject.hosts(), arguments.byzantine)?;
     let hosts: Vec<String> = (1..=count).map(|number| format!("host{number}")).collect();
     let steps =
         schedule::plan(&arguments.kill, &arguments.restart, &hosts).map_err(Failure::Usage)?;
+    let wrong = arguments.wrong.iter().map(|it| wrong_host(it, &hosts));
+    let wrong = wrong.collect::<Result<_, _>>()?;
     let data = match &arguments.data {
-        Some(path) => Some(cluster::open_data(path, &hosts)?),
+        Some(path) => Some(cluster::open_data(path, &hosts, arguments.byzantine)?),
         None => None,
     };
     let written_by = match &arguments.written_by {
@@ -48,7 +50,12 @@ fn attempt(arguments: &Run) -> Result<u8, Failure> {
         Subject::Executable(path) => path.clone(),
         Subject::Program(project) => {
             let generated = front::compile(project, &cache.runtime()?)?;
-            preflight(project, &generated, hosts.len(), &arguments.kill)?;
+            preflight(
+                project,
+                &generated,
+                (hosts.len(), arguments.byzantine),
+                &arguments.kill,
+            )?;
             let profile = Profile::of_flag(arguments.release);
             build::executable(&generated, project, &cache, profile)?
         }
@@ -58,6 +65,8 @@ fn attempt(arguments: &Run) -> Result<u8, Failure> {
         hosts: &hosts,
         data,
         written_by,
+        byzantine: arguments.byzantine,
+        wrong,
         keep: arguments.keep,
         cache: &cache,
         name: &subject.name(),
@@ -66,6 +75,24 @@ fn attempt(arguments: &Run) -> Result<u8, Failure> {
         return cluster.roll_back(arguments.yes.then_some("--yes"));
     }
     cluster.run_main(&arguments.arguments, subject.folder(), steps)
+}
+
+/// Parses the value of `--wrong`.
+fn wrong_host(text: &str, hosts: &[String]) -> Result<(String, PathBuf), Failure> {
+    let parts = text
+        .split_once('=')
+        .filter(|(host, _)| hosts.iter().any(|known| known == host));
+    let Some((host, file)) = parts else {
+        return Err(Failure::Usage(format!(
+            "`--wrong {text}`: expected HOST=FILE, with one of {}",
+            hosts.join(", ")
+        )));
+    };
+    let path = Path::new(file).canonicalize();
+    Ok((
+        host.to_owned(),
+        path.map_err(|why| Failure::file("find", Path::new(file), &why))?,
+    ))
 }
 
 /// The program to run.

@@ -17,7 +17,7 @@ use crate::cache::Cache;
 use crate::cargo::Profile;
 use crate::failure::{Failure, exit};
 use crate::front;
-use crate::preflight::preflight;
+use crate::preflight::{host_count, preflight};
 use crate::project::Project;
 use crate::say;
 use cmsl_codegen::report::catches_failed_calls;
@@ -46,9 +46,15 @@ fn attempt(arguments: &Sim) -> Result<u8, Failure> {
     let project = Project::open(&plan.program)?;
     front::warn_of_direct_uses(&project, MessageFormat::Human)?;
     let cache = Cache::open()?;
-    let hosts = plan.hosts.unwrap_or(project.hosts);
+    let (tolerance, liars) = plan.byzantine.unzip();
+    let hosts = host_count(plan.hosts, project.hosts, tolerance)?;
+    if let Some(liars) = liars.filter(|liars| *liars > hosts) {
+        return Err(Failure::Usage(format!(
+            "`--liars {liars}`: there are only {hosts} hosts"
+        )));
+    }
     let generated = front::compile(&project, &cache.runtime()?)?;
-    preflight(&project, &generated, usize::from(hosts), &[])?;
+    preflight(&project, &generated, (usize::from(hosts), tolerance), &[])?;
     let executable = build::executable(&generated, &project, &cache, Profile::Simulation)?;
     // A call that fails would only end a program that cannot catch the exception, and waste the run.
     let origin = generated.origin.as_ref();

@@ -20,4 +20,4 @@ pub const PROPERTIES: [(&str, &str); 10] = [
 pub const MODELS: [&str; 3] = ["byzantine", "correct", "crash"];
 
 /// The values of `protocol`.
-pub const PROTOCOLS: [&str; 2] = ["executive", "logical"];
+pub const PROTOCOLS: [&str; 3] = ["bft", "executive", "logical"];

@@ -1,5 +1,5 @@
-//! Determinism checks for `protocol logical`, where every replica runs every method and all must
-//! reach the same state.
+//! Determinism checks for `protocol logical` and `model byzantine`, where every replica runs every
+//! method and all must reach the same state.
 //!
 //! Using the Rust code behind an `extern` declaration is an error, because the runtime cannot make
 //! it deterministic. Operations that the runtime does make deterministic, but at a cost or with
@@ -25,23 +25,25 @@ use reach::{Graph, Node, Reach, Step};
 /// Maximum number of calls shown at each end of a chain.
 const SHOWN_MAX: usize = 8;
 
-/// Checks the classes that are created with `protocol logical`, and sets `calls_rust` on every
-/// server class that may run Rust code.
+/// Checks the classes whose methods run on every replica, and sets `calls_rust` on every server
+/// class that may run Rust code.
 pub(super) fn check(checker: &mut Checker<'_>) {
     // If a class is created several times, report the first creation.
     let created = checker.replicated.iter().rev();
-    let logical: BTreeMap<ClassId, Span> = created
-        .filter_map(|one| Some((one.class, one.logical?)))
-        .collect();
+    let (mut logical, mut byzantine) = (BTreeMap::new(), BTreeMap::new());
+    for one in created {
+        logical.extend(one.logical.map(|span| (one.class, span)));
+        byzantine.extend(one.byzantine.map(|span| (one.class, span)));
+    }
     let program = &checker.program;
     let has_externals = program.has_externals();
-    if logical.is_empty() && !has_externals {
+    if logical.is_empty() && byzantine.is_empty() && !has_externals {
         return;
     }
     let graph = Graph::of(checker);
     let (mut marks, mut found) = (Vec::new(), Vec::new());
     for class in (0..program.classes.len()).map(ClassId::at) {
-        let protocol = logical.get(&class).copied();
+        let protocol = byzantine.get(&class).or(logical.get(&class)).copied();
         if program.class(class).kind != ClassKind::Server || (protocol.is_none() && !has_externals)
         {
             continue;
@@ -54,10 +56,12 @@ pub(super) fn check(checker: &mut Checker<'_>) {
             program,
             class,
             protocol,
+            is_byzantine: byzantine.contains_key(&class),
         };
         let calls = rust.and_then(|node| server.calls_rust(&reach, node));
         match server.holds_rust().or(calls) {
             Some(error) => found.push(error),
+            None if server.is_byzantine => found.extend(server.asks_for_hosts(&graph, &reach)),
             None => found.extend(server.warnings(&graph)),
         }
     }
@@ -80,25 +84,51 @@ fn entries(program: &Program, class: ClassId) -> impl Iterator<Item = CallTarget
     methods.chain(constructors.map(CallTarget::Constructor))
 }
 
-/// A class whose servers have `protocol logical`.
+/// A class whose servers run every method on every replica.
 struct Server<'p> {
     program: &'p Program,
     class: ClassId,
-    /// The span of `protocol logical` in the source code.
+    /// The span of `protocol logical` or `model byzantine` in the source code.
     protocol: Span,
+    is_byzantine: bool,
 }
 
 impl Server<'_> {
+    fn property(&self) -> &'static str {
+        if self.is_byzantine {
+            "model byzantine"
+        } else {
+            "protocol logical"
+        }
+    }
+
+    fn asks_for_hosts(&self, graph: &Graph<'_, '_>, reach: &Reach) -> Option<Diagnostic> {
+        let first = |node| Some((node, *graph.facts(node)?.surroundings.first()?));
+        let (node, (function, span)) = reach.nodes().find_map(first)?;
+        let name = &self.program.class(self.class).name;
+        let message = format!("`{name}` calls `{function}`, so it cannot use `model byzantine`");
+        let diagnostic = Diagnostic::new(servers::BYZANTINE_HOST, span, message)
+            .help("the result may differ between hosts: pass it as an argument");
+        let note = format!("{} calls `{function}`", self.name(node));
+        Some(self.with_chain(diagnostic, &reach.chain(node), note))
+    }
+
     fn holds_rust(&self) -> Option<Diagnostic> {
         let field = self
             .program
             .field(effects::embedded_field(self.program, self.class)?);
         let name = &self.program.class(self.class).name;
-        let message = format!("`{name}` holds Rust objects, so it cannot use `protocol logical`");
+        let message = format!(
+            "`{name}` holds Rust objects, so it cannot use `{}`",
+            self.property()
+        );
         let diagnostic = Diagnostic::new(servers::LOGICAL_EXTERN, field.span, message)
             .note("these objects cannot be copied")
             .label(self.protocol, "every replica has a copy of the state")
-            .help("move the objects into a server with one replica, and call that server");
+            .help(match self.is_byzantine {
+                true => "keep the objects in the calling program",
+                false => "move the objects into a server with one replica, and call that server",
+            });
         Some(diagnostic)
     }
 
@@ -106,11 +136,19 @@ impl Server<'_> {
         let mut chain = reach.chain(rust);
         let last = chain.pop()?;
         let name = &self.program.class(self.class).name;
-        let message = format!("`{name}` calls Rust code, so it cannot use `protocol logical`");
-        let diagnostic = Diagnostic::new(servers::LOGICAL_EXTERN, last.span, message).help(
-            "Rust code may return a different result on each replica: pass its result as an \
-             argument, call it in another server, or use `protocol executive`",
+        let message = format!(
+            "`{name}` calls Rust code, so it cannot use `{}`",
+            self.property()
         );
+        let remedies = match self.is_byzantine {
+            true => "",
+            false => ", call it in another server, or use `protocol executive`",
+        };
+        let diagnostic =
+            Diagnostic::new(servers::LOGICAL_EXTERN, last.span, message).help(format!(
+                "Rust code may return a different result on each replica: pass its result as an \
+             argument{remedies}"
+            ));
         let note = format!("{}, which is `extern`", self.say(&last));
         Some(self.with_chain(diagnostic, &chain, note))
     }

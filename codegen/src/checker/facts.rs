@@ -51,13 +51,15 @@ pub(crate) enum Nondeterminism {
     Output,
 }
 
-/// A `server` expression with several replicas, or with `protocol logical`.
+/// A `server` expression with several replicas, `protocol logical` or `model byzantine`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Replicated {
     pub class: ClassId,
     pub span: Span,
     /// The span of `protocol logical`, if present.
     pub logical: Option<Span>,
+    /// The span of `model byzantine`, if present.
+    pub byzantine: Option<Span>,
 }
 
 /// Code that belongs to a class but is outside any body.
@@ -77,6 +79,8 @@ pub(crate) struct Facts {
     /// Uses of global variables. Constants are excluded.
     pub globals: Vec<(GlobalId, Span)>,
     pub varying: Vec<(Nondeterminism, Span)>,
+    /// The calls of functions that ask for hosts or arguments, each with the function's name.
+    pub surroundings: Vec<(&'static str, Span)>,
 }
 
 impl Facts {

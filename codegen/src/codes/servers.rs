@@ -56,8 +56,8 @@ rules! {
     TOO_MANY_REPLICAS = "E0512" Error "too many replicas";
 
     /// The chosen protocol does not tolerate the failures that the model allows. `executive` and
-    /// `logical` tolerate replicas that crash, but not replicas that behave arbitrarily. Omit
-    /// `protocol`, or use `model crash`.
+    /// `logical` tolerate replicas that crash, but not replicas that behave arbitrarily. `bft` is
+    /// only for `model byzantine`. Omit `protocol` to get the default for the model.
     PROTOCOL_MODEL = "E0513" Error "the protocol does not support the failure model";
 
     /// Each replica holds a copy of the server's state, but objects of `extern` classes cannot be
@@ -80,17 +80,25 @@ rules! {
     /// servers. Create the servers one at a time, each with its own name.
     SHARED_NAME = "E0515" Error "several servers have the same name";
 
-    /// With `protocol logical`, every replica runs every method, and runs it again when it replays
-    /// its log. All replicas must reach the same state, but Rust code is not guaranteed to return
-    /// the same result each time. Such a server therefore cannot call `extern` functions or methods
-    /// or hold `extern` objects, even if it has only one replica.
+    /// With `protocol logical` or `model byzantine`, every replica runs every method, and runs it
+    /// again when it replays its log. All replicas must reach the same state, but Rust code is not
+    /// guaranteed to return the same result each time. Such a server therefore cannot call `extern`
+    /// functions or methods or hold `extern` objects, even if it has only one replica.
     ///
     /// Use `protocol executive`, pass the result of the Rust code as an argument, or move the Rust
-    /// code into another server and call that server.
+    /// code into another server and call that server. A Byzantine cluster has no other kind of
+    /// server, so there the Rust code must run in the caller's program.
     ///
     /// The message shows the chain of calls that leads to the Rust code. A call to another server
     /// class counts only if the program also creates local objects of that class with `new`.
-    LOGICAL_EXTERN = "E0517" Error "a server with protocol logical uses Rust code";
+    LOGICAL_EXTERN = "E0517" Error "a server that runs on all replicas uses Rust code";
+
+    /// With `model byzantine`, every host runs every method, and a result counts only if enough hosts
+    /// agree on it. `my_host ()`, `hosts ()`, `host (name)` and `args ()` can differ between hosts,
+    /// so such a server cannot call them. Pass the value as an argument.
+    ///
+    /// The message shows the chain of calls that leads to the function.
+    BYZANTINE_HOST = "E0518" Error "a server with model byzantine asks for hosts or arguments";
 
     /// `invoke` returns a future, which is the only way to find out whether the call succeeded.
     /// Assign the future and pass it to `accept`, or omit `invoke` to wait for the call.
@@ -114,15 +122,6 @@ rules! {
     /// default, assumes that none fails and keeps the state only in memory. Write `model crash` if
     /// the server must survive host crashes.
     TOLERANCE_OF_CORRECT = "W0506" Warning "a tolerance conflicts with model correct";
-
-    /// `model byzantine` allows a failed replica to behave arbitrarily, and none of the implemented
-    /// protocols tolerates that. This expression raises `resource_exhausted` at run time. Use
-    /// `model crash`, which tolerates replicas that stop.
-    ///
-    /// ```text
-    /// ledger l = server ledger tolerance (1) model crash;
-    /// ```
-    NO_BYZANTINE = "W0507" Warning "no protocol supports the failure model yet";
 
     /// A server runs one method at a time, and handles no other call while that method waits for
     /// another server. If a chain of calls returns to a server that is already waiting in the same

@@ -71,7 +71,8 @@ impl BodyEmitter<'_> {
             option("priority", self.owned(priority).value());
         }
         match creation.protocol {
-            None | Some(Protocol::Executive) => {}
+            // `model byzantine` implies `bft`.
+            None | Some(Protocol::Executive | Protocol::Bft) => {}
             // The full path lets programs have their own type named `Replication`.
             Some(Protocol::Logical) => {
                 option(

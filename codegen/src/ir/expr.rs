@@ -192,6 +192,8 @@ pub enum Protocol {
     Executive,
     /// Multicast ordered by logical clocks. Every replica executes every call.
     Logical,
+    /// Every replica executes every call, and the callers vote on the replies.
+    Bft,
 }
 
 /// A `server` expression. The constructor arguments are evaluated first, then the size, then the

@@ -198,18 +198,22 @@ impl<'a> Lower<'_, 'a> {
         if !possible || !protocol {
             return None;
         }
-        self.no_byzantine(&budget, properties);
         self.replicas_raised(&budget, properties);
         self.tolerance_of_correct(&budget, properties);
         self.placement(&budget, properties);
-        if budget.replicas() > 1 || budget.is_logical() {
+        let is_byzantine = creation.model == FaultModel::Byzantine;
+        if budget.replicas() > 1 || budget.is_logical() || is_byzantine {
             let protocol = property_span(properties, |kind| {
                 matches!(kind, ast::PropertyKind::Protocol(_))
+            });
+            let model = property_span(properties, |kind| {
+                matches!(kind, ast::PropertyKind::Model(_))
             });
             self.checker.replicated.push(Replicated {
                 class: creation.class,
                 span,
                 logical: protocol.filter(|_| budget.is_logical()),
+                byzantine: model.filter(|_| is_byzantine),
             });
         }
         let hosts = u32::try_from(budget.hosts()).ok();
@@ -258,43 +262,41 @@ impl<'a> Lower<'_, 'a> {
 
     fn protocol_and_model(&mut self, budget: &Budget<'_>, properties: &[ast::Property]) -> bool {
         let creation = budget.creation;
-        let (Some(protocol), FaultModel::Byzantine) = (creation.protocol, creation.model) else {
-            return true;
-        };
-        let name = match protocol {
-            Protocol::Executive => "executive",
-            Protocol::Logical => "logical",
+        let (message, note, help, allows) = match (creation.protocol, creation.model) {
+            (Some(Protocol::Bft), FaultModel::Byzantine) | (None, _) => return true,
+            (Some(Protocol::Bft), _) => (
+                "`protocol bft` needs `model byzantine`".to_owned(),
+                "runs only in a Byzantine cluster",
+                "remove `protocol`, or write `model byzantine`",
+                "assumes that no replica lies",
+            ),
+            (Some(protocol), FaultModel::Byzantine) => {
+                let name = if protocol == Protocol::Logical {
+                    "logical"
+                } else {
+                    "executive"
+                };
+                (
+                    format!("`protocol {name}` does not tolerate byzantine faults"),
+                    "tolerates only crashes",
+                    "remove `protocol`, or write `model crash`",
+                    "allows arbitrary faults",
+                )
+            }
+            (Some(_), _) => return true,
         };
         let named = |wanted: fn(&ast::PropertyKind) -> bool| property_span(properties, wanted);
         let protocol = named(|kind| matches!(kind, ast::PropertyKind::Protocol(_)));
         let model = named(|kind| matches!(kind, ast::PropertyKind::Model(_)));
-        let message = format!("`protocol {name}` does not tolerate byzantine faults");
         let place = protocol.unwrap_or(budget.span);
         let diagnostic = Diagnostic::new(servers::PROTOCOL_MODEL, place, message)
-            .note("tolerates only crashes")
-            .help("remove `protocol`, or write `model crash`");
+            .note(note)
+            .help(help);
         self.report(match model {
-            Some(model) => diagnostic.label(model, "allows arbitrary faults"),
+            Some(model) => diagnostic.label(model, allows),
             None => diagnostic,
         });
         false
-    }
-
-    fn no_byzantine(&mut self, budget: &Budget<'_>, properties: &[ast::Property]) {
-        let written = property_span(properties, |kind| {
-            matches!(kind, ast::PropertyKind::Model(_))
-        });
-        if let (Some(place), FaultModel::Byzantine) = (written, budget.creation.model) {
-            self.report(
-                Diagnostic::new(
-                    servers::NO_BYZANTINE,
-                    place,
-                    "no protocol supports `model byzantine` yet",
-                )
-                .note("creating this server raises `resource_exhausted`")
-                .help("write `model crash`, which tolerates replicas that crash"),
-            );
-        }
     }
 
     fn tolerance_of_correct(&mut self, budget: &Budget<'_>, properties: &[ast::Property]) {

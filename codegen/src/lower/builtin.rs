@@ -42,6 +42,11 @@ impl Lower<'_, '_> {
                 Builtin::MyHost => Some((Nondeterminism::MyHost, span)),
                 _ => None,
             });
+            self.facts.surroundings.extend(match builtin {
+                Builtin::MyHost => Some(("my_host", span)),
+                Builtin::HostByName => Some(("host", span)),
+                _ => None,
+            });
             let kind = self
                 .convert_all(name, arguments.to_vec(), parameters, span)
                 .map_or(poison(span).kind, |arguments| {
@@ -82,11 +87,13 @@ impl Lower<'_, '_> {
         match (name, arguments.pop(), arguments.pop()) {
             ("hosts", ..) => {
                 self.note_effects(Builtin::Hosts);
+                self.facts.surroundings.push(("hosts", span));
                 let ty = self.checker.wrap(Type::Host, Type::List);
                 typed(ExprKind::Builtin(Builtin::Hosts, vec![]), ty, span)
             }
             ("args", ..) => {
                 self.note_effects(Builtin::Args);
+                self.facts.surroundings.push(("args", span));
                 let ty = self.checker.wrap(Type::String, Type::List);
                 typed(ExprKind::Builtin(Builtin::Args, vec![]), ty, span)
             }

@@ -341,10 +341,11 @@ impl<'a> Lower<'_, 'a> {
     }
 
     fn protocol(&mut self, name: &ast::Name) -> Option<Protocol> {
-        const LATER: [&str; 6] = ["timed", "view", "register", "backoff", "bft", "vr"];
+        const LATER: [&str; 5] = ["timed", "view", "register", "backoff", "vr"];
         match name.as_str() {
             "executive" => return Some(Protocol::Executive),
             "logical" => return Some(Protocol::Logical),
+            "bft" => return Some(Protocol::Bft),
             _ => {}
         }
         let diagnostic = if LATER.contains(&name.as_str()) {
@@ -354,7 +355,7 @@ impl<'a> Lower<'_, 'a> {
             let message = format!("unknown protocol `{name}`");
             Diagnostic::new(names::UNKNOWN_NAME, name.span, message)
         };
-        let help = "write `protocol executive` or `protocol logical`, or remove the property";
+        let help = "write `protocol executive`, `protocol logical` or `protocol bft`, or remove the property";
         self.report(diagnostic.help(help));
         None
     }

@@ -209,5 +209,6 @@ impl<'a> Checker<'a> {
         of_part.include(&facts);
         of_part.writes.extend(facts.writes);
         of_part.varying.extend(facts.varying);
+        of_part.surroundings.extend(facts.surroundings);
     }
 }

@@ -4,7 +4,8 @@
 use cmsl_parser::Span;
 
 use crate::ir::{
-    Block, Body, Catch, ClassKind, Expr, ExprKind, PredefinedClass, Program, Stmt, StmtKind,
+    Block, Body, Catch, ClassKind, Expr, ExprKind, FaultModel, PredefinedClass, Program, Stmt,
+    StmtKind,
 };
 
 /// A `server` expression.
@@ -18,6 +19,8 @@ pub struct Creation {
     pub replicas: Option<u32>,
     /// The number of hosts that the cluster needs, if known at compile time.
     pub hosts: Option<u32>,
+    /// Whether the server has `model byzantine`.
+    pub is_byzantine: bool,
     /// True if the expression is in `main` itself, and every run is known to evaluate it unless an
     /// exception comes first. False means unknown.
     pub is_certain: bool,
@@ -41,6 +44,7 @@ pub fn creations(program: &Program) -> Vec<Creation> {
             span: expr.span,
             replicas: creation.replicas_known,
             hosts: creation.hosts_needed,
+            is_byzantine: creation.model == FaultModel::Byzantine,
             is_certain: certain.contains(&expr.span),
         });
     });

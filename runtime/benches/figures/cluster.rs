@@ -1,4 +1,4 @@
-//! A CMSL cluster of three kernels, and the clients that generate load on it.
+//! A CMSL cluster of three or four kernels, and the clients that generate load on it.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use cmsl_runtime::client::{Client, Model, ServerSpec};
 use cmsl_runtime::contact::Contact;
 use cmsl_runtime::identity::{HostId, ServerId};
-use cmsl_runtime::status::{ServerView, ask};
+use cmsl_runtime::status::{ServerView, ask, ask_with};
 use cmsl_runtime::transport::Access;
 use cmsl_runtime::wire::Wire;
 
@@ -106,7 +106,7 @@ impl Cluster {
 
     /// Starts three kernels that clients reach as if from another machine, with or without
     /// encryption.
-    pub fn start_remote(folder: &Path, encrypted: bool) -> Result<Self, String> {
+    pub fn start_remote(folder: &Path, encrypted: bool, durable: bool) -> Result<Self, String> {
         fs::create_dir_all(folder).map_err(text)?;
         let at = |name: &str| folder.join(name).display().to_string();
         let ports = NAMES.map(|_| free_port());
@@ -143,6 +143,9 @@ impl Cluster {
             let words = words.map(|&word| word.to_owned()).collect();
             cluster.kernels.push((words, None));
             cluster.start_kernel(place)?;
+            if encrypted {
+                cluster.kernels[place].0 = restart_words(&data);
+            }
         }
         wait("the hosts cannot reach each other", || {
             let hosts = ask(&cluster.addresses).ok()?.hosts;
@@ -153,18 +156,74 @@ impl Cluster {
             invite(&["--client", "load"], &file)?;
             cluster.beyond = Some(file);
         }
-        cluster.create(false)?;
+        cluster.create(durable)?;
         Ok(cluster)
     }
 
+    /// Starts a Byzantine cluster of four kernels.
+    pub fn start_byzantine(folder: &Path) -> Result<Self, String> {
+        fs::create_dir_all(folder).map_err(text)?;
+        let at = |name: &str| folder.join(name).display().to_string();
+        let (operator, client) = (at("operator.key"), at("load.key"));
+        let public =
+            String::from_utf8(output_of_this(&["kernel", "keygen", &operator])?).map_err(text)?;
+        let mut cluster = Self {
+            kernels: Vec::new(),
+            addresses: Vec::new(),
+            beyond: Some(client.clone()),
+        };
+        let mut hosts = Vec::new();
+        for name in ["a", "b", "c", "d"] {
+            let address = SocketAddr::from(([127, 0, 0, 1], free_port()?));
+            let words = format!(
+                "kernel init --byzantine 1 --operator {} --name {name} --listen {address} --with-parent --data",
+                public.trim()
+            );
+            let data = at(name);
+            let words: Vec<&str> = words.split(' ').chain([data.as_str()]).collect();
+            let mut kernel = Running::this(Cpus::Both, &words)?;
+            hosts.push(kernel.line()?.trim().to_owned());
+            cluster.kernels.push((restart_words(&data), Some(kernel)));
+            cluster.addresses.push(address);
+        }
+        output_of_this(&[
+            "kernel",
+            "configure",
+            "--key",
+            &operator,
+            "--hosts",
+            &hosts.join(","),
+        ])?;
+        let key = output_of_this(&["kernel", "invite", "--client", "load", "--key", &operator])?;
+        fs::write(client, key).map_err(text)?;
+        cluster.create(true)?;
+        Ok(cluster)
+    }
+
+    /// Returns the keys of the clients.
+    fn access(&self) -> Result<Access, String> {
+        let file = self.beyond.as_deref().filter(|file| !file.is_empty());
+        Ok(file
+            .map(Contact::named)
+            .transpose()?
+            .unwrap_or_default()
+            .access())
+    }
+
     fn create(&mut self, durable: bool) -> Result<(), String> {
-        let mut client = Client::connect(&self.addresses).map_err(text)?;
+        let access = Arc::new(self.access()?);
+        let model = if access.is_byzantine() {
+            Model::Byzantine
+        } else {
+            Model::Crash
+        };
+        let mut client = Client::connect_with(&self.addresses, access).map_err(text)?;
         let spec = ServerSpec {
             class: service::CLASS.to_owned(),
             args: service::CONSTRUCT.to_le_bytes().to_vec(),
             replicas: 3,
             tolerance: 1,
-            model: Model::Crash,
+            model,
             name: Some(SERVER.to_owned()),
             durable,
             ..ServerSpec::default()
@@ -211,6 +270,16 @@ impl Cluster {
         Ok((server.issued, syncs.unwrap_or(0)))
     }
 
+    /// Returns the number of signatures that all replicas of the server have verified.
+    pub fn verifications(&self) -> Result<u64, String> {
+        let replicas = self.view()?.replicas;
+        Ok(replicas
+            .iter()
+            .flat_map(|(_, it)| &it.audit)
+            .map(|it| it.verifications)
+            .sum())
+    }
+
     /// Returns the index of the kernel that leads the server.
     fn leader(&self) -> Result<usize, String> {
         wait("the server has no leader", || {
@@ -227,13 +296,14 @@ impl Cluster {
                 .replicas
                 .iter()
                 .all(|(_, replica)| replica.issued == server.issued);
-            (level && server.leader.is_some() && server.replicas.len() == NAMES.len()).then_some(())
+            (level && server.leader.is_some() && server.replicas.len() == self.kernels.len())
+                .then_some(())
         })
     }
 
     /// Returns the server's status, as the hosts report it.
     fn view(&self) -> Result<ServerView, String> {
-        let status = ask(&self.addresses).map_err(text)?;
+        let status = ask_with(&self.addresses, &self.access()?).map_err(text)?;
         let is_it = |server: &ServerView| server.about.name.as_deref() == Some(SERVER);
         status
             .servers
@@ -249,7 +319,7 @@ impl Cluster {
         let mut addresses = self.addresses.clone();
         // Connect the client to a host other than the one that will be killed.
         addresses.rotate_left(leader + 1);
-        let mut caller = Caller::connect(&addresses, Access::default(), 0)?;
+        let mut caller = Caller::connect(&addresses, self.access()?, 0)?;
         for _ in 0..100 {
             caller.call(Called::Change.method())?;
         }
@@ -263,6 +333,13 @@ impl Cluster {
         self.wait_until_caught_up()?;
         Ok(interruption)
     }
+}
+
+/// Returns the arguments that start a host again from its data folder.
+fn restart_words(data: &str) -> Vec<String> {
+    ["kernel", "run", "--with-parent", "--data", data]
+        .map(str::to_owned)
+        .into()
 }
 
 /// Polls until `ask` returns a value. On timeout, fails with the message `otherwise`.

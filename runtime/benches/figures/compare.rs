@@ -35,8 +35,8 @@ pub fn latency(options: &Options, folder: &Path, report: &mut Report) -> Result<
 /// Compares the latency of a replicated call with and without encryption. The client connects over
 /// TCP, as if from another machine.
 pub fn encryption(options: &Options, folder: &Path, report: &mut Report) -> Result<(), String> {
-    let plain = Cluster::start_remote(&folder.join("plain"), false)?;
-    let encrypted = Cluster::start_remote(&folder.join("encrypted"), true)?;
+    let plain = Cluster::start_remote(&folder.join("plain"), false, false)?;
+    let encrypted = Cluster::start_remote(&folder.join("encrypted"), true, false)?;
     let (mut without, mut with) = (Vec::new(), Vec::new());
     for _ in 0..options.rounds {
         for (cluster, times) in [(&plain, &mut without), (&encrypted, &mut with)] {

@@ -9,6 +9,7 @@
 //! worst case. This program also serves as the kernel, the client and the load generator: it starts
 //! itself with different arguments.
 
+mod byzantine;
 mod cluster;
 mod compare;
 mod etcd;
@@ -80,7 +81,9 @@ fn measure(options: &Options) -> Result<(), String> {
     if options.wants("logical") {
         logical::measure(options, folder.path(), &mut report)?;
     }
-
+    if options.wants("byzantine") {
+        byzantine::measure(options, folder.path(), &mut report)?;
+    }
     report.print();
     Ok(())
 }

@@ -16,7 +16,7 @@ pub struct Options {
     pub data: Option<PathBuf>,
 }
 
-const PARTS: [&str; 8] = [
+const PARTS: [&str; 9] = [
     "raw",
     "stores",
     "latency",
@@ -25,6 +25,7 @@ const PARTS: [&str; 8] = [
     "reads",
     "failover",
     "logical",
+    "byzantine",
 ];
 
 impl Options {

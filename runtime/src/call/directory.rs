@@ -1,6 +1,6 @@
 //! Requests to the directory, which is the replicated list of servers and hosts, and its replies.
 
-use crate::identity::{HostId, PublicKey, ServerId};
+use crate::identity::{HostId, PublicKey, ServerId, SignedConfiguration};
 use crate::wire::{Reader, Wire, WireError, Writer};
 
 pub use crate::identity::Replication;
@@ -13,7 +13,7 @@ pub enum Model {
     Correct,
     /// Replicas fail by stopping.
     Crash,
-    /// Replicas may behave arbitrarily. Not implemented: creation raises `resource_exhausted`.
+    /// Replicas may behave arbitrarily. This needs a Byzantine cluster.
     Byzantine,
 }
 
@@ -112,6 +112,8 @@ pub enum DirectoryCall {
     Regroup(ServerId, Vec<u8>),
     /// Under `protocol logical`, sets the hosts on which the members of a server should run.
     Place(ServerId, Vec<HostId>),
+    /// Sets the first or the next configuration of a Byzantine cluster.
+    Configure(SignedConfiguration),
 }
 
 impl DirectoryCall {
@@ -134,6 +136,10 @@ impl DirectoryCall {
                 key.write(to);
             }
             Self::RequireKeys => to.u8(10),
+            Self::Configure(signed) => {
+                to.u8(13);
+                signed.write(to);
+            }
             Self::Join {
                 host,
                 folder,
@@ -350,6 +356,7 @@ impl Wire for DirectoryCall {
                 key: from.value()?,
             }),
             10 => Ok(Self::RequireKeys),
+            13 => Ok(Self::Configure(from.value()?)),
             11 => Ok(Self::Regroup(from.value()?, from.bytes()?.to_vec())),
             12 => Ok(Self::Place(from.value()?, from.value()?)),
             _ => Err(WireError::BadTag("directory call")),

@@ -5,6 +5,7 @@ use super::session::Kind;
 use super::{CallError, Client, Reply, ServerSpec, Ticket};
 use crate::call::directory::{Admission, DirectoryCall, DirectoryReply};
 use crate::call::{Call, is_read_only};
+use crate::clock::Time;
 use crate::identity::{HostId, PublicKey, ServerId};
 use crate::wire::{FRAME_BYTES_MAX, Wire};
 use std::time::Duration;
@@ -60,14 +61,20 @@ impl Client {
 
     /// Asks the directory to place the servers. Waits briefly for hosts that are still starting.
     fn place(&mut self, spec: &ServerSpec) -> Result<Vec<ServerId>, CallError> {
-        let mut deadline = self.recorded_now()? + TIMEOUT;
+        // A Byzantine cluster places replicas on all hosts, whether or not they are reachable.
+        let may_wait = self.voting.is_none();
+        let mut deadline = if may_wait {
+            self.recorded_now()? + TIMEOUT
+        } else {
+            Time::ZERO
+        };
         // A program (its call chain is empty) may start before its cluster, so its timeout restarts
         // at the directory's first reply. A method runs in a live cluster, and must use recorded
         // times to be replayable, so its timeout does not restart.
         let mut awaits_directory = self.chain.is_empty();
         let owner = (spec.name.is_none() && self.chain.is_empty()).then(|| self.session.id());
         loop {
-            let patient = self.recorded_now()? < deadline;
+            let patient = may_wait && self.recorded_now()? < deadline;
             let call = DirectoryCall::Create {
                 spec: spec.clone(),
                 patient,
@@ -123,7 +130,8 @@ impl Client {
             return Err(CallError::Reentrant(server));
         }
         let call = Call::encode(&self.chain, &[&method.to_le_bytes(), args]);
-        let kind = if is_read_only(method) {
+        // A Byzantine cluster orders reads like writes.
+        let kind = if is_read_only(method) && self.voting.is_none() {
             Kind::Read
         } else {
             Kind::Change

@@ -6,6 +6,7 @@
 //! stopped or the leader changes.
 
 use super::{CallError, Client, Nested};
+use crate::clock::Time;
 use crate::identity::ServerId;
 use crate::thread;
 use crate::transport::Access;
@@ -68,6 +69,12 @@ impl Connector {
             has_retry_thread: false,
             keep: None,
         })
+    }
+
+    /// Whether the keys are those of a Byzantine cluster.
+    pub(crate) fn is_byzantine(&self) -> bool {
+        let shared = self.shared.lock().unwrap_or_else(PoisonError::into_inner);
+        shared.access.is_byzantine()
     }
 
     /// Creates a connector that calls `find` on first use to discover or start the cluster.
@@ -140,6 +147,18 @@ impl Connector {
             .iter_mut()
             .for_each(|nested| nested.note(&drawn));
         drawn
+    }
+
+    /// Returns the time on which the replicas of a Byzantine server agree at this point of the
+    /// method, or `None` for other callers. A cancelled method gets an arbitrary time.
+    #[must_use]
+    pub fn agreed_time(&self) -> Option<Time> {
+        let mut nested = lock(self.nested.as_deref()?);
+        let nested = nested.as_mut()?;
+        let time = nested.agreed_time()?;
+        nested.note(&time);
+        // A loop that waits for the clock must end, so that the cancellation takes effect.
+        Some(time.unwrap_or(Time::NEVER))
     }
 
     /// Whether the replayed method has deviated from its journal.

@@ -15,8 +15,9 @@ use crate::thread;
 use crate::transport::{Access, Identity, Listed, Role};
 use crate::wall::WallClock;
 use crate::wire::{Wire, frame_with};
+use crate::world::Pinned;
 use crate::world::{LinkEvent, LinkId, Links};
-use dial::Dialed;
+use dial::{Dialed, Target};
 use line::Connection;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use std::collections::{BTreeMap, VecDeque};
@@ -35,7 +36,7 @@ use watch::Watch;
 const UNREAD_MAX: usize = 64;
 
 struct Link {
-    address: SocketAddr,
+    target: Target,
     /// `None` while the link is being dialed.
     line: Option<Connection>,
     /// Set to stop the dialer thread.
@@ -73,16 +74,11 @@ impl Links for Sockets {
     }
 
     fn dial(&mut self, address: SocketAddr) -> LinkId {
-        let id = LinkId(self.next);
-        self.next += 1;
-        let link = Link {
-            address,
-            line: None,
-            unwanted: Arc::default(),
-        };
-        self.start_dialer(id, &link);
-        self.links.insert(id, link);
-        id
+        self.open(Target::Any(address))
+    }
+
+    fn dial_pinned(&mut self, target: Pinned) -> LinkId {
+        self.open(Target::Pinned(target))
     }
 
     fn hang_up(&mut self, id: LinkId) {
@@ -161,6 +157,19 @@ impl Sockets {
         })
     }
 
+    fn open(&mut self, target: Target) -> LinkId {
+        let id = LinkId(self.next);
+        self.next += 1;
+        let link = Link {
+            target,
+            line: None,
+            unwanted: Arc::default(),
+        };
+        self.start_dialer(id, &link);
+        self.links.insert(id, link);
+        id
+    }
+
     fn start_dialer(&mut self, id: LinkId, link: &Link) {
         let identity = Identity::outside(Role::Client, &self.name);
         let (dialers, bell) = (self.dialers.clone(), Arc::clone(&self.bell.1));
@@ -173,10 +182,10 @@ impl Sockets {
             }
             let _ = io::Write::write(&mut &*bell, &[1]);
         };
-        let (address, unwanted) = (link.address, Arc::clone(&link.unwanted));
+        let (target, unwanted) = (link.target.clone(), Arc::clone(&link.unwanted));
         let access = Arc::clone(&self.access);
         let started = thread::spawn("dial", move || {
-            dial::run(address, (&identity, &access), &unwanted, tell)
+            dial::run(&target, (&identity, &access), &unwanted, tell)
         });
         if let Err(error) = started {
             let why = format!("cannot start a thread to connect: {error}");

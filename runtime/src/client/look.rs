@@ -117,7 +117,18 @@ impl Client {
                 let Some(host) = self.by_link.get(&link).copied() else {
                     continue;
                 };
+                let is_state = matches!(event, LinkEvent::Message(ToClient::ReplicaState { .. }));
                 match event {
+                    event if self.voting.is_some() && !is_state => {
+                        match event {
+                            LinkEvent::Up => out.push((host, question.clone())),
+                            LinkEvent::Down | LinkEvent::Unreachable(_) => {
+                                *failures.entry(host).or_default() += 1;
+                            }
+                            LinkEvent::Message(_) => {}
+                        }
+                        self.count_vote(host, event, &mut out);
+                    }
                     LinkEvent::Up => {
                         self.session.connected(host, now, &mut out);
                         out.push((host, question.clone()));

@@ -18,9 +18,10 @@ mod numbers;
 mod ordered;
 mod recorded_value;
 mod replies;
+mod voted;
 
 use super::session::{Kind, Numbered, Session};
-use super::{CallError, Client, Reply, Ticket};
+use super::{CallError, Client, Reply, Ticket, UnknownCall};
 use crate::clock::Time;
 use crate::identity::ServerId;
 use crate::message::ServerRequest;
@@ -65,6 +66,8 @@ pub trait Gate: Send + Sync {
     /// Proposes this replica's value for `index`. Blocks until the replicas have agreed on a value
     /// or the execution is cancelled.
     fn order(&self, _step: Step, _index: usize) {}
+    /// Like `order`, but blocks only for a limited time. Without a step it only waits.
+    fn order_within(&self, _step: Option<Step>, _index: usize, _most: Duration) {}
 }
 
 impl Nested {
@@ -106,6 +109,10 @@ pub struct Nested {
     is_of_first_release: bool,
     /// Present only if all replicas execute the method.
     ordered: Option<Ordered>,
+    /// Whether a value needs the proposals of several replicas.
+    is_voted: bool,
+    /// If so, the time at which the latest value was ordered.
+    time: Time,
     has_diverged: bool,
 }
 
@@ -114,6 +121,8 @@ struct Call {
     /// `None` for a constructor call, which has a fixed request id because the new server also
     /// sends it to itself.
     number: Option<CallNumber>,
+    /// The call as an exception names it if its outcome is unknown.
+    identity: UnknownCall,
     bytes: Vec<u8>,
     sent: Option<Ticket>,
     outcome: Option<Result<Reply, CallError>>,
@@ -165,6 +174,8 @@ impl Nested {
             gate,
             is_of_first_release: false,
             ordered: None,
+            is_voted: false,
+            time: Time::ZERO,
             has_diverged: false,
         })
     }
@@ -243,6 +254,7 @@ impl Nested {
         self.calls.push(Call {
             server,
             number,
+            identity: self.numbers.identity(server, number),
             bytes,
             sent: None,
             outcome: None,
@@ -438,7 +450,9 @@ impl Client {
         bytes: Vec<u8>,
     ) -> Result<Ticket, CallError> {
         let nested = unknown(self.nested.as_mut())?;
-        nested.renew_expired(&mut self.session);
+        if !nested.is_voted {
+            nested.renew_expired(&mut self.session);
+        }
         let ticket = nested.call(server, construction, bytes)?;
         let waiting = nested.calls.len() - nested.unsent;
         if nested.replay.is_empty()
@@ -460,7 +474,7 @@ impl Client {
         if nested.is_closed() {
             return Err(CallError::Stopped);
         }
-        if nested.replay.is_empty() {
+        if nested.replay.is_empty() && !nested.is_voted {
             nested.renew_expired(&mut self.session);
         }
         if let Some(step) = nested.step()?
@@ -501,6 +515,10 @@ impl Client {
 
     /// Returns the recorded value during replay. Otherwise calls `live` and records its result.
     pub(super) fn drawn<T: Wire>(&mut self, live: impl FnOnce(&Self) -> T) -> Result<T, CallError> {
+        if self.nested.as_ref().is_some_and(|nested| nested.is_voted) {
+            let why = "a server with model byzantine cannot ask for hosts";
+            return Err(CallError::Invalid(why.to_owned()));
+        }
         let Some(mut nested) = self.nested.take() else {
             return Ok(live(self));
         };

@@ -1,11 +1,13 @@
 //! Routing policies: the choice of the host to which a client sends its requests to one server.
 //!
 //! A policy decides only *where* requests go. Their numbers, timers and retries belong to the
-//! session, so no policy can break exactly-once execution. The only policy today is
-//! [`FindLeader`].
+//! session, so no policy can break exactly-once execution. An ordinary cluster uses
+//! [`FindLeader`], and a Byzantine one [`AllHosts`].
 
+mod all_hosts;
 mod leader;
 
+pub(super) use all_hosts::AllHosts;
 pub(super) use leader::FindLeader;
 
 use crate::identity::{HostId, HostInfo};

@@ -21,6 +21,7 @@ mod patience;
 mod stream;
 #[cfg(test)]
 mod tests;
+mod voting;
 
 use crate::client::{CallError, Reply, Ticket};
 use crate::clock::Time;
@@ -376,6 +377,8 @@ impl Session {
                 }
             }
             ToClient::Hosts { .. }
+            | ToClient::Configuration(_)
+            | ToClient::Configured(_)
             | ToClient::Status(_)
             | ToClient::ReplicaState { .. }
             | ToClient::Backup { .. }

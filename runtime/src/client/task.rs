@@ -44,7 +44,7 @@ impl Client {
             Ok(Some((_, outcome))) => outcome.clone(),
             Ok(None) => {
                 let now = self.clock.now();
-                return Progress::Waits(self.session.due().unwrap_or(now).since(now));
+                return Progress::Waits(self.due().unwrap_or(now).since(now));
             }
             Err(error) => Err(error),
         };

@@ -105,10 +105,7 @@ impl Client {
             None => {
                 self.flush_calls()?;
                 let settled = self.send_settle_requests(call)?;
-                match self.nested.as_mut() {
-                    Some(nested) => nested.keep(settled)?,
-                    None => settled,
-                }
+                self.keep_or(settled, &Settled::UnderWay)?
             }
         };
         if let (Some(nested), Settled::Executed(reply)) = (self.nested.as_mut(), &settled) {

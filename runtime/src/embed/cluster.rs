@@ -189,7 +189,7 @@ impl Cluster {
         local: Option<Local>,
     ) -> Self {
         Self(Arc::new(Owner(Some(Shared {
-            addresses: (sessions.route)().0,
+            addresses: (sessions.route)().map(|it| it.0).unwrap_or_default(),
             code,
             backend,
             sessions,

@@ -30,9 +30,9 @@ pub struct Creation<C: Client> {
     options: ServerOptions,
     hosts: Vec<String>,
     start: Start<C::Class>,
-    /// Whether to use the failure model `crash`, which makes the server durable by default. Cleared
-    /// when the caller chooses a model with `model()`.
-    defaults_to_crash: bool,
+    /// Whether to use the failure model of the cluster, which makes the server durable by default.
+    /// Cleared when the caller chooses a model with `model()`.
+    has_default_model: bool,
 }
 
 impl<C: Client> Creation<C> {
@@ -47,7 +47,7 @@ impl<C: Client> Creation<C> {
             options: ServerOptions::default(),
             hosts: Vec::new(),
             start: Box::new(start),
-            defaults_to_crash: false,
+            has_default_model: false,
         }
     }
 
@@ -78,7 +78,7 @@ impl<C: Client> Creation<C> {
             }
         });
         creation.options.name = to_find.map(Text::from);
-        creation.defaults_to_crash = true;
+        creation.has_default_model = true;
         creation
     }
 
@@ -97,10 +97,11 @@ impl<C: Client> Creation<C> {
     }
 
     /// Sets the failure model, like `model correct`, `model crash` or `model byzantine`. For
-    /// clients from [`include!`](crate::include), the default is `crash`.
+    /// clients from [`include!`](crate::include), the default is `crash`, or `byzantine` in a
+    /// Byzantine cluster.
     pub fn model(mut self, model: Model) -> Self {
         self.options.model = model;
-        self.defaults_to_crash = false;
+        self.has_default_model = false;
         self
     }
 
@@ -160,12 +161,17 @@ impl<C: Client> Creation<C> {
             mut options,
             hosts,
             start,
-            defaults_to_crash,
+            has_default_model,
         } = self;
-        if defaults_to_crash {
-            options.model = Model::Crash;
-        }
         let servers = cluster.run(move |cx| {
+            if has_default_model {
+                let is_byzantine = cx.connector()?.is_byzantine();
+                options.model = if is_byzantine {
+                    Model::Byzantine
+                } else {
+                    Model::Crash
+                };
+            }
             let mut preferred = List::new();
             for name in &hosts {
                 preferred.append(host(&Text::from(name.as_str()), cx)?);

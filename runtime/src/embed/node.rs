@@ -5,6 +5,7 @@
 //! both ways of starting a host are validated by the same code.
 
 use super::cluster::{Cluster, SESSIONS_MAX};
+use super::sessions::{Route, through};
 use crate::contact::Contact;
 use crate::identity::HostId;
 use crate::kernel::commands::arguments::NotRun;
@@ -19,7 +20,7 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fmt::{self, Display};
 use std::ops::Deref;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -27,12 +28,23 @@ use tokio::sync::oneshot;
 
 /// The options of `BIN kernel` that are builder methods here. Error messages name the method
 /// instead.
-const FLAGS: [&str; 6] = ["listen", "address", "peers", "data", "log", "metrics"];
+const FLAGS: [&str; 7] = [
+    "listen",
+    "address",
+    "peers",
+    "data",
+    "log",
+    "metrics",
+    "byzantine",
+];
+
+const NO_KEY: &str = "the key of a host permits no calls in a Byzantine cluster; give this process a client key with .key()";
 
 /// The settings of a host that will run in this process. [`spawn`](Self::spawn) starts it.
 ///
-/// Choose how the host enters a cluster with one of [`peers`](Self::peers), [`init`](Self::init)
-/// and [`join`](Self::join). Without any of them, the data folder must already belong to a host.
+/// Choose how the host enters a cluster with one of [`peers`](Self::peers), [`init`](Self::init),
+/// [`join`](Self::join) and [`byzantine`](Self::byzantine). Without any of them, the data folder must
+/// already belong to a host.
 #[must_use = "nothing runs before `.spawn().await`"]
 pub struct HostBuilder {
     program: &'static Program,
@@ -41,6 +53,9 @@ pub struct HostBuilder {
     flags: BTreeMap<&'static str, OsString>,
     bootstraps: bool,
     invitation: Option<OsString>,
+    /// The tolerance and the public operator key of a Byzantine cluster.
+    byzantine: Option<(u16, String)>,
+    key: Option<PathBuf>,
     sessions: usize,
     limits: LimitSettings,
 }
@@ -57,6 +72,10 @@ pub struct Node {
     cluster: Cluster,
     name: String,
     me: HostId,
+    /// The data folder, if the cluster is Byzantine.
+    byzantine: Option<PathBuf>,
+    /// Whether the process has been given a client key.
+    has_key: bool,
     was_ready: AtomicBool,
 }
 
@@ -71,6 +90,8 @@ impl HostBuilder {
             flags: BTreeMap::new(),
             bootstraps: false,
             invitation: None,
+            byzantine: None,
+            key: None,
             sessions: SESSIONS_MAX,
             limits: LimitSettings::default(),
         }
@@ -115,6 +136,21 @@ impl HostBuilder {
     /// invite` command of the program's executable writes that file.
     pub fn join(mut self, invitation: impl AsRef<Path>) -> Self {
         self.invitation = Some(absolute(invitation.as_ref()));
+        self
+    }
+
+    /// Makes this a host of a Byzantine cluster, in which `tolerance` hosts may be faulty. `operator`
+    /// is the public key that `kernel keygen` printed. A new host waits until the operator passes its
+    /// [`introduction`](Node::introduction) to `kernel configure`.
+    pub fn byzantine(mut self, tolerance: u16, operator: impl Display) -> Self {
+        self.byzantine = Some((tolerance, operator.to_string()));
+        self
+    }
+
+    /// Sets the key file with which this process calls the servers of a Byzantine cluster. `kernel
+    /// invite --client` writes it. Calls fail until the file exists.
+    pub fn key(mut self, file: impl AsRef<Path>) -> Self {
+        self.key = Some(absolute(file.as_ref()).into());
         self
     }
 
@@ -185,16 +221,24 @@ impl HostBuilder {
         Embedded::run(self.program, &options, self.limits, |kernel| {
             started(kernel.map(|kernel| {
                 let (hosts, me, key) = (kernel.hosts(), options.me, options.key.clone());
-                let route = Arc::new(move || {
-                    let contact = Contact::of(me.0, &hosts(), key.clone());
-                    (contact.addresses.clone(), Arc::new(contact.access()))
-                });
+                let has_key = self.key.is_some();
+                let byzantine = options.data.clone().filter(|_| options.byzantine.is_some());
+                let route: Route = match (self.key, &byzantine) {
+                    (Some(file), _) => through(file),
+                    (None, Some(_)) => Arc::new(|| Err(NO_KEY.to_owned())),
+                    (None, None) => Arc::new(move || {
+                        let contact = Contact::of(me.0, &hosts(), key.clone());
+                        Ok((contact.addresses.clone(), Arc::new(contact.access())))
+                    }),
+                };
                 let cluster = Cluster::at(self.code, route, self.sessions, None);
                 Node {
                     kernel,
                     cluster,
                     name: self.name,
                     me,
+                    byzantine,
+                    has_key,
                     was_ready: AtomicBool::new(false),
                 }
             }));
@@ -217,12 +261,30 @@ impl HostBuilder {
         let is_new = Folder::owner(data)
             .map_err(|why| why.to_string())?
             .is_none();
+        let is_ordinary =
+            self.flags.contains_key("peers") || self.bootstraps || self.invitation.is_some();
+        if let Some((tolerance, operator)) = &self.byzantine {
+            if is_ordinary {
+                return Err(".byzantine() excludes .peers(), .init() and .join()".to_owned());
+            }
+            if is_new {
+                flags.extend(
+                    [
+                        "--byzantine",
+                        &tolerance.to_string(),
+                        "--operator",
+                        operator,
+                    ]
+                    .map(str::to_owned),
+                );
+            }
+        }
         let command = match (
             self.flags.contains_key("peers"),
-            self.bootstraps,
+            self.bootstraps || self.byzantine.is_some(),
             &self.invitation,
         ) {
-            (true, false, None) => return KernelOptions::parse(&flags),
+            (true, false, None) => return self.check_trust(KernelOptions::parse(&flags)?),
             (true, ..) | (_, true, Some(_)) => {
                 return Err(".peers(), .init() and .join() exclude each other".to_owned());
             }
@@ -239,12 +301,38 @@ impl HostBuilder {
         };
         let command = commands::parse(self.program.name, &[command, flags].concat());
         match command.map_err(NotRun::into_message)? {
-            Command::Host(options) if options.name == self.name => Ok(*options),
+            Command::Host(options) if options.name == self.name => self.check_trust(*options),
             Command::Host(options) => Err(format!(
                 "its data folder or invitation is that of host {}",
                 options.name
             )),
             _ => unreachable!("these commands start hosts"),
+        }
+    }
+
+    /// Checks that the data folder belongs to the kind of cluster that the settings describe.
+    fn check_trust(&self, options: KernelOptions) -> Result<KernelOptions, String> {
+        let stored = options
+            .byzantine
+            .as_ref()
+            .map(|it| (it.tolerance, it.operator.to_string()));
+        let given = self
+            .byzantine
+            .as_ref()
+            .map(|(tolerance, key)| (*tolerance, key.trim().to_lowercase()));
+        match stored {
+            None if given.is_some() => {
+                Err("its data folder belongs to an ordinary cluster".to_owned())
+            }
+            None if self.key.is_some() => Err(".key() is for a host with .byzantine()".to_owned()),
+            Some((tolerance, key))
+                if given.is_some_and(|it| (it.0, &it.1) != (tolerance, &key)) =>
+            {
+                Err(format!(
+                    "its data folder belongs to the cluster with .byzantine({tolerance}, \"{key}\")"
+                ))
+            }
+            _ => Ok(options),
         }
     }
 }
@@ -256,6 +344,13 @@ fn absolute(path: &Path) -> OsString {
 }
 
 impl Node {
+    /// Returns the `NAME=ADDRESS/KEY` with which `kernel configure` names this host, or `None` if its
+    /// cluster is not Byzantine.
+    #[must_use]
+    pub fn introduction(&self) -> Option<String> {
+        commands::introduce(self.byzantine.as_ref()?).ok()
+    }
+
     /// Checks that this host is ready: its servers are available, and its replicas have caught up.
     /// In a rolling upgrade, stop the next host only after this succeeds.
     ///
@@ -268,14 +363,24 @@ impl Node {
     pub async fn ready(&self) -> Result<(), HostError> {
         let (route, me) = (Arc::clone(&self.sessions().route), self.me);
         let was_ready = self.was_ready.load(Ordering::Relaxed);
-        let lacks = self.backend().spawn(move || {
-            let (addresses, access) = route();
+        let (byzantine, has_key) = (self.byzantine.clone(), self.has_key);
+        let lacks = move || {
+            let ((addresses, access), me) = match byzantine {
+                None => (route()?, me),
+                Some(data) => {
+                    let (contact, me) =
+                        commands::own_contact(&data).map_err(|why| why.to_string())?;
+                    has_key.then(&*route).transpose()?;
+                    ((contact.addresses.clone(), Arc::new(contact.access())), me)
+                }
+            };
             match status::ask_with(&addresses, &access) {
-                Ok(status) if was_ready => status.lacks_at_present(me),
-                Ok(status) => status.lacks(me),
-                Err(why) => Some(format!("no host answers: {why}")),
+                Ok(status) if was_ready => Ok(status.lacks_at_present(me)),
+                Ok(status) => Ok(status.lacks(me)),
+                Err(why) => Err(format!("no host answers: {why}")),
             }
-        });
+        };
+        let lacks = self.backend().spawn(move || lacks().unwrap_or_else(Some));
         let lacks = lacks
             .await
             .unwrap_or_else(|_| Some("cannot start a thread for the status query".to_owned()));

@@ -76,10 +76,19 @@ impl Pool {
 
     fn serve(self: Arc<Self>) {
         let _present = Present(&self);
-        let (addresses, access) = (self.route)();
-        let connector = Connector::with_access(addresses, access);
-        let mut cx = Context::of_main(self.code, &[], connector.clone(), random_bits());
+        let connect = || {
+            let (connector, is_routed) = match (self.route)() {
+                Ok((addresses, access)) => (Connector::with_access(addresses, access), true),
+                Err(why) => (Connector::found_by(|| Err(why)), false),
+            };
+            let cx = Context::of_main(self.code, &[], connector.clone(), random_bits());
+            (connector, cx, is_routed)
+        };
+        let (mut connector, mut cx, mut is_routed) = connect();
         while let Some(job) = self.next(&connector) {
+            if !is_routed {
+                (connector, cx, is_routed) = connect();
+            }
             job(&mut cx);
         }
         connector.end();

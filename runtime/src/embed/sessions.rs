@@ -6,24 +6,40 @@
 use super::backend::{Backend, Timer};
 use crate::client::{CallError, Client, Progress, Reply};
 use crate::clock::Time;
+use crate::contact::Contact;
 use crate::identity::ServerId;
 use crate::transport::Access;
 use std::future::poll_fn;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// Interval between attempts to open a session.
 const CONNECT_PAUSE: Duration = Duration::from_millis(50);
 
-/// Returns the host addresses and the keys for a new session. It may block on name resolution.
-pub(super) type Route = Arc<dyn Fn() -> (Vec<SocketAddr>, Arc<Access>) + Send + Sync>;
+/// Returns the host addresses and the keys for a new session. It may block on name resolution,
+/// and fails while a key file is missing.
+pub(super) type Route =
+    Arc<dyn Fn() -> Result<(Vec<SocketAddr>, Arc<Access>), String> + Send + Sync>;
 
 /// Returns a route to a fixed list of hosts.
 pub(super) fn fixed(addresses: Vec<SocketAddr>, access: Access) -> Route {
     let access = Arc::new(access);
-    Arc::new(move || (addresses.clone(), Arc::clone(&access)))
+    Arc::new(move || Ok((addresses.clone(), Arc::clone(&access))))
+}
+
+/// Returns a route to the cluster of a client's key file, which need not exist yet.
+pub(super) fn through(file: PathBuf) -> Route {
+    let known: OnceLock<Route> = OnceLock::new();
+    Arc::new(move || match known.get() {
+        Some(route) => route(),
+        None => {
+            let contact = Contact::of_file(&file)?;
+            known.get_or_init(|| fixed(contact.addresses.clone(), contact.access()))()
+        }
+    })
 }
 
 /// A call, ready to be sent.
@@ -94,8 +110,9 @@ impl Sessions {
             // threads than sessions. If this call times out first, the next call gets the new
             // session.
             let opening = backend.spawn(move || {
-                let (addresses, access) = route();
-                let opened = Client::connect_with(&addresses, access);
+                let route = route().map_err(CallError::ServerFailed);
+                let opened =
+                    route.and_then(|(addresses, access)| Client::connect_with(&addresses, access));
                 (
                     place,
                     opened.map(|client| idle.clients().push((client, Timer::default()))),

@@ -15,9 +15,8 @@ use super::sessions::{Sessions, fixed};
 use crate::identity::HostId;
 use crate::object::Code;
 use crate::object::Program;
-use crate::sim::{Directed, Faults, Kind, Options, Recordings};
+use crate::sim::{Byzantine, Directed, Faults, Kind, Options, Recordings};
 use crate::status::HostStatus;
-use crate::transport::Access;
 use std::future::{Ready, ready};
 use std::ops::Deref;
 use std::path::PathBuf;
@@ -58,6 +57,7 @@ pub struct TestClusterBuilder {
     code: &'static Code,
     hosts: u16,
     seed: Option<u64>,
+    byzantine: Option<Byzantine>,
     faults: Faults,
     picture: Option<PathBuf>,
 }
@@ -75,6 +75,7 @@ impl TestClusterBuilder {
             code,
             hosts,
             seed: None,
+            byzantine: None,
             faults: Faults::None,
             picture: None,
         }
@@ -91,6 +92,16 @@ impl TestClusterBuilder {
     /// more simultaneous faults than the servers tolerate.
     pub fn random_faults(mut self) -> Self {
         self.faults = Faults::Random;
+        self
+    }
+
+    /// Makes the cluster Byzantine, and lets `tolerance` of its hosts lie. It needs at least three
+    /// times as many hosts, and one more.
+    pub fn byzantine(mut self, tolerance: u16) -> Self {
+        self.byzantine = Some(Byzantine {
+            tolerance,
+            liars: tolerance,
+        });
         self
     }
 
@@ -117,6 +128,7 @@ impl IntoFuture for TestClusterBuilder {
         };
         let seed = self.seed.or_else(named).unwrap_or(1);
         let options = Options {
+            byzantine: self.byzantine,
             seed,
             hosts: self.hosts,
             faults: self.faults,
@@ -128,7 +140,7 @@ impl IntoFuture for TestClusterBuilder {
             next: None,
         };
         let hosts = Directed::start(self.program, options).unwrap_or_else(|why| panic!("{why}"));
-        let sessions = Sessions::new(fixed(hosts.addresses(), Access::default()), SESSIONS_MAX);
+        let sessions = Sessions::new(fixed(hosts.addresses(), hosts.access()), SESSIONS_MAX);
         let simulation = Simulation::start(hosts, self.code);
         let backend = Backend::Simulated(Arc::clone(&simulation));
         ready(TestCluster {

@@ -4,14 +4,16 @@
 //! A backup is taken while the cluster runs. For each server it holds a snapshot of everything that
 //! was committed when that snapshot was requested. So each server's part is consistent in itself,
 //! and includes every call that was acknowledged before the backup began. A restore creates a new
-//! cluster with one host.
+//! cluster: an ordinary one with one host, or a Byzantine one.
 
+mod byzantine;
 mod fetch;
 mod file;
 #[cfg(feature = "sim")]
 mod memory;
 mod restore;
 
+pub(super) use byzantine::{hash_of_backup, restore_configured, stored_backup};
 pub use fetch::backup;
 #[cfg(feature = "sim")]
 pub use memory::MemoryBackup;

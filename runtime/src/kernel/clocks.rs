@@ -4,6 +4,9 @@
 //! host's monotonic time. A server's time never goes back, so a single call on a host whose clock
 //! is far ahead would freeze the server's time until real time caught up. Such a host therefore
 //! uses the median of all clocks instead of its own.
+//!
+//! In a Byzantine cluster, replicas reject a log entry whose time is far from their own. There every
+//! host uses the median, once it knows so many clocks that liars cannot control it.
 
 use crate::clock::Time;
 use crate::identity::HostId;
@@ -12,6 +15,8 @@ use std::time::Duration;
 
 /// A clock that is more than this far ahead of the median is not used. In nanoseconds.
 const AHEAD_MAX: i64 = 5_000_000_000;
+/// In a Byzantine cluster, the same limit in both directions.
+const APART_MAX: u64 = 250_000_000;
 /// Changes of an offset up to this size are ignored as measurement noise. In nanoseconds.
 const NOISE: u64 = 1_000_000;
 /// Time for which the clock of an unreachable host is still taken into account.
@@ -40,9 +45,16 @@ pub struct Clocks {
     /// The offset that methods use.
     used: i64,
     are_known: bool,
+    /// Number of hosts that may lie about their clocks.
+    liars: usize,
 }
 
 impl Clocks {
+    /// Sets the number of hosts that may lie about their clocks.
+    pub fn expect_liars(&mut self, count: u16) {
+        self.liars = count.into();
+    }
+
     /// Records that the system clock reads `system` at the monotonic time `now`. Returns whether
     /// the offset for methods has changed.
     pub fn set_own(&mut self, system: Time, now: Time) -> bool {
@@ -93,9 +105,12 @@ impl Clocks {
 
     fn choose(&mut self) -> bool {
         let median = self.median();
-        let is_ahead = self.own.saturating_sub(median) > AHEAD_MAX;
-        let chosen = if is_ahead { median } else { self.own };
-        let has_changed = chosen.abs_diff(self.used) > if is_ahead { NOISE } else { 0 };
+        let uses_median = match self.liars {
+            0 => self.own.saturating_sub(median) > AHEAD_MAX,
+            liars => self.others.len() >= 2 * liars && self.own.abs_diff(median) > APART_MAX,
+        };
+        let chosen = if uses_median { median } else { self.own };
+        let has_changed = chosen.abs_diff(self.used) > if uses_median { NOISE } else { 0 };
         if has_changed {
             self.used = chosen;
         }
@@ -128,7 +143,7 @@ impl Clocks {
     }
 
     /// The nanoseconds to add to the system clock to get the time for methods. It is 0 unless the
-    /// system clock is far ahead, and negative then.
+    /// host uses the median.
     #[must_use]
     pub fn correction(&self) -> i64 {
         self.used.saturating_sub(self.own)

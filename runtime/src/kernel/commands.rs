@@ -6,7 +6,10 @@
 //! running cluster.
 
 pub(crate) mod arguments;
+mod byzantine;
+mod configure;
 mod error;
+mod operator;
 mod running;
 mod syntax;
 
@@ -20,11 +23,15 @@ use crate::storage::{Folder, NodeIdentity, read_invitation};
 use arguments::{NotRun, is_set, required, value, values};
 use clap::ArgMatches;
 use clap::error::ErrorKind;
+pub use configure::{Configure, Introduced, configure, first_configuration};
 pub use error::CommandError;
+pub use operator::{Operator, keygen, renew};
 use running::contact;
 #[cfg(feature = "sim")]
 pub(crate) use running::register;
-pub use running::{admit, invite, remove, require_keys, status};
+pub use running::{
+    admit, introduce, invite, own_contact, remove, require_keys, status, status_with,
+};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -111,6 +118,22 @@ pub enum Command {
     ResetClock(Box<Contact>),
     /// Roll back an upgrade: drop the data that a newer version of the program has added.
     Rollback(Box<Contact>, Confirmation),
+    /// Create the operator key of a Byzantine cluster in this file.
+    Keygen(PathBuf),
+    /// Sign a configuration of a Byzantine cluster.
+    Configure(Box<Configure>),
+    /// Update the configuration in this key file.
+    Renew(PathBuf),
+    /// Print the name, the address and the key of the host with this data folder.
+    Introduce(PathBuf),
+    /// Print the id of this build.
+    BuildId,
+    /// Create a key for the client of this name in a Byzantine cluster.
+    AdmitSigned(String, Box<Operator>),
+    /// Revoke the key of the client of this name in a Byzantine cluster.
+    RemoveSigned(String, Box<Operator>),
+    /// Show the status of a Byzantine cluster.
+    StatusSigned(Box<Operator>, Shown),
 }
 
 /// Parses the arguments after `kernel`. `program` is the name of the program.
@@ -159,14 +182,7 @@ fn convert(program: &str, matches: &ArgMatches) -> Result<Command, String> {
         "join" => host(join(program, matches)?),
         "invite" => invite_command(matches)?,
         "remove" => remove_command(matches)?,
-        "status" => Command::Status {
-            data: required(matches, "data")?.into(),
-            shown: match (is_set(matches, "json"), is_set(matches, "ready")) {
-                (true, _) => Shown::Json,
-                (_, true) => Shown::Ready,
-                _ => Shown::Text,
-            },
-        },
+        "status" => status_command(matches)?,
         "backup" => {
             let servers = value(matches, "servers").into_iter();
             let servers = servers.flat_map(|list| list.split(','));
@@ -193,7 +209,7 @@ fn convert(program: &str, matches: &ArgMatches) -> Result<Command, String> {
             };
             Command::Rollback(cluster(matches)?, confirmation)
         }
-        other => return Err(format!("unknown command {other}")),
+        other => byzantine::convert(other, matches)?,
     })
 }
 
@@ -201,7 +217,30 @@ fn positional<'a>(matches: &'a ArgMatches, name: &str) -> Result<&'a str, String
     value(matches, name).ok_or_else(|| format!("{name} is missing"))
 }
 
+fn status_command(matches: &ArgMatches) -> Result<Command, String> {
+    let shown = match (is_set(matches, "json"), is_set(matches, "ready")) {
+        (true, _) => Shown::Json,
+        (_, true) => Shown::Ready,
+        _ => Shown::Text,
+    };
+    match byzantine::operator(matches)? {
+        Some(_) if shown == Shown::Ready => Err("--ready needs the --data of a host".to_owned()),
+        Some(operator) => Ok(Command::StatusSigned(operator, shown)),
+        None => Ok(Command::Status {
+            data: required(matches, "data")?.into(),
+            shown,
+        }),
+    }
+}
+
 fn invite_command(matches: &ArgMatches) -> Result<Command, String> {
+    if let Some(operator) = byzantine::operator(matches)? {
+        let host = value(matches, "NAME").or(value(matches, "replaces"));
+        let name = value(matches, "client").filter(|_| host.is_none()).ok_or(
+            "--key needs --client NAME; a host joins a Byzantine cluster with `kernel configure`",
+        )?;
+        return Ok(Command::AdmitSigned(name.to_owned(), operator));
+    }
     let data = required(matches, "data")?.into();
     let replaces = value(matches, "replaces").map(str::to_owned);
     match (value(matches, "client"), value(matches, "NAME")) {
@@ -220,6 +259,12 @@ fn invite_command(matches: &ArgMatches) -> Result<Command, String> {
 }
 
 fn remove_command(matches: &ArgMatches) -> Result<Command, String> {
+    if let Some(operator) = byzantine::operator(matches)? {
+        return Ok(Command::RemoveSigned(
+            positional(matches, "NAME")?.to_owned(),
+            operator,
+        ));
+    }
     let data = required(matches, "data")?.into();
     match (is_set(matches, "plain"), value(matches, "NAME")) {
         (true, None) => Ok(Command::RequireKeys { data }),
@@ -244,10 +289,16 @@ fn owner_here(data: &Path) -> Result<(NodeIdentity, JoinState), CommandError> {
 
 /// Returns the cluster that `--data` or `--cluster` names.
 fn cluster(matches: &ArgMatches) -> Result<Box<Contact>, String> {
+    if let Some(operator) = byzantine::operator(matches)? {
+        return operator
+            .contact()
+            .map(Box::new)
+            .map_err(|why| why.to_string());
+    }
     let cluster = match (value(matches, "cluster"), value(matches, "data")) {
         (Some(named), None) => Contact::named(named),
         (None, Some(data)) => owner_here(Path::new(data))
-            .map(|(owner, _)| contact(&owner))
+            .and_then(|(owner, _)| contact(&owner))
             .map_err(|why| why.to_string()),
         (None, None) => Err("--data or --cluster is missing".to_owned()),
         (Some(_), Some(_)) => Err("--data and --cluster exclude each other".to_owned()),
@@ -299,12 +350,18 @@ fn first_host(matches: &ArgMatches) -> Result<KernelOptions, String> {
     }
     let (listen, at) = addresses(matches, None)?;
     let name = value(matches, "name").map_or_else(machine_name, str::to_owned);
-    let key = new_key()?;
+    let (key, byzantine) = (new_key()?, byzantine::new_trust(matches)?);
+    let is_separator = |c: char| c.is_whitespace() || ",=".contains(c);
+    if byzantine.is_some() && (name.is_empty() || name.contains(is_separator)) {
+        return Err(format!(
+            "--name \"{name}\": a name cannot be empty, or contain spaces, commas or `=`"
+        ));
+    }
     let own = Peer::new(&name, &at).with_key(Some(key.public()));
     Ok(KernelOptions {
         me: HostId(0),
         peers: BTreeMap::from([(HostId(0), own)]),
-        initial_hosts: vec![name.clone()],
+        initial_hosts: Vec::from_iter(byzantine.is_none().then(|| name.clone())),
         joins: None,
         key: Some(key),
         invitation: None,
@@ -316,8 +373,10 @@ fn first_host(matches: &ArgMatches) -> Result<KernelOptions, String> {
         written_by: None,
         main: is_set(matches, "main").then(|| values(matches, "ARGUMENTS")),
         with_parent: is_set(matches, "with-parent"),
-        is_temporary: false,
+        is_temporary: is_set(matches, "temporary"),
         watching: Watching::parse(value(matches, "log"), value(matches, "metrics"))?,
+        byzantine,
+        trusts_copy: false,
     })
 }
 
@@ -390,6 +449,18 @@ fn host(
         Some(own) if !moves => (before.unwrap_or(&own.at).to_owned(), own.at.clone()),
         _ => addresses(matches, before)?,
     };
+    let configured = node_identity
+        .byzantine
+        .as_ref()
+        .map(|it| it.configuration.is_some());
+    if configured.is_some() {
+        byzantine::refuse_ordinary_options(matches)?;
+    }
+    // The other hosts of a Byzantine cluster use the address in the configuration.
+    let at = peers
+        .get(&me)
+        .filter(|_| configured == Some(true))
+        .map_or(at, |own| own.at.clone());
     if is_loopback(&at) && peers.values().any(|peer| !is_loopback(&peer.at)) {
         return Err(format!(
             "{at} is a loopback address: use --address to say where the other hosts reach this one"
@@ -408,7 +479,7 @@ fn host(
         peers,
         initial_hosts: node_identity.hosts.clone(),
         joins,
-        announces: true,
+        announces: node_identity.byzantine.is_none(),
         replace_after: replace_after(matches)?,
         name: node_identity.host.clone(),
         listen,
@@ -416,8 +487,10 @@ fn host(
         written_by: None,
         main: is_set(matches, "main").then(|| values(matches, "ARGUMENTS")),
         with_parent: is_set(matches, "with-parent"),
-        is_temporary: false,
+        is_temporary: is_set(matches, "temporary"),
         watching: Watching::parse(value(matches, "log"), value(matches, "metrics"))?,
+        byzantine: node_identity.byzantine.clone(),
+        trusts_copy: is_set(matches, "trust-copy"),
     })
 }
 

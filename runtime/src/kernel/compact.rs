@@ -1,6 +1,7 @@
 //! `BIN kernel compact`: every host replaces the logs of its replicas with snapshots.
 //!
-//! Hosts compact one after the other, so that only one disk is busy at a time.
+//! Hosts compact one after the other, so that only one disk is busy at a time. The hosts of a
+//! Byzantine cluster compact together, because they must agree on a checkpoint.
 
 use super::commands::CommandError;
 use super::link::Link;
@@ -9,7 +10,6 @@ use crate::contact::Contact;
 use crate::identity::HostInfo;
 use crate::message::{ToClient, ToKernel};
 use crate::status::size_text;
-use crate::transport::Access;
 use std::time::Duration;
 
 /// The name under which the command connects to hosts.
@@ -24,17 +24,32 @@ const TIMEOUT: Duration = Duration::from_secs(60 * 60);
 /// compacted.
 pub fn compact(cluster: &Contact) -> Result<String, CommandError> {
     let access = cluster.access();
-    let (_, _, hosts) =
-        Link::first(&cluster.addresses, &access, NAME).map_err(CommandError::Link)?;
     let status = status_of(cluster, &access)?;
+    let begin = |host: &HostInfo| {
+        if status
+            .answer(host.id)
+            .and_then(|answer| answer.disk)
+            .is_some_and(|disk| disk.is_full)
+        {
+            return Err("the disk is full; free some space first".to_owned());
+        }
+        let link = Link::to_host(host, &access, NAME);
+        let link = link.and_then(|mut link| link.send(&ToKernel::Compact).map(|()| link));
+        link.map_err(|why| format!("does not respond ({why})"))
+    };
+    let at_once = if status.byzantine.is_some() {
+        status.hosts.len()
+    } else {
+        1
+    };
+    let begun = status
+        .hosts
+        .chunks(at_once.max(1))
+        .flat_map(|hosts| Vec::from_iter(hosts.iter().map(|host| (host, begin(host)))));
     let mut lines = Vec::new();
     let mut is_complete = true;
-    for host in &hosts {
-        let disk = status.answer(host.id).and_then(|answer| answer.disk);
-        let outcome = match disk.is_some_and(|disk| disk.is_full) {
-            true => Err("the disk is full; free some space first".to_owned()),
-            false => compact_host(host, &access),
-        };
+    for (host, link) in begun {
+        let outcome = link.and_then(await_host);
         is_complete &= outcome.is_ok();
         let (Ok(line) | Err(line)) = outcome;
         lines.push(format!("{}: {line}", host.name));
@@ -49,16 +64,14 @@ pub fn compact(cluster: &Contact) -> Result<String, CommandError> {
 }
 
 /// Returns the line of the report for one host, as an error if anything was skipped.
-fn compact_host(host: &HostInfo, access: &Access) -> Result<String, String> {
-    let answer = Link::open(host.address, access, NAME).and_then(|mut link| {
-        link.ask(&ToKernel::Compact, TIMEOUT, |message| match message {
-            ToClient::Compacted {
-                data_bytes,
-                skipped,
-                without_room,
-            } => Some((data_bytes, skipped, without_room)),
-            _ => None,
-        })
+fn await_host(mut link: Link) -> Result<String, String> {
+    let answer = link.wait(TIMEOUT, |message| match message {
+        ToClient::Compacted {
+            data_bytes,
+            skipped,
+            without_room,
+        } => Some((data_bytes, skipped, without_room)),
+        _ => None,
     });
     let (data_bytes, skipped, without_room) =
         answer.map_err(|why| format!("does not respond ({why})"))?;

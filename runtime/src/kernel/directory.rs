@@ -9,17 +9,20 @@
 //! The error messages in a `DirectoryReply` are stored in the log and among the replies kept for
 //! retries, so their wording is part of the replicated state.
 
+mod byzantine;
 mod catalogue;
 
 mod members;
 mod placement;
 
+pub use byzantine::Roster;
+pub(super) use byzantine::privilege;
 pub use catalogue::{Catalogue, Change, Entry};
 pub use members::{Member, Members, Moves, PendingMove};
 pub use placement::{HostLoad, PlacementRequest, TooFewHosts, place};
 
 use super::replication::{ProtocolRecord, Requirements, requirements};
-use crate::call::directory::{DirectoryCall, DirectoryReply, Model, ServerSpec};
+use crate::call::directory::{DirectoryCall, DirectoryReply, ServerSpec};
 use crate::identity::{HostId, PublicKey, ServerId};
 use crate::object::ServerClass;
 use crate::object::{Damaged, Environment, Execution, Service, Verdict};
@@ -36,6 +39,8 @@ pub const SERVERS_PER_CREATION_MAX: u32 = 4096;
 pub struct Shared {
     /// Written by the kernel: the hosts, with their reachability and incarnations.
     pub hosts: Vec<HostIncarnation>,
+    /// Written by the kernel: the operator key, if the cluster is Byzantine.
+    pub operator: Option<PublicKey>,
     /// Written by the directory: the committed catalogue.
     pub committed: Catalogue,
     /// Incremented whenever `committed` changes.
@@ -97,6 +102,10 @@ impl Directory {
     }
 
     fn decide(&self, call: &DirectoryCall) -> (DirectoryReply, Change) {
+        let operator = self.shared().operator;
+        if let Some(decided) = operator.and_then(|key| self.decide_byzantine(call, key)) {
+            return decided;
+        }
         let nothing = Change::default();
         let done = |change: Option<Change>| (DirectoryReply::Done, change.unwrap_or_default());
         match call {
@@ -129,6 +138,10 @@ impl Directory {
                 replaces,
                 admission,
             } => self.change_members(self.invite(name, replaces.as_deref(), *admission)),
+            DirectoryCall::Configure(_) => {
+                let why = "only a Byzantine cluster has a configuration".to_owned();
+                (DirectoryReply::Invalid(why), nothing)
+            }
             DirectoryCall::RequireKeys => self.change_members(self.require_keys()),
             DirectoryCall::Admit { name, key } => self.change_members(self.admit(name, *key)),
             DirectoryCall::Join {
@@ -209,40 +222,46 @@ impl Directory {
 
     /// Validates `spec`, and returns what the server needs from its hosts.
     fn check(&self, spec: &ServerSpec) -> Result<Requirements, DirectoryReply> {
-        let invalid = |why: String| Err(DirectoryReply::Invalid(why));
-        let class = &spec.class;
-        let Some(about) = self.classes.iter().find(|known| known.is_called(class)) else {
-            return invalid(format!("the kernels know no server class {class}"));
-        };
-        if spec.model == Model::Byzantine {
-            let why = format!("server {class}: model byzantine is not available yet");
-            return Err(DirectoryReply::Exhausted(why));
-        }
-        if spec.count > SERVERS_PER_CREATION_MAX {
-            return invalid(format!(
-                "server {class}: at most {SERVERS_PER_CREATION_MAX} at once"
-            ));
-        }
+        let (class, about) = (&spec.class, self.class_of(spec)?);
         let needs = requirements(spec, about, self.shared().hosts.len())?;
         let replicas = needs.replicas;
         if replicas > 1 && about.unreplicable {
-            return invalid(format!(
+            return Err(DirectoryReply::Invalid(format!(
                 "server {class}: a class that holds resources can have one replica only, not {replicas}"
+            )));
+        }
+        self.check_name(spec, about).map(|()| needs)
+    }
+
+    /// Returns the class of the new servers, and checks their number.
+    fn class_of(&self, spec: &ServerSpec) -> Result<&'static ServerClass, DirectoryReply> {
+        let invalid = |why: String| Err(DirectoryReply::Invalid(why));
+        let class = &spec.class;
+        match self.classes.iter().find(|known| known.is_called(class)) {
+            None => invalid(format!("the kernels know no server class {class}")),
+            Some(_) if spec.count > SERVERS_PER_CREATION_MAX => invalid(format!(
+                "server {class}: at most {SERVERS_PER_CREATION_MAX} at once"
+            )),
+            Some(about) => Ok(about),
+        }
+    }
+
+    fn check_name(&self, spec: &ServerSpec, about: &ServerClass) -> Result<(), DirectoryReply> {
+        let invalid = |why: String| Err(DirectoryReply::Invalid(why));
+        let (class, Some(name)) = (&spec.class, &spec.name) else {
+            return Ok(());
+        };
+        if spec.count > 1 {
+            return invalid(format!(
+                "server {class}: several servers cannot share a name"
             ));
         }
-        if let Some(name) = &spec.name {
-            if spec.count > 1 {
-                return invalid(format!(
-                    "server {class}: several servers cannot share a name"
-                ));
-            }
-            if (about.names()).any(|class| self.live.named(class, name).is_some()) {
-                return invalid(format!(
-                    "a server {class} with the name \"{name}\" runs already"
-                ));
-            }
+        if (about.names()).any(|class| self.live.named(class, name).is_some()) {
+            return invalid(format!(
+                "a server {class} with the name \"{name}\" runs already"
+            ));
         }
-        Ok(needs)
+        Ok(())
     }
 
     /// Applies a replica's proposal to the record of its protocol. Returns `None` if nothing changes.

@@ -35,6 +35,7 @@ mod space;
 mod start;
 mod states;
 mod turns;
+mod unconfigured;
 
 pub(crate) use embedded::Embedded;
 pub(crate) use limits::LimitSettings;
@@ -43,6 +44,7 @@ pub use start::StartError;
 #[cfg(any(test, feature = "sim"))]
 pub(crate) use start::host_options;
 pub(super) use start::{new_cluster, node_identity};
+pub(crate) use unconfigured::{await_configuration, introduction, open_unconfigured};
 // The decisions that the simulator shares with this driver.
 #[cfg(feature = "sim")]
 pub(crate) use {

@@ -7,6 +7,7 @@
 //! "The directory" is the replicated list of servers and their hosts, and its state is the
 //! *catalogue*. The core acts only on the committed catalogue.
 
+mod byzantine;
 mod change_log;
 mod clients;
 mod disks;
@@ -42,6 +43,8 @@ use crate::object::ServerClass;
 use crate::protocol::{Input, ReplicaId};
 use crate::random::Random;
 use crate::transport::{Listed, Rights};
+use byzantine::Byzantine;
+pub use byzantine::{ByzantineOptions, build_of};
 use change_log::Observations;
 pub use clients::ListedReplica;
 use disks::Disks;
@@ -97,6 +100,8 @@ pub struct HostOptions {
     pub receive_packets: usize,
     /// Starts the state machines of the replicas.
     pub starter: Starter,
+    /// `None` unless the cluster is Byzantine.
+    pub byzantine: Option<ByzantineOptions>,
 }
 
 /// The core of a kernel. See the module documentation.
@@ -140,6 +145,7 @@ pub struct Host {
     stopping: Stopping,
     space: Space,
     disks: Disks,
+    byzantine: Option<Byzantine>,
 }
 
 impl Host {
@@ -158,12 +164,16 @@ impl Host {
             },
         );
         let mut clocks = Clocks::default();
+        if let Some(byzantine) = &options.byzantine {
+            clocks.expect_liars(byzantine.joined.configuration.tolerance);
+        }
         clocks.tick(options.peers.len(), Duration::ZERO, now);
         let peers = options.peers.clone();
         let membership = FailureDetector::new(options.me, peers.keys().copied(), incarnation, now);
         let seeds = Random::new(options.incarnation);
         let bootstrap = Bootstrap::new(options.me, hosts, options.join_state);
         let mut host = Self {
+            byzantine: Byzantine::new(&options),
             record: Record::of(program, &options),
             options,
             peers,
@@ -195,6 +205,7 @@ impl Host {
         };
         // A heartbeat, which carries the time, can be requested before the first event.
         host.seen.now = now;
+        host.shared().operator = host.byzantine.as_ref().map(Byzantine::operator);
         host.publish_hosts();
         host.listed = host.keys();
         if host.bootstrap.cluster().is_some() {
@@ -223,6 +234,7 @@ impl Host {
             if self.follow_members(now, effects) {
                 self.hosts_changed(now, effects)?;
             }
+            self.follow_roster(now, effects)?;
             self.follow_keys(effects);
             for server in self.reconcile(effects) {
                 self.tell_group(server, now, effects)?;
@@ -257,8 +269,9 @@ impl Host {
                 client,
                 session,
                 rights,
+                key,
             } => {
-                self.client_joined(client, session, rights, effects);
+                self.client_joined(client, session, (rights, key), effects);
                 Ok(())
             }
             Event::FromClient { client, message } => {
@@ -344,7 +357,14 @@ impl Host {
         // counts as unreachable, and its replication messages are ignored.
         let belongs = sender.cluster != 0 && sender.cluster == self.cluster();
         let mut changed = belongs && self.membership.heard(from, now);
+        let is_byzantine = self.byzantine.is_some();
         match message {
+            ToPeer::Configuration(signed) => self.heard_configuration(signed, now, effects)?,
+            // In a Byzantine cluster, one host's word removes nobody and proves no divergence.
+            ToPeer::NameTaken | ToPeer::Removed | ToPeer::State(_) if is_byzantine => {}
+            ToPeer::Directory(signed) if is_byzantine => {
+                self.take_proposal(&signed, now, effects)?
+            }
             ToPeer::NameTaken => self.name_is_taken(from, effects),
             ToPeer::Removed => self.is_removed(from, effects),
             ToPeer::Heartbeat { join_state, .. } if !belongs => {
@@ -368,11 +388,10 @@ impl Host {
                 self.stopping.heard(from, stop);
                 self.disks.heard(from, short_disk);
                 self.peer_clock(from, clock, now, effects)?;
+                let at = at.filter(|_| !is_byzantine);
                 changed |= at.is_some_and(|at| self.record_peer_address(from, &at, effects));
                 self.on_peer_join_state(from, join_state);
-                owners
-                    .into_iter()
-                    .for_each(|session| self.presence.seen(session, now));
+                self.heard_owners(from, owners, now);
                 let program = ProgramId { fingerprint, code };
                 changed |= self
                     .membership
@@ -398,7 +417,10 @@ impl Host {
         if beat {
             effects.push(Effect::Heartbeat(self.heartbeat()));
             self.end_orphans(now, effects)?;
-            self.tend_placement(now, effects)?;
+            match self.byzantine {
+                Some(_) => self.tend_configuration(now, effects)?,
+                None => self.tend_placement(now, effects)?,
+            }
             self.note_waiting(now, effects);
             self.notice(now, effects);
             self.tend_clocks(now, effects)?;

@@ -43,6 +43,8 @@ pub struct Job {
     /// The local client that is waiting for the reply.
     pub(super) caller: Option<ClientId>,
     pub(super) calls_rust: bool,
+    /// Whether the replicas vote on the result and on the recorded values.
+    pub(super) is_voted: bool,
     /// The journal that makes the execution repeatable. `None` if the method calls no servers, or
     /// if no state would survive a crash.
     pub(super) journal: Option<Journal>,
@@ -214,7 +216,12 @@ impl Job {
     fn execute(&mut self, call: &Call<'_>) -> Execution {
         self.environment.request_id = call.request_id;
         let Some(connector) = self.environment.connector.take() else {
-            return self.service.execute(call.body, &self.environment);
+            let execution = self.service.execute(call.body, &self.environment);
+            // A refusal would not be stored, so a faulty host could have the call executed later.
+            return match self.is_voted {
+                true => self.enforce_command_size(call.body, execution),
+                false => execution,
+            };
         };
         let chain: Vec<ServerId> = call.chain.iter().copied().chain([self.server]).collect();
         let connector = connector.for_chain(&chain);

@@ -4,11 +4,11 @@ mod simulated;
 
 pub(super) use simulated::simulated_status;
 
-use crate::identity::{HostId, HostInfo};
+use crate::identity::{ConfiguredHost, HostId, HostInfo};
 use crate::message::{FROM_CLIENT, TO_CLIENT, ToClient, ToKernel};
 use crate::transport::{Access, BlockingConnection, Closed, Identity, Listed, Role};
 use crate::wire::{Wire, WireError, frame_with};
-use crate::world;
+use crate::world::{self, Pinned};
 use simulated::Simulated;
 use std::fmt;
 use std::net::SocketAddr;
@@ -58,7 +58,8 @@ impl Link {
         name: &str,
     ) -> Result<Self, LinkError> {
         let link = match world::here() {
-            Some(world) => Simulated::open(world, address, name, CONNECT).map(Self::Simulated),
+            Some(world) => Simulated::open(world, |links| links.dial(address), name, CONNECT)
+                .map(Self::Simulated),
             None => {
                 let identity = Identity::outside(Role::Status, name);
                 let talk = BlockingConnection::open(address, &identity, access, CONNECT);
@@ -66,6 +67,45 @@ impl Link {
             }
         };
         link.map_err(|why| LinkError::Connect(address, why))
+    }
+
+    /// Like `open`, for a host of a Byzantine cluster, which must prove its key.
+    pub(super) fn open_pinned(
+        host: &ConfiguredHost,
+        access: &Access,
+        name: &str,
+    ) -> Result<Self, LinkError> {
+        let link = match world::here().zip(access.own()) {
+            Some((world, own)) => {
+                let target = Pinned {
+                    address: host.address.clone(),
+                    host: host.key,
+                    own: own.public(),
+                };
+                Simulated::open(world, |links| links.dial_pinned(target), name, CONNECT)
+                    .map(Self::Simulated)
+            }
+            None => {
+                let identity = Identity::outside(Role::Status, name);
+                let talk = BlockingConnection::open_pinned(host, &identity, access, CONNECT);
+                talk.map(Box::new).map(Self::Socket)
+            }
+        };
+        link.map_err(LinkError::Lost)
+    }
+
+    /// Connects to a host that `status` lists, in either kind of cluster.
+    pub(super) fn to_host(host: &HostInfo, access: &Access, name: &str) -> Result<Self, LinkError> {
+        match access.configuration() {
+            Some(signed) => {
+                let host = signed
+                    .configuration
+                    .host(host.id)
+                    .ok_or(LinkError::NoAddress)?;
+                Self::open_pinned(host, access, name)
+            }
+            None => Self::open(host.address, access, name),
+        }
     }
 
     /// Connects to the first of these addresses that answers. Returns that host's id and the hosts
@@ -108,6 +148,11 @@ impl Link {
         timeout: Duration,
         pick: impl Fn(ToClient) -> Option<T>,
     ) -> Result<T, LinkError> {
+        self.send(question)?;
+        self.wait(timeout, pick)
+    }
+
+    pub(super) fn send(&mut self, question: &ToKernel) -> Result<(), LinkError> {
         match self {
             Self::Socket(talk) => {
                 let frame = frame_with(FROM_CLIENT, |to| question.write(to));
@@ -116,10 +161,11 @@ impl Link {
             }
             Self::Simulated(link) => link.send(question),
         }
-        self.wait(timeout, pick)
+        Ok(())
     }
 
-    fn wait<T>(
+    /// Waits for the first message that `pick` accepts.
+    pub(super) fn wait<T>(
         &mut self,
         timeout: Duration,
         pick: impl Fn(ToClient) -> Option<T>,

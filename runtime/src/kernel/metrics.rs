@@ -4,6 +4,7 @@ use super::counters::{BUCKET_BOUNDS, Counters, Times};
 use super::host::ListedReplica;
 
 use crate::status::{DiskSpace, WriteTimes};
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::time::Duration;
 
@@ -141,6 +142,13 @@ const GAUGES: [Gauge; 10] = [
     ),
 ];
 
+const VERIFICATIONS: Gauge = (
+    "cmsl_verifications_total",
+    "counter",
+    "Signatures that this replica has verified.",
+    |listed| Some(listed.replica.audit.as_ref()?.verifications),
+);
+
 impl Metrics {
     /// Renders these metrics in the text format. `data_bytes` is the size of the data folder, if
     /// there is one.
@@ -199,6 +207,7 @@ impl Metrics {
             writes,
             methods,
             calls,
+            ..
         } = &self.counters;
         let help = "Time from submitting a write until it is durable.";
         histogram(&mut text, "cmsl_write_seconds", help, writes);
@@ -209,7 +218,26 @@ impl Metrics {
         for gauge in &GAUGES {
             self.servers(&mut text, gauge);
         }
+        if self.replicas.iter().any(|it| it.replica.audit.is_some()) {
+            self.audit(&mut text);
+        }
         text
+    }
+
+    /// Renders the metrics that only a Byzantine cluster has.
+    fn audit(&self, text: &mut String) {
+        let name = "cmsl_wrong_checkpoints_total";
+        let help = "Checkpoints of the named host that differed from the certified one.";
+        head(text, name, "counter", help);
+        let others = self.hosts.iter().map(|(host, _)| (host, &0));
+        let counts: BTreeMap<_, _> = others.chain(&self.counters.wrong_checkpoints).collect();
+        for (host, count) in counts {
+            let _ = writeln!(text, "{name}{{host=\"{}\"}} {count}", escaped(host));
+        }
+        let help = "Times that a replica on this host has replaced its wrong state.";
+        head(text, "cmsl_repairs_total", "counter", help);
+        let _ = writeln!(text, "cmsl_repairs_total {}", self.counters.repairs);
+        self.servers(text, &VERIFICATIONS);
     }
 
     fn servers(&self, text: &mut String, (name, kind, help, value): &Gauge) {

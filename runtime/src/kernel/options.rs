@@ -3,10 +3,10 @@
 
 use super::commands::arguments::{NotRun, is_set, required, value};
 use super::commands::parse_static_host;
-use super::host::Peer;
+use super::host::{ByzantineOptions, Peer};
 use super::watching::Watching;
 use crate::contact::{address, is_address};
-use crate::identity::{HostId, Secret};
+use crate::identity::{ConfiguredHost, HostId, Secret, Trust};
 use crate::storage::Folder;
 use clap::ArgMatches;
 use std::collections::BTreeMap;
@@ -55,6 +55,10 @@ pub struct KernelOptions {
     pub is_temporary: bool,
     /// The logging and metrics settings.
     pub watching: Watching,
+    /// `None` unless the host belongs to a Byzantine cluster.
+    pub byzantine: Option<Trust>,
+    /// Whether the operator has declared that a copied data folder is complete (`--trust-copy`).
+    pub trusts_copy: bool,
 }
 
 impl KernelOptions {
@@ -114,8 +118,33 @@ impl KernelOptions {
             with_parent: is_set(matches, "with-parent"),
             is_temporary: is_set(matches, "temporary") || is_set(matches, "volatile"),
             watching: Watching::parse(value(matches, "log"), value(matches, "metrics"))?,
+            byzantine: None,
+            trusts_copy: false,
         };
         Ok(options.with_known_keys())
+    }
+
+    /// Makes this host a member of a Byzantine cluster, under the id that its configuration gives it.
+    pub(crate) fn configure(&mut self, me: HostId, trust: Trust) {
+        let hosts = trust
+            .configuration
+            .iter()
+            .flat_map(|it| &it.configuration.hosts);
+        let peer =
+            |host: &ConfiguredHost| Peer::new(&host.name, &host.address).with_key(Some(host.key));
+        self.peers = hosts.map(|host| (host.id, peer(host))).collect();
+        (self.me, self.byzantine) = (me, Some(trust));
+    }
+
+    /// Returns the options of the `Host` state machine for a configured host of a Byzantine cluster.
+    pub(crate) fn configured(&self) -> Option<ByzantineOptions> {
+        let trust = self.byzantine.as_ref()?;
+        Some(ByzantineOptions {
+            operator: trust.operator,
+            joined: trust.configuration.clone()?,
+            key: self.key.clone()?,
+            trusts_copy: self.trusts_copy,
+        })
     }
 
     /// Adds the keys that are stored in the data folder, if there are any.

@@ -8,6 +8,7 @@ use super::commands::CommandError;
 use super::link::{Link, simulated_status};
 use crate::call::RESET_CLOCK;
 use crate::contact::Contact;
+use crate::identity::ServerId;
 use crate::message::{ServerRequest, ToClient, ToKernel};
 use crate::status::{self, ClusterStatus, Running, ServerView};
 use crate::transport::Access;
@@ -93,6 +94,12 @@ pub fn abandon(cluster: &Contact, name: &str) -> Result<String, CommandError> {
             ));
         }
     }
+    if status.byzantine.is_some() {
+        return Err(CommandError::Refused(format!(
+            "{} of {title} was not abandoned, because all hosts must run it and agree; check `kernel status`",
+            method.method
+        )));
+    }
     Err(CommandError::MethodDidNotStop {
         method: method.method.clone(),
         server: title,
@@ -105,8 +112,9 @@ fn tell_hosts(
     status: &ClusterStatus,
     request: ServerRequest,
 ) -> Result<(), CommandError> {
+    let mut refusals = 0;
     for host in status.hosts.iter().filter(|host| host.alive) {
-        let answer = Link::open(host.address, access, "abandon").and_then(|mut link| {
+        let answer = Link::to_host(host, access, "abandon").and_then(|mut link| {
             link.ask(
                 &ToKernel::Abandon { request },
                 ANSWER,
@@ -117,9 +125,15 @@ fn tell_hosts(
                 },
             )
         });
-        if matches!(answer, Ok(false)) {
-            return Err(CommandError::NotAllowed);
-        }
+        refusals += usize::from(matches!(answer, Ok(false)));
+    }
+    if refusals
+        > status
+            .byzantine
+            .as_ref()
+            .map_or(0, |it| it.tolerance.into())
+    {
+        return Err(CommandError::NotAllowed);
     }
     Ok(())
 }
@@ -137,10 +151,13 @@ pub fn reset_clock(cluster: &Contact) -> Result<String, CommandError> {
     let mut lines = Vec::new();
     for view in &status.servers {
         let mut replicas = view.replicas.iter();
-        let Some(until) = replicas.find_map(|(_, replica)| replica.stands_still_until.as_ref())
-        else {
+        let until = replicas.find_map(|(_, replica)| replica.stands_still_until.as_ref());
+        // A replica that has just restarted does not know yet, so a Byzantine cluster may have too
+        // few reports to confirm that a server is frozen.
+        let is_unsure = status.byzantine.is_some() && view.about.server != ServerId::DIRECTORY;
+        if until.is_none() && !is_unsure {
             continue;
-        };
+        }
         let reset = connector.with(|client| {
             let ticket = client.invoke(view.about.server, RESET_CLOCK, &[])?;
             client.reply(ticket)
@@ -152,8 +169,11 @@ pub fn reset_clock(cluster: &Contact) -> Result<String, CommandError> {
                 report: lines.join("\n"),
             });
         }
+        let from = until
+            .map(|until| format!(" from {until}"))
+            .unwrap_or_default();
         lines.push(format!(
-            "{title}: now () was reset from {until} to the current time"
+            "{title}: now () was reset{from} to the current time"
         ));
     }
     if lines.is_empty() {

@@ -33,6 +33,7 @@ pub use hash::{HashJob, Hashed};
 use monitor::Watched;
 pub(super) use outputs::ForHost;
 use requests::Requests;
+pub(super) use requests::constructor_of;
 use show::Inspections;
 use space::Space;
 use versions::Versions;
@@ -53,7 +54,7 @@ use crate::protocol::{self, Execution, Input, LogIndex, MayServe, Output, Protoc
 use crate::random::Random;
 use crate::status::ReplicaStatus;
 use crate::wire::Part;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 /// Identifies a client connection to this kernel.
@@ -280,9 +281,19 @@ impl Replica {
         runs_on || (has_work && status.serves && status.quorum_connected)
     }
 
-    /// Returns the lowest generation that the replica admits for new sessions of client programs.
-    pub(super) fn next_generation(&self) -> u64 {
-        self.machine.next_generation(Caller::Program)
+    /// Returns the lowest generation that the replica admits for new sessions.
+    pub(super) fn next_generation(&self, caller: Caller) -> u64 {
+        self.machine.next_generation(caller)
+    }
+
+    /// Returns the epoch of a Byzantine replica's configuration, or 0 if it has none.
+    pub(super) fn epoch(&self) -> u64 {
+        self.machine.status().audit.map_or(0, |audit| audit.epoch)
+    }
+
+    /// See [`Protocol::sessions_seen`].
+    pub(super) fn sessions_seen(&self) -> BTreeMap<u128, u64> {
+        self.machine.sessions_seen()
     }
 
     pub(super) fn protocol_status(&self) -> protocol::Status {

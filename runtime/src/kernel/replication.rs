@@ -5,21 +5,25 @@
 //! for each protocol. The trait has no default methods and the matches below have no wildcards, so
 //! a new protocol does not compile until it has answered every question.
 
+mod bft;
 mod executive;
 mod logical;
 #[cfg(test)]
 mod tests;
 
+pub(super) use bft::{CertifiedBackup, is_byzantine_protocol};
 pub(super) use executive::{DirectoryBackup, directory_voters};
 
 use super::directory::{Catalogue, Entry};
 use super::fatal::Fatal;
 use super::membership::FailureDetector;
-use crate::call::directory::{DirectoryCall, DirectoryReply, ServerSpec};
+use crate::call::directory::{DirectoryCall, DirectoryReply, Model, ServerSpec};
 use crate::clock::Time;
-use crate::identity::{HostId, Replication, ServerId};
+use crate::identity::{Configuration, HostId, Replication, ServerId, Signer};
 use crate::object::ServerClass;
-use crate::protocol::{Output, Protocol, Recovered, ReplicaId, Settings, Status};
+use crate::protocol::{
+    Authority, Output, Protocol, Recovered, ReplicaId, Request, Settings, Status,
+};
 use crate::status::{DiskSpace, ReplicaStatus, ServerView};
 use crate::storage::Kept;
 use crate::wire::{Part, Reader, WireError, Writer};
@@ -31,6 +35,8 @@ use std::time::Duration;
 pub enum ProtocolRecord {
     Executive(executive::Record),
     Logical(logical::Record),
+    /// `protocol bft`.
+    Bft(bft::Record),
 }
 
 /// The record of the directory itself, and of a durable server with the default protocol.
@@ -47,6 +53,7 @@ impl ProtocolRecord {
         match spec.protocol {
             Replication::Executive => Self::Executive(executive::Record::first(spec, hosts)),
             Replication::Logical => Self::Logical(logical::Record::first(hosts)),
+            Replication::Bft => Self::byzantine(0),
         }
     }
 
@@ -55,6 +62,7 @@ impl ProtocolRecord {
         match self {
             Self::Executive(_) => Replication::Executive,
             Self::Logical(_) => Replication::Logical,
+            Self::Bft(_) => Replication::Bft,
         }
     }
 
@@ -77,6 +85,7 @@ impl ProtocolRecord {
         match self {
             Self::Executive(record) => record,
             Self::Logical(record) => record,
+            Self::Bft(record) => record,
         }
     }
 
@@ -85,6 +94,7 @@ impl ProtocolRecord {
         Ok(match kind {
             Replication::Executive => Self::Executive(executive::Record::read(from)?),
             Replication::Logical => Self::Logical(logical::Record::read(from)?),
+            Replication::Bft => Self::Bft(bft::Record::read(from)?),
         })
     }
 }
@@ -103,6 +113,8 @@ pub(super) fn requirements(
     hosts: usize,
 ) -> Result<Requirements, DirectoryReply> {
     match spec.protocol {
+        _ if spec.model == Model::Byzantine => Err(bft::needs_byzantine_cluster(spec)),
+        Replication::Bft => Err(bft::needs_byzantine_cluster(spec)),
         Replication::Executive => Ok(executive::requirements(spec)),
         Replication::Logical => logical::requirements(spec, class, hosts),
     }
@@ -112,7 +124,7 @@ pub(super) fn requirements(
 pub(super) fn kept_in_rollback(view: &ServerView) -> Vec<&ReplicaStatus> {
     let replicas = view.replicas.iter().map(|(_, replica)| replica);
     match view.about.protocol {
-        Replication::Executive => replicas.collect(),
+        Replication::Executive | Replication::Bft => replicas.collect(),
         Replication::Logical => Vec::from_iter(logical::donor_of_rollback(replicas)),
     }
 }
@@ -192,6 +204,8 @@ pub(super) struct Properties {
     pub caller_clock_lead: Duration,
     /// How a replica whose data is missing recovers, for the host's log.
     pub after_data_loss: &'static str,
+    /// How a replica whose data folder was copied recovers, for the host's log.
+    pub after_copy: &'static str,
     /// Whether the host logs that a replica has lost or regained its vote.
     pub logs_votes: bool,
 }
@@ -224,6 +238,24 @@ pub struct Start {
     pub settings: Settings,
     pub seed: u64,
     pub now: Time,
+    /// `None` unless the cluster is Byzantine.
+    pub credentials: Option<Credentials>,
+}
+
+/// The inputs that a replica in a Byzantine cluster needs in addition to [`Start`].
+pub struct Credentials {
+    /// The key of this host.
+    pub signer: Signer,
+    /// The id of the build that this host runs.
+    pub build: u64,
+    /// The keys and configurations that the host knows.
+    pub authority: Arc<Authority>,
+    /// The committed configurations, among which is that of the server's creation.
+    pub history: Vec<Arc<Configuration>>,
+    /// The server's first request. `None` for the directory.
+    pub constructor: Option<Request>,
+    /// Whether the operator has declared that a copied data folder is complete.
+    pub trusts_copy: bool,
 }
 
 /// A host's view of the cluster, from which it decides where replicas move.

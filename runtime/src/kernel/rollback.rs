@@ -133,7 +133,8 @@ fn await_replicas(
                 .program(id)
                 .is_some_and(|it| it != program.fingerprint)
         };
-        if let Some(host) = status.hosts.iter().find(|host| runs_another(host.id)) {
+        let mut others = status.hosts.iter().filter(|host| runs_another(host.id));
+        if let Some(host) = others.nth(liars(&status)) {
             return Err(CommandError::OtherProgram {
                 host: host.name.clone(),
             });
@@ -162,11 +163,18 @@ fn is_known(status: &ClusterStatus, view: &ServerView) -> bool {
     let is_decided = view.availability == Availability::Available || replicas().any(is_stuck);
     // An in-memory server may have lost its state in the restart.
     let may_be_gone = !view.about.durable && view.about.server != ServerId::DIRECTORY;
-    let mut hosts = view.about.hosts.iter().copied();
-    may_be_gone
-        || (is_decided
-            && replicas().all(has_read)
-            && hosts.all(|host| is_open(host) || status.absence(host).is_some()))
+    let hosts = view.about.hosts.iter().copied();
+    let closed = hosts.filter(|host| !is_open(*host) && status.absence(*host).is_none());
+    let undecided = closed.count() + replicas().filter(|it| !has_read(it)).count();
+    may_be_gone || (is_decided && undecided <= liars(status))
+}
+
+/// Returns the number of hosts whose reports may be false, and must not block the command.
+fn liars(status: &ClusterStatus) -> usize {
+    status
+        .byzantine
+        .as_ref()
+        .map_or(0, |it| it.tolerance.into())
 }
 
 /// Returns the losses of all servers. Deletions come last, because a dropped attribute may refer to

@@ -80,6 +80,24 @@ impl Wire for ToKernel {
                 to.u64(*offset);
             }
             Self::Compact => to.u8(5),
+            Self::Configure {
+                configuration,
+                is_trial,
+            } => {
+                tagged(to, 7, configuration);
+                to.bool(*is_trial);
+            }
+            Self::Signed {
+                request,
+                acknowledged,
+                call,
+                endorsement,
+            } => {
+                tagged(to, 8, request);
+                to.u64(*acknowledged);
+                to.bytes(call);
+                endorsement.write(to);
+            }
         }
     }
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
@@ -104,6 +122,16 @@ impl Wire for ToKernel {
                 offset: from.u64()?,
             }),
             5 => Ok(Self::Compact),
+            7 => Ok(Self::Configure {
+                configuration: from.value()?,
+                is_trial: from.bool()?,
+            }),
+            8 => Ok(Self::Signed {
+                request: from.value()?,
+                acknowledged: from.u64()?,
+                call: from.bytes()?.to_vec(),
+                endorsement: from.value()?,
+            }),
             6 => Ok(Self::Abandon {
                 request: from.value()?,
             }),
@@ -157,6 +185,8 @@ impl Wire for ToClient {
                 tagged(to, 3, request);
                 why.write(to);
             }
+            Self::Configuration(signed) => tagged(to, 12, signed),
+            Self::Configured(refusal) => tagged(to, 13, refusal),
             Self::Working { request } => tagged(to, 4, request),
             Self::Unknown { request } => tagged(to, 5, request),
             Self::Status(status) => tagged(to, HostStatus::ANSWER_TAG, &**status),
@@ -238,6 +268,8 @@ impl Wire for ToClient {
                 request: from.value()?,
                 generation: from.varint()?,
             }),
+            12 => Ok(Self::Configuration(from.value()?)),
+            13 => Ok(Self::Configured(from.value()?)),
             _ => Err(WireError::BadTag("kernel message")),
         }
     }

@@ -122,6 +122,10 @@ impl Context {
         self.code.classes
     }
 
+    pub(super) fn source_positions(&self) -> Vec<&'static str> {
+        self.code.positions.iter().map(|(_, it)| *it).collect()
+    }
+
     pub(super) fn stack(&self) -> Stack {
         self.stack
     }
@@ -202,7 +206,13 @@ impl Context {
                     .max(floor),
             )
         };
-        let drawn = || self.connector.as_ref()?.drawn(live).ok();
+        let drawn = || {
+            let connector = self.connector.as_ref()?;
+            let agreed = connector
+                .agreed_time()
+                .map(|time| observed(time.nanos().max(floor)));
+            agreed.or_else(|| connector.drawn(live).ok())
+        };
         let now = self
             .now
             .map(|now| observed(now.max(floor)))

@@ -315,6 +315,10 @@ impl<T: Served> Service for ServerObject<T> {
         self.headers.live().program
     }
 
+    fn source_positions(&self) -> Vec<&'static str> {
+        self.context.source_positions()
+    }
+
     fn has_same_classes(&self) -> bool {
         self.context.heap().has_same_classes()
     }

@@ -4,10 +4,13 @@ use super::inspect::{self, Inspection};
 use super::{Local, help, lifeline};
 use crate::client::{Connector, Reached};
 use crate::contact::{CLUSTER_VARIABLE, Contact};
+use crate::identity::{HostId, Secret};
+use crate::kernel::commands::CommandError;
 use crate::kernel::commands::arguments::NotRun;
 use crate::kernel::commands::{self, Command};
 use crate::kernel::compact::compact;
 use crate::kernel::driver;
+use crate::kernel::host::build_of;
 use crate::kernel::options::KernelOptions;
 use crate::kernel::rollback::rollback;
 use crate::kernel::{backup, remedies};
@@ -153,6 +156,36 @@ fn kernel(program: &'static Program, arguments: &[String]) -> i32 {
         Command::Rollback(cluster, confirmation) => {
             let summary = rollback(program, &cluster, confirmation);
             finish("kernel rollback", summary.map(line))
+        }
+        Command::Keygen(file) => finish("kernel keygen", commands::keygen(&file).map(line)),
+        Command::Configure(options) => finish(
+            "kernel configure",
+            commands::configure(program, &options).map(line),
+        ),
+        Command::Renew(file) => finish("kernel renew", commands::renew(&file).map(line)),
+        Command::Introduce(data) => {
+            finish("kernel introduce", commands::introduce(&data).map(line))
+        }
+        Command::BuildId => line(format!(
+            "{:016x} {}",
+            build_of(program.fingerprint, program.classes),
+            program.name
+        )),
+        Command::AdmitSigned(name, operator) => {
+            let key = Secret::generate().map_err(CommandError::NoRandomness);
+            finish(
+                "kernel invite",
+                key.and_then(|key| operator.admit(&name, &key)).map(secret),
+            )
+        }
+        Command::RemoveSigned(name, operator) => {
+            finish("kernel remove", operator.remove(&name).map(|()| 0))
+        }
+        Command::StatusSigned(operator, shown) => {
+            let status = operator
+                .contact()
+                .and_then(|it| commands::status_with(&it, shown, HostId(0)));
+            finish("kernel status", status.map(|text| help::print(&text)))
         }
         Command::Compact(cluster) => finish("kernel compact", compact(&cluster).map(line)),
     }

@@ -6,7 +6,7 @@ use crate::kernel::commands::arguments::{
     self, NotRun, command, main_arguments, option, value, values,
 };
 use crate::object::Program;
-use crate::sim::{Faults, Moment, Options, Recordings, Steps};
+use crate::sim::{Byzantine, Faults, Moment, Options, Recordings, Steps};
 use clap::{Arg, ArgAction, ArgMatches};
 use std::io::Write;
 use std::str::FromStr;
@@ -111,6 +111,12 @@ fn syntax() -> clap::Command {
         .args([
             option("seed", "N", "The random seed (default 1)"),
             option("hosts", "N", "The number of hosts (default 4)"),
+            option(
+                "byzantine",
+                "T",
+                "Simulate a Byzantine cluster that tolerates T hosts",
+            ),
+            option("liars", "N", "The number of its hosts that lie (default T)"),
             option("seconds", "N", "The limit of simulated time (default 3600)"),
             option("faults", "FAULTS", faults),
             option("baseline", "MICROSECONDS,PROGRESS", baseline),
@@ -138,6 +144,7 @@ fn number<T: FromStr>(matches: &ArgMatches, name: &str) -> Result<Option<T>, Str
 
 fn sim_options(matches: &ArgMatches) -> Result<SimOptions, String> {
     let picture = value(matches, "picture").map(str::to_owned);
+    let liars = number(matches, "liars")?;
     let step = number(matches, "step")?;
     let faults = match value(matches, "faults") {
         None | Some("all") => Injected::Outages(Duration::MAX),
@@ -166,6 +173,10 @@ fn sim_options(matches: &ArgMatches) -> Result<SimOptions, String> {
         draws_picture: picture.is_some(),
         outside: Recordings::new(),
         next: None,
+        byzantine: number(matches, "byzantine")?.map(|tolerance| Byzantine {
+            tolerance,
+            liars: liars.unwrap_or(tolerance),
+        }),
     };
     if !(1..=64).contains(&options.hosts) {
         return Err("--hosts must be from 1 to 64".to_owned());

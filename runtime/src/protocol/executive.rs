@@ -508,7 +508,12 @@ impl Protocol for Executive {
             Input::Members { replica_ids } => self.handle_members(replica_ids, out),
             // These inputs do not apply: membership is decided by this protocol's own commands, and
             // only the leader executes methods.
-            Input::Directory(_) | Input::Clock(_) | Input::Abandon(_) | Input::Contradicted(_) => {}
+            Input::Signed { .. }
+            | Input::Authority(_)
+            | Input::Directory(_)
+            | Input::Clock(_)
+            | Input::Abandon(_)
+            | Input::Contradicted(_) => {}
         }
         self.step_down_if_required(out);
         self.end_step(ticked, out);
@@ -560,6 +565,7 @@ impl Protocol for Executive {
             waiting: self.executor.waiting() + reads,
             needs_other_build: false,
             garbage: self.garbage,
+            audit: None,
         }
     }
 }

@@ -1,5 +1,6 @@
 //! The trait that every protocol implements, and the types that cross it.
 
+mod authority;
 mod execution;
 mod input;
 mod output;
@@ -7,6 +8,7 @@ mod settings;
 mod status;
 
 use std::any::Any;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
@@ -17,11 +19,13 @@ use crate::wire::Part;
 pub use super::recovered::{Damaged, Recovered};
 pub use super::sessions::SessionLimits;
 pub use crate::identity::RequestId;
+pub(super) use authority::request_text;
+pub use authority::{Authority, Endorsement, Privilege, SESSION_EXPIRY_DELAY};
 pub use execution::{Execution, Journaled, Mode, Request, Stamped, Step, Ticket, Verdict};
 pub use input::{Input, MayServe};
 pub use output::{Output, Refusal};
 pub use settings::{PACKET_BYTES_MAX, REPLICAS_MAX, Settings};
-pub use status::{Footprint, Leadership, Reason, Status};
+pub use status::{Audit, Footprint, Leadership, Reason, Status};
 
 /// One replica's side of a replication protocol.
 pub trait Protocol: Any + Send {
@@ -39,6 +43,12 @@ pub trait Protocol: Any + Send {
     /// Returns the latest snapshot, if any: its last log index, and the portion that is common to
     /// all replicas, as parts to be concatenated.
     fn snapshot(&self) -> Option<(LogIndex, Vec<Part>)>;
+
+    /// Returns, for each session, the highest sequence number that this replica has executed or
+    /// voted for. Only a protocol whose replicas accept requests from each other must implement it.
+    fn sessions_seen(&self) -> BTreeMap<u128, u64> {
+        BTreeMap::new()
+    }
 }
 
 /// Immutable, reference-counted bytes.

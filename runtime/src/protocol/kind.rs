@@ -10,6 +10,8 @@ pub enum Quorum {
     /// All members of the current epoch. The directory starts a new epoch without a failed member,
     /// so one surviving member is enough.
     Members,
+    /// More than two thirds of the replicas, some of which may lie.
+    Byzantine,
 }
 
 impl Quorum {
@@ -19,6 +21,7 @@ impl Quorum {
         match self {
             Self::Majority => replicas / 2 + 1,
             Self::Members => 1,
+            Self::Byzantine => replicas - replicas.saturating_sub(1) / 3,
         }
     }
 
@@ -28,6 +31,7 @@ impl Quorum {
         match self {
             Self::Majority => "ballot",
             Self::Members => "epoch",
+            Self::Byzantine => "view",
         }
     }
 }
@@ -39,6 +43,7 @@ impl Replication {
         match self {
             Self::Executive => "executive",
             Self::Logical => "logical",
+            Self::Bft => "bft",
         }
     }
 
@@ -48,6 +53,7 @@ impl Replication {
         match self {
             Self::Executive => Quorum::Majority,
             Self::Logical => Quorum::Members,
+            Self::Bft => Quorum::Byzantine,
         }
     }
 
@@ -58,7 +64,7 @@ impl Replication {
     pub const fn all_execute(self) -> bool {
         match self {
             Self::Executive => false,
-            Self::Logical => true,
+            Self::Logical | Self::Bft => true,
         }
     }
 
@@ -68,11 +74,12 @@ impl Replication {
         match self {
             Self::Executive => 0,
             Self::Logical => 1,
+            Self::Bft => 2,
         }
     }
 
     pub(crate) fn from_tag(tag: u8) -> Option<Self> {
-        [Self::Executive, Self::Logical]
+        [Self::Executive, Self::Logical, Self::Bft]
             .into_iter()
             .find(|protocol| protocol.tag() == tag)
     }

@@ -28,9 +28,6 @@
 //! object whose methods clients call. The *driver* is the kernel or simulator that performs the
 //! protocol's I/O and runs methods.
 
-#[macro_use]
-mod encode;
-
 mod abandon;
 mod batch;
 mod config;
@@ -382,6 +379,7 @@ impl Protocol for Logical {
                 self.is_outdated = may_serve == MayServe::No;
                 self.send_heartbeat(out);
             }
+            Input::Signed { .. } | Input::Authority(_) => {}
             Input::Clock(offset) => self.clock_offset = offset,
             Input::Abandon(id) => self.handle_abandon(id, out),
             Input::Contradicted(ticket) => self.executor.contradicted(ticket, out),
@@ -441,6 +439,7 @@ impl Protocol for Logical {
             needs_other_build: !self.can_execute() || self.epochs.others().any(runs_another),
             waiting: self.executor.waiting.len(),
             garbage: self.garbage,
+            audit: None,
         }
     }
 

@@ -154,6 +154,16 @@ impl Sessions {
         }
     }
 
+    /// Returns the highest sequence number executed in a session, or 0 if there is none.
+    pub fn executed(&self, session: u128) -> u64 {
+        self.sessions.get(&session).map_or(0, |it| it.executed)
+    }
+
+    /// Returns each session with its highest sequence number executed.
+    pub fn all_executed(&self) -> impl Iterator<Item = (u128, u64)> {
+        self.sessions.iter().map(|(id, it)| (*id, it.executed))
+    }
+
     /// Returns a generation above that of every session of this kind that the table has seen.
     #[must_use]
     pub fn next_generation(&self, caller: Caller) -> u64 {
@@ -162,7 +172,8 @@ impl Sessions {
         newest.max(self.watermark(caller)).map_or(0, generation_of) + 1
     }
 
-    fn watermark(&self, caller: Caller) -> Option<u128> {
+    /// Returns the highest id of an evicted session of this kind.
+    pub fn watermark(&self, caller: Caller) -> Option<u128> {
         self.watermarks.get(caller as usize).copied().flatten()
     }
 

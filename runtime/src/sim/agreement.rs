@@ -1,6 +1,7 @@
 //! Checks that the replicas of each server agree.
 
 use super::Simulation;
+use super::kernel::SimulatedHost;
 use crate::identity::{HostId, ServerId};
 use crate::kernel::host::Host;
 use std::collections::BTreeMap;
@@ -16,13 +17,30 @@ impl Simulation {
     pub(super) fn check_agreement(&mut self, in_the_end: bool) -> Result<(), String> {
         let quiet = self.shared.inner().now.since(self.mended);
         let in_the_end = in_the_end && self.failing.is_empty() && quiet >= CATCHING_UP;
+        let liars = self.shared.inner().liars.machines();
+        if in_the_end && !liars.is_empty() {
+            return self.check_catching_up();
+        }
         let mut last: BTreeMap<ServerId, (HostId, u64)> = BTreeMap::new();
-        for (host, machine) in self.hosts.iter_mut().zip((0..).map(HostId)) {
+        let mut correct: Vec<&mut SimulatedHost> = self.hosts.iter_mut().collect();
+        correct.retain(|host| !liars.contains(&host.machine));
+        let running = correct.iter().filter(|host| host.core.is_some());
+        let machines: BTreeMap<HostId, HostId> =
+            running.map(|host| (host.id, host.machine)).collect();
+        for host in correct {
+            let machine = host.machine;
             let Some(status) = host.core.as_mut().map(Host::status) else {
                 continue;
             };
             for replica in &status.replicas {
                 let (server, committed) = (replica.server, replica.issued);
+                let mut accused = replica.audit.iter().flat_map(|audit| &audit.wrong);
+                if let Some(wrong) = accused.find_map(|(id, _)| machines.get(id)) {
+                    return Err(format!(
+                        "agreement: the state of {server} on host{} differs from a certified checkpoint",
+                        wrong.0 + 1
+                    ));
+                }
                 let other = last.entry(server).or_insert((machine, committed));
                 if in_the_end && other.1 != committed {
                     return Err(format!(
@@ -51,5 +69,46 @@ impl Simulation {
             }
         }
         Ok(())
+    }
+
+    /// A liar can keep adding entries, so the correct replicas need never be level. Checks instead
+    /// that they all reach the highest log index that one of them has now.
+    fn check_catching_up(&mut self) -> Result<(), String> {
+        let committed = |simulation: &mut Self| -> Vec<(ServerId, HostId, u64)> {
+            let liars = simulation.shared.inner().liars.machines();
+            let correct = simulation
+                .hosts
+                .iter_mut()
+                .filter(|it| !liars.contains(&it.machine));
+            let running =
+                correct.filter_map(|host| Some((host.machine, host.core.as_mut()?.status())));
+            let replicas = running.flat_map(|(at, status)| {
+                status
+                    .replicas
+                    .into_iter()
+                    .map(move |it| (it.server, at, it.issued))
+            });
+            replicas.collect()
+        };
+        let before = committed(self);
+        let until = self.shared.inner().now + CATCHING_UP;
+        loop {
+            let is_behind = |(server, _, index): &(ServerId, HostId, u64)| {
+                before
+                    .iter()
+                    .any(|(other, _, reached)| other == server && reached > index)
+            };
+            let now = self.shared.inner().now;
+            match committed(self).into_iter().find(is_behind) {
+                None => return self.check_agreement(false),
+                Some(_) if now < until => self.run_until(now + CATCHING_UP / 50, || false)?,
+                Some((server, machine, index)) => {
+                    return Err(format!(
+                        "agreement: {server} stays at command {index} on host{}",
+                        machine.0 + 1
+                    ));
+                }
+            }
+        }
     }
 }

@@ -6,7 +6,7 @@ use super::kernel::{Connection, SimulatedHost, dial_again};
 use super::links::address;
 use super::{Simulation, network};
 use crate::client::{LinkEvent, LinkId};
-use crate::identity::HostId;
+use crate::identity::{HostId, Secret};
 use crate::kernel::driver::{dialled, farewell};
 use crate::kernel::replica::ClientId;
 use std::sync::Arc;
@@ -48,12 +48,11 @@ impl Simulation {
             return;
         }
         // For each kernel that does not know the other, its last message.
-        let rejections = [(one_core, other.id, pair.1), (other_core, one.id, pair.0)].map(
-            |(core, id, machine)| {
-                let is_known = core.knows(id, &name(machine), None);
-                (!is_known).then(|| farewell(core, core.stranger(id)))
-            },
-        );
+        let rejections = [(one_core, &*other), (other_core, &*one)].map(|(core, peer)| {
+            let (id, key) = (peer.id, peer.folder.key().map(Secret::public));
+            let is_known = core.knows(id, &name(peer.machine), key);
+            (!is_known).then(|| farewell(core, core.stranger(id)))
+        });
         if rejections.iter().any(Option::is_some) {
             inner.at(dial_again(now), Event::Join { pair });
             let ends = [(one.id, &other, pair.1), (other.id, &one, pair.0)];
@@ -85,7 +84,7 @@ impl Simulation {
         else {
             return;
         };
-        let Some(to) = inner.link(ends, link).map(|link| link.host) else {
+        let Some((to, keys)) = inner.link(ends, link).map(|link| (link.host, link.keys)) else {
             return;
         };
         let is_cut = inner.network.is_cut(from, Some(to), now);
@@ -93,7 +92,9 @@ impl Simulation {
         let Some(host) = self.hosts.get_mut(usize::from(to.0)) else {
             return;
         };
-        if host.core.is_none() || is_cut {
+        let has_other_key =
+            keys.map(|(_, expected)| expected) != host.folder.key().map(Secret::public);
+        if (host.core.is_none() && !host.is_unconfigured()) || is_cut || has_other_key {
             let why = LinkEvent::Unreachable("connection failed".to_owned());
             inner.tell_client(ends, link, why);
             inner.dial_again(ends, link);
@@ -108,7 +109,11 @@ impl Simulation {
         inner.for_kernel(
             now,
             (to, incarnation),
-            ForKernel::ClientJoined { client, session },
+            ForKernel::ClientJoined {
+                client,
+                session,
+                key: keys.map(|(own, _)| own),
+            },
         );
     }
 

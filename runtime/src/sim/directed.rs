@@ -14,6 +14,7 @@ use crate::identity::HostId;
 use crate::object::Program;
 use crate::status::HostStatus;
 use crate::thread;
+use crate::transport::Access;
 use crate::world::World;
 use std::net::SocketAddr;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -41,13 +42,14 @@ impl Directed {
         let hosts = options.hosts;
         thread::spawn("director", move || {
             let mut simulation = Simulation::new(program, &options, |_| {}, None);
+            let started = simulation.start_byzantine();
             simulation.begin_fault();
-            let _ = tell.send(Arc::clone(&simulation.shared));
+            let _ = tell.send(started.map(|()| Arc::clone(&simulation.shared)));
             given.into_iter().for_each(|order| order(&mut simulation));
             simulation.end();
         })
         .map_err(|why| format!("cannot start a thread for the simulation: {why}"))?;
-        let shared = started.recv().map_err(|_| broken())?;
+        let shared = started.recv().map_err(|_| broken())??;
         Ok(Self {
             orders,
             shared,
@@ -80,6 +82,12 @@ impl Directed {
 
     pub(crate) fn addresses(&self) -> Vec<SocketAddr> {
         (0..self.hosts).map(HostId).map(links::address).collect()
+    }
+
+    /// Returns the keys of the test's clients.
+    pub(crate) fn access(&self) -> Access {
+        let contact = self.shared.inner().client_contact();
+        contact.map(|it| it.access()).unwrap_or_default()
     }
 
     pub(crate) fn now(&self) -> Time {

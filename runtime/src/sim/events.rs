@@ -9,7 +9,7 @@ use super::faults::ScheduledFault;
 use super::scheduler::Actor;
 use super::sockets::ForSocket;
 use crate::client::{LinkEvent, LinkId};
-use crate::identity::{HostId, JoinState, ServerId};
+use crate::identity::{HostId, JoinState, PublicKey, ServerId};
 use crate::kernel::job::{Finished, Job};
 use crate::kernel::replica::{ClientId, Done, Hashed};
 use crate::protocol::{Step, Ticket};
@@ -87,6 +87,7 @@ pub(super) enum ForKernel {
     ClientJoined {
         client: ClientId,
         session: Option<u128>,
+        key: Option<PublicKey>,
     },
     /// A message from a client.
     ClientMessage {

@@ -366,12 +366,14 @@ pub fn effects(injected: &[InjectedFault]) -> BTreeMap<&'static str, (usize, usi
 }
 
 /// Prefixes of the lines in a `.faults` file that describe the run's settings.
-const SETTINGS: [&str; 7] = [
+const SETTINGS: [&str; 9] = [
     "program:",
     "seed:",
     "hosts:",
     "for:",
     "beyond:",
+    "byzantine:",
+    "liars:",
     "outside:",
     "argument:",
 ];

@@ -5,8 +5,10 @@
 
 use super::drives::Drives;
 use super::links::address;
-use crate::identity::{HostId, JoinState, Known, ServerId};
+use crate::identity::{HostId, JoinState, Known, Secret, ServerId, Trust};
+use crate::kernel::backup::MemoryBackup;
 use crate::storage::{Kept, Recovered, Replicas, StorageError, Stored, log_name};
+use std::sync::Arc;
 
 /// The identity of a host, as a data folder or an invitation holds it.
 #[derive(Clone, Debug)]
@@ -17,6 +19,8 @@ pub(super) struct Identity {
     /// The names of the hosts that bootstrapped the cluster.
     pub initial_hosts: Vec<String>,
     pub known: Vec<Known>,
+    /// The key and the configuration of a host of a Byzantine cluster.
+    pub trust: Option<(Secret, Trust)>,
 }
 
 impl Identity {
@@ -28,6 +32,7 @@ impl Identity {
             me: machine,
             initial_hosts: (0..hosts).map(HostId).map(name).collect(),
             known: known.collect(),
+            trust: None,
         }
     }
 }
@@ -52,6 +57,8 @@ pub(super) struct Folder {
     pub drives: Drives,
     /// `None` until a host has started on the folder.
     pub identity: Option<Identity>,
+    /// The key of a host that waits for `kernel configure`, and the backup that it will restore.
+    pub unconfigured: Option<(Secret, Option<Arc<MemoryBackup>>)>,
     /// The ids of the programs that have run here.
     pub programs: Vec<u64>,
     /// The fingerprint of the original folder, which copies keep.
@@ -68,6 +75,7 @@ impl Folder {
         Self {
             drives,
             identity: None,
+            unconfigured: None,
             programs: Vec::new(),
             began: fingerprint,
             fingerprint,
@@ -117,11 +125,25 @@ impl Folder {
         &mut self.replicas
     }
 
+    /// Returns the key of a host of a Byzantine cluster.
+    pub(super) fn key(&self) -> Option<&Secret> {
+        let configured = self.identity.as_ref().and_then(|it| it.trust.as_ref());
+        configured
+            .map(|it| &it.0)
+            .or(self.unconfigured.as_ref().map(|it| &it.0))
+    }
+
+    /// Returns a copy that its host cannot tell from the original.
+    pub(super) fn duplicate(&self) -> Self {
+        self.copy(self.fingerprint)
+    }
+
     /// Returns a copy, as `cp -r` makes it.
     pub(super) fn copy(&self, fingerprint: u64) -> Self {
         Self {
             drives: self.drives.copy(),
             identity: self.identity.clone(),
+            unconfigured: self.unconfigured.clone(),
             programs: self.programs.clone(),
             began: self.began,
             fingerprint,

@@ -62,7 +62,7 @@ pub(super) struct Connection {
 }
 
 pub(super) struct SimulatedHost {
-    machine: HostId,
+    pub machine: HostId,
     /// The host's id in its cluster, as of its last start.
     pub id: HostId,
     pub core: Option<Host>,

@@ -8,10 +8,11 @@ use super::scheduler::{Actor, Scheduler};
 use super::shared::{Inner, Place, Shared};
 use crate::client::{LinkEvent, LinkId, Links};
 use crate::clock::Time;
-use crate::identity::HostId;
+use crate::identity::{HostId, PublicKey};
 use crate::kernel::replica::ClientId;
-use crate::message::ToKernel;
+use crate::message::{ToClient, ToKernel};
 use crate::wire::Wire;
+use crate::world::Pinned;
 use std::collections::{BTreeMap, VecDeque};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -46,6 +47,8 @@ pub(super) struct Link {
     pub host: HostId,
     /// While connected: the kernel's id for the client, and the kernel's incarnation.
     pub connection: Option<(ClientId, u64)>,
+    /// In a Byzantine cluster: the client's key, and the key that the host must have.
+    pub keys: Option<(PublicKey, PublicKey)>,
     pause: Duration,
 }
 
@@ -154,6 +157,7 @@ impl Links for Simulated {
                 Link {
                     host,
                     connection: None,
+                    keys: None,
                     pause: PAUSE_MIN,
                 },
             );
@@ -161,6 +165,22 @@ impl Links for Simulated {
             inner.at(now, Event::Dial { ends, link });
         }
         link
+    }
+
+    fn dial_pinned(&mut self, target: Pinned) -> LinkId {
+        let address = target.address.parse();
+        let id = self.dial(address.unwrap_or((Ipv4Addr::UNSPECIFIED, 0).into()));
+        if let Some(link) = self.shared.inner().link(self.ends, id) {
+            link.keys = Some((target.own, target.host));
+        }
+        id
+    }
+
+    fn observe_accepted(&mut self, message: &ToClient) {
+        let mut inner = self.shared.inner();
+        if let Err(why) = inner.liars.check(message) {
+            inner.violation = Some(why);
+        }
     }
 
     fn hang_up(&mut self, id: LinkId) {
@@ -181,6 +201,11 @@ impl Links for Simulated {
             return;
         };
         let from = end(ends.place);
+        let cluster = inner.configuration().map(|it| it.configuration.cluster);
+        let lie = from.zip(cluster).and_then(|(machine, cluster)| {
+            inner.liars.call(machine, message, (cluster, inner.now))
+        });
+        let message = lie.as_ref().unwrap_or(message);
         if let Some(link) = ends.links.get(&id)
             && let Some((client, incarnation)) = link.connection
         {

@@ -4,6 +4,7 @@
 //!
 //! Recording does not affect the run: the same events happen at the same times with and without it.
 
+mod bft;
 mod commands;
 mod content;
 mod logical;
@@ -193,9 +194,13 @@ impl Record {
                 (Quorum::Members, _, true) if !led || ballot != replica.ballot => {
                     Some(HostEvent::Joins(server, replica.ballot))
                 }
-                (Quorum::Majority, false, true) => Some(HostEvent::Leads(server, replica.ballot)),
-                (Quorum::Majority, true, false) => Some(HostEvent::Follows(server, replica.ballot)),
-                (Quorum::Members | Quorum::Majority, ..) => None,
+                (Quorum::Majority | Quorum::Byzantine, false, true) => {
+                    Some(HostEvent::Leads(server, replica.ballot))
+                }
+                (Quorum::Majority | Quorum::Byzantine, true, false) => {
+                    Some(HostEvent::Follows(server, replica.ballot))
+                }
+                (Quorum::Members | Quorum::Majority | Quorum::Byzantine, ..) => None,
             };
             if let Some(change) = change {
                 self.mark(host, at, change);

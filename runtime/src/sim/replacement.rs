@@ -24,6 +24,12 @@ pub enum Invitation {
     Replace,
 }
 
+fn repeat_until(succeeds: impl Fn() -> bool) {
+    while !succeeds() {
+        world::sleep(AGAIN);
+    }
+}
+
 impl Shared {
     /// Runs `kernel invite` on another host, and then `kernel join` on `machine`, with an empty data
     /// folder. The caller is a simulated thread.
@@ -91,12 +97,14 @@ impl Simulation {
         if let Some(host) = self.host(machine) {
             host.program = next.unwrap_or(host.program);
         }
+        let is_byzantine = self.options.byzantine.is_some();
         let started = self.shared.start(None, move || {
-            while shared.invite(machine, Invitation::Replace).is_err() {
-                world::sleep(AGAIN);
-            }
-            while !shared.order(move |simulation| Ok(simulation.is_ready(machine))) {
-                world::sleep(AGAIN);
+            if is_byzantine {
+                let new = shared.introduce(machine, None);
+                repeat_until(|| shared.configure(Some(&new), None).is_ok());
+            } else {
+                repeat_until(|| shared.invite(machine, Invitation::Replace).is_ok());
+                repeat_until(|| shared.order(move |simulation| Ok(simulation.is_ready(machine))));
             }
             shared.order(move |simulation| {
                 simulation.end_fault(number);

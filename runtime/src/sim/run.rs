@@ -93,7 +93,9 @@ impl Simulation {
     fn begin(&mut self) -> Result<(), String> {
         let (program, after) = (self.program, Arc::clone(&self.shared));
         let addresses = (0..self.options.hosts).map(|host| links::address(HostId(host)));
-        let connector = Connector::new(addresses.collect());
+        let contact = self.shared.inner().client_contact();
+        let connector =
+            contact.map_or_else(|| Connector::new(addresses.collect()), |it| it.connector());
         let start = Start {
             arguments: self.options.arguments.clone(),
             connector: connector.clone(),

@@ -40,6 +40,8 @@ pub struct ScriptReport {
     pub found: Option<String>,
     /// The faults that the script injected.
     pub injected: Vec<InjectedFault>,
+    /// Number of messages that lying hosts altered or withheld.
+    pub lies: u64,
     /// The logs of all kernels, in order of time.
     pub log: Vec<LogLine>,
     /// Duration of the run, in virtual time.
@@ -65,13 +67,14 @@ pub fn run_script(
         let broken = |_| Err("an assertion in the runtime failed".to_owned());
         let found = catch_unwind(played).unwrap_or_else(broken).err();
         simulation.count_effects();
-        let (log, now) = {
+        let (log, now, lies) = {
             let mut inner = simulation.shared.inner();
-            (inner.log.take(), inner.now)
+            (inner.log.take(), inner.now, inner.liars.lies)
         };
         simulation.end();
         ScriptReport {
             found,
+            lies,
             injected: simulation.injected,
             log: log.unwrap_or_default(),
             lasted: now.since(BEGIN),
@@ -96,6 +99,7 @@ impl Simulation {
             draws_picture: false,
             outside: Recordings::new(),
             next: None,
+            byzantine: None,
         };
         let simulation = Self::without_cluster(program, &options, |_| {}, None);
         let mut inner = simulation.shared.inner();

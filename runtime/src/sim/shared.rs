@@ -6,9 +6,11 @@
 //! through `SimulatedWorld`, which replaces the operating system's clock, threads, files and
 //! network.
 
+use super::byzantine::KeyFiles;
 use super::clocks::{Clocks, Skew};
 use super::events::{Event, ForKernel};
 use super::files::Overlays;
+use super::liars::Liars;
 use super::links::ClientLinks;
 use super::network::Network;
 use super::record::Record;
@@ -74,6 +76,11 @@ pub(super) struct Inner {
     pub replace_after: Duration,
     /// The lines that the kernels have logged, or `None` if they are not kept.
     pub log: Option<Vec<LogLine>>,
+    /// `None` unless the cluster is Byzantine.
+    pub key_files: Option<KeyFiles>,
+    pub liars: Liars,
+    /// A broken guarantee that a simulated thread has noticed.
+    pub violation: Option<String>,
     /// Whether a simulated thread has panicked.
     pub has_panicked: bool,
     /// The exit status of `main`.
@@ -207,6 +214,9 @@ impl Shared {
                 slept: Duration::ZERO,
                 replace_after: Duration::MAX,
                 log: None,
+                key_files: None,
+                liars: Liars::new(seed),
+                violation: None,
                 has_panicked: false,
                 status: None,
                 uncaught: None,

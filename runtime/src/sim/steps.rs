@@ -143,6 +143,8 @@ impl Simulation {
             let role = match (about.protocol.quorum(), replica.leads) {
                 (Quorum::Majority, true) => "leads ballot",
                 (Quorum::Majority, false) => "ballot",
+                (Quorum::Byzantine, true) => "leads view",
+                (Quorum::Byzantine, false) => "view",
                 (Quorum::Members, true) => "member, epoch",
                 (Quorum::Members, false) => "spare, epoch",
             };

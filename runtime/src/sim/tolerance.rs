@@ -17,6 +17,17 @@ impl Simulation {
 
     /// Whether this fault, together with the active ones, is within every server's tolerance.
     fn is_tolerated(&mut self, fault: Fault) -> bool {
+        if let Some(byzantine) = self.options.byzantine {
+            let mut faulty = BTreeSet::from_iter(self.shared.inner().liars.machines());
+            let damaged = self
+                .hosts
+                .iter()
+                .filter(|host| host.damaged_by_fault.is_some());
+            faulty.extend(damaged.map(|host| host.machine));
+            let failing = self.failing().chain([fault]);
+            faulty.extend(failing.filter(|it| it.disables()).map(|it| it.host));
+            return faulty.len() <= byzantine.tolerance.into();
+        }
         let statuses = self.statuses();
         let away = self.away(fault, &statuses);
         let mut servers = statuses.iter().flat_map(|status| &status.servers);

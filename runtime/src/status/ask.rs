@@ -1,6 +1,7 @@
 //! Queries the hosts of a cluster for their status.
 
 use super::{ClusterStatus, HostStatus};
+use crate::identity::ConfiguredHost;
 use crate::transport::{
     Access, BlockingConnection, Closed, FROM_CLIENT, Identity, Listed, Role, TO_CLIENT, find_key,
 };
@@ -48,6 +49,12 @@ pub fn ask(addresses: &[SocketAddr]) -> Result<ClusterStatus, NoAnswer> {
 /// # Errors
 /// If no host answers within a few seconds.
 pub fn ask_with(addresses: &[SocketAddr], access: &Access) -> Result<ClusterStatus, NoAnswer> {
+    if access.is_byzantine() {
+        return ask_voted(access, |host| {
+            let talk = BlockingConnection::open_pinned(host, &identity(), access, TIMEOUT);
+            talk.and_then(question).map_err(|why| why.to_string())
+        });
+    }
     find_key(addresses, &identity(), access);
     let mut asked: BTreeSet<SocketAddr> = BTreeSet::new();
     let mut reports: Vec<HostStatus> = Vec::new();
@@ -81,6 +88,56 @@ pub fn ask_with(addresses: &[SocketAddr], access: &Access) -> Result<ClusterStat
     Ok(ClusterStatus::merge(&reports))
 }
 
+/// Returns the status of a Byzantine cluster. `ask` returns the report of a host that has proved
+/// its key. `access` adopts a later configuration that t + 1 hosts report.
+fn ask_voted(
+    access: &Access,
+    ask: impl Fn(&ConfiguredHost) -> Result<HostStatus, String> + Sync,
+) -> Result<ClusterStatus, NoAnswer> {
+    ask_rounds(access, |hosts| {
+        std::thread::scope(|scope| {
+            let asking: Vec<_> = hosts.iter().map(|host| scope.spawn(|| ask(host))).collect();
+            let lost = |_| Err("the query thread panicked".to_owned());
+            asking
+                .into_iter()
+                .map(|it| it.join().unwrap_or_else(lost))
+                .collect()
+        })
+    })
+}
+
+/// Like `ask_voted`, with a function that asks all hosts of a configuration.
+pub(crate) fn ask_rounds(
+    access: &Access,
+    ask_all: impl Fn(&[ConfiguredHost]) -> Vec<Result<HostStatus, String>>,
+) -> Result<ClusterStatus, NoAnswer> {
+    let mut why = "the cluster has no configuration".to_owned();
+    while let Some(known) = access.configuration().map(|it| it.configuration) {
+        let mut reports = Vec::new();
+        for (host, answer) in known.hosts.iter().zip(ask_all(&known.hosts)) {
+            match answer {
+                Ok(report) => reports.push((host.id, report)),
+                Err(error) => why = format!("{}: {error}", host.address),
+            }
+        }
+        let reported = || {
+            reports
+                .iter()
+                .filter_map(|(_, it)| Some(&it.byzantine.as_ref()?.0))
+        };
+        let later = reported().find(|one| {
+            one.configuration.epoch > known.epoch
+                && reported().filter(|other| other == one).count() >= known.witnesses()
+        });
+        match later {
+            Some(later) => access.adopt(later.clone()),
+            None if reports.is_empty() => break,
+            None => return Ok(ClusterStatus::merge_voted(&known, &reports)),
+        }
+    }
+    Err(NoAnswer(why))
+}
+
 /// Returns the name and address of the reporting host. Its id would not identify it, because hosts
 /// that were started with different `--peers` number the hosts differently.
 fn own(report: &HostStatus) -> Option<(&str, SocketAddr)> {
@@ -111,7 +168,15 @@ fn identity() -> Identity {
 }
 
 fn ask_host(address: SocketAddr, access: &Access) -> Answer {
-    let mut talk = BlockingConnection::open(address, &identity(), access, TIMEOUT)?;
+    question(BlockingConnection::open(
+        address,
+        &identity(),
+        access,
+        TIMEOUT,
+    )?)
+}
+
+fn question(mut talk: BlockingConnection) -> Answer {
     let garbage = || Closed::Garbage("the peer is not a CMSL kernel".to_owned());
     if talk.peer.identity.role != Role::Kernel {
         return Err(garbage());

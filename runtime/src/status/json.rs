@@ -15,9 +15,17 @@ impl ClusterStatus {
     pub fn to_json(&self) -> String {
         let hosts = self.hosts.iter().map(|host| self.host_json(host));
         let servers = self.servers.iter().map(|server| self.server_json(server));
+        let byzantine = self.byzantine.as_ref().map(|it| {
+            Json::object([
+                ("tolerance", u32::from(it.tolerance).into()),
+                ("epoch", it.epoch.into()),
+                ("other_build", self.names_json(&it.other_build)),
+            ])
+        });
         Json::object([
             ("hosts", Json::array(hosts)),
             ("servers", Json::array(servers)),
+            ("byzantine", byzantine.into()),
         ])
         .render(Layout::Compact)
     }
@@ -57,6 +65,8 @@ impl ClusterStatus {
             Availability::NoLeader => "no_leader",
             Availability::Unavailable => "unavailable",
         };
+        let verdict = server.verdict.as_ref();
+        let wrong = verdict.iter().flat_map(|verdict| &verdict.wrong);
         let replicas = server.replicas.iter();
         let replicas =
             replicas.map(|(host, replica)| self.replica_json(*host, replica, server.issued));
@@ -75,7 +85,14 @@ impl ClusterStatus {
             ("hosts", self.names_json(&about.hosts)),
             ("replicas", Json::array(replicas)),
             ("protocol", about.protocol.name().into()),
-            ("epoch", server.epoch().into()),
+            (
+                "epoch",
+                verdict.map(|it| it.epoch).or(server.epoch()).into(),
+            ),
+            (
+                "wrong",
+                Json::array(wrong.map(|(id, _)| self.host_name(*id))),
+            ),
         ])
     }
 

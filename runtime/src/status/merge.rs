@@ -31,32 +31,34 @@ impl ClusterStatus {
         let of_directory = directory.map_or(u32::MAX, |view| view.effective_tolerance);
         for view in &mut servers {
             match view.about.protocol.quorum() {
-                Quorum::Majority => {}
+                Quorum::Majority | Quorum::Byzantine => {}
                 Quorum::Members => judge_by_members(view, of_directory),
             }
         }
-        let absent = reports
-            .iter()
-            .filter_map(|(id, report)| Some((*id, report.absence.clone()?)));
-        let programs = reports.iter();
-        let programs = programs.map(|(id, report)| (*id, report.program.clone()));
-        let answered = reports.iter().map(|(id, report)| {
+        let mut status = Self {
+            hosts,
+            servers,
+            ..Self::default()
+        };
+        status.describe_hosts(&reports);
+        status
+    }
+
+    /// Adds what each host reports about itself.
+    pub(super) fn describe_hosts(&mut self, reports: &Placed<'_>) {
+        for (id, report) in reports {
             let view = HostView {
                 version: report.version.clone(),
                 writes: report.writes,
                 clock_difference: report.clock_difference,
                 disk: report.disk,
-                unheard_by: unheard_by(*id, &reports),
+                unheard_by: unheard_by(*id, reports),
                 carriers: report.carriers.clone(),
             };
-            (*id, view)
-        });
-        Self {
-            servers,
-            absent: absent.collect(),
-            programs: programs.collect(),
-            answered: answered.collect(),
-            hosts,
+            self.absent
+                .extend(report.absence.clone().map(|why| (*id, why)));
+            self.programs.push((*id, report.program.clone()));
+            self.answered.push((*id, view));
         }
     }
 }
@@ -175,6 +177,7 @@ fn view(about: &ServerStatus, reports: &Placed<'_>) -> ServerView {
         missing,
         leader_changes: most(|replica| replica.leader_changes),
         replicas,
+        verdict: None,
     }
 }
 
@@ -211,4 +214,4 @@ fn judge_by_members(view: &mut ServerView, directory_tolerance: u32) {
 }
 
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;

@@ -50,6 +50,9 @@ impl ClusterStatus {
             let ServerStatus { hosts, durable, .. } = &server.about;
             hosts.contains(&host) && (*durable || hosts.len() > 1)
         };
+        if self.byzantine.is_some() && self.servers.is_empty() {
+            return Some("too few hosts answer".to_owned());
+        }
         self.servers.iter().filter(is_here).find_map(|server| {
             if server.availability != Availability::Available {
                 return Some(format!("{} is not available", server.title()));

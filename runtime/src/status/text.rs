@@ -40,7 +40,13 @@ impl ClusterStatus {
 }
 
 fn render(status: &ClusterStatus) -> String {
-    let mut text = String::from("hosts\n");
+    let mut text = match &status.byzantine {
+        Some(it) => format!(
+            "hosts (Byzantine: {} may be faulty; configuration {})\n",
+            it.tolerance, it.epoch
+        ),
+        None => String::from("hosts\n"),
+    };
     let width = status
         .hosts
         .iter()
@@ -61,7 +67,14 @@ fn render(status: &ClusterStatus) -> String {
             (None, Some(answer)) => up(status, answer),
             (None, None) => "does not answer".to_owned(),
         };
-        let program = runs(host).filter(|_| several).unwrap_or_default();
+        let mut program = runs(host).filter(|_| several).unwrap_or_default();
+        if status
+            .byzantine
+            .as_ref()
+            .is_some_and(|it| it.other_build.contains(&host.id))
+        {
+            program.push_str("  does not run the configured build");
+        }
         let name = &host.name;
         let address = match host.address {
             unknown if unknown.port() == 0 => "address not found".to_owned(),
@@ -154,7 +167,7 @@ fn render_server(status: &ClusterStatus, view: &ServerView, width: usize, text: 
     let round = about.protocol.quorum().round_name();
     let protocol = match about.protocol.quorum() {
         Quorum::Majority => format!("leader changed {}×", view.leader_changes),
-        Quorum::Members => format!("protocol {}", about.protocol.name()),
+        Quorum::Members | Quorum::Byzantine => format!("protocol {}", about.protocol.name()),
     };
     let _ = writeln!(
         text,
@@ -184,6 +197,13 @@ fn render_server(status: &ClusterStatus, view: &ServerView, width: usize, text: 
         );
     }
     text.push_str(&unreadable(view));
+    for (host, index) in view.verdict.iter().flat_map(|verdict| &verdict.wrong) {
+        let name = status.host_name(*host);
+        let _ = writeln!(
+            text,
+            "    the state on host {name} was wrong at log index {index}"
+        );
+    }
     for id in &about.hosts {
         let name = status.host_name(*id);
         let Some(replica) = view.replica(*id) else {
@@ -227,10 +247,11 @@ fn unreadable(view: &ServerView) -> String {
 
 fn role(view: &ServerView, host: HostId, replica: &ReplicaStatus) -> &'static str {
     match view.about.protocol.quorum() {
-        Quorum::Majority if view.leader == Some(host) => "leads",
+        Quorum::Byzantine if replica.outdated => "waits",
+        Quorum::Majority | Quorum::Byzantine if view.leader == Some(host) => "leads",
         Quorum::Majority if replica.outdated => "stores",
-        Quorum::Majority if replica.votes => "follows",
-        Quorum::Majority => "no vote",
+        Quorum::Majority | Quorum::Byzantine if replica.votes => "follows",
+        Quorum::Majority | Quorum::Byzantine => "no vote",
         Quorum::Members if replica.outdated => "waits",
         Quorum::Members if view.is_member(replica) => "member",
         Quorum::Members => "spare",
@@ -294,6 +315,7 @@ mod tests {
             })
             .collect();
         let report = |me: HostId| HostStatus {
+            byzantine: None,
             me,
             program: ["former", "later"][usize::from(me.0)].to_owned(),
             version: "0.1.0".to_owned(),
@@ -317,6 +339,7 @@ mod tests {
                 server(3, "database", &HOSTS),
             ],
             replicas: vec![ReplicaStatus {
+                audit: None,
                 server: ServerId(3),
                 leads: me == HOSTS[1],
                 votes: me == HOSTS[1],

@@ -1,6 +1,9 @@
 //! The wire encoding of a host's report.
 
-use super::{DiskSpace, HostStatus, ReplicaStatus, Running, ServerStatus, Unreadable, WriteTimes};
+use super::{
+    AuditStatus, DiskSpace, HostStatus, ReplicaStatus, Running, ServerStatus, Unreadable,
+    WriteTimes,
+};
 use crate::identity::{Replication, RequestId};
 use crate::wire::{Reader, Wire, WireError, Writer};
 use std::time::Duration;
@@ -104,6 +107,11 @@ impl Wire for ReplicaStatus {
         self.interrupted.write(to);
         self.stands_still_until.write(to);
         self.unreadable.write(to);
+        to.option(self.audit.as_ref(), |to, audit| {
+            to.u64(audit.epoch);
+            audit.wrong.write(to);
+            to.u64(audit.verifications);
+        });
     }
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
         Ok(Self {
@@ -123,6 +131,13 @@ impl Wire for ReplicaStatus {
             interrupted: from.value()?,
             stands_still_until: from.value()?,
             unreadable: from.value()?,
+            audit: from.option(|from| {
+                Ok(AuditStatus {
+                    epoch: from.u64()?,
+                    wrong: from.value()?,
+                    verifications: from.u64()?,
+                })
+            })?,
         })
     }
 }
@@ -167,6 +182,7 @@ impl Wire for HostStatus {
         self.servers.write(to);
         self.replicas.write(to);
         self.carriers.write(to);
+        self.byzantine.write(to);
     }
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
         Ok(Self {
@@ -181,6 +197,7 @@ impl Wire for HostStatus {
             servers: from.value()?,
             replicas: from.value()?,
             carriers: from.value()?,
+            byzantine: from.value()?,
         })
     }
 }

@@ -185,6 +185,23 @@ impl Folder {
         self.write(OWNER_FILE, &text)
     }
 
+    /// Durably stores the identity that a host of a Byzantine cluster gets with its configuration.
+    /// The backup from which it was restored is no longer needed then.
+    ///
+    /// # Errors
+    /// Fails on an I/O error.
+    pub fn replace_identity(
+        &self,
+        identity: NodeIdentity,
+        join_state: JoinState,
+    ) -> Result<(), StorageError> {
+        *self.node_identity() = identity;
+        self.store(join_state)?;
+        // A leftover file only takes space.
+        let _ = fs::remove_file(self.path.join(BACKUP_FILE));
+        Ok(())
+    }
+
     /// Durably stores the host's listen address and key, if they differ from the stored ones.
     /// Called once the host is listening.
     ///
@@ -382,6 +399,8 @@ impl Folder {
     }
 }
 
+/// The copy of a backup that a new host of a Byzantine cluster keeps until it is configured.
+pub const BACKUP_FILE: &str = "backup";
 /// The folder of the shared log.
 const SHARED: &str = "shared";
 
@@ -403,7 +422,16 @@ fn is_ours(name: &str) -> bool {
     let name = name.strip_suffix(".new").unwrap_or(name);
     let replica = name.strip_prefix(super::LOG_PREFIX);
     replica.is_some_and(|number| number.parse::<u128>().is_ok())
-        || ["lock", "replicas", SHARED, CLASSES, PROGRAMS, OWNER_FILE].contains(&name)
+        || [
+            "lock",
+            "replicas",
+            SHARED,
+            CLASSES,
+            PROGRAMS,
+            OWNER_FILE,
+            BACKUP_FILE,
+        ]
+        .contains(&name)
 }
 
 /// Locks a data folder. Returns the lock file and the folder's [`fingerprint`].

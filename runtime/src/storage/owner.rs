@@ -8,7 +8,7 @@
 //! *fingerprint* is a hash that differs between the folder and its copies.
 
 use super::StorageError;
-use crate::identity::{Facts, JoinState, Known, Secret};
+use crate::identity::{Facts, JoinState, Known, Secret, Trust};
 use std::fmt::Write as _;
 
 pub use crate::identity::FORMAT;
@@ -35,6 +35,8 @@ pub struct NodeIdentity {
     pub key: Option<Secret>,
     /// The secret that admits a new host, if the file is an invitation.
     pub invitation: Option<Secret>,
+    /// `None` unless the host belongs to a Byzantine cluster.
+    pub byzantine: Option<Trust>,
     /// The cluster id that the first release would have derived for this configuration.
     pub first_format: u128,
     /// The classes of the program that wrote the folder under the first release, ordered by class
@@ -94,6 +96,9 @@ impl NodeIdentity {
                 let _ = writeln!(text, "{name} {}", secret.reveal());
             }
         }
+        self.byzantine
+            .iter()
+            .for_each(|trust| trust.write(&mut text));
         Facts::text(text)
     }
 
@@ -124,6 +129,14 @@ impl NodeIdentity {
         let (owner, stored) = Self::parse(text).ok_or_else(damaged)?;
         self.compare(path, "program", &owner.program, &self.program)?;
         self.compare(path, "host", &owner.host, &self.host)?;
+        let kind = |it: &Self| {
+            if it.byzantine.is_some() {
+                "Byzantine"
+            } else {
+                "ordinary"
+            }
+        };
+        self.compare(path, "a cluster that is", kind(&owner), kind(self))?;
         let cluster = "a cluster of the hosts";
         self.compare(
             path,
@@ -163,6 +176,7 @@ impl NodeIdentity {
             known: facts.hosts()?,
             key: facts.secret("secret").ok()?,
             invitation: facts.secret("invitation").ok()?,
+            byzantine: Trust::read(facts)?,
             first_format: 0,
             classes: Vec::new(),
             is_named: false,

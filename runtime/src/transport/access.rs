@@ -11,7 +11,7 @@
 
 use super::tls::{Keys, Tls};
 use super::{Closed, Identity, Role};
-use crate::identity::{HostId, HostInfo, PublicKey, Secret};
+use crate::identity::{HostId, HostInfo, PublicKey, Secret, SignedConfiguration};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -54,9 +54,22 @@ pub struct Listed {
     pub plain: BTreeSet<String>,
     /// Whether peers without a listed key are accepted, with all rights.
     pub open: bool,
+    /// In a Byzantine cluster, the only key with which each host may connect.
+    pub pinned: Option<BTreeMap<HostId, PublicKey>>,
 }
 
 impl Listed {
+    /// Lists the hosts and the clients of a Byzantine cluster.
+    #[must_use]
+    pub fn pinned(hosts: BTreeMap<HostId, PublicKey>, programs: BTreeSet<PublicKey>) -> Self {
+        Self {
+            hosts: hosts.values().copied().collect(),
+            programs,
+            pinned: Some(hosts),
+            ..Self::default()
+        }
+    }
+
     /// Lists only these hosts. For a process that dials but does not accept connections.
     #[must_use]
     pub fn of(hosts: &[HostInfo]) -> Self {
@@ -89,6 +102,8 @@ pub struct Access {
     listed: Arc<Mutex<Listed>>,
     /// Addresses of hosts that are listed without a key, but refused an unencrypted connection.
     has_key_now: Mutex<BTreeSet<String>>,
+    /// For a client of a Byzantine cluster, the latest configuration that it trusts.
+    configuration: Mutex<Option<SignedConfiguration>>,
 }
 
 impl Access {
@@ -105,6 +120,59 @@ impl Access {
             invitation,
             listed,
             has_key_now: Mutex::default(),
+            configuration: Mutex::default(),
+        }
+    }
+
+    /// Returns the credentials of a client of a Byzantine cluster.
+    #[must_use]
+    pub fn byzantine(own: Secret, configuration: SignedConfiguration) -> Self {
+        let access = Self::new(Some(own), Listed::default(), None);
+        access.adopt(configuration);
+        access
+    }
+
+    /// Returns the trusted configuration, or `None` unless this is a client of a Byzantine cluster.
+    #[must_use]
+    pub fn configuration(&self) -> Option<SignedConfiguration> {
+        let known = self.configuration.lock();
+        known.unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Trusts the hosts of this configuration from now on, unless a later one is known.
+    pub fn adopt(&self, signed: SignedConfiguration) {
+        let mut known = self
+            .configuration
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        let new = &signed.configuration;
+        if known
+            .as_ref()
+            .is_none_or(|known| known.configuration.epoch < new.epoch)
+        {
+            let hosts = new.hosts.iter().map(|host| (host.id, host.key));
+            self.list(Listed::pinned(hosts.collect(), BTreeSet::new()));
+            *known = Some(signed);
+        }
+    }
+
+    /// Whether every peer must prove its key. The local socket is not used then, because it has no
+    /// such proof and hands out the host's own key.
+    #[must_use]
+    pub fn is_byzantine(&self) -> bool {
+        self.listed().pinned.is_some()
+    }
+
+    /// Rejects a kernel of a Byzantine cluster that claims the id of another host.
+    pub(super) fn check_pin(&self, peer: &Identity, key: Option<PublicKey>) -> Result<(), Closed> {
+        let listed = self.listed();
+        let pinned = listed.pinned.as_ref().filter(|_| peer.role == Role::Kernel);
+        match pinned.map(|pinned| pinned.get(&HostId(peer.number))) {
+            Some(expected) if expected.is_none() || expected != key.as_ref() => Err(Closed::Refused(
+                "the host's key is not in the configuration: the host was replaced, is new, or \
+                 belongs to another cluster".to_owned(),
+            )),
+            Some(_) | None => Ok(()),
         }
     }
 
@@ -161,7 +229,7 @@ impl Access {
 
     /// Returns this process's key, which a local program of the same user needs to reach the other
     /// hosts.
-    pub(super) fn own(&self) -> Option<Secret> {
+    pub(crate) fn own(&self) -> Option<Secret> {
         self.current().map(|own| own.secret)
     }
 
@@ -212,6 +280,12 @@ impl Access {
     pub(super) fn admit_plain(&self) -> Result<(), Closed> {
         if self.is_open() {
             return Ok(());
+        }
+        if self.is_byzantine() {
+            return Err(Closed::Refused(
+                "the cluster is Byzantine: every program needs the file that `kernel invite --client \
+                 NAME --key FILE` writes, as CMSL_CLUSTER=FILE".to_owned(),
+            ));
         }
         Err(Closed::Refused(
             "connections of this cluster are encrypted: a program on another machine needs the file \

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use super::handshake::{self, FIRST_FRAME_BYTES_MAX, HANDSHAKE_TIMEOUT, Hello, Identity};
 use super::tls::{FIRST_BYTE, RECORDS, Tls};
-use super::{Access, Closed, Origin, Peer, Rights};
+use super::{Access, Closed, Origin, Peer, Rights, Role};
 use crate::identity::Secret;
 use crate::wire::{FRAME_BYTES_MAX, FrameDecoder};
 
@@ -169,6 +169,10 @@ impl<'a> HandshakeState<'a> {
         };
         let Hello { identity, secret } = handshake::meet(self.own, &first)?;
         let key = self.tls.as_ref().and_then(Tls::peer);
+        // A client that dials checks the key itself, because it knows which host it wants.
+        if self.own.role == Role::Kernel {
+            self.access.check_pin(&identity, key)?;
+        }
         let rights = match (self.origin, self.way) {
             (Origin::Accepted, SocketKind::Network) => {
                 self.access.admit(&identity, key, secret.as_ref())?

@@ -40,12 +40,16 @@ fn bind(_address: &str) -> io::Result<UnixListener> {
 /// Opens the local socket for the listener at this TCP address, until the result is dropped.
 ///
 /// # Errors
-/// Fails if the system has no abstract namespace or the socket cannot be bound.
+/// Fails if the system has no abstract namespace, the socket cannot be bound, or the cluster is
+/// Byzantine.
 pub(super) fn listen(
     address: &str,
     identity: Introduction,
     handler: Arc<dyn Handler>,
 ) -> io::Result<Guard> {
+    if identity.access.is_byzantine() {
+        return Err(io::ErrorKind::Unsupported.into());
+    }
     let listener = bind(address)?;
     let stopped = Arc::new(AtomicBool::new(false));
     let end = Arc::clone(&stopped);

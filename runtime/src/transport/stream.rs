@@ -2,7 +2,7 @@
 //! the kernel's Unix socket (the *local socket*), and otherwise TCP.
 
 use std::io::{self, Read as _, Write as _};
-use std::net::{SocketAddr, TcpStream};
+use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
 use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;
@@ -13,6 +13,7 @@ use rustix::process::{Uid, geteuid};
 use super::introduce::{Established, introduce};
 use super::tls::{Tls, feed, sealed};
 use super::{Access, Closed, Identity, Origin, Peer};
+use crate::identity::{ConfiguredHost, PublicKey};
 use crate::wire::{Frame, FrameDecoder};
 
 const READ_BYTES: usize = 64 << 10;
@@ -72,7 +73,8 @@ pub(crate) fn dial(
     // The local attempt fails if the kernel has reached its connection limit, or encrypts its
     // connections and runs as another user. A process with a key also checks who owns the socket,
     // because any user could have bound that name.
-    if let Ok(stream) = connect_local(&name)
+    if !access.is_byzantine()
+        && let Ok(stream) = connect_local(&name)
         && (!access.is_encrypted() || is_trusted_listener(&stream))
         && let Ok(mut met) = introduce(&stream, Origin::Dialed, (own, access), &name)
     {
@@ -85,6 +87,24 @@ pub(crate) fn dial(
     stream.set_nodelay(true).map_err(network)?;
     let met = introduce(&stream, Origin::Dialed, (own, access), &name)?;
     Ok((Stream::Tcp(stream), met))
+}
+
+/// Connects to a host of a Byzantine cluster at HOST:PORT, and accepts only this key.
+pub(crate) fn dial_pinned(
+    (address, key): (&str, PublicKey),
+    own: &Identity,
+    access: &Access,
+    timeout: Duration,
+) -> Result<(Stream, Established), Closed> {
+    let mut why = Closed::Network("the host name does not resolve".to_owned());
+    for address in address.to_socket_addrs().map_err(network)? {
+        match dial(address, own, access, timeout) {
+            Ok(dialed) if dialed.1.peer.key == Some(key) => return Ok(dialed),
+            Ok(_) => why = Closed::Refused("another host answers at its address".to_owned()),
+            Err(error) => why = error,
+        }
+    }
+    Err(why)
 }
 
 /// Fetches the private key of a host on this machine, if one of the addresses belongs to such a
@@ -121,14 +141,27 @@ impl BlockingConnection {
         access: &Access,
         timeout: Duration,
     ) -> Result<Self, Closed> {
-        let (stream, met) = dial(address, own, access, timeout)?;
-        Ok(Self {
+        dial(address, own, access, timeout).map(Self::of)
+    }
+
+    /// See [`dial_pinned`].
+    pub(crate) fn open_pinned(
+        host: &ConfiguredHost,
+        own: &Identity,
+        access: &Access,
+        timeout: Duration,
+    ) -> Result<Self, Closed> {
+        dial_pinned((&host.address, host.key), own, access, timeout).map(Self::of)
+    }
+
+    fn of((stream, met): (Stream, Established)) -> Self {
+        Self {
             stream,
             decoder: met.decoder,
             tls: met.tls,
             peer: met.peer,
             plain: Vec::new(),
-        })
+        }
     }
 
     pub(crate) fn send(&self, frame: &[u8]) -> Result<(), Closed> {

@@ -1,5 +1,7 @@
 //! The [`Wire`] trait, and its implementations for standard types.
 
+use std::sync::Arc;
+
 use super::{Reader, WireError, Writer};
 
 /// A type that defines its own binary encoding.
@@ -105,6 +107,16 @@ impl<T: Wire> Wire for Option<T> {
     }
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
         from.option(T::read)
+    }
+}
+
+impl<T: Wire> Wire for Arc<T> {
+    const BYTES_MIN: usize = T::BYTES_MIN;
+    fn write(&self, to: &mut Writer) {
+        T::write(self, to);
+    }
+    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
+        T::read(from).map(Arc::new)
     }
 }
 

@@ -1,7 +1,7 @@
 //! The connections to kernels that a world provides to a client.
 
 use crate::clock::Time;
-use crate::identity::HostInfo;
+use crate::identity::{HostInfo, PublicKey};
 use crate::message::{ToClient, ToKernel};
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -23,12 +23,28 @@ pub enum LinkEvent {
     Unreachable(String),
 }
 
+/// A host of a Byzantine cluster, as the target of a link.
+#[derive(Clone, Debug)]
+pub struct Pinned {
+    /// HOST:PORT, which is resolved for each attempt.
+    pub address: String,
+    /// The only key that is accepted from the host.
+    pub host: PublicKey,
+    /// The key that the client presents.
+    pub own: PublicKey,
+}
+
 /// The connections of one client.
 pub trait Links: Send {
     /// Updates the host list, which determines the keys that connections accept.
     fn update_hosts(&mut self, _hosts: &[HostInfo]) {}
+
+    /// Lets a simulation check an answer that the client of a Byzantine cluster has accepted.
+    fn observe_accepted(&mut self, _message: &ToClient) {}
     /// Opens a link to `address`, and keeps it connected until it is hung up.
     fn dial(&mut self, address: SocketAddr) -> LinkId;
+    /// Like `dial`, for a host that must prove its key.
+    fn dial_pinned(&mut self, target: Pinned) -> LinkId;
     /// Closes a link.
     fn hang_up(&mut self, id: LinkId);
     /// Sends a message if the link is connected. The session resends lost messages.

@@ -82,6 +82,15 @@ pub(crate) struct Board {
     pub failed_with: Option<i32>,
     /// The last number that was given to a client or an entry.
     last_id: u32,
+    /// The clients up to this number exit after their requests.
+    dismissed: u64,
+}
+
+impl Board {
+    /// Lets the clients that are running exit after their requests.
+    pub(crate) fn dismiss_all(&mut self) {
+        self.dismissed = self.last_id.into();
+    }
 }
 
 /// A handle to the [`Board`].
@@ -114,7 +123,9 @@ impl Clients {
         addresses.rotate_left(random.below(MACHINES.into()) as usize);
         let start = Start {
             arguments: Vec::new(),
-            connector: Connector::new(addresses),
+            connector: cluster
+                .client_contact()
+                .map_or_else(|| Connector::new(addresses), |it| it.connector()),
             seed: random.bits(),
         };
         let process = Process::new(number, habit, random, self.clone(), cluster.clone());

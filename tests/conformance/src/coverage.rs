@@ -1,8 +1,9 @@
 //! Counts how often each kind of event took effect, so that a search which no longer reaches a case
 //! shows a zero.
 
-use crate::episodes::EPISODES;
+use crate::episodes::episodes;
 use crate::history::{History, Outcome};
+use crate::protocols::Protocol;
 use cmsl_runtime::sim::{ScriptReport, effects};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -48,25 +49,27 @@ const RAISED: &[(&str, &str)] = &[
 ];
 
 /// The number of events of each kind, by group and name.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Coverage(BTreeMap<(&'static str, &'static str), usize>);
 
-impl Default for Coverage {
-    fn default() -> Self {
-        let episodes = EPISODES.iter().map(|episode| episode.name);
-        let names = episodes.chain(PROCEDURES.iter().copied());
-        Self(names.map(|name| (("operator", name), 0)).collect())
-    }
-}
-
 impl Coverage {
-    pub(crate) fn of(events: &[&'static str], history: &History, report: &ScriptReport) -> Self {
-        let mut coverage = Self::default();
+    pub(crate) fn of(
+        protocol: &Protocol,
+        events: &[&'static str],
+        history: &History,
+        report: &ScriptReport,
+    ) -> Self {
+        let procedures = PROCEDURES.iter().filter(|_| !protocol.is_byzantine());
+        let names = episodes(protocol)
+            .map(|it| it.name)
+            .chain(procedures.copied());
+        let mut coverage = Self(names.map(|name| (("operator", name), 0)).collect());
         let mut count = |group, name, count| *coverage.0.entry((group, name)).or_default() += count;
         events.iter().for_each(|name| count("operator", *name, 1));
         for (name, (_, effective)) in effects(&report.injected) {
             count("fault", name, effective);
         }
+        count("fault", "lie", report.lies as usize);
         for (name, part) in LOGGED {
             let lines = report.log.iter().filter(|line| line.text.contains(part));
             count("kernel", name, lines.count());
@@ -100,8 +103,8 @@ impl Coverage {
 
     /// Returns the names of the operator's episodes that never completed.
     #[must_use]
-    pub fn missed_episodes(&self) -> Vec<&'static str> {
-        let names = EPISODES.iter().map(|episode| episode.name);
+    pub fn missed_episodes(&self, protocol: &Protocol) -> Vec<&'static str> {
+        let names = episodes(protocol).map(|episode| episode.name);
         names
             .filter(|name| self.0.get(&("operator", name)) == Some(&0))
             .collect()

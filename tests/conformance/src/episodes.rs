@@ -1,6 +1,7 @@
 //! The episodes of a run: things that happen to a cluster, each followed by the remedy that the
 //! manual prescribes. An episode begins with a healthy cluster.
 
+mod byzantine;
 mod clocks;
 mod folders;
 mod hosts;
@@ -9,6 +10,7 @@ mod upgrades;
 
 use crate::clients::Habit;
 use crate::operator::{KIOSK, MACHINES, OFFICE, Operator, SECOND, Step, Storage};
+use crate::protocols::Protocol;
 use crate::versions::Version;
 use cmsl_runtime::world;
 
@@ -43,11 +45,24 @@ fn has_a_host_to_spare(operator: &Operator) -> bool {
     operator.members.len() > hosts::HOSTS_MIN
 }
 
+fn is_original_cluster(operator: &Operator) -> bool {
+    operator.clients.board().history.restored.is_none()
+}
+
 fn runs_first_version(operator: &Operator) -> bool {
     operator.version == Version::First
 }
 
-pub(crate) const EPISODES: &[Episode] = &[
+/// Returns the episodes for a protocol's kind of cluster.
+pub(crate) fn episodes(protocol: &Protocol) -> impl Iterator<Item = &'static Episode> + use<> {
+    COMMON.iter().chain(if protocol.is_byzantine() {
+        BYZANTINE
+    } else {
+        ORDINARY
+    })
+}
+
+const COMMON: &[Episode] = &[
     episode("transient faults", always, load::transient_faults),
     episode("power failure of all hosts", always, load::blackout),
     episode("long outage", always, load::long_outage),
@@ -56,6 +71,23 @@ pub(crate) const EPISODES: &[Episode] = &[
         |it| it.settings.sessions.is_some(),
         load::crowd,
     ),
+    episode("one wrong clock", always, clocks::one_wrong),
+    episode("all clocks ahead", always, clocks::all_ahead),
+];
+
+const BYZANTINE: &[Episode] = &[
+    episode("host replaced", always, byzantine::replace),
+    episode("stale copy of a folder", always, byzantine::stale_copy),
+    episode("upgrade", runs_first_version, byzantine::upgrade),
+    episode("rollback", always, byzantine::rollback),
+    episode(
+        "restore of a backup",
+        is_original_cluster,
+        byzantine::restore,
+    ),
+];
+
+const ORDINARY: &[Episode] = &[
     episode(
         "host added",
         |it| it.members.len() < MACHINES.into(),
@@ -82,26 +114,22 @@ pub(crate) const EPISODES: &[Episode] = &[
         upgrades::trial,
     ),
     episode("rollback", always, upgrades::rollback),
-    episode(
-        "restore of a backup",
-        |it| it.clients.board().history.restored.is_none(),
-        folders::restore,
-    ),
-    episode("one wrong clock", always, clocks::one_wrong),
-    episode("all clocks ahead", always, clocks::all_ahead),
+    episode("restore of a backup", is_original_cluster, folders::restore),
 ];
 
 /// Plays a whole run.
 pub(crate) fn play(operator: &mut Operator) -> Step {
     clocks::set_all(operator, 0);
-    hosts::bootstrap(operator)?;
+    match operator.protocol.is_byzantine() {
+        true => byzantine::bootstrap(operator, None)?,
+        false => hosts::bootstrap(operator)?,
+    }
     operator.create_servers(Storage::Durable)?;
     operator.renew_volatile()?;
     start_clients(operator);
     operator.await_health()?;
     for _ in 0..EPISODES_PER_RUN {
-        let possible: Vec<&Episode> = EPISODES
-            .iter()
+        let possible: Vec<&Episode> = episodes(&operator.protocol)
             .filter(|it| (it.is_possible)(operator))
             .collect();
         let episode = possible[operator.random.below(possible.len() as u64) as usize];
@@ -114,10 +142,11 @@ pub(crate) fn play(operator: &mut Operator) -> Step {
 }
 
 fn start_clients(operator: &mut Operator) {
+    start_old_clients(operator);
     let (cluster, clients) = (operator.cluster.clone(), operator.clients.clone());
-    let start = |habit| clients.start(&cluster, OFFICE, habit, Vec::new());
-    operator.old_clients = (0..OLD_CLIENTS).map(|_| start(Habit::Durable)).collect();
-    operator.volatile_client = start(Habit::Volatile);
+    if !operator.protocol.is_byzantine() {
+        operator.volatile_client = clients.start(&cluster, OFFICE, Habit::Volatile, Vec::new());
+    }
     let mut random = cmsl_runtime::random::Random::new(operator.random.bits());
     operator.cluster.spawn(OFFICE, move || {
         while !clients.board().is_over {
@@ -126,4 +155,10 @@ fn start_clients(operator: &mut Operator) {
             world::sleep(random.between(SECOND / 2, SECOND * 3));
         }
     });
+}
+
+fn start_old_clients(operator: &mut Operator) {
+    let (cluster, clients) = (&operator.cluster, &operator.clients);
+    let start = |_| clients.start(cluster, OFFICE, Habit::Durable, Vec::new());
+    operator.old_clients = (0..OLD_CLIENTS).map(start).collect();
 }

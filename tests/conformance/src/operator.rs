@@ -126,6 +126,12 @@ impl Operator {
         members
     }
 
+    /// Chooses the host for a lasting fault. A host that lies has already used up the tolerance.
+    pub(crate) fn victim(&mut self) -> HostId {
+        let liar = self.cluster.liars().pop();
+        liar.unwrap_or_else(|| self.shuffled()[0])
+    }
+
     /// Sleeps for a random time up to `most`.
     pub(crate) fn pause(&mut self, most: Duration) {
         world::sleep(self.random.between(Duration::ZERO, most));

@@ -24,10 +24,20 @@ pub(crate) enum Takeover {
     Majority,
     /// The last active replica restarts with it.
     LastMember,
+    /// The operator configures it, and a quorum of the hosts run it.
+    Configuration,
+}
+
+impl Protocol {
+    /// Whether the protocol runs in a Byzantine cluster, which has its own procedures.
+    #[must_use]
+    pub fn is_byzantine(&self) -> bool {
+        self.takeover == Takeover::Configuration
+    }
 }
 
 /// Every protocol. Add a new one here.
-pub const PROTOCOLS: [Protocol; 2] = [
+pub const PROTOCOLS: [Protocol; 3] = [
     Protocol {
         name: "executive",
         replication: Replication::Executive,
@@ -41,5 +51,12 @@ pub const PROTOCOLS: [Protocol; 2] = [
         consistency: linearizable,
         time_margin: Duration::from_millis(250),
         takeover: Takeover::LastMember,
+    },
+    Protocol {
+        name: "bft",
+        replication: Replication::Bft,
+        consistency: linearizable,
+        time_margin: Duration::from_secs(1),
+        takeover: Takeover::Configuration,
     },
 ];

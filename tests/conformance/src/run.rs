@@ -83,7 +83,7 @@ pub fn run_with(
     Ok(Run {
         failure,
         log: in_order(story),
-        coverage: Coverage::of(&diary.events, &history, &report),
+        coverage: Coverage::of(&protocol, &diary.events, &history, &report),
         lasted: report.lasted,
         trace: report.trace,
     })

@@ -31,7 +31,7 @@ fn append(client: &mut Client, durable: bool) -> Result<(), CallError> {
         calls.iter().find(|(known, _)| *known == name).unwrap().1
     };
     let mut servers = Vec::new();
-    for protocol in PROTOCOLS {
+    for protocol in PROTOCOLS.iter().filter(|it| !it.is_byzantine()) {
         servers.extend(client.create(&ServerSpec {
             class: "journal".to_owned(),
             args: method("journal").to_le_bytes().to_vec(),
@@ -59,6 +59,7 @@ fn append(client: &mut Client, durable: bool) -> Result<(), CallError> {
 fn injected(fault: &str, storage: &str) -> usize {
     let line = |host: u32| format!("{}.000000 s: host{host} {fault} 1.000000 s\n", 4 * host - 3);
     let options = Options {
+        byzantine: None,
         seed: 1,
         hosts: 3,
         faults: Faults::of_text(&(1..=3).map(line).collect::<String>()).unwrap(),

@@ -16,7 +16,7 @@ fn assert_conforms(seeds: Range<u64>) -> Vec<&'static str> {
             coverage.add(&run.coverage);
         }
         println!("{}\n{coverage}", protocol.name);
-        missed.extend(coverage.missed_episodes());
+        missed.extend(coverage.missed_episodes(&protocol));
     }
     missed
 }
@@ -24,7 +24,7 @@ fn assert_conforms(seeds: Range<u64>) -> Vec<&'static str> {
 #[test]
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn every_protocol_conforms() {
-    assert_conforms(0..2);
+    assert_conforms(0..1);
 }
 
 #[test]

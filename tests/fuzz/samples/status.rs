@@ -14,6 +14,7 @@ use super::{hosts, request};
 
 pub(super) fn status() -> HostStatus {
     HostStatus {
+        byzantine: None,
         program: "96d98a9a12ee5c66".to_owned(),
         version: "0.1.0".to_owned(),
         clock_difference: -7,
@@ -43,6 +44,7 @@ pub(super) fn status() -> HostStatus {
             coming: vec![HostId(2)],
         }],
         replicas: vec![ReplicaStatus {
+            audit: None,
             server: ServerId(3),
             leads: true,
             votes: false,

@@ -7,6 +7,7 @@
 //! Every function panics on failure, which fails the calling test. This crate does not depend on
 //! the compiler or the runtime, so any test crate can use it without building them again.
 
+mod byzantine;
 mod hosts;
 mod process;
 

@@ -8,15 +8,15 @@
 //!   effect (an output of the protocol).
 //! - [`exhaustive`] explores all states of a small group.
 //!
-//! These three test Executive Paxos; [`logical`] checks the other protocol, in a whole cluster.
-//! A seed always
-//! produces the same trace, because the simulation uses neither the system clock nor any other
-//! source of randomness.
+//! These three test Executive Paxos; [`logical`] checks `protocol logical` in a whole cluster, and
+//! [`bft`] checks `protocol bft` against an adversary. A seed always produces the same trace, because
+//! the simulation uses neither the system clock nor any other source of randomness.
 //!
 //! A fault is counted only if it had an effect: a crash of a running replica, a link cut that
 //! blocked a message, or a pause or disk stall that delayed something.
 
 mod bank;
+pub mod bft;
 pub mod check;
 mod client;
 mod disk;

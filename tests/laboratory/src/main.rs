@@ -8,7 +8,7 @@ use cmsl_laboratory::every_effect::{Crashes, crash_at_every_effect};
 use cmsl_laboratory::exhaustive::{Bounds, SearchResult, search};
 use cmsl_laboratory::linearizable::{Verdict, judge};
 use cmsl_laboratory::seeds::{Seeds, plan};
-use cmsl_laboratory::{Counts, Plan, logical, record, run, scenarios};
+use cmsl_laboratory::{Counts, Plan, bft, logical, record, run, scenarios};
 
 #[path = "../../cluster/program.rs"]
 mod ledger;
@@ -27,6 +27,7 @@ const USAGE: &str = "usage: laboratory COMMAND
   disks COUNT beyond  the same, with more failures than the program's tolerance allows
   logical FROM COUNT  like `seeds`, for `protocol logical`; with COUNT 1, print the faults and
                       the logs of all hosts
+  bft FROM COUNT      like `seeds`, for `protocol bft` with one faulty replica
   logical minutes N   run new seeds of `protocol logical` for N minutes
 
 The exit status is 1 if a violation was found.";
@@ -49,6 +50,7 @@ fn main() -> ExitCode {
         (["minutes", _], [minutes]) => campaign(*minutes),
         (["seeds", _, _], [seed, 1]) => one_seed(*seed),
         (["seeds", _, _], [from, count]) => seeds(*from, *count),
+        (["bft", _, _], [from, count]) => bft_seeds(*from, *count),
         (["groups", _, _], [from, count]) => groups(*from, *count),
         (["logical", "minutes", _], [minutes]) => {
             let end = Instant::now() + Duration::from_secs(minutes * 60);
@@ -241,4 +243,20 @@ fn print_crashes(crashes: &Crashes) -> usize {
     let violations = crashes.violations.iter();
     violations.for_each(|what| println!("found: {what}"));
     crashes.violations.len()
+}
+
+/// Runs seeds of `protocol bft` until the first violation, and returns the number found.
+fn bft_seeds(from: u64, count: u64) -> usize {
+    let runs: Result<Vec<bft::Reached>, String> = (from..from + count).map(bft::run).collect();
+    match &runs {
+        Ok(runs) => {
+            let entries: u64 = runs.iter().map(|run| run.entries).sum();
+            let views: u64 = runs.iter().map(|run| run.view).sum();
+            println!(
+                "no violation in {count} runs, with {entries} entries and {views} view changes"
+            );
+        }
+        Err(violation) => println!("{violation}"),
+    }
+    runs.is_err().into()
 }

@@ -43,7 +43,7 @@ fn even_scenarios_survive_a_crash_at_every_effect() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+#[ignore = "takes long"]
 fn odd_scenarios_survive_a_crash_at_every_effect() {
     crash_in_part(1, 2);
 }

@@ -1,6 +1,7 @@
 //! Tests of the replication protocols, under simulated faults and against the examples that define
 //! them.
 
+mod bft;
 mod bootstrap;
 mod campaign;
 mod crashes;

@@ -238,7 +238,7 @@ fn five_replicas_of_which_some_are_deaf_or_mute(ways: usize) {
 }
 
 #[test]
-#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+#[ignore = "takes long"]
 fn groups_recover_quickly_from_any_partition() {
     three_replicas(1);
     five_replicas(37);

@@ -8,6 +8,8 @@
 //! Servers are created through a wrapper that selects `protocol logical` if `CMSL_TEST_LOGICAL` is
 //! set. One build therefore tests both protocols.
 
+use cmsl_harness::Hosts;
+
 use super::{Case, Place, each, folders, sources, start_hosts};
 use crate::{Cmsl, beside_tests, repository, run, write_if_changed};
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,6 +22,8 @@ const PROGRAM: &str = "CMSL_TEST_PROGRAM";
 
 /// The environment in which a bundle creates its servers with `protocol logical`.
 pub const LOGICAL: [(&str, &str); 1] = [("CMSL_TEST_LOGICAL", "1")];
+/// The environment in which every server gets `tolerance (1) model byzantine`.
+const BYZANTINE: [(&str, &str); 1] = [("CMSL_TEST_BYZANTINE", "1")];
 
 /// The part of a bundle's crate root that follows the module declarations.
 const ROOT: &str = r#"
@@ -61,6 +65,12 @@ fn start_server<T: Class, A: Arguments>(
 ) -> Outcome<Ref<T>> {
     if std::env::var_os("CMSL_TEST_LOGICAL").is_some() {
         make_logical(T::INFO.name, &mut options);
+    }
+    // Invalid values stay, so that the program gets the same exception.
+    if std::env::var_os("CMSL_TEST_BYZANTINE").is_some() {
+        options.model = cmsl_runtime::client::Model::Byzantine;
+        options.protocol = Replication::default();
+        options.tolerance = if options.tolerance == 0 { 1 } else { options.tolerance };
     }
     cmsl_runtime::object::start_server(constructor, arguments, options, cx)
 }
@@ -175,24 +185,38 @@ impl Bundle {
         self.differences_in_cluster(Place::Logical, &LOGICAL)
     }
 
+    /// Like `differences`, for the programs with servers, under `model byzantine`. Also reports a
+    /// program that names a rule which excludes it, but prints the same.
+    #[must_use]
+    pub fn differences_under_byzantine(&self) -> String {
+        self.differences_in_cluster(Place::Byzantine, &BYZANTINE)
+    }
+
     fn differences_in_cluster(&self, place: Place, variables: &[(&'static str, &str)]) -> String {
         let mut together = self.on(place).peekable();
         if together.peek().is_none() {
             return String::new();
         }
-        let hosts = start_hosts(&self.executable(), variables);
+        let hosts = match place {
+            Place::Byzantine => Hosts::byzantine(&self.executable(), variables),
+            _ => start_hosts(&self.executable(), variables),
+        };
         let reports = each(together, |case| {
             let mut command = self.command(case);
-            command.env("CMSL_CLUSTER", hosts.address_list());
+            match place {
+                Place::Byzantine => command.env("CMSL_CLUSTER", hosts.client_key()),
+                _ => command.env("CMSL_CLUSTER", hosts.address_list()),
+            };
             command.envs(variables.iter().copied());
             case.differences(place, command)
         });
         // A program does not notice diverging replicas, because it gets the majority's reply. Check
         // the logs for them.
         let logs = hosts.logs();
-        let disagreements = logs
-            .split_inclusive('\n')
-            .filter(|line| line.contains("produced a different result or state"));
+        let disagreements = logs.split_inclusive('\n').filter(|line| {
+            line.contains("produced a different result or state")
+                || line.contains("differs from the certified")
+        });
         let report = reports.concat() + &disagreements.collect::<String>();
         if report.is_empty() {
             return report;

@@ -17,6 +17,8 @@ pub enum Place {
     /// In a cluster of four hosts, with `protocol logical` and several replicas for each server
     /// that can be replicated.
     Logical,
+    /// In a Byzantine cluster of four hosts, with `model byzantine` for every server.
+    Byzantine,
 }
 
 /// The source of the expected output.
@@ -41,6 +43,8 @@ pub struct Case {
     status: i32,
     stderr: Option<String>,
     only: Option<Place>,
+    /// The rule for which the program prints something else under `model byzantine`.
+    not_byzantine: Option<String>,
     expected: Expected,
 }
 
@@ -85,6 +89,7 @@ impl Case {
             status: 0,
             stderr: None,
             only: None,
+            not_byzantine: None,
             expected: Expected::Text(String::new()),
         }
     }
@@ -109,6 +114,7 @@ impl Case {
             }),
             status: said("status").map_or(0, |status| status.parse().unwrap()),
             stderr: said("stderr"),
+            not_byzantine: said("not byzantine"),
             only: said("hosts").map(|hosts| match hosts.as_str() {
                 "1" => Place::One,
                 "4" => Place::Four,
@@ -125,6 +131,7 @@ impl Case {
     /// Returns whether the program should run in `place`.
     pub fn runs_on(&self, place: Place) -> bool {
         match self.only {
+            _ if place == Place::Byzantine => !self.servers.is_empty(),
             Some(Place::Four) => place != Place::One,
             Some(only) => only == place,
             None => place == Place::One || !self.servers.is_empty(),
@@ -147,6 +154,19 @@ impl Case {
             std::fs::write(path, &outcome.stdout).unwrap();
         }
         let report = self.compare(&outcome);
+        if let Some(rule) = self
+            .not_byzantine
+            .as_ref()
+            .filter(|_| place == Place::Byzantine)
+        {
+            let name = &self.name;
+            return Vec::from_iter(
+                report
+                    .is_empty()
+                    .then(|| format!("{name} needs no exception: {rule}\n")),
+            )
+            .concat();
+        }
         if report.is_empty() {
             return report;
         }

@@ -15,6 +15,8 @@ pub(super) struct Plan {
     pub program: PathBuf,
     pub seed: u64,
     pub hosts: Option<u16>,
+    /// The tolerance of a Byzantine cluster, and the number of its hosts that lie.
+    pub byzantine: Option<(u16, u16)>,
     /// The simulator's `--faults`: `all`, `delays`, `tolerated`, `none`, or the absolute path of a
     /// replay file.
     pub faults: String,
@@ -68,7 +70,17 @@ impl Plan {
             command.outside.clone()
         };
         let outside = outside.into_iter().map(found).collect::<Result<_, _>>()?;
+        let byzantine = match (
+            command.byzantine.or(head.byzantine),
+            command.liars.or(head.liars),
+        ) {
+            (None, Some(_)) => {
+                return Err(Failure::Usage("`--liars` needs `--byzantine`".to_owned()));
+            }
+            (tolerance, liars) => tolerance.map(|it| (it, liars.unwrap_or(it))),
+        };
         Ok(Self {
+            byzantine,
             program,
             outside,
             seed: command.seed.or(head.seed).unwrap_or(1),
@@ -90,6 +102,9 @@ impl Plan {
     pub(super) fn without_faults(&self, seed: u64, hosts: u16) -> String {
         let program = quoted(&self.program.display().to_string());
         let mut command = format!("cmsl sim {program} --seed {seed} --hosts {hosts} --faults none");
+        if let Some((tolerance, liars)) = self.byzantine {
+            command.push_str(&format!(" --byzantine {tolerance} --liars {liars}"));
+        }
         if self.at_most != AT_MOST {
             command.push_str(&format!(" --for {}s", self.at_most));
         }
@@ -127,6 +142,9 @@ impl Plan {
             seed,
             self.at_most
         );
+        if let Some((tolerance, liars)) = self.byzantine {
+            text.push_str(&format!("byzantine: {tolerance}\nliars: {liars}\n"));
+        }
         if self.beyond {
             text.push_str("beyond: yes\n");
         }
@@ -175,6 +193,8 @@ struct Header {
     program: Option<PathBuf>,
     seed: Option<u64>,
     hosts: Option<u16>,
+    byzantine: Option<u16>,
+    liars: Option<u16>,
     at_most: Option<u64>,
     beyond: bool,
     outside: Vec<Recording>,
@@ -201,6 +221,11 @@ impl Header {
                     let hosts = value.parse().ok().filter(|hosts| (1..=64).contains(hosts));
                     head.hosts = Some(hosts.ok_or_else(wrong)?);
                 }
+                "byzantine" => {
+                    let tolerance = value.parse().ok().filter(|it| (1..=10).contains(it));
+                    head.byzantine = Some(tolerance.ok_or_else(wrong)?);
+                }
+                "liars" => head.liars = Some(value.parse().map_err(|_| wrong())?),
                 "for" => head.at_most = Some(args::seconds(value)?),
                 "beyond" => {
                     head.beyond = match value {
@@ -264,6 +289,7 @@ mod tests {
     #[test]
     fn replay_file_round_trips() {
         let plan = Plan {
+            byzantine: None,
             program: PathBuf::from("no such folder/a \"b\".cmsl"),
             seed: u64::MAX,
             hosts: None,
@@ -285,6 +311,8 @@ mod tests {
         assert_eq!(
             head,
             Header {
+                byzantine: None,
+                liars: None,
                 program: Some(Path::new("/there").join(&plan.program)),
                 seed: Some(u64::MAX),
                 hosts: Some(5),

@@ -142,6 +142,10 @@ impl Runs {
             .args(self.plan.shows_history.then_some("--history"))
             .current_dir(&self.folder)
             .stdout(Stdio::piped());
+        if let Some((tolerance, liars)) = self.plan.byzantine {
+            command.args(["--byzantine", &tolerance.to_string()]);
+            command.args(["--liars", &liars.to_string()]);
+        }
         for recording in &self.plan.outside {
             command.arg("--outside").arg(words_of(recording));
         }

@@ -2,6 +2,7 @@
 
 use super::line::Connection;
 use crate::transport::{self, Access, Closed, Identity, Stream};
+use crate::world::Pinned;
 use socket2::SockRef;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,19 +15,27 @@ const PAUSE_MAX: Duration = Duration::from_millis(200);
 /// `TCP_USER_TIMEOUT`: the connection is closed if sent data stays unacknowledged for this long.
 const UNACKNOWLEDGED_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// The remote end of a link.
+#[derive(Clone)]
+pub(super) enum Target {
+    /// Any listed host at this address.
+    Any(SocketAddr),
+    Pinned(Pinned),
+}
+
 /// The result of one connection attempt.
 pub(super) type Dialed = Result<Connection, Closed>;
 
 /// Dials until it succeeds or `unwanted` is set. Reports each attempt to `tell`.
 pub(super) fn run(
-    address: SocketAddr,
+    target: &Target,
     (identity, access): (&Identity, &Access),
     unwanted: &AtomicBool,
     tell: impl Fn(Dialed),
 ) {
     let mut pause = PAUSE_MIN;
     while !unwanted.load(Ordering::Acquire) {
-        let dialed = dial(address, identity, access);
+        let dialed = dial(target, identity, access);
         let is_done = dialed.is_ok();
         tell(dialed);
         if is_done {
@@ -37,8 +46,13 @@ pub(super) fn run(
     }
 }
 
-fn dial(address: SocketAddr, identity: &Identity, access: &Access) -> Dialed {
-    let (stream, met) = transport::dial(address, identity, access, CONNECT_TIMEOUT)?;
+fn dial(target: &Target, identity: &Identity, access: &Access) -> Dialed {
+    let (stream, met) = match target {
+        Target::Any(address) => transport::dial(*address, identity, access, CONNECT_TIMEOUT)?,
+        Target::Pinned(it) => {
+            transport::dial_pinned((&it.address, it.host), identity, access, CONNECT_TIMEOUT)?
+        }
+    };
     #[cfg(target_os = "linux")]
     if let Stream::Tcp(stream) = &stream {
         let _ = SockRef::from(stream).set_tcp_user_timeout(Some(UNACKNOWLEDGED_TIMEOUT));

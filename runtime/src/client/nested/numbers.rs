@@ -7,8 +7,10 @@
 //! generation. Later calls to that callee use a session id with the same random bits and the new
 //! generation. The journal records this *renewal* as a [`Step::RENEWAL`].
 
+use crate::client::UnknownCall;
 use crate::client::session::Numbered;
-use crate::identity::{Caller, ServerId, random_bits_of};
+use crate::identity::{Caller, RequestId, ServerId, random_bits_of};
+use crate::message::ServerRequest;
 use crate::protocol::{Journaled, Step};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -108,6 +110,17 @@ impl Numbers {
             acknowledged: first.saturating_sub(1),
             is_shared: number.is_shared,
         }
+    }
+
+    /// Returns the name of a call that has just been made. `number` is `None` for a constructor.
+    pub(super) fn identity(&self, server: u64, number: Option<CallNumber>) -> UnknownCall {
+        let numbered = number.map(|number| self.numbered(server, number));
+        let (session, sequence, since) = numbered.map_or((server.into(), 1, 1), |it| {
+            (it.session, it.sequence, it.acknowledged + 1)
+        });
+        let (server, id) = (ServerId(server), RequestId { session, sequence });
+        let request = ServerRequest { server, id };
+        UnknownCall { request, since }
     }
 
     /// Proposes a renewal for each server that has rejected the current session. Removes rejections

@@ -41,14 +41,11 @@ impl Nested {
         };
         ordered.waits = false;
         let index = ordered.taken;
-        let Some(Step {
-            calls,
-            recorded_values: bytes,
-            ..
-        }) = self.gate.drawn(index)
-        else {
+        let Some(step) = self.gate.drawn(index) else {
             return Ok(None);
         };
+        self.time = step.time().filter(|_| self.is_voted).unwrap_or(self.time);
+        let (calls, bytes) = (step.calls, step.recorded_values);
         let made = calls.iter().filter(|(server, _)| *server < Step::RENEWAL);
         if !made.eq(&self.fresh_calls()) {
             return Err(diverged());
@@ -75,18 +72,28 @@ impl Nested {
             self.record_value(own);
             return Ok(None);
         };
+        let step = self.proposal(&own);
+        self.gate.order(step, taken);
+        self.known()?.map(Some).ok_or(CallError::Stopped)
+    }
+
+    /// Returns the number of recorded values consumed.
+    pub(super) fn taken(&self) -> usize {
+        self.ordered.map_or(0, |ordered| ordered.taken)
+    }
+
+    /// Returns the step that proposes the next value, with the calls made since the previous one.
+    pub(super) fn proposal(&mut self, own: &RecordedValue) -> Step {
         let mut recorded_values = Writer::new();
-        recorded_values.length(taken);
+        recorded_values.length(self.taken());
         own.write(&mut recorded_values);
         let mut calls = self.fresh_calls();
         calls.append(&mut self.numbers.renewals);
-        let step = Step {
+        Step {
             session: self.numbers.session,
             calls,
             recorded_values: recorded_values.into_bytes().into(),
-        };
-        self.gate.order(step, taken);
-        self.known()?.map(Some).ok_or(CallError::Stopped)
+        }
     }
 
     pub(super) fn begin_to_wait(&mut self) {

@@ -1,6 +1,7 @@
 //! Waiting for nested calls, which are the calls that a method makes to other servers. Both the
 //! replies and their order of arrival are recorded values, so a replay of the method sees the same.
 
+use super::voted::Awaited;
 use super::{RecordedValue, STEP_BYTES, diverged, unknown};
 use crate::client::{CallError, Client, Reply, Ticket};
 use std::time::Duration;
@@ -10,6 +11,7 @@ impl Client {
     /// Under `protocol logical` the result may be another replica's value.
     fn recorded_value(
         &mut self,
+        awaited: Awaited<'_>,
         live: impl FnOnce(&mut Self) -> Result<RecordedValue, CallError>,
     ) -> Result<RecordedValue, CallError> {
         if let Some(known) = unknown(self.nested.as_mut())?.known()? {
@@ -17,12 +19,15 @@ impl Client {
         }
         self.flush_calls()?;
         unknown(self.nested.as_mut())?.begin_to_wait();
-        let own = live(self);
+        let (since, own) = (self.clock.now(), live(self));
         let nested = unknown(self.nested.as_mut())?;
         if let Some(known) = nested.known()? {
             return Ok(known);
         }
         let own = own?;
+        if nested.is_voted {
+            return self.vote_on(own, (awaited, since));
+        }
         nested.renew_expired(&mut self.session);
         Ok(nested.agree(own.clone())?.unwrap_or(own))
     }
@@ -34,7 +39,7 @@ impl Client {
             return outcome.clone();
         }
         let sent = |client: &mut Self| client.nested.as_mut()?.call_of(ticket)?.1.sent;
-        let recorded_value = self.recorded_value(|client| {
+        let recorded_value = self.recorded_value(Awaited::Reply(ticket), |client| {
             let sent = unknown(sent(client))?;
             match client.session_reply(sent) {
                 Err(CallError::Stopped) => Err(CallError::Stopped),
@@ -66,7 +71,7 @@ impl Client {
         tickets: &[Ticket],
         timeout: Option<Duration>,
     ) -> Result<Option<usize>, CallError> {
-        let recorded_value = self.recorded_value(|client| {
+        let recorded_value = self.recorded_value(Awaited::Any(tickets, timeout), |client| {
             let nested = unknown(client.nested.as_mut())?;
             let mut sent = Vec::with_capacity(tickets.len());
             let mut known = None;

@@ -16,7 +16,8 @@
 use super::failure::UNREADABLE;
 use super::{Kind, Outgoing};
 use crate::client::Ticket;
-use crate::client::route::{FindLeader, Resend, Route};
+use crate::client::route::{AllHosts, FindLeader, Resend, Route};
+use crate::client::voting::ALL_HOSTS;
 use crate::clock::Time;
 use crate::identity::{Caller, HostId, HostInfo, ServerId, generation_of, random_bits_of};
 use crate::message::{Refusal, ServerRequest, ToKernel};
@@ -138,6 +139,10 @@ pub(super) struct Stream {
 
 impl Stream {
     pub(super) fn new(home: HostId, session: u128, now: Time) -> Self {
+        let route: Box<dyn Route> = match home {
+            ALL_HOSTS => Box::new(AllHosts { target: home }),
+            _ => Box::new(FindLeader::new(home)),
+        };
         Self {
             session,
             next: 1,
@@ -151,7 +156,7 @@ impl Stream {
             in_flight: 0,
             window: usize::MAX,
             answered: 0,
-            route: Box::new(FindLeader::new(home)),
+            route,
             retry_at: None,
             is_unreadable: false,
             pause: RETRY_MIN,
@@ -280,6 +285,19 @@ impl Stream {
     pub(super) fn was_not_taken(&mut self, sequence: u64) {
         if let Some(request) = self.pending.get_mut(&sequence) {
             request.returned = request.returned.saturating_add(1);
+        }
+    }
+
+    /// Returns the id of the latest sequenced request.
+    pub(super) fn last(&self) -> RequestId {
+        let (session, sequence) = (self.session, self.next - 1);
+        RequestId { session, sequence }
+    }
+
+    /// Records that a request may have been executed, whatever the hosts say.
+    pub(super) fn doubt(&mut self, sequence: u64) {
+        if let Some(request) = self.pending.get_mut(&sequence) {
+            request.sent = u32::MAX;
         }
     }
 

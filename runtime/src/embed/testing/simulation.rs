@@ -130,9 +130,9 @@ impl Simulation {
     /// Like `spawn`, for a job that needs a session.
     pub(in crate::embed) fn submit(&self, job: Job) -> io::Result<()> {
         let (code, connectors) = (self.code, Arc::clone(&self.connectors));
-        let connector = lock(&connectors)
-            .pop()
-            .unwrap_or_else(|| Connector::new(self.hosts.addresses()));
+        let connector = lock(&connectors).pop().unwrap_or_else(|| {
+            Connector::with_access(self.hosts.addresses(), Arc::new(self.hosts.access()))
+        });
         self.spawn(move || {
             job(&mut Context::of_main(
                 code,

@@ -55,10 +55,13 @@ pub(super) fn download<S: Sink>(
     names: &[String],
     create: impl FnOnce(u128) -> Result<S, Failed>,
 ) -> Result<(S, usize), Failed> {
+    if cluster.configuration.is_some() {
+        return super::byzantine::download(cluster, names, create);
+    }
     let mut hosts = Hosts::find(&cluster.addresses, cluster.access())?;
     let (listed_at, directory) = hosts.directory()?;
     hosts.listed_at = listed_at;
-    let servers = chosen(&directory, names)?;
+    let servers = chosen(&catalogue(&directory)?, names)?;
     let mut sink = create(hosts.cluster)?;
     sink.begin(ServerId::DIRECTORY, directory.len() as u64)?;
     sink.append(&directory)?;
@@ -88,8 +91,7 @@ fn catalogue(directory: &[u8]) -> Result<Catalogue, Failed> {
 }
 
 /// Returns the servers that `names` selects. In-memory servers are never backed up.
-fn chosen(directory: &[u8], names: &[String]) -> Result<Vec<Arc<Entry>>, Failed> {
-    let catalogue = catalogue(directory)?;
+pub(super) fn chosen(catalogue: &Catalogue, names: &[String]) -> Result<Vec<Arc<Entry>>, Failed> {
     let all: Vec<&Arc<Entry>> = catalogue.entries().filter(|entry| entry.durable).collect();
     if names.is_empty() {
         return Ok(all.into_iter().map(Arc::clone).collect());

@@ -4,7 +4,7 @@ use super::fetch::download;
 use super::restore::Restoration;
 use super::{Failed, Sink, Source};
 use crate::contact::Contact;
-use crate::identity::{HostId, ServerId};
+use crate::identity::{HostId, ServerId, SignedConfiguration};
 use crate::object::Program;
 use crate::storage::StorageError;
 use crate::wire::Part;
@@ -30,6 +30,17 @@ impl MemoryBackup {
         save: impl FnMut(ServerId, Vec<Part>) -> Result<(), StorageError>,
     ) -> Result<(), Failed> {
         Restoration::prepare(program, self, host)?.write(self, save)
+    }
+
+    /// Like `restore`, for a host of a Byzantine cluster that has received its first configuration.
+    pub(crate) fn restore_configured(
+        &self,
+        program: &Program,
+        first: &SignedConfiguration,
+        mut save: impl FnMut(ServerId, Vec<Part>) -> Result<(), StorageError>,
+    ) -> Result<(), Failed> {
+        let save = |server, parts| save(server, parts).map_err(Failed::new);
+        super::byzantine::write_restored(program, self, Some(first), save).map(drop)
     }
 }
 

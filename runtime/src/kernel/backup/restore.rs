@@ -6,7 +6,7 @@
 //! restore does not leave a valid data folder.
 
 use super::file::VerifiedBackup;
-use super::{Failed, Source, counted};
+use super::{Failed, Source, byzantine, counted};
 use crate::identity::{HostId, JoinState, ServerId};
 use crate::kernel::directory::{Catalogue, Entry};
 use crate::kernel::driver::{new_cluster, node_identity};
@@ -32,16 +32,21 @@ pub fn restore(
 ) -> Result<String, Failed> {
     let data = host.data.as_deref();
     let data = data.ok_or_else(|| Failed::new("restoring needs a data folder; pass --data"))?;
-    let whole = VerifiedBackup::open(file)?;
-    if whole.program != program.name {
-        return Err(Failed::new(format_args!(
-            "{} is a backup of program {}, but this program is {}",
-            file.display(),
-            whole.program,
-            program.name
-        )));
+    let whole = open_for(program, file)?;
+    let (shown, is_byzantine) = (file.display(), byzantine::is_byzantine(&whole)?);
+    if is_byzantine != host.byzantine.is_some() {
+        return Err(Failed::new(match is_byzantine {
+            true => format!(
+                "{shown} is a backup of a Byzantine cluster; add --byzantine and --operator"
+            ),
+            false => format!("{shown} is a backup of an ordinary cluster, not of a Byzantine one"),
+        }));
     }
     let is_new = is_free(data)?;
+    if is_byzantine {
+        let prepared = byzantine::prepare(program, (file, &whole), host);
+        return prepared.inspect_err(|_| drop(remove(data, is_new)));
+    }
     let restoration = Restoration::prepare(program, &whole, host.me)?;
     let count = counted(restoration.catalogue.entries().count());
     let written = node_identity(program, host)
@@ -57,6 +62,20 @@ pub fn restore(
     Ok(format!(
         "restored {count} to {data}, as a new cluster with the host {name}"
     ))
+}
+
+/// Opens a backup file, and checks that it is one of this program.
+pub(super) fn open_for(program: &Program, file: &Path) -> Result<VerifiedBackup, Failed> {
+    let whole = VerifiedBackup::open(file)?;
+    if whole.program != program.name {
+        return Err(Failed::new(format_args!(
+            "{} is a backup of program {}, but this program is {}",
+            file.display(),
+            whole.program,
+            program.name
+        )));
+    }
+    Ok(whole)
 }
 
 /// Returns true if the folder does not exist, and false if it is empty. Fails otherwise.
@@ -100,7 +119,7 @@ fn read<T>(
 }
 
 /// Checks that this program can load a server's state.
-fn check(program: &Program, entry: &Entry, state: &Part) -> Result<(), Failed> {
+pub(super) fn check(program: &Program, entry: &Entry, state: &Part) -> Result<(), Failed> {
     let (server, class) = (entry.id, &entry.class);
     let missing = || Failed::new(unknown_class(server, class));
     let known = program.class(class).ok_or_else(missing)?;
@@ -168,13 +187,22 @@ impl Restoration {
 fn write(whole: &VerifiedBackup, restoration: Restoration, folder: &Folder) -> Result<(), Failed> {
     let cluster = new_cluster();
     restoration.write(whole, |server, parts| {
-        let replica = u128::from(server.0);
-        let (mut log, ..) = folder.open_log(cluster, &log_name(replica), replica)?;
-        let mut snapshot = log.begin_snapshot()?;
-        snapshot.write(&parts, &mut || ())?;
-        snapshot.end().map(drop)
+        save_first_snapshot(folder, cluster, server, &parts)
     })?;
     folder
         .store(JoinState::Member(cluster))
         .map_err(Failed::new)
+}
+
+pub(super) fn save_first_snapshot(
+    folder: &Folder,
+    cluster: u128,
+    server: ServerId,
+    parts: &[Part],
+) -> Result<(), StorageError> {
+    let replica = u128::from(server.0);
+    let (mut log, ..) = folder.open_log(cluster, &log_name(replica), replica)?;
+    let mut snapshot = log.begin_snapshot()?;
+    snapshot.write(parts, &mut || ())?;
+    snapshot.end().map(drop)
 }

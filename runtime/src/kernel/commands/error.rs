@@ -24,6 +24,19 @@ pub enum CommandError {
     Call(CallError),
     /// The key in use belongs to a client program.
     NotAllowed,
+    /// The operator key has no cluster yet.
+    NotConfigured,
+    /// The command cannot be carried out, for this reason.
+    Refused(String),
+    /// A key file or an executable cannot be used.
+    File(PathBuf, std::io::Error),
+    /// A server has not switched to a configuration in time.
+    NotSwitched {
+        /// The first server that is late.
+        server: String,
+        /// The number of the configuration.
+        epoch: u64,
+    },
     /// `status --ready` found the host not ready, for this reason.
     NotReady(String),
     NoSuchServer(String),
@@ -67,15 +80,25 @@ impl fmt::Display for CommandError {
             Self::NotBootstrapped => f.write_str(
                 "the cluster has not been bootstrapped yet: are all of its hosts running?",
             ),
+            Self::NotConfigured => f.write_str(
+                "there is no cluster yet; start one with `kernel configure --key FILE --hosts …`",
+            ),
+            Self::File(path, why) => write!(f, "{}: {why}", path.display()),
+            Self::NotSwitched { server, epoch } => write!(
+                f,
+                "{server} has not switched to configuration {epoch}. `kernel status` shows whether \
+                 hosts are down or a method is still running; then run this command again"
+            ),
             Self::NoRandomness(why) => why.fmt(f),
             Self::NoAnswer(why) => write!(f, "no host answers: {why}"),
             Self::Link(why) => why.fmt(f),
             Self::Call(CallError::Invalid(text) | CallError::ResourceExhausted(text))
             | Self::NotReady(text)
+            | Self::Refused(text)
             | Self::Incomplete { report: text } => f.write_str(text),
             Self::Call(why) => why.fmt(f),
             Self::NotAllowed => {
-                f.write_str("a program's key does not permit this command; run it on a host")
+                f.write_str("a program's key does not permit this command; run it on a host, or with --key in a Byzantine cluster")
             }
             Self::NoSuchServer(name) => {
                 write!(f, "there is no server {name}; `status` lists all servers")

@@ -7,7 +7,7 @@ use crate::client::{CallError, Client};
 use crate::contact::Contact;
 use crate::identity::{HostId, HostInfo, JoinState, Known, Secret};
 use crate::status;
-use crate::storage::{NodeIdentity, invitation};
+use crate::storage::{Folder, NodeIdentity, invitation};
 use std::path::Path;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -18,12 +18,17 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Returns the addresses and keys of a host's cluster. The host itself is listed first, so that the
 /// command tries the local machine first.
-pub(super) fn contact(node_identity: &NodeIdentity) -> Contact {
-    Contact::of(
-        node_identity.number,
-        &node_identity.known,
-        node_identity.key.clone(),
-    )
+pub(super) fn contact(node_identity: &NodeIdentity) -> Result<Contact, CommandError> {
+    if node_identity.byzantine.is_some() {
+        return Err(CommandError::Refused(
+            "the key of a host permits nothing in a Byzantine cluster; use --key with the operator \
+             key instead of --data".to_owned(),
+        ));
+    }
+    let NodeIdentity {
+        number, known, key, ..
+    } = node_identity;
+    Ok(Contact::of(*number, known, key.clone()))
 }
 
 /// Sends a request to the directory of a host's cluster.
@@ -31,7 +36,7 @@ fn ask<T>(
     node_identity: &NodeIdentity,
     question: impl FnOnce(&mut Client) -> Result<T, CallError>,
 ) -> Result<T, CommandError> {
-    let connector = contact(node_identity).connector();
+    let connector = contact(node_identity)?.connector();
     connector.with(question).map_err(CommandError::Call)
 }
 
@@ -43,6 +48,9 @@ fn member(data: &Path) -> Result<(NodeIdentity, u128), CommandError> {
         // A host that has just started may not have recorded its membership yet.
         match owner_here(data) {
             Ok((node_identity, JoinState::Member(cluster))) => return Ok((node_identity, cluster)),
+            Ok((node_identity, _)) if node_identity.byzantine.is_some() => {
+                return Ok((node_identity, 0));
+            }
             Ok(_) if Instant::now() > deadline => {
                 return Err(CommandError::NotBootstrapped);
             }
@@ -151,14 +159,56 @@ pub fn admit(data: &Path, name: &str) -> Result<String, CommandError> {
 /// # Errors
 /// Fails if no host answers or, with [`Shown::Ready`], if this host is not ready.
 pub fn status(data: &Path, shown: Shown) -> Result<String, CommandError> {
+    let (contact, own) = own_contact(data)?;
+    status_with(&contact, shown, own)
+}
+
+/// Returns `NAME=ADDRESS/KEY` for the host with this data folder, which need not be running.
+///
+/// # Errors
+/// Fails if the folder is not that of a host of a Byzantine cluster.
+pub fn introduce(data: &Path) -> Result<String, CommandError> {
+    let owner = Folder::owner(data).map_err(|why| CommandError::Refused(why.to_string()))?;
+    let line = owner
+        .filter(|(it, _)| it.byzantine.is_some())
+        .and_then(|(it, _)| {
+            let own = it.known.iter().find(|host| host.number == it.number)?;
+            Some(format!("{}={}/{}", own.name, own.address, it.key?.public()))
+        });
+    let why = || format!("{} has no host of a Byzantine cluster", data.display());
+    line.ok_or_else(|| CommandError::Refused(why()))
+}
+
+/// Returns the contact with which the host with this data folder may ask for the status, and its id.
+///
+/// # Errors
+/// Fails if the folder does not belong to a member of a cluster.
+pub fn own_contact(data: &Path) -> Result<(Contact, HostId), CommandError> {
     let (node_identity, _) = owner_here(data)?;
-    let contact = contact(&node_identity);
+    let contact = match (&node_identity.byzantine, &node_identity.key) {
+        (Some(trust), Some(key)) => {
+            let joined = trust
+                .configuration
+                .clone()
+                .ok_or(CommandError::NotConfigured)?;
+            Contact::byzantine(key.clone(), joined.with_hosts(&node_identity.known))
+        }
+        _ => contact(&node_identity)?,
+    };
+    Ok((contact, HostId(node_identity.number)))
+}
+
+/// Returns the status of a cluster. [`Shown::Ready`] refers to the host `own`.
+///
+/// # Errors
+/// See [`status()`].
+pub fn status_with(contact: &Contact, shown: Shown, own: HostId) -> Result<String, CommandError> {
     let status = status::ask_with(&contact.addresses, &contact.access());
     let status = status.map_err(CommandError::NoAnswer)?;
     Ok(match shown {
         Shown::Text => status.to_text(),
         Shown::Json => format!("{}\n", status.to_json()),
-        Shown::Ready => match status.lacks(HostId(node_identity.number)) {
+        Shown::Ready => match status.lacks(own) {
             None => String::new(),
             Some(why) => return Err(CommandError::NotReady(why)),
         },

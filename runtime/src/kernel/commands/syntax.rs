@@ -4,6 +4,7 @@
 //! `cmsl deploy` recognises a compatible executable by ` --ready ` in that text.
 
 use super::arguments::{NEXT_USAGE_LINE, command, main_arguments, option, switch, usage};
+use super::byzantine;
 use clap::{Arg, Command};
 
 const STATIC_HOSTS_HELP: &str = "\
@@ -52,15 +53,13 @@ pub(super) fn kernel() -> Command {
             "volatile",
             "Store nothing on disk. Only for a host that runs alone",
         ))
-        .arg(switch(
-            "temporary",
-            "The data will not be used again, so do not wait for running\nmethods when stopping",
-        ))
+        .arg(temporary())
         .args(monitoring())
         .arg(with_parent())
         .subcommands([init(), run(), invite(), join(), remove(), status()])
         .subcommands([backup(), restore()])
-        .subcommands(maintenance());
+        .subcommands(maintenance())
+        .subcommands(byzantine::subcommands());
     let synopsis = synopsis(&kernel);
     kernel.after_help(format!(
         "Synopsis of the commands (`BIN kernel COMMAND --help` has details):\
@@ -93,6 +92,13 @@ fn first_name() -> Arg {
     option("name", "NAME", help)
 }
 
+fn temporary() -> Arg {
+    switch(
+        "temporary",
+        "The data will not be used again, so do not wait for running\nmethods when stopping",
+    )
+}
+
 fn with_parent() -> Arg {
     switch("with-parent", "Stop when standard input is closed")
 }
@@ -116,13 +122,13 @@ fn host_command(name: &'static str, about: &'static str, forms: &[&str]) -> Comm
     command(name, about, forms)
         .args([data().required(true), listen(), address()])
         .arg(option("replace-after", "SECONDS", replace_after))
-        .args([switch("main", main), with_parent()])
+        .args([switch("main", main), with_parent(), temporary().hide(true)])
         .args(monitoring())
         .after_help(HOST_HELP)
 }
 
 /// Defines a subcommand that exits when it is done. It accepts and ignores `--with-parent`.
-fn admin_command(name: &'static str, about: &'static str, forms: &[&str]) -> Command {
+pub(super) fn admin_command(name: &'static str, about: &'static str, forms: &[&str]) -> Command {
     command(name, about, forms).arg(with_parent().hide(true))
 }
 
@@ -131,13 +137,18 @@ fn cluster_command(name: &'static str, about: &'static str, form: &str) -> Comma
     let help = "Instead of --data, on another machine: the addresses of the hosts\n\
                 (ADDRESS,…) if they need no keys. `backup` and `compact` also take\n\
                 the file that `invite --client` wrote";
-    admin_command(name, about, &[form]).args([data(), option("cluster", "CLUSTER", help)])
+    admin_command(name, about, &[form]).args([
+        data(),
+        option("cluster", "CLUSTER", help),
+        byzantine::operator_key(),
+    ])
 }
 
 fn init() -> Command {
     let forms = [
         "BIN kernel init --data FOLDER --listen ADDRESS [--address ADDRESS] [--name NAME]",
         "                [--replace-after SECONDS] [OPTIONS] [--main [-- ARGUMENTS]]",
+        "BIN kernel init --byzantine T --operator PUBLIC --data FOLDER --listen ADDRESS [OPTIONS]",
     ];
     host_command(
         "init",
@@ -145,13 +156,15 @@ fn init() -> Command {
         &forms,
     )
     .args([first_name(), main_arguments().requires("main")])
+    .args(byzantine::new_host_options())
 }
 
 fn run() -> Command {
     let about = "Run a host from its existing data folder, as a service manager does";
-    let form = "BIN kernel run --data FOLDER [OPTIONS] [--main [-- ARGUMENTS]]";
+    let form = "BIN kernel run --data FOLDER [--trust-copy] [OPTIONS] [--main [-- ARGUMENTS]]";
     // `--name` is ignored: the data folder has the name.
     host_command("run", about, &[form])
+        .arg(byzantine::trust_copy())
         .args([first_name().hide(true), main_arguments().requires("main")])
 }
 
@@ -171,22 +184,22 @@ fn invite() -> Command {
     let about = "Print an invitation for a new host, or a key for a remote client";
     let forms = [
         "BIN kernel invite NAME --data FOLDER [--replaces NAME] > FILE",
-        "BIN kernel invite --client NAME --data FOLDER > FILE",
+        "BIN kernel invite --client NAME (--data FOLDER | --key FILE) > FILE",
     ];
     let client = "Admit a program on another machine, which then runs with\nCMSL_CLUSTER=FILE";
     let replaces = "The lost host that the new one replaces";
     admin_command("invite", about, &forms)
         .arg(Arg::new("NAME").help("The name of the new host"))
-        .arg(data().required(true))
+        .args([data(), byzantine::operator_key()])
         .arg(option("replaces", "NAME", replaces))
         .arg(option("client", "NAME", client))
-        .after_help("Run it on a machine whose host is running.")
+        .after_help("With --data, run it on a machine whose host is running.")
 }
 
 fn remove() -> Command {
     let about = "Remove a host or a client, or stop accepting unencrypted connections";
     let forms = [
-        "BIN kernel remove NAME --data FOLDER",
+        "BIN kernel remove NAME (--data FOLDER | --key FILE)",
         "BIN kernel remove --plain --data FOLDER",
     ];
     let name = "A host, which leaves once its replicas have moved to other hosts, or a\n\
@@ -195,20 +208,20 @@ fn remove() -> Command {
                  started with --peers, once all of its hosts have keys";
     admin_command("remove", about, &forms)
         .arg(Arg::new("NAME").help(name))
-        .args([data().required(true), switch("plain", plain)])
-        .after_help("Run it on a machine whose host is running.")
+        .args([data(), byzantine::operator_key(), switch("plain", plain)])
+        .after_help("With --data, run it on a machine whose host is running.")
 }
 
 fn status() -> Command {
     let about = "Show the hosts, servers and replicas of the cluster";
     let forms = [
-        "BIN kernel status --data FOLDER [--json]",
+        "BIN kernel status (--data FOLDER | --key FILE) [--json]",
         "BIN kernel status --ready --data FOLDER",
     ];
     let ready = "Print nothing if this host is ready. Otherwise print the reason and\n\
                  exit with status 125";
     admin_command("status", about, &forms)
-        .arg(data().required(true))
+        .args([data(), byzantine::operator_key()])
         .arg(switch("json", "Print the status as JSON"))
         .arg(switch("ready", ready).overrides_with("json"))
         .after_help("If both --json and --ready are given, the last one applies.")
@@ -225,9 +238,12 @@ fn backup() -> Command {
 
 fn restore() -> Command {
     let about = "Create a new cluster on this host from a backup; `run` then starts it";
-    let form =
-        "BIN kernel restore FILE --data FOLDER --listen ADDRESS [--address ADDRESS] [--name NAME]";
-    admin_command("restore", about, &[form])
+    let forms = [
+        "BIN kernel restore FILE --data FOLDER --listen ADDRESS [--address ADDRESS] [--name NAME]",
+        "                   [--byzantine T --operator PUBLIC]",
+    ];
+    admin_command("restore", about, &forms)
+        .args(byzantine::new_host_options())
         .arg(Arg::new("FILE").required(true).help("The backup to read"))
         .args([data().required(true), listen(), address(), first_name()])
 }

@@ -39,7 +39,7 @@ fn each_subcommand_has_its_own_help() {
         assert_eq!(text, help(&format!("{name} -h")));
         assert_eq!(text, help(&format!("help {name}")));
         assert!(
-            text.contains(&format!("Usage: BIN kernel {name} ")),
+            text.contains(&format!("Usage: BIN kernel {name}")),
             "{text}"
         );
         assert_eq!(text.contains("--servers"), name == "backup", "{text}");
@@ -119,6 +119,7 @@ fn backup_and_restore_are_parsed() {
 #[test]
 fn loopback_address_is_rejected_when_peers_are_remote() {
     let known = |at: &str| NodeIdentity {
+        byzantine: None,
         program: "store".to_owned(),
         host: "b".to_owned(),
         number: 1,

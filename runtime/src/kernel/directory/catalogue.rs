@@ -4,9 +4,11 @@
 //! The catalogue also lists the hosts of the cluster (`Members`). For each server whose replicas
 //! have moved to other hosts or are about to move, it has a *move record* (`Moves`).
 
+use super::Roster;
 use super::members::{Members, Moves};
 use crate::identity::{HostId, Replication, ServerId};
 use crate::kernel::replication::{Policy, Properties, ProtocolRecord};
+use crate::protocol::Quorum;
 use crate::wire::{Reader, Wire, WireError, Writer};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -53,6 +55,11 @@ impl Entry {
         self.protocol.kind().all_execute()
     }
 
+    /// Whether some replicas may lie, so that clients and replicas vote on every result.
+    pub(in crate::kernel) fn is_voted(&self) -> bool {
+        self.protocol.kind().quorum() == Quorum::Byzantine
+    }
+
     /// Returns `hosts`, plus the hosts of members that are about to leave.
     #[must_use]
     pub fn all_hosts(&self) -> Vec<HostId> {
@@ -77,6 +84,8 @@ pub struct Change {
     pub moves: Vec<(ServerId, Option<Moves>)>,
     /// The new set of hosts, if it changes.
     pub members: Option<Members>,
+    /// The new roster of a Byzantine cluster, if it changes.
+    pub roster: Option<Arc<Roster>>,
 }
 
 impl Change {
@@ -92,7 +101,7 @@ impl Change {
     #[must_use]
     pub fn is_empty(&self) -> bool {
         let servers = self.begin.len() + self.end.len() + self.moves.len();
-        servers == 0 && self.members.is_none()
+        servers == 0 && self.members.is_none() && self.roster.is_none()
     }
 }
 
@@ -105,6 +114,8 @@ pub struct Catalogue {
     /// Records of the servers whose replicas have moved or are about to move.
     moves: BTreeMap<ServerId, Moves>,
     members: Members,
+    /// Empty unless the cluster is Byzantine.
+    pub(in crate::kernel) roster: Arc<Roster>,
 }
 
 impl Default for Catalogue {
@@ -115,6 +126,7 @@ impl Default for Catalogue {
             names: BTreeMap::new(),
             moves: BTreeMap::new(),
             members: Members::default(),
+            roster: Arc::default(),
         }
     }
 }
@@ -209,6 +221,9 @@ impl Catalogue {
         if let Some(members) = &change.members {
             inverse.members = Some(std::mem::replace(&mut self.members, members.clone()));
         }
+        if let Some(roster) = &change.roster {
+            inverse.roster = Some(std::mem::replace(&mut self.roster, Arc::clone(roster)));
+        }
         inverse
     }
 
@@ -270,12 +285,15 @@ impl Wire for Change {
         self.end.write(to);
         // The format of release 0.1.0 ends here. The newer fields are written only if they are in
         // use.
-        if self.members.is_some() || !self.moves.is_empty() {
+        if self.members.is_some() || !self.moves.is_empty() || self.roster.is_some() {
             to.sequence(&self.moves, |to, (id, moves)| {
                 id.write(to);
                 moves.write(to);
             });
             self.members.write(to);
+        }
+        if let Some(roster) = &self.roster {
+            roster.write(to);
         }
     }
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
@@ -291,6 +309,7 @@ impl Wire for Change {
             end,
             moves,
             members,
+            roster: (from.remaining() > 0).then(|| from.value()).transpose()?,
         })
     }
 }
@@ -302,12 +321,16 @@ impl Wire for Catalogue {
         to.sequence(self.entries.values(), |to, entry| entry.write(to));
         // The format of release 0.1.0 ends here. The newer fields are written only if they are in
         // use.
-        if !self.members.has_initial_members() || !self.moves.is_empty() {
+        let has_roster = *self.roster != Roster::default();
+        if !self.members.has_initial_members() || !self.moves.is_empty() || has_roster {
             to.sequence(&self.moves, |to, (id, moves)| {
                 id.write(to);
                 moves.write(to);
             });
             self.members.write(to);
+        }
+        if has_roster {
+            self.roster.write(to);
         }
     }
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
@@ -333,6 +356,9 @@ impl Wire for Catalogue {
             let moves = from.sequence(10, |from| Ok((from.value()?, from.value()?)))?;
             catalogue.moves = moves.into_iter().collect();
             catalogue.members = from.value()?;
+        }
+        if from.remaining() > 0 {
+            catalogue.roster = from.value()?;
         }
         Ok(catalogue)
     }

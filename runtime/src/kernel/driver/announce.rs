@@ -18,6 +18,13 @@ pub(crate) const ANNOUNCE_AGAIN: Duration = Duration::from_secs(1);
 
 /// Returns the keys to accept before the directory has been read.
 pub(super) fn listed(options: &KernelOptions) -> Listed {
+    if let Some(trust) = &options.byzantine {
+        let hosts = options
+            .peers
+            .iter()
+            .filter_map(|(id, peer)| Some((*id, peer.key?)));
+        return Listed::pinned(hosts.collect(), [trust.operator].into());
+    }
     let peers = options.peers.values();
     let plain = peers.clone().filter(|peer| peer.key.is_none());
     Listed {

@@ -188,7 +188,8 @@ impl Driver {
         let mut core = self.core();
         let is_its_own = core.peers.get(&host).map(Connection::id) == Some(connection.id());
         let belongs = cluster != 0 && cluster == core.host.cluster();
-        if !is_its_own || !belongs || self.ending.is_over() {
+        // Datagrams are sealed with a key that all receivers share, so they prove no sender.
+        if !is_its_own || !belongs || self.access.is_byzantine() || self.ending.is_over() {
             return;
         }
         match notice {

@@ -46,7 +46,7 @@ impl Connections {
 
     fn client_joined(&self, client: ClientId, connection: &Connection) {
         let session = session_of(&connection.peer().identity.host);
-        let rights = connection.peer().rights;
+        let (rights, key) = (connection.peer().rights, connection.peer().key);
         self.0.core().clients.insert(client, connection.clone());
         // The client's key may have been revoked since the handshake.
         self.0.close_unless_listed(connection);
@@ -55,6 +55,7 @@ impl Connections {
                 client,
                 session,
                 rights,
+                key,
             };
             core.handle(event, now, effects);
         });

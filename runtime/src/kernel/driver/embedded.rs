@@ -6,8 +6,9 @@
 use super::ending::Ending;
 use super::shutdown::{Departure, PATIENCE, POLL_INTERVAL, Shutdown};
 use super::start::{Running, launch};
-use super::{Driver, LimitSettings, logger};
+use super::{Driver, LimitSettings, await_configuration, logger};
 use crate::identity::Known;
+use crate::output::log_line;
 
 use crate::kernel::log::Level;
 use crate::kernel::options::KernelOptions;
@@ -15,7 +16,7 @@ use crate::object::Program;
 use crate::thread;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::thread::Thread;
 use std::time::Instant;
 use tokio::runtime::Runtime;
@@ -26,7 +27,7 @@ type Outcome = Option<Result<(), String>>;
 
 /// Handle to a running kernel. Dropping it stops the kernel.
 pub(crate) struct Embedded {
-    known: Arc<Mutex<Vec<Known>>>,
+    known: Arc<OnceLock<Arc<Mutex<Vec<Known>>>>>,
     supervisor: Thread,
     is_to_stop: Arc<AtomicBool>,
     outcome: watch::Receiver<Outcome>,
@@ -43,24 +44,46 @@ impl Embedded {
     ) {
         let ending = Arc::new(Ending::supervised_here());
         thread::set_owner(Arc::clone(&ending) as _);
-        let (runtime, running) = match launch(program, options, Arc::clone(&ending), limits) {
-            Ok(launched) => launched,
-            Err(error) => return started(Err(error.to_string())),
-        };
-        if ending.is_over()
-            && let Err(why) = ending.end()
-        {
-            return clean_up(runtime, running, |_| started(Err(why)));
-        }
         let (tell, outcome) = watch::channel(None);
-        let is_to_stop = Arc::new(AtomicBool::new(false));
+        let (is_to_stop, known) = (Arc::<AtomicBool>::default(), Arc::<OnceLock<_>>::default());
         let kernel = Self {
-            known: Arc::clone(&running.driver.known),
+            known: Arc::clone(&known),
             supervisor: std::thread::current(),
             is_to_stop: Arc::clone(&is_to_stop),
             outcome,
         };
-        started(Ok(kernel));
+        // A new host of a Byzantine cluster counts as started while it waits for its configuration.
+        let mut starting = Some((started, kernel));
+        let mut report = |result: Result<(), String>| match (starting.take(), result) {
+            (Some((started, kernel)), result) => started(result.map(|()| kernel)),
+            (None, Err(why)) => drop(tell.send_replace(Some(Err(why)))),
+            (None, Ok(())) => {}
+        };
+        let listens = |line: &str| {
+            let name = &options.name;
+            log_line(format_args!(
+                "kernel {name}: waiting for `kernel configure`, as {line}"
+            ));
+            report(Ok(()));
+        };
+        let launched = match await_configuration(program, options, listens, || {
+            is_to_stop.load(Ordering::Acquire)
+        }) {
+            Ok(Some(options)) => launch(program, &options, Arc::clone(&ending), limits),
+            Ok(None) => return drop(tell.send_replace(Some(Ok(())))),
+            Err(error) => Err(error),
+        };
+        let (runtime, running) = match launched {
+            Ok(launched) => launched,
+            Err(error) => return report(Err(error.to_string())),
+        };
+        if ending.is_over()
+            && let Err(why) = ending.end()
+        {
+            return clean_up(runtime, running, |_| report(Err(why)));
+        }
+        known.get_or_init(|| Arc::clone(&running.driver.known));
+        report(Ok(()));
         while !is_to_stop.load(Ordering::Acquire) && !ending.is_over() {
             std::thread::park();
         }
@@ -77,7 +100,10 @@ impl Embedded {
     /// function returns the last known list.
     pub(crate) fn hosts(&self) -> impl Fn() -> Vec<Known> + use<> {
         let known = Arc::clone(&self.known);
-        move || known.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        let read = |known: &Arc<Mutex<Vec<Known>>>| {
+            known.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        };
+        move || known.get().map(read).unwrap_or_default()
     }
 
     /// Starts the shutdown without waiting for it.

@@ -1,5 +1,6 @@
 //! A kernel that runs as a standalone process, and exits on a signal.
 
+use super::await_configuration;
 use super::embedded::{finish_folder_writes, shut_down};
 use super::ending::Ending;
 use super::shutdown::Departure;
@@ -13,6 +14,7 @@ use crate::thread;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::io::{self, Read};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::Notify;
@@ -28,11 +30,26 @@ pub fn run(program: &'static Program, options: &KernelOptions) -> Result<(), Sta
     thread::mark_essential();
     exit_on_panic();
     raise_open_files();
+    let orphaned = Arc::new(Orphaned::default());
+    if options.with_parent {
+        orphaned.watch();
+    }
+    let introduce = |line: &str| {
+        output::print_for_host(format_args!("{line}\n"));
+        output::log_line(format_args!(
+            "kernel {}: waiting for `kernel configure`",
+            options.name
+        ));
+    };
+    let is_orphaned = || orphaned.is_so.load(Ordering::Acquire);
+    let Some(options) = &await_configuration(program, options, introduce, is_orphaned)? else {
+        return Ok(());
+    };
     let ending = Arc::new(Ending::of_process());
     let launched = launch(program, options, ending, LimitSettings::default());
     let (runtime, running) = launched.inspect_err(|_| logger::flush())?;
     output::print_for_host(format_args!("listening {}\n", running.listening.address()));
-    runtime.block_on(shutdown_requested(options.with_parent));
+    runtime.block_on(shutdown_requested(Arc::clone(&orphaned.told)));
     if !options.is_temporary {
         shut_down(&running.driver, Departure::Rest);
     }
@@ -71,18 +88,28 @@ fn exit_on_panic() {
     }));
 }
 
-/// Waits for SIGTERM, for SIGINT unless the process was started with that signal ignored, or, if
-/// `with_parent` is set, for the end of standard input.
-async fn shutdown_requested(with_parent: bool) {
-    let told = Arc::new(Notify::new());
-    if with_parent {
-        let told = Arc::clone(&told);
+/// The end of standard input, which means that the parent process has exited.
+#[derive(Default)]
+struct Orphaned {
+    is_so: AtomicBool,
+    told: Arc<Notify>,
+}
+
+impl Orphaned {
+    fn watch(self: &Arc<Self>) {
+        let this = Arc::clone(self);
         std::thread::spawn(move || {
             let mut sink = [0; 64];
             while matches!(io::stdin().read(&mut sink), Ok(1..)) {}
-            told.notify_one();
+            this.is_so.store(true, Ordering::Release);
+            this.told.notify_one();
         });
     }
+}
+
+/// Waits for SIGTERM, for SIGINT unless the process was started with that signal ignored, or for
+/// `told`.
+async fn shutdown_requested(told: Arc<Notify>) {
     let mut kinds = vec![SignalKind::terminate()];
     if !is_ignored(SignalKind::interrupt().as_raw_value()) {
         kinds.push(SignalKind::interrupt());

@@ -172,6 +172,7 @@ fn listen_locally(
     runtime: &Runtime,
 ) {
     let own = options.peers.get(&options.me).map(|own| own.at.clone());
+    let own = own.filter(|_| options.byzantine.is_none());
     let Some(at) = own.filter(|at| *at != options.listen && !at.ends_with(":0")) else {
         return;
     };
@@ -281,6 +282,7 @@ pub(crate) fn host_options(
         logs_calls: options.watching.logs_calls,
         receive_packets: RECEIVE_PACKETS,
         starter: Arc::new(ProtocolRecord::start),
+        byzantine: options.configured(),
     }
 }
 
@@ -462,6 +464,7 @@ pub(in crate::kernel) fn node_identity(
         key: options.key.clone(),
         // Stored so that a host that stops before it has joined can resume joining.
         invitation: options.invitation.clone(),
+        byzantine: options.byzantine.clone(),
         first_format: first_format(program, options),
         is_named: schema.is_some(),
         classes: schema.as_ref().map_or_else(own, texts_of),

@@ -6,7 +6,7 @@ use super::{Effect, Host};
 use crate::call::directory::DirectoryCall;
 use crate::call::{Call, RESET_CLOCK, ROLL_BACK};
 use crate::clock::Time;
-use crate::identity::{Replication, ServerId};
+use crate::identity::{PublicKey, Replication, ServerId};
 use crate::kernel::fatal::Fatal;
 use crate::kernel::metrics::Metrics;
 use crate::kernel::replica::{ClientId, Replica};
@@ -27,11 +27,15 @@ impl Host {
         &mut self,
         client: ClientId,
         session: Option<u128>,
-        rights: Rights,
+        (rights, key): (Rights, Option<PublicKey>),
         effects: &mut Vec<Effect>,
     ) {
-        self.clients.insert(client, session);
-        if rights != Rights::All {
+        // A host that lies could keep any orphan alive by naming the session of its owner.
+        let is_host = self.byzantine.is_some() && self.peers.values().any(|peer| peer.key == key);
+        self.clients.insert(client, session.filter(|_| !is_host));
+        if let Some(byzantine) = &mut self.byzantine {
+            byzantine.keys.extend(key.map(|key| (client, key)));
+        } else if rights != Rights::All {
             self.limited.insert(client, rights);
         }
         self.greet([&client], effects);
@@ -46,18 +50,23 @@ impl Host {
         effects: &mut Vec<Effect>,
     ) {
         if !self.opening.contains(&ServerId::DIRECTORY) {
-            let message = self.hosts_message();
-            effects.extend(
-                clients
-                    .into_iter()
-                    .map(|client| to(*client, message.clone())),
-            );
+            let configuration = self.byzantine.as_ref().map(|it| it.committed().clone());
+            let messages = [
+                Some(self.hosts_message()),
+                configuration.map(ToClient::Configuration),
+            ];
+            for client in clients {
+                effects.extend(messages.iter().flatten().map(|it| to(*client, it.clone())));
+            }
         }
     }
 
     pub(super) fn client_left(&mut self, client: ClientId, effects: &mut Vec<Effect>) {
         self.clients.remove(&client);
         self.limited.remove(&client);
+        if let Some(byzantine) = &mut self.byzantine {
+            byzantine.keys.remove(&client);
+        }
         let replicas = self.replicas.values_mut();
         replicas.for_each(|replica| replica.forget(client, effects));
     }
@@ -83,6 +92,27 @@ impl Host {
                 acknowledged,
                 call,
             } => self.take_request(client, (request, acknowledged), call, now, effects),
+            ToKernel::Signed {
+                request: ServerRequest { server, id },
+                acknowledged,
+                call,
+                endorsement,
+            } => {
+                let request = Request {
+                    id,
+                    acknowledged,
+                    call: call.into(),
+                };
+                self.take_signed((client, server), (request, endorsement), now, effects)
+            }
+            ToKernel::Configure { configuration, .. } => {
+                let is_member = self.byzantine.is_some()
+                    && configuration.configuration.cluster == self.cluster();
+                let refusal =
+                    (!is_member).then(|| "it already belongs to another cluster".to_owned());
+                effects.push(to(client, ToClient::Configured(refusal)));
+                Ok(())
+            }
             ToKernel::Probe { request } => {
                 if let Some(message) = self.elsewhere(request, Asked::Probe) {
                     effects.push(to(client, message));
@@ -166,6 +196,9 @@ impl Host {
     /// Returns the rejection for a message that exceeds the client's rights, or `None` if the
     /// message is allowed.
     fn is_refused(&self, client: ClientId, message: &ToKernel) -> Option<Effect> {
+        if let Some(byzantine) = &self.byzantine {
+            return byzantine.refuses(client, message);
+        }
         let rights = *self.limited.get(&client)?;
         let not_allowed = |request| {
             let why = Refusal::NotAllowed;
@@ -216,7 +249,7 @@ impl Host {
     }
 
     /// Returns the response to a request that no local replica can accept, or `None` if one can.
-    fn not_here(&self, request: ServerRequest, call: &[u8]) -> Option<ToClient> {
+    pub(super) fn not_here(&self, request: ServerRequest, call: &[u8]) -> Option<ToClient> {
         let (reenters, is_nested) = match Call::decode(call) {
             Ok(call) => (call.chain.contains(&request.server), !call.chain.is_empty()),
             Err(_) => {
@@ -264,7 +297,12 @@ impl Host {
                 tolerance: entry.tolerance,
                 protocol: entry.protocol.kind(),
                 durable: entry.durable && !self.options.volatile,
-                hosts: entry.all_hosts(),
+                // Every host of a Byzantine cluster has a replica, so `status` lists those.
+                hosts: if entry.is_voted() {
+                    Vec::new()
+                } else {
+                    entry.all_hosts()
+                },
                 coming: self.coming(&shared, entry, self.seen.now),
             })
             .collect();
@@ -280,6 +318,10 @@ impl Host {
             // The driver fills in these two fields.
             disk: None,
             carriers: Vec::new(),
+            byzantine: self
+                .byzantine
+                .as_ref()
+                .map(|it| (it.committed().clone(), it.build)),
             replicas: self
                 .replicas
                 .values_mut()

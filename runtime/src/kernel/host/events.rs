@@ -5,7 +5,7 @@
 //! disk.
 
 use super::{Kept, Peer, Stored};
-use crate::identity::{HostId, JoinState, ServerId};
+use crate::identity::{HostId, JoinState, PublicKey, ServerId};
 use crate::kernel::fatal::Fatal;
 use crate::kernel::job::{Finished, Job};
 use crate::kernel::log::Level;
@@ -38,6 +38,8 @@ pub enum Event<'a> {
         /// The client's session, if it named one.
         session: Option<u128>,
         rights: Rights,
+        /// The key with which the client has authenticated itself.
+        key: Option<PublicKey>,
     },
     /// A message arrived from a client.
     FromClient {

@@ -89,6 +89,9 @@ impl Host {
     /// Returns the keys that this host currently accepts.
     #[must_use]
     pub fn keys(&self) -> Listed {
+        if let Some(byzantine) = &self.byzantine {
+            return byzantine.listed(&self.peers);
+        }
         let shared = self.shared();
         let members = shared.committed.members();
         let plain = self.peers.values().filter(|peer| peer.key.is_none());
@@ -107,6 +110,7 @@ impl Host {
             plain: plain
                 .flat_map(|peer| [peer.at.clone(), peer.address.to_string()])
                 .collect(),
+            pinned: None,
         }
     }
 
@@ -146,6 +150,9 @@ impl Host {
     /// Returns the connector with which local methods call other servers. It tries this host first,
     /// which avoids the network.
     pub(super) fn connector(&self) -> Connector {
+        if let Some(byzantine) = &self.byzantine {
+            return Connector::with_access(Vec::new(), Arc::clone(&byzantine.access));
+        }
         let me = self.options.me;
         let peers = self.peers.range(me..).chain(self.peers.range(..me));
         let found = peers.filter(|(_, peer)| peer.address != NOWHERE);
@@ -373,7 +380,7 @@ impl Host {
     /// the whole cluster.
     fn next_generation(&self) -> u64 {
         let directory = self.replicas.get(&ServerId::DIRECTORY);
-        directory.map_or(0, Replica::next_generation)
+        directory.map_or(0, |it| it.next_generation(Caller::Program))
     }
 }
 

@@ -136,7 +136,7 @@ impl Host {
     /// not recorded that yet.
     pub(super) fn coming(&self, catalogue: &Catalogue, entry: &Entry, now: Time) -> Vec<HostId> {
         let cluster = self.cluster_view(catalogue, now);
-        let wanted = if entry.id == ServerId::DIRECTORY {
+        let wanted = if entry.id == ServerId::DIRECTORY && !entry.is_voted() {
             directory_voters(&entry.hosts, &cluster)
         } else {
             match entry.policy().next_move(entry, &cluster) {

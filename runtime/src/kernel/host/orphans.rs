@@ -3,12 +3,13 @@
 //!
 //! A session is *present* while it has a connection to any kernel, even an idle one. Kernels list
 //! their connected sessions in heartbeats. The host that leads the directory deletes the servers
-//! whose owner has been absent for too long.
+//! whose owner has been absent for too long. In a Byzantine cluster, it takes t + 1 hosts to report a
+//! session as present, and t + 1 to delete its servers.
 
 use super::{Effect, Host};
 use crate::call::directory::DirectoryCall;
 use crate::clock::Time;
-use crate::identity::ServerId;
+use crate::identity::{HostId, ServerId};
 use crate::kernel::directory::Catalogue;
 use crate::kernel::fatal::Fatal;
 use crate::kernel::membership::HEARTBEAT;
@@ -16,11 +17,19 @@ use crate::wire::Wire;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+/// Interval at which a host of a Byzantine cluster signs deletions, and their maximum number.
+const PROPOSE_AGAIN: Duration = Duration::from_millis(500);
+const PROPOSALS_MAX: usize = 64;
+
 /// The time at which each session that owns servers was last seen on any host.
 #[derive(Debug, Default)]
 pub(super) struct Presence {
     seen: BTreeMap<u128, Time>,
     looked: Option<Time>,
+    /// In a Byzantine cluster, the owners in the latest heartbeat of each host.
+    reported: BTreeMap<HostId, BTreeSet<u128>>,
+    /// The time at which this host last signed the deletion of orphans.
+    proposed: Time,
 }
 
 impl Presence {
@@ -90,6 +99,32 @@ impl Host {
             .collect()
     }
 
+    /// Records the owners that another host lists in its heartbeat.
+    pub(super) fn heard_owners(&mut self, from: HostId, mut owners: Vec<u128>, now: Time) {
+        let presence = &mut self.presence;
+        if let Some(byzantine) = &self.byzantine {
+            owners.retain(|session| presence.seen.contains_key(session));
+            presence
+                .reported
+                .insert(from, owners.iter().copied().collect());
+            presence
+                .reported
+                .retain(|host, _| self.membership.is_alive(*host));
+            let witnesses = |session: &u128| {
+                presence
+                    .reported
+                    .values()
+                    .filter(|it| it.contains(session))
+                    .count()
+            };
+            owners
+                .retain(|session| witnesses(session) >= byzantine.newest.configuration.witnesses());
+        }
+        owners
+            .into_iter()
+            .for_each(|session| presence.seen(session, now));
+    }
+
     /// Deletes orphaned servers if this host leads the directory.
     pub(super) fn end_orphans(
         &mut self,
@@ -104,6 +139,15 @@ impl Host {
             self.presence
                 .orphans(&shared.committed, &here, patience, now)
         };
+        if self.byzantine.is_some() {
+            if !orphans.is_empty() && now.since(self.presence.proposed) >= PROPOSE_AGAIN {
+                self.presence.proposed = now;
+                for orphan in orphans.into_iter().take(PROPOSALS_MAX) {
+                    self.propose_deletion(orphan, now, effects)?;
+                }
+            }
+            return Ok(());
+        }
         if orphans.is_empty() || !self.leads_directory() {
             return Ok(());
         }

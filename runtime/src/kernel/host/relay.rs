@@ -43,6 +43,33 @@ impl Host {
                     self.ask_directory(call.to_bytes(), now, effects)?;
                 }
                 ForHost::DirectoryVotes { again } => self.has_directory_recovered = again,
+                ForHost::Wrong(host, log_index) => {
+                    let name = self.name_of(host).to_owned();
+                    let (whose, advice) = match host == self.options.me {
+                        true => ("this host".to_owned(), "this host fetches the right state"),
+                        false => (
+                            format!("host {name}"),
+                            "if this happens again, replace that host",
+                        ),
+                    };
+                    effects.push(Effect::Note(format!(
+                        "{server}: the state on {whose} differs from the certified checkpoint at \
+                         log index {log_index}; {advice}"
+                    )));
+                    *self
+                        .seen
+                        .counters
+                        .wrong_checkpoints
+                        .entry(name)
+                        .or_default() += 1;
+                }
+                ForHost::Repaired(log_index) => {
+                    self.seen.counters.repairs += 1;
+                    effects.push(Effect::Note(format!(
+                        "{server}: repaired the state from the certified checkpoint at log index \
+                         {log_index}"
+                    )));
+                }
                 ForHost::Differs(host, number, methods) => {
                     let (host, methods) =
                         (self.name_of(host), Vec::from_iter(methods).join(" or "));

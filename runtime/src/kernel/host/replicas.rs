@@ -8,7 +8,7 @@ use crate::kernel::directory::{Directory, Entry};
 use crate::kernel::fatal::Fatal;
 use crate::kernel::fatal::unknown_class;
 use crate::kernel::replica::{Class, Replica};
-use crate::kernel::replication::Start;
+use crate::kernel::replication::{ProtocolRecord, Start};
 use crate::object::{ServerClass, Service, UnknownClassService};
 use crate::protocol::{Input, Recovered, ReplicaId, Settings};
 use std::sync::Arc;
@@ -68,6 +68,9 @@ impl Host {
         self.generation = generation;
         for server in ended {
             if let Some(replica) = self.replicas.remove(&server) {
+                if let Some(byzantine) = &mut self.byzantine {
+                    byzantine.tombstones.add(server, replica.sessions_seen());
+                }
                 replica.end(effects);
                 effects.push(Effect::Remove(server));
             }
@@ -166,7 +169,14 @@ impl Host {
             let (service, class) = self.service_of(&entry, &stored)?;
             (entry, service, class)
         };
-        note_kept(&entry, kept, effects);
+        let trusts_copy = self
+            .options
+            .byzantine
+            .as_ref()
+            .is_some_and(|it| it.trusts_copy);
+        if kept != Kept::Copy || !trusts_copy {
+            note_kept(&entry, kept, effects);
+        }
         if kept == Kept::Lost && entry.all_hosts().len() == 1 {
             self.lost.insert(server);
             return Ok(());
@@ -191,6 +201,7 @@ impl Host {
             settings: Settings::default(),
             seed: self.seeds.bits(),
             now,
+            credentials: self.byzantine.as_ref().map(|it| it.credentials(&entry)),
         };
         let mut outputs = Vec::new();
         let machine = (self.options.starter)(&entry.protocol, start, &mut outputs)?;
@@ -245,17 +256,24 @@ impl Host {
     /// Builds an entry for the directory itself, which the catalogue does not list.
     pub(super) fn directory_entry(&self) -> Entry {
         let hosts = self.directory_hosts();
+        let (tolerance, protocol) = match &self.byzantine {
+            Some(it) => (
+                it.newest.configuration.tolerance.into(),
+                ProtocolRecord::byzantine(it.first_epoch()),
+            ),
+            None => (hosts.len().saturating_sub(1) / 2, ProtocolRecord::default()),
+        };
         Entry {
             id: ServerId::DIRECTORY,
             class: "directory".to_owned(),
             args: Vec::new(),
             name: None,
             owner: None,
-            tolerance: u32::try_from(hosts.len().saturating_sub(1) / 2).unwrap_or(u32::MAX),
+            tolerance: u32::try_from(tolerance).unwrap_or(u32::MAX),
             priority: i32::MAX,
             durable: !self.options.volatile,
             hosts,
-            protocol: Default::default(),
+            protocol,
         }
     }
 
@@ -279,10 +297,10 @@ fn note_kept(entry: &Entry, kept: Kept, effects: &mut Vec<Effect>) {
     let server = entry.id;
     let what = match kept {
         Kept::All => return,
-        Kept::Copy => {
-            "the data of this replica was copied or moved; it does not vote until it has caught up \
-             with all other replicas"
-        }
+        Kept::Copy => &format!(
+            "the data of this replica was copied or moved; {}",
+            entry.properties().after_copy
+        ),
         Kept::Lost if entry.hosts.len() == 1 => {
             "the data of this replica is missing, and there is no other replica: the server's \
              state is lost"

@@ -66,9 +66,10 @@ impl Host {
     ) -> Result<(), Fatal> {
         match (former_correction, self.clocks.correction()) {
             (0, correction) if correction != 0 => effects.push(Effect::Note(format!(
-                "the clock of this host is {:.1} s ahead of most hosts, so now () uses their time; \
+                "the clock of this host is {:.1} s {} most hosts, so now () uses their time; \
                  check the clock synchronisation",
-                -correction as f64 / 1e9
+                correction.unsigned_abs() as f64 / 1e9,
+                if correction < 0 { "ahead of" } else { "behind" }
             ))),
             (former, 0) if former != 0 => effects.push(Effect::Note(
                 "now () uses the clock of this host again".to_owned(),

@@ -3,6 +3,7 @@
 //! Before a method calls other servers, it submits a *step*: a journal entry with those calls and
 //! the values recorded so far. The step goes to the core (the `Host` state machine), which
 //! replicates it and then opens the gate.
+use std::time::Duration;
 
 use crate::client::Gate;
 use crate::protocol::Step;
@@ -101,6 +102,21 @@ impl Gate for StepGate {
 
     fn order(&self, step: Step, index: usize) {
         self.submit_step(step, |state| state.drawn.len() > index);
+    }
+
+    fn order_within(&self, step: Option<Step>, index: usize, most: Duration) {
+        let parker = world::here().map(|world| world.parker());
+        self.state().parker.clone_from(&parker);
+        if let Some((step, post)) = step.zip(self.post.get()) {
+            post(step);
+        }
+        let waits = |state: &mut State| state.drawn.len() <= index && !state.closed;
+        let is_waiting = waits(&mut self.state());
+        match parker {
+            Some(parker) if is_waiting => parker.park_for(most),
+            Some(_) => {}
+            None => drop(self.changed.wait_timeout_while(self.state(), most, waits)),
+        }
     }
 
     fn drawn(&self, index: usize) -> Option<Step> {

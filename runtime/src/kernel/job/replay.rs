@@ -100,6 +100,9 @@ impl Job {
             Outcome::Executed | Outcome::LeftOpen => Caller::Server.session(self.server.0, seed),
         };
         let nested = Nested::begin(journal.told.map(|told| *told), session, journal.gate)?;
+        if self.is_voted {
+            return Ok(connector.for_execution(nested.with_voting()));
+        }
         if journal.is_stamped {
             return Ok(connector.for_execution(nested.at_all_replicas()));
         }

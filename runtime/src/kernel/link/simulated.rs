@@ -2,8 +2,9 @@
 //! commands as an operator.
 
 use super::{Link, LinkError};
+use crate::identity::ConfiguredHost;
 use crate::message::{ToClient, ToKernel};
-use crate::status::ClusterStatus;
+use crate::status::{ClusterStatus, ask_rounds};
 use crate::transport::{Access, Closed};
 use crate::world::{LinkEvent, LinkId, Links, World};
 use std::collections::VecDeque;
@@ -24,14 +25,14 @@ pub(in crate::kernel) struct Simulated {
 impl Simulated {
     pub(super) fn open(
         world: Arc<dyn World>,
-        address: SocketAddr,
+        dial: impl FnOnce(&mut dyn Links) -> LinkId,
         name: &str,
         timeout: Duration,
     ) -> Result<Self, Closed> {
         let mut links = world.links(name);
         let mut link = Self {
             world,
-            id: links.dial(address),
+            id: dial(links.as_mut()),
             links,
             events: VecDeque::new(),
         };
@@ -89,14 +90,22 @@ pub(in crate::kernel) fn simulated_status(
     addresses: &[SocketAddr],
     access: &Access,
 ) -> Result<ClusterStatus, LinkError> {
-    let (_, _, hosts) = Link::first(addresses, access, "status")?;
-    let reports = hosts.iter().filter_map(|host| {
-        let mut link = Link::open(host.address, access, "status").ok()?;
-        let report = link.ask(&ToKernel::Status, STATUS_TIMEOUT, |message| match message {
+    let ask = |link: Result<Link, LinkError>| {
+        link?.ask(&ToKernel::Status, STATUS_TIMEOUT, |message| match message {
             ToClient::Status(status) => Some(*status),
             _ => None,
-        });
-        report.ok()
-    });
+        })
+    };
+    if access.is_byzantine() {
+        let ask = |host: &ConfiguredHost| {
+            ask(Link::open_pinned(host, access, "status")).map_err(|why| why.to_string())
+        };
+        let status = ask_rounds(access, |hosts| hosts.iter().map(ask).collect());
+        return status.map_err(|why| LinkError::Lost(Closed::Network(why.to_string())));
+    }
+    let (_, _, hosts) = Link::first(addresses, access, "status")?;
+    let reports = hosts
+        .iter()
+        .filter_map(|host| ask(Link::open(host.address, access, "status")).ok());
     Ok(ClusterStatus::merge(&Vec::from_iter(reports)))
 }

@@ -78,7 +78,9 @@ impl Replica {
         let status = self.machine.status();
         // The directory of a new cluster has no commands. Other servers begin with a constructor.
         let is_blank = status.committed.0 == 0 && self.entry.id != ServerId::DIRECTORY;
-        if !status.serves || !status.quorum_connected || is_blank {
+        // A certified snapshot can come from any replica, and the client checks that it is recent.
+        let is_voted = self.entry.is_voted();
+        if !(status.serves || is_voted) || !status.quorum_connected || is_blank {
             return Ok(None);
         }
         let wanted = if number == 0 {
@@ -90,7 +92,7 @@ impl Replica {
         let taken = self
             .machine
             .snapshot()
-            .filter(|_| self.backups.has_snapshot);
+            .filter(|_| self.backups.has_snapshot || is_voted);
         if let Some((taken, parts)) = taken.filter(|(taken, _)| taken.0 >= wanted) {
             let number = taken.0;
             let mut copied = BackupDownload {

@@ -204,6 +204,7 @@ impl Replica {
             caller: self.requests.caller(id),
             journal: None,
             calls_rust: self.class.calls_rust,
+            is_voted: self.entry.is_voted(),
             code: self.class.code,
             outcome,
             assumes_unchanged: cx.assumes_unchanged,

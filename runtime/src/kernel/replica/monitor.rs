@@ -8,7 +8,7 @@ use crate::identity::{HostId, RequestId, ServerId};
 use crate::kernel::host::Effect;
 use crate::kernel::log::{Level, Rfc3339};
 use crate::protocol::{Bytes, Step, WriteSequence};
-use crate::status::{ReplicaStatus, Running};
+use crate::status::{AuditStatus, ReplicaStatus, Running};
 use std::collections::VecDeque;
 use std::time::Duration;
 
@@ -83,6 +83,17 @@ impl Replica {
             votes: status.votes,
             outdated: self.versions.is_outdated() || status.needs_other_build,
             unreadable: self.unreadable(),
+            audit: status.audit.map(|audit| {
+                let wrong = audit
+                    .wrong
+                    .iter()
+                    .map(|(id, index)| (HostId(id.0), index.0));
+                AuditStatus {
+                    epoch: audit.epoch,
+                    wrong: wrong.collect(),
+                    verifications: audit.verifications,
+                }
+            }),
             ballot: status.round,
             issued: self.state.committed,
             leader_changes: status.leadership.map_or(0, |leadership| leadership.changes),

@@ -24,6 +24,10 @@ pub(in crate::kernel) enum ForHost {
     /// The directory's replica has recovered from stale data, or has found its data to be stale. A
     /// recovery is recorded once the other replicas have started.
     DirectoryVotes { again: bool },
+    /// Report that the state on the given host differs from the certified checkpoint at a log index.
+    Wrong(HostId, LogIndex),
+    /// Report that the local replica has installed the checkpoint at a log index.
+    Repaired(LogIndex),
 }
 
 impl Replica {
@@ -65,6 +69,16 @@ impl Replica {
                     let differs =
                         ForHost::Differs(HostId(replica_id.0), log_index, self.names_of(&calls));
                     cx.for_host.push((server, differs));
+                }
+                Output::Wrong {
+                    replica_id,
+                    log_index,
+                } => {
+                    cx.for_host
+                        .push((server, ForHost::Wrong(HostId(replica_id.0), log_index)));
+                }
+                Output::Repaired { log_index } => {
+                    cx.for_host.push((server, ForHost::Repaired(log_index)))
                 }
                 Output::ValueRecorded { ticket, step } => {
                     self.executions.gates.deliver(ticket, step)

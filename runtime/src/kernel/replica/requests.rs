@@ -5,10 +5,11 @@ use super::{ClientId, HostContext, Replica};
 use crate::call::{Call, is_read_only};
 use crate::clock::Time;
 use crate::identity::{Caller, HostId, ServerId};
+use crate::kernel::directory::Entry;
 use crate::kernel::fatal::Fatal;
 use crate::kernel::host::Effect;
 use crate::message::{Refusal, ServerRequest, ToClient};
-use crate::protocol::{self, Input, Request, RequestId};
+use crate::protocol::{self, Endorsement, Input, Request, RequestId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The unanswered requests of one replica.
@@ -21,6 +22,8 @@ pub(super) struct Requests {
     /// The request that is currently being passed to the state machine. If the state machine
     /// redirects it at once, the client is told that it was not accepted.
     pub arriving: Option<RequestId>,
+    /// The signed request that is currently being passed to the state machine, and its sender.
+    signed: Option<(RequestId, ClientId)>,
     /// Whether this replica has submitted the constructor call since it began to serve.
     constructing: bool,
     /// Details for the error message, if the latest request or execution is too large for a
@@ -70,6 +73,15 @@ fn construction(server: ServerId) -> RequestId {
     RequestId {
         session: u128::from(server.0),
         sequence: 1,
+    }
+}
+
+/// Returns the constructor call of a server.
+pub(in crate::kernel) fn constructor_of(entry: &Entry) -> Request {
+    Request {
+        id: construction(entry.id),
+        acknowledged: 0,
+        call: Call::encode(&[], &[&entry.args]).into(),
     }
 }
 
@@ -140,6 +152,36 @@ impl Replica {
         self.step(Input::Request(request), cx)
     }
 
+    /// Handles a signed request. The sender may be a faulty host that uses the id of another
+    /// client's request, so an immediate response goes to the sender alone.
+    pub(in crate::kernel) fn signed_request(
+        &mut self,
+        client: ClientId,
+        request: Request,
+        (endorsement, is_direct): (Endorsement, bool),
+        cx: &mut HostContext<'_>,
+    ) -> Result<(), Fatal> {
+        let id = request.id;
+        if self.intercept_request(client, &request, cx)? {
+            return Ok(());
+        }
+        self.log_call(id, cx, |server| format!("received for {server}"));
+        self.requests.oversized = Oversized::arguments(&request.call);
+        self.requests.signed = Some((id, client));
+        self.step(
+            Input::Signed {
+                request,
+                endorsement,
+                is_direct,
+            },
+            cx,
+        )?;
+        if self.requests.signed.take().is_some() {
+            self.requests.add(id, client, cx.now);
+        }
+        Ok(())
+    }
+
     /// Whether `request` calls a read-only method and can run without a log entry.
     fn only_reads(&self, request: &Request) -> bool {
         self.entry.id != ServerId::DIRECTORY
@@ -156,10 +198,11 @@ impl Replica {
     ) {
         let status = self.machine.status();
         let request = self.named(id);
+        let serves = status.serves || self.entry.is_voted();
         let message = match self.requests.waiting.get(&id) {
             None => ToClient::Unknown { request },
-            Some(_) if status.serves && status.quorum_connected => ToClient::Working { request },
-            Some(_) if status.serves => return,
+            Some(_) if serves && status.quorum_connected => ToClient::Working { request },
+            Some(_) if serves => return,
             Some(_) => ToClient::Redirect {
                 request,
                 leader: status
@@ -217,11 +260,7 @@ impl Replica {
     /// Returns the constructor call, and notes that it is being submitted.
     pub(super) fn construct(&mut self) -> Request {
         self.requests.constructing = true;
-        Request {
-            id: construction(self.entry.id),
-            acknowledged: 0,
-            call: Call::encode(&[], &[&self.entry.args]).into(),
-        }
+        constructor_of(&self.entry)
     }
 
     /// Returns the host to which clients should send their requests, if one is known.
@@ -237,6 +276,14 @@ impl Replica {
         mut message: ToClient,
         cx: &mut HostContext<'_>,
     ) {
+        if let Some((_, to)) = self.requests.signed.take_if(|(signed, _)| *signed == id) {
+            let is_reply = matches!(message, ToClient::Reply { .. });
+            let message = message.clone();
+            cx.effects.push(Effect::ToClient { to, message });
+            if !is_reply {
+                return;
+            }
+        }
         for to in self.requests.also_waiting.remove(&id).into_iter().flatten() {
             let message = message.clone();
             cx.effects.push(Effect::ToClient { to, message });

@@ -55,6 +55,7 @@ impl Protocol for Scripted {
     fn status(&self) -> Status {
         let serves = self.script().serves;
         Status {
+            audit: None,
             replica_id: ReplicaId(0),
             serves,
             serving_replica: None,

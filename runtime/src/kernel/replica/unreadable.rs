@@ -204,7 +204,10 @@ impl Replica {
         let (fit, status) = (&self.versions.fit, self.machine.status());
         let (reason, surplus) = match (&fit.unfit, &fit.surplus) {
             (Some(why), _) => (why.as_str(), None),
-            (None, _) if status.needs_other_build => (Unreadable::OTHER_BUILD, None),
+            (None, None) if self.entry.is_voted() => return None,
+            (None, _) if status.needs_other_build && !self.entry.is_voted() => {
+                (Unreadable::OTHER_BUILD, None)
+            }
             (None, Some(surplus)) => (surplus.reason.as_str(), Some(&surplus.attributes)),
             (None, None) => return None,
         };

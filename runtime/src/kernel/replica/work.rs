@@ -72,6 +72,8 @@ impl Work {
             | Output::Multicast { .. }
             | Output::Directory(_)
             | Output::Differs { .. }
+            | Output::Wrong { .. }
+            | Output::Repaired { .. }
             | Output::ValueRecorded { .. }
             | Output::Persist { .. }
             | Output::SaveSnapshot { .. }

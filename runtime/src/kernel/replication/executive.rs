@@ -30,6 +30,7 @@ const PROPERTIES: Properties = Properties {
     yields_on_full_disk: true,
     clock_lead: CLOCK_LEAD,
     caller_clock_lead: CLOCK_LEAD,
+    after_copy: "it does not vote until it has caught up with all other replicas",
     after_data_loss: "it copies the state from the other replicas, and does not vote",
     logs_votes: true,
 };

@@ -34,6 +34,7 @@ const PROPERTIES: Properties = Properties {
     clock_lead: Duration::from_millis(250),
     // Every `now ()` of such a class is a recorded value, so reads would gain nothing.
     caller_clock_lead: Duration::ZERO,
+    after_copy: "it does not vote until it has caught up with all other replicas",
     after_data_loss: "it copies the state from a member",
     // A replica that regains its vote may not have the state yet, and the log line for each epoch
     // names the members anyway.

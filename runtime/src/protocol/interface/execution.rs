@@ -66,6 +66,23 @@ impl Step {
     /// Sentinel key in [`Journaled::last`]. If it is present, the next method must start a new
     /// session.
     pub const ENDED: u64 = u64::MAX;
+
+    /// Appends the time at which the replicas agreed on this step to its recorded value.
+    #[must_use]
+    pub fn with_time(&self, time: Time) -> Self {
+        let recorded_values = [&self.recorded_values[..], &time.nanos().to_le_bytes()].concat();
+        Self {
+            recorded_values: recorded_values.into(),
+            ..self.clone()
+        }
+    }
+
+    /// Returns the time that [`Step::with_time`] has appended.
+    #[must_use]
+    pub fn time(&self) -> Option<Time> {
+        let nanos = self.recorded_values.last_chunk()?;
+        Some(Time::from_nanos(i64::from_le_bytes(*nanos)))
+    }
 }
 
 /// The journal state that is passed to an execution which may call other servers.

@@ -1,8 +1,12 @@
 //! The events that a driver delivers to a protocol.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
-use super::{Execution, LogIndex, ReplicaId, Request, RequestId, Step, Ticket, WriteSequence};
+use super::{
+    Authority, Endorsement, Execution, LogIndex, ReplicaId, Request, RequestId, Step, Ticket,
+    WriteSequence,
+};
 #[cfg(doc)]
 use super::{Output, Protocol};
 use crate::wire::Part;
@@ -19,6 +23,18 @@ pub enum Input<'a> {
     },
     /// A client's request arrived at this host.
     Request(Request),
+    /// A signed request arrived at a host of a Byzantine cluster. A response that this step emits
+    /// for it is meant for its sender alone.
+    Signed {
+        /// Not authentic until the protocol has checked the endorsement.
+        request: Request,
+        /// The signature, and the key that is claimed to have made it.
+        endorsement: Endorsement,
+        /// Whether the connection was authenticated with the key of the endorsement.
+        is_direct: bool,
+    },
+    /// The client keys or the configurations of a Byzantine cluster have changed.
+    Authority(Arc<Authority>),
     /// An [`Output::Execute`] has finished.
     Executed {
         ticket: Ticket,

@@ -84,6 +84,19 @@ pub enum Output {
         /// The calls executed since the two replicas were last seen to agree.
         calls: Vec<Bytes>,
     },
+    /// The state of a replica, which may be this one, differs from a certified checkpoint. The
+    /// driver should report it.
+    Wrong {
+        /// The replica whose state is wrong.
+        replica_id: ReplicaId,
+        /// The log index of the checkpoint.
+        log_index: LogIndex,
+    },
+    /// This replica has replaced its wrong state with a certified checkpoint.
+    Repaired {
+        /// The log index of the checkpoint.
+        log_index: LogIndex,
+    },
     /// Append the records to stable storage, in order and as one write, then deliver
     /// [`Input::Durable`].
     Persist {

@@ -38,6 +38,19 @@ pub struct Status {
     pub waiting: usize,
     /// Number of messages that could not be decoded.
     pub garbage: u64,
+    /// `None` unless the protocol tolerates replicas that lie.
+    pub audit: Option<Audit>,
+}
+
+/// The findings of a replica that checks the others.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Audit {
+    /// The epoch of the configuration that the replica has stored, or 0 if it has no state yet.
+    pub epoch: u64,
+    /// The replicas whose latest checkpoint was wrong, each with its log index.
+    pub wrong: Vec<(ReplicaId, LogIndex)>,
+    /// Number of signatures verified since the replica started.
+    pub verifications: u64,
 }
 
 /// The leader of a group, as one replica sees it.

@@ -224,16 +224,6 @@ pub(super) fn take_batches<'a>(
     batches.take_while(fits).cloned().collect()
 }
 
-impl Wire for Arc<Batch> {
-    const BYTES_MIN: usize = Batch::BYTES_MIN;
-    fn write(&self, to: &mut Writer) {
-        Batch::write(self, to);
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Batch::read(from).map(Arc::new)
-    }
-}
-
 impl Wire for Record {
     const BYTES_MIN: usize = 4;
     fn write(&self, to: &mut Writer) {

@@ -149,12 +149,17 @@ impl SimulatedHost {
                     tell(KernelEvent::PeerLost(from));
                 }
             }
-            ForKernel::ClientJoined { client, session } => {
+            ForKernel::ClientJoined {
+                client,
+                session,
+                key,
+            } => {
                 let rights = Rights::All;
                 tell(KernelEvent::ClientJoined {
                     client,
                     session,
                     rights,
+                    key,
                 });
             }
             ForKernel::ClientMessage {

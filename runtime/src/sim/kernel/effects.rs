@@ -43,6 +43,14 @@ impl SimulatedHost {
             // Simulated connections are not encrypted.
             Effect::Access(_) => {}
             Effect::DropClient(_) => return Err(Stop::fault("a client sent a malformed message")),
+            Effect::DropPeer(host)
+                if self
+                    .peers
+                    .get(&host)
+                    .is_some_and(|it| inner.liars.contains(it.machine)) =>
+            {
+                self.disconnect(host, inner);
+            }
             Effect::DropPeer(_) => {
                 return Err(Stop::fault("another kernel sent a malformed message"));
             }

@@ -8,7 +8,7 @@ use super::super::shared::Shared;
 use super::{OPENING, SimulatedHost};
 use crate::client::LinkEvent;
 use crate::clock::Time;
-use crate::identity::{HostId, JoinState, ServerId};
+use crate::identity::{HostId, JoinState, Known, Secret, ServerId};
 use crate::kernel::driver::{
     ANNOUNCE_AGAIN, Announced, Departure, Shutdown, announce_once, host_options,
 };
@@ -85,12 +85,14 @@ impl SimulatedHost {
             Command::Run => self.folder.identity.clone()?,
         };
         let peers = identity.known.iter();
-        let peers = peers.map(|host| (HostId(host.number), Peer::new(&host.name, &host.address)));
+        let peer = |host: &Known| Peer::new(&host.name, &host.address).with_key(host.key);
+        let peers = peers.map(|host| (HostId(host.number), peer(host)));
+        let key = self.folder.key().map(Secret::public);
         let (name, listen) = (name(self.machine), address(self.machine).to_string());
-        Some(KernelOptions {
+        let mut options = KernelOptions {
             me: identity.me,
             peers: peers
-                .chain([(identity.me, Peer::new(&name, &listen))])
+                .chain([(identity.me, Peer::new(&name, &listen).with_key(key))])
                 .collect(),
             initial_hosts: identity.initial_hosts,
             joins,
@@ -106,7 +108,13 @@ impl SimulatedHost {
             with_parent: false,
             is_temporary: false,
             watching: Watching::default(),
-        })
+            byzantine: None,
+            trusts_copy: false,
+        };
+        if let Some((key, trust)) = identity.trust {
+            (options.key, options.byzantine, options.announces) = (Some(key), Some(trust), false);
+        }
+        Some(options)
     }
 
     /// Starts the thread that registers the host's address in the directory. The host exits if the

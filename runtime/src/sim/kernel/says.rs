@@ -65,7 +65,7 @@ impl SimulatedHost {
     }
 
     /// Breaks the connection to another kernel. Both ends notice at once, and try to reconnect.
-    fn disconnect(&self, host: HostId, inner: &mut Inner) {
+    pub(super) fn disconnect(&self, host: HostId, inner: &mut Inner) {
         let Some(Connection { machine, number }) = self.peers.get(&host).copied() else {
             return;
         };
@@ -86,6 +86,12 @@ impl SimulatedHost {
         else {
             return;
         };
+        let twin = (self.machine, self.is_second_twin());
+        let message = match inner.configuration().cloned() {
+            Some(signed) => inner.liars.send(twin, (to, message), &signed, inner.now),
+            None => Some(message),
+        };
+        let Some(message) = message else { return };
         let (from, now, random) = (self.machine, inner.now, &mut inner.random);
         let Copies { at, injected } = inner.network.arrivals(from, to, now, random);
         let content = |names: &_| record::of_peer(&message, names);
@@ -106,10 +112,15 @@ impl SimulatedHost {
         }
     }
 
-    pub(super) fn tell(&self, to: ClientId, message: ToClient, inner: &mut Inner) {
+    pub(in crate::sim) fn tell(&self, to: ClientId, message: ToClient, inner: &mut Inner) {
         let Some((ends, link)) = self.clients.get(&to).copied() else {
             return;
         };
+        let message = match inner.key_files {
+            Some(_) => inner.liars.tell(self.machine, message, inner.now),
+            None => Some(message),
+        };
+        let Some(message) = message else { return };
         // Encode and decode the message, as a real network would.
         let what = ToClient::from_bytes(&message.to_bytes())
             .map(LinkEvent::Message)

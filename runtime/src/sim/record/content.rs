@@ -6,7 +6,7 @@ use crate::client::LinkEvent;
 use crate::message::{ServerRequest, ToClient, ToKernel, ToPeer};
 use crate::protocol::RequestId;
 use crate::protocol::executive::{Answered, Message};
-use crate::protocol::multicast;
+use crate::protocol::{bft, multicast};
 use crate::wire::Wire;
 
 /// The category of a message, which determines its colour.
@@ -71,6 +71,10 @@ pub(in crate::sim) fn of_peer(message: &[u8], names: &Names) -> Option<Content> 
     };
     if let Ok(messages) = multicast::Message::all(message) {
         let (sort, text) = super::logical::told(&messages)?;
+        return content(sort, format!("{}: {text}", names.server(server)));
+    }
+    if let Ok(message) = bft::Message::from_bytes(message) {
+        let (sort, text) = super::bft::describe(&message.payload)?;
         return content(sort, format!("{}: {text}", names.server(server)));
     }
     let message = Message::from_bytes(message).ok()?;
@@ -148,7 +152,7 @@ fn text_of(message: &Message) -> Option<String> {
 /// Describes a message from a client to a kernel.
 pub(in crate::sim) fn of_client(message: &ToKernel, names: &Names) -> Option<Content> {
     match message {
-        ToKernel::Request { request, call, .. } => {
+        ToKernel::Request { request, call, .. } | ToKernel::Signed { request, call, .. } => {
             let number = Call::decode(call).map_or(0, |call| call.method());
             let method = names.method(request.server, number).unwrap_or("call");
             Some(Content {
@@ -164,6 +168,7 @@ pub(in crate::sim) fn of_client(message: &ToKernel, names: &Names) -> Option<Con
         | ToKernel::ReplicaState { .. }
         | ToKernel::Backup { .. }
         | ToKernel::Compact
+        | ToKernel::Configure { .. }
         | ToKernel::Abandon { .. } => None,
     }
 }
@@ -198,6 +203,8 @@ fn of_kernel(message: &ToClient, names: &Names) -> Option<Content> {
         ToClient::Unknown { request } => said("unknown", request),
         ToClient::Hosts { .. }
         | ToClient::Status(_)
+        | ToClient::Configuration(_)
+        | ToClient::Configured(_)
         | ToClient::ReplicaState { .. }
         | ToClient::Backup { .. }
         | ToClient::Compacted { .. } => None,

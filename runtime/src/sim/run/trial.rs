@@ -84,9 +84,10 @@ impl Trial {
         steps: Option<Steps>,
     ) -> Outcome {
         let mut simulation = Simulation::new(program, &self.options, tell, steps);
-        simulation.shared.inner().record.story = Some(Story::default());
         let mut exited = None;
         let played = AssertUnwindSafe(|| {
+            simulation.start_byzantine()?;
+            simulation.shared.inner().record.story = Some(Story::default());
             simulation.begin()?;
             self.run_to_end(&mut simulation, &mut exited)
         });

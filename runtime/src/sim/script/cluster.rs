@@ -118,7 +118,7 @@ impl Cluster {
     /// Returns the merged status of all running kernels, including those that are unreachable.
     #[must_use]
     pub fn status(&self) -> ClusterStatus {
-        let merged = |simulation: &mut Simulation| Ok(ClusterStatus::merge(&simulation.statuses()));
+        let merged = |simulation: &mut Simulation| Ok(simulation.merged_status());
         self.shared.order(merged)
     }
 

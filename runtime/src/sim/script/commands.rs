@@ -9,6 +9,9 @@ use crate::call::directory::DirectoryCall;
 use crate::contact::Contact;
 use crate::identity::{HostId, JoinState, ServerId};
 use crate::kernel::backup::MemoryBackup;
+use crate::kernel::commands::Introduced;
+use crate::object::Program;
+use std::sync::Arc;
 
 impl Cluster {
     /// Runs `kernel init` on the first machine. The host restarts with `kernel run`.
@@ -52,11 +55,65 @@ impl Cluster {
                 me,
                 initial_hosts: vec![name(machine)],
                 known: vec![known(me, machine)],
+                trust: None,
             });
             host.command = Command::Run;
             host.start(None, shared);
             Ok(())
         })
+    }
+
+    /// Starts a new Byzantine cluster on the first `hosts` machines, with empty data folders or from
+    /// a backup.
+    ///
+    /// # Errors
+    /// Returns the message of `kernel configure` if it fails.
+    pub fn init_byzantine(
+        &self,
+        hosts: u16,
+        tolerance: u16,
+        backup: Option<MemoryBackup>,
+    ) -> Result<(), String> {
+        self.shared
+            .bootstrap((hosts, tolerance), backup.map(Arc::new).as_ref())
+    }
+
+    /// Runs `kernel init --byzantine` on a machine, in place of the host that ran there.
+    #[must_use]
+    pub fn introduce(&self, machine: HostId) -> Introduced {
+        self.shared.introduce(machine, None)
+    }
+
+    /// Runs `kernel configure` with `--replace`, with `--program`, or with neither.
+    ///
+    /// # Errors
+    /// Returns the message of the command if it fails.
+    pub fn configure(
+        &self,
+        replacement: Option<&Introduced>,
+        program: Option<&Program>,
+    ) -> Result<(), String> {
+        self.shared.configure(replacement, program)
+    }
+
+    /// Returns the contents of a renewed key file for programs, if the cluster is Byzantine.
+    #[must_use]
+    pub fn client_contact(&self) -> Option<Contact> {
+        self.shared.inner().client_contact()
+    }
+
+    /// Makes a host of a Byzantine cluster lie until it is replaced.
+    pub fn corrupt(&self, machine: HostId) {
+        self.shared.order(move |simulation| {
+            simulation.corrupt(machine);
+            Ok(())
+        });
+    }
+
+    /// Returns the machines whose hosts lie.
+    #[must_use]
+    pub fn liars(&self) -> Vec<HostId> {
+        self.shared.inner().liars.machines()
     }
 
     /// Sets the target hosts of a server whose membership the directory decides. The directory's leader
@@ -76,6 +133,9 @@ impl Cluster {
     /// # Errors
     /// Fails if no host is running.
     pub fn contact(&self) -> Result<Contact, String> {
+        if let Some(operator) = self.shared.inner().operator_contact() {
+            return Ok(operator);
+        }
         let member = self.shared.order(|simulation| Ok(simulation.member(None)));
         let (identity, _) = member.ok_or("no host is running")?;
         Ok(Contact::of(identity.me.0, &identity.known, None))

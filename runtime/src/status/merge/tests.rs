@@ -7,7 +7,7 @@ use crate::transport::Carrier;
 const SERVER: ServerId = ServerId(3);
 
 /// Returns the report of host `me`, which can reach the hosts in `hears`.
-fn report(me: u16, hears: &[u16], leads: bool) -> HostStatus {
+pub(in crate::status) fn report(me: u16, hears: &[u16], leads: bool) -> HostStatus {
     let hosts = (0..3).map(|id| HostInfo {
         id: HostId(id),
         name: format!("h{}", id + 1),
@@ -17,6 +17,7 @@ fn report(me: u16, hears: &[u16], leads: bool) -> HostStatus {
     });
     let hears: Vec<HostId> = [me].iter().chain(hears).map(|id| HostId(*id)).collect();
     HostStatus {
+        byzantine: None,
         me: HostId(me),
         absence: None,
         program: String::new(),
@@ -204,7 +205,7 @@ fn a_logical_server_has_members_spares_and_no_leader() {
         "h2  member   committed 0  epoch 4",
         "h3  spare  ",
         r#""leader":null"#,
-        r#""protocol":"logical","epoch":4}"#,
+        r#""protocol":"logical","epoch":4,"wrong":[]}"#,
         r#""carriers":[{"to":"h2","carrier":"multicast"},"#,
     ] {
         assert!(shown.contains(expected), "{shown}");

@@ -172,7 +172,7 @@ impl Process {
         }
         let durable = &board.durable[self.random.below(board.durable.len() as u64) as usize];
         let server = match &mut self.habit {
-            _ if board.is_over => return None,
+            _ if board.is_over || self.number <= board.dismissed => return None,
             Habit::Durable => durable,
             Habit::Volatile => &board.volatile,
             Habit::Visit(left) => {

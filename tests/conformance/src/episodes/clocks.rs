@@ -54,7 +54,7 @@ fn expect_errors(operator: &Operator, least: i64, most: i64) {
 
 /// One clock steps, and is corrected later. A clock that is far ahead must have no effect.
 pub(super) fn one_wrong(operator: &mut Operator) -> Step {
-    let machine = operator.shuffled()[0];
+    let machine = operator.victim();
     let ahead = [HOUR, HOUR, -HOUR, -3_000 * MILLISECOND][operator.random.below(4) as usize];
     let (name, seconds) = (Cluster::name(machine), ahead / 1_000 / MILLISECOND);
     operator.note(format!("the clock of {name} steps by {seconds} s"));

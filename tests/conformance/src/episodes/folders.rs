@@ -60,24 +60,8 @@ pub(super) fn lost_replica(operator: &mut Operator) -> Step {
 
 /// All hosts lose their data some time after a backup, from which a new cluster is restored.
 pub(super) fn restore(operator: &mut Operator) -> Step {
-    operator.maybe_start_noise();
-    let (begun, backup) = operator.insist("kernel backup", || {
-        let begun = operator.cluster.elapsed();
-        let backup = MemoryBackup::take(&operator.cluster.contact()?);
-        Ok((begun, backup.map_err(|why| why.to_string())?))
-    })?;
-    operator.note("the backup is complete");
-    operator.pause(SECOND * 2);
-    operator.calm()?;
-    operator.cluster.compare_states();
+    let backup = back_up_and_destroy(operator)?;
     let members = operator.shuffled();
-    for machine in &members {
-        operator.kill(*machine);
-        operator.cluster.erase_folder(*machine);
-    }
-    // The last replies of the old cluster arrive.
-    world::sleep(SECOND);
-    operator.clients.board().history.restored = Some(begun..operator.cluster.elapsed());
     operator.note(format!(
         "the backup is restored on {}",
         Cluster::name(members[0])
@@ -120,4 +104,27 @@ fn forget(operator: &mut Operator, victim: HostId, server: &str, damage: impl Fn
     }
     operator.start(victim, operator.version);
     world::sleep(SECOND * 3);
+}
+
+/// Takes a backup, and some time later destroys all hosts.
+pub(super) fn back_up_and_destroy(operator: &mut Operator) -> Step<MemoryBackup> {
+    operator.maybe_start_noise();
+    let (begun, backup) = operator.insist("kernel backup", || {
+        let begun = operator.cluster.elapsed();
+        let backup = MemoryBackup::take(&operator.cluster.contact()?);
+        Ok((begun, backup.map_err(|why| why.to_string())?))
+    })?;
+    operator.note("the backup is complete");
+    operator.pause(SECOND * 2);
+    operator.calm()?;
+    operator.cluster.compare_states();
+    let members = operator.shuffled();
+    for machine in &members {
+        operator.kill(*machine);
+        operator.cluster.erase_folder(*machine);
+    }
+    // The last replies of the old cluster arrive.
+    world::sleep(SECOND);
+    operator.clients.board().history.restored = Some(begun..operator.cluster.elapsed());
+    Ok(backup)
 }

@@ -45,7 +45,7 @@ pub(super) fn abrupt(operator: &mut Operator) -> Step {
 }
 
 /// Runs `kernel abandon` if the status shows an interrupted method of the relay.
-fn abandon_interrupted(operator: &Operator) {
+pub(super) fn abandon_interrupted(operator: &Operator) {
     let status = operator.status();
     let mut replicas = status.servers.iter().flat_map(|view| &view.replicas);
     if replicas.any(|(_, replica)| replica.interrupted.is_some()) {
@@ -105,7 +105,7 @@ pub(super) fn trial(operator: &mut Operator) -> Step {
     // Unless a majority has to agree, a restart of the others would complete the upgrade.
     let restarts = match operator.protocol.takeover {
         Takeover::Majority => others,
-        Takeover::LastMember => &[],
+        Takeover::LastMember | Takeover::Configuration => &[],
     };
     // The upgraded host does not learn which version the absent hosts run.
     let (absent, present) = restarts.split_at(restarts.len() / 2);

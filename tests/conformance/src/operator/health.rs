@@ -42,11 +42,18 @@ impl Operator {
     /// Checks that the cluster consists of its members, and that every server has its tolerance.
     pub(crate) fn is_healthy(&self) -> Result<(), String> {
         let status = self.status();
-        let listed: BTreeSet<HostId> = status.hosts.iter().map(|host| host.id).collect();
+        let mut listed: BTreeSet<HostId> = status.hosts.iter().map(|host| host.id).collect();
         let members = self.members.iter().map(|machine| self.cluster.id(*machine));
         if listed != members.collect() {
             let names = status.names(&Vec::from_iter(listed));
             return Err(format!("the status lists the hosts {names}"));
+        }
+        if let [liar] = self.cluster.liars()[..] {
+            listed.remove(&self.cluster.id(liar));
+            return status
+                .servers
+                .iter()
+                .try_for_each(|view| is_held_by(view, &listed));
         }
         self.members
             .iter()
@@ -169,4 +176,19 @@ fn has_its_tolerance(view: &ServerView) -> Result<(), String> {
         return Ok(());
     };
     Err(format!("{} {problem}", view.title()))
+}
+
+/// Checks that a server of a Byzantine cluster is available, and that the correct hosts take part.
+fn is_held_by(view: &ServerView, correct: &BTreeSet<HostId>) -> Result<(), String> {
+    let takes_part = |host: &HostId| {
+        let audit = view.replica(*host).and_then(|it| it.audit.as_ref());
+        audit.map(|it| it.epoch) == view.verdict.as_ref().map(|it| it.epoch)
+    };
+    match view.availability == Availability::Available && correct.iter().all(takes_part) {
+        true => Ok(()),
+        false => Err(format!(
+            "{} is not available on the correct hosts",
+            view.title()
+        )),
+    }
 }

@@ -56,7 +56,8 @@ impl Operator {
         let known = self.version.program().class(class);
         let constructor = known.and_then(|it| it.calls.iter().find(|(name, _)| *name == class));
         let (_, constructor) = constructor.ok_or_else(|| format!("{class} has no constructor"))?;
-        let machines = machines.into_iter();
+        let is_byzantine = self.protocol.is_byzantine();
+        let machines = machines.into_iter().filter(|_| !is_byzantine);
         let spec = ServerSpec {
             class: class.to_owned(),
             args: constructor.to_le_bytes().to_vec(),
@@ -66,7 +67,11 @@ impl Operator {
                 TOLERANCE
             },
             replicas: self.replicas.unwrap_or_default(),
-            model: Model::Crash,
+            model: if is_byzantine {
+                Model::Byzantine
+            } else {
+                Model::Crash
+            },
             protocol: self.protocol.replication,
             hosts: machines.map(|machine| self.cluster.id(machine)).collect(),
             name: Some(name.to_owned()),
@@ -109,6 +114,9 @@ impl Operator {
 
     /// Replaces the volatile server with a new one, because lost replicas of it never return.
     pub(crate) fn renew_volatile(&mut self) -> Step {
+        if self.protocol.is_byzantine() {
+            return Ok(());
+        }
         let name = self.new_name("volatile");
         (self.exits, self.noise.was_heard) = (self.cluster.exits(), false);
         self.create("journal", &name, Storage::Volatile)?;
@@ -120,7 +128,7 @@ impl Operator {
     /// count as failed, so after any such fault, one exit can exceed the tolerance.
     pub(super) fn has_volatile_survived(&self) -> bool {
         let tolerated = if self.noise.was_heard { 0 } else { TOLERANCE };
-        self.cluster.exits() - self.exits <= u64::from(tolerated)
+        !self.protocol.is_byzantine() && self.cluster.exits() - self.exits <= u64::from(tolerated)
     }
 
     /// Returns the members that have a replica of a server.

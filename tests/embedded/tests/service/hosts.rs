@@ -27,7 +27,7 @@ async fn start(number: usize, at: [SocketAddr; 3], data: &Path) -> Node {
         .unwrap()
 }
 
-async fn ready(node: &Node) {
+pub async fn ready(node: &Node) {
     let start = Instant::now();
     while let Err(why) = node.ready().await {
         assert!(start.elapsed() < Duration::from_secs(30), "{why}");

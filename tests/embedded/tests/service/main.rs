@@ -1,6 +1,7 @@
 //! The module that a Rust service includes.
 #![expect(clippy::unwrap_used, reason = "it is a test")]
 
+mod byzantine;
 mod calls;
 mod hosts;
 mod observed;

@@ -16,8 +16,7 @@ macro_rules! fields {
     };
 }
 
-/// Writes a tag followed by the values. Tags start at 0x80, a range that Executive Paxos does not
-/// use.
+/// Writes a tag followed by the values.
 macro_rules! tagged {
     ($to:ident, $tag:literal, $($value:expr),+) => {{
         $to.u8($tag);

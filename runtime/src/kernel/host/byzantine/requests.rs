@@ -1,0 +1,190 @@
+//! The messages of clients in a Byzantine cluster, and the rights of their keys.
+//!
+//! The operator may send anything, and a client program may make calls and read. Another host may
+//! only ask for the status, and send its copy of a call between servers.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use super::Byzantine;
+use crate::call::Call;
+use crate::call::directory::DirectoryCall;
+use crate::clock::Time;
+use crate::identity::{Caller, PublicKey, RequestId, ServerId};
+use crate::kernel::directory::privilege;
+use crate::kernel::fatal::Fatal;
+use crate::kernel::host::{Effect, Host};
+use crate::kernel::replica::ClientId;
+use crate::message::{Refusal, ServerRequest, ToClient, ToKernel, ToPeer};
+use crate::protocol::{Endorsement, Privilege, Request};
+use crate::wire::{Wire, Writer};
+
+/// Maximum number of sessions and servers in the tombstones.
+const TOMBSTONES_MAX: usize = 100_000;
+
+/// The requests that recently deleted servers had seen.
+///
+/// A replica can vote for a request that it got from the leader, long before the client's own copy
+/// arrives. If the server is deleted in between, the host must not claim that the request never
+/// ran.
+#[derive(Debug, Default)]
+pub(in crate::kernel::host) struct Tombstones {
+    /// For each server, the highest sequence number of each session. Oldest first.
+    servers: VecDeque<(ServerId, BTreeMap<u128, u64>)>,
+    size: usize,
+}
+
+impl Tombstones {
+    pub fn add(&mut self, server: ServerId, seen: BTreeMap<u128, u64>) {
+        self.size += seen.len() + 1;
+        self.servers.push_back((server, seen));
+        while self.size > TOMBSTONES_MAX
+            && self.servers.len() > 1
+            && let Some((_, oldest)) = self.servers.pop_front()
+        {
+            self.size -= oldest.len() + 1;
+        }
+    }
+
+    fn has_seen(&self, ServerRequest { server, id }: ServerRequest) -> bool {
+        let seen = self
+            .servers
+            .iter()
+            .rev()
+            .find(|(known, _)| *known == server);
+        seen.is_some_and(|(_, seen)| seen.get(&id.session) >= Some(&id.sequence))
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Role {
+    Operator,
+    Program,
+    Host,
+}
+
+impl Byzantine {
+    fn role(&self, key: Option<&PublicKey>) -> Role {
+        match key {
+            Some(key) if *key == self.operator() => Role::Operator,
+            Some(key) if self.authority.clients.contains(key) => Role::Program,
+            Some(_) | None => Role::Host,
+        }
+    }
+
+    /// Returns the rejection for a message that the client's key does not permit.
+    pub(in crate::kernel::host) fn refuses(
+        &self,
+        to: ClientId,
+        message: &ToKernel,
+    ) -> Option<Effect> {
+        let role = self.role(self.keys.get(&to));
+        let request = match message {
+            ToKernel::Signed { request, call, .. } => {
+                let is_ordinary = privilege(request.server, call) == Privilege::Ordinary;
+                (!is_ordinary && role != Role::Operator).then_some(request)?
+            }
+            ToKernel::Request { request, .. } => request,
+            ToKernel::Abandon { request } => (role != Role::Operator).then_some(request)?,
+            ToKernel::Probe { .. } | ToKernel::Status | ToKernel::Configure { .. } => return None,
+            ToKernel::ReplicaState { .. } | ToKernel::Backup { .. } | ToKernel::Compact => {
+                return (role == Role::Host).then_some(Effect::DropClient(to));
+            }
+        };
+        let (request, why) = (*request, Refusal::NotAllowed);
+        let message = ToClient::Refused { request, why };
+        Some(Effect::ToClient { to, message })
+    }
+}
+
+impl Host {
+    /// Passes a signed request to the local replica, or replies that this host cannot accept it.
+    pub(in crate::kernel::host) fn take_signed(
+        &mut self,
+        (to, server): (ClientId, ServerId),
+        (request, endorsement): (Request, Endorsement),
+        now: Time,
+        effects: &mut Vec<Effect>,
+    ) -> Result<(), Fatal> {
+        let Some(byzantine) = &self.byzantine else {
+            effects.push(Effect::DropClient(to));
+            return Ok(());
+        };
+        let (named, key) = (
+            ServerRequest {
+                server,
+                id: request.id,
+            },
+            byzantine.keys.get(&to),
+        );
+        let is_closed = byzantine.is_upgrading() && byzantine.role(key) == Role::Program;
+        let response = match self.not_here(named, &request.call) {
+            Some(ToClient::Refused {
+                request,
+                why: Refusal::Deleted,
+            }) if byzantine.tombstones.has_seen(request) => {
+                let why = Refusal::Interrupted;
+                Some(ToClient::Refused { request, why })
+            }
+            None if is_closed => Some(ToClient::Unknown { request: named }),
+            response => response,
+        };
+        if let Some(message) = response {
+            effects.push(Effect::ToClient { to, message });
+            return Ok(());
+        }
+        let is_direct = key == Some(&endorsement.key);
+        self.with_replica(server, now, effects, |replica, cx| {
+            replica.signed_request(to, request, (endorsement, is_direct), cx)
+        })
+    }
+
+    /// Signs the deletion of an orphaned server. It is ordered once t + 1 hosts have signed it.
+    pub(in crate::kernel::host) fn propose_deletion(
+        &mut self,
+        orphan: ServerId,
+        now: Time,
+        effects: &mut Vec<Effect>,
+    ) -> Result<(), Fatal> {
+        let server = ServerId::DIRECTORY;
+        let (Some(byzantine), Some(directory)) = (&self.byzantine, self.replicas.get(&server))
+        else {
+            return Ok(());
+        };
+        // All hosts must arrive at the same request.
+        let session = Caller::Server.session(directory.next_generation(Caller::Server), orphan.0);
+        let call = Call::encode(&[], &[&DirectoryCall::Delete(vec![orphan]).to_bytes()]);
+        let request = Request {
+            id: RequestId {
+                session,
+                sequence: 1,
+            },
+            acknowledged: 0,
+            call: call.into(),
+        };
+        let endorsement = Endorsement::new(&byzantine.signer, (self.cluster(), server), &request);
+        let signed = (request, endorsement).to_bytes();
+        let mut message = Writer::new();
+        self.sender().write(&mut message);
+        ToPeer::Directory(signed.clone()).write(&mut message);
+        effects.push(Effect::Heartbeat(message.into_bytes()));
+        self.take_proposal(&signed, now, effects)
+    }
+
+    /// Passes a host's signed request to the local replica of the directory.
+    pub(in crate::kernel::host) fn take_proposal(
+        &mut self,
+        signed: &[u8],
+        now: Time,
+        effects: &mut Vec<Effect>,
+    ) -> Result<(), Fatal> {
+        let Ok((request, endorsement)) = Wire::from_bytes(signed) else {
+            return Ok(());
+        };
+        self.with_replica(ServerId::DIRECTORY, now, effects, |replica, cx| {
+            replica.signed_request(NOBODY, request, (endorsement, false), cx)
+        })
+    }
+}
+
+/// The sender of a request that expects no reply.
+const NOBODY: ClientId = ClientId(u64::MAX);

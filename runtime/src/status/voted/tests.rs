@@ -1,0 +1,96 @@
+//! Tests of merging the reports of four hosts, of which the first lies.
+
+use super::super::{AuditStatus, Running, Unreadable};
+use super::*;
+use crate::identity::{RequestId, Secret};
+use crate::status::merge::tests::report;
+use std::time::Duration;
+
+fn merged(falsify: impl Fn(&mut HostStatus)) -> ClusterStatus {
+    let host = |id: u8| ConfiguredHost {
+        id: HostId(id.into()),
+        name: format!("h{id}"),
+        address: format!("10.0.0.{id}:1"),
+        key: Secret::of([id; 32]).public(),
+    };
+    let configuration = Configuration::first(1, (0..4).map(host).collect(), 0, None).unwrap();
+    let mut reports = [0, 1, 2, 3].map(|id| {
+        let mut report = report(id, &[0, 1, 2, 3], id == 3);
+        let replica = &mut report.replicas[0];
+        (replica.issued, replica.state_hash) = (7, Some([1; 32]));
+        replica.audit = Some(AuditStatus {
+            epoch: 1,
+            wrong: Vec::new(),
+            verifications: 0,
+        });
+        (HostId(id), report)
+    });
+    falsify(&mut reports[0].1);
+    ClusterStatus::merge_voted(&configuration, &reports)
+}
+
+#[test]
+fn one_host_changes_no_fact_about_a_server() {
+    let status = merged(|report| {
+        let real = report.servers.remove(0);
+        let invented = ServerStatus {
+            class: "invented".to_owned(),
+            ..real
+        };
+        report.servers.extend([invented.clone(), invented]);
+        let replica = &mut report.replicas[0];
+        (replica.leads, replica.issued, replica.hears) = (true, 1000, Vec::new());
+        replica.audit = Some(AuditStatus {
+            epoch: 9,
+            wrong: vec![(HostId(1), 3)],
+            verifications: 0,
+        });
+        let request = RequestId {
+            session: 1,
+            sequence: 1,
+        };
+        replica.running = Some(Running {
+            method: "m".to_owned(),
+            request,
+            age: Duration::MAX,
+            calls: Vec::new(),
+        });
+        replica.interrupted.clone_from(&replica.running);
+        replica.unreadable = Some(Unreadable {
+            reason: String::new(),
+            surplus: vec!["all".to_owned()],
+            stored: 0,
+        });
+    });
+    let [view] = &status.servers[..] else {
+        panic!("{status:?}")
+    };
+    assert_eq!(
+        (&*view.about.class, view.leader, view.issued),
+        ("store", Some(HostId(3)), 7)
+    );
+    assert_eq!(
+        view.verdict,
+        Some(Verdict {
+            epoch: 1,
+            wrong: Vec::new()
+        })
+    );
+    assert_eq!(view.availability, Availability::Available);
+    let liar = view.replica(HostId(0)).unwrap();
+    assert_eq!(
+        (&liar.running, &liar.interrupted, &liar.unreadable),
+        (&None, &None, &None)
+    );
+}
+
+#[test]
+fn host_with_another_state_is_named() {
+    let status = merged(|report| report.replicas[0].state_hash = Some([2; 32]));
+    let view = &status.servers[0];
+    assert_eq!(view.verdict.as_ref().unwrap().wrong, [(HostId(0), 7)]);
+    assert_eq!(
+        (&view.missing[..], view.effective_tolerance),
+        (&[HostId(0)][..], 0)
+    );
+}

@@ -1,0 +1,98 @@
+//! Tests of `cmsl run` and `cmsl sim` with `--byzantine`, on the ledger example.
+
+use cmsl_tests::{Cmsl, repository};
+
+fn ledger(command: &str, options: &[&str]) -> Cmsl {
+    Cmsl::new([command])
+        .arg(repository().join("examples/ledger"))
+        .args(options)
+}
+
+/// Returns the balances and the warning that the example's README shows.
+fn documented() -> (String, String) {
+    let readme = std::fs::read_to_string(repository().join("examples/ledger/README.md")).unwrap();
+    let shown = readme
+        .split("```text\n")
+        .nth(1)
+        .unwrap()
+        .split("```")
+        .next()
+        .unwrap();
+    let (balances, warning) = shown.split_at(shown.find("warning").unwrap());
+    (balances.to_owned(), warning.to_owned())
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn host_with_a_wrong_executable_is_outvoted_and_named() {
+    let cmsl = Cmsl::new([""; 0]).into_command();
+    let mut script = std::process::Command::new(repository().join("examples/ledger/cheat.sh"));
+    script.envs(
+        cmsl.get_envs()
+            .filter_map(|(name, value)| Some((name, value?))),
+    );
+    script.env("CMSL", cmsl.get_program());
+    let outcome = cmsl_tests::run(script).expect_status(0);
+    let (balances, warning) = documented();
+    assert_eq!(outcome.stdout, balances);
+    assert!(outcome.stderr.ends_with(&warning), "{outcome:?}");
+    assert_eq!(
+        outcome.stderr.matches("wrong state").count(),
+        1,
+        "{outcome:?}"
+    );
+}
+
+#[test]
+fn byzantine_server_needs_a_byzantine_cluster() {
+    for (command, options, why) in [
+        ("run", &[][..], "pass `--byzantine 1`"),
+        ("sim", &[], "pass `--byzantine 1`"),
+        (
+            "deploy",
+            &["--to", "a,b,c,d", "--ssh", "false"],
+            "pass `--byzantine 1`",
+        ),
+        (
+            "deploy",
+            &["--write", "kubernetes", "--image", "a"],
+            "needs a Byzantine cluster",
+        ),
+        (
+            "run",
+            &["--byzantine", "1", "--hosts", "3"],
+            "needs 4 to 31 hosts, not 3",
+        ),
+        (
+            "deploy",
+            &["--byzantine", "1", "--key", "k", "--to", "a,b,c"],
+            "needs 4 to 31 hosts, not 3",
+        ),
+        (
+            "deploy",
+            &["--byzantine", "1", "--key", "k", "--to", "a", "--service"],
+            "cannot be used with",
+        ),
+        ("sim", &["--liars", "1"], "`--liars` needs `--byzantine`"),
+    ] {
+        let outcome = ledger(command, options).run();
+        assert!(
+            outcome.status != Some(0) && outcome.stderr.contains(why),
+            "{outcome:?}"
+        );
+    }
+}
+
+#[test]
+#[ignore = "takes long"]
+fn simulation_finds_a_forged_reply_only_with_too_many_liars() {
+    let folder = tempfile::tempdir().unwrap();
+    let simulate = |options: &[&str]| ledger("sim", options).current_dir(folder.path()).run();
+    let _ = simulate(&["--byzantine", "1", "--seeds", "1..100"]).expect_status(0);
+    let found =
+        simulate(&["--byzantine", "1", "--liars", "2", "--seeds", "1..20"]).expect_status(1);
+    assert!(
+        found.stdout.contains("a client accepted a forged reply"),
+        "{found:?}"
+    );
+}

@@ -1,0 +1,301 @@
+//! Byzantine clusters of real processes, in which one host is damaged, replaced or upgraded.
+
+use crate::compiled::{EDITED, ORIGINAL, output_of};
+use cmsl_harness::{Hosts, Process, Signal, until};
+use cmsl_runtime::contact::Contact;
+use cmsl_runtime::status::{self, ClusterStatus};
+use cmsl_runtime::storage::{Folder, Store as _, log_name};
+use std::fs;
+use std::io::BufRead as _;
+use std::os::unix::fs::FileExt as _;
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+const RIGHT: &str = "pay 100 to the supplier";
+const WRONG: &str = "pay 999 to the intruder";
+
+fn start() -> Hosts {
+    let hosts = Hosts::byzantine(&ORIGINAL, &[]);
+    assert_eq!(says(&hosts, "create byzantine"), "");
+    hosts
+}
+
+fn begin(key: &Path, words: &str) -> Process {
+    let mut client = Command::new(&*ORIGINAL);
+    Process::spawn(
+        client
+            .args(words.splitn(2, ' '))
+            .env("CMSL_CLUSTER", key)
+            .stdout(Stdio::piped()),
+    )
+}
+
+fn says(hosts: &Hosts, words: &str) -> String {
+    output_of(begin(&hosts.client_key(), words))
+}
+
+fn remember(hosts: &Hosts) {
+    assert_eq!(says(hosts, &format!("note {RIGHT}")), "");
+}
+
+fn status(hosts: &Hosts) -> ClusterStatus {
+    let contact = Contact::named(hosts.operator_key().to_str().unwrap()).unwrap();
+    until("status", || {
+        status::ask_with(&contact.addresses, &contact.access()).ok()
+    })
+}
+
+/// Waits until all four replicas of every server have executed the same requests.
+fn converge(hosts: &Hosts) {
+    until("equal replicas", || {
+        let mut servers = status(hosts).servers.into_iter();
+        let is_level = |view: status::ServerView| {
+            view.replicas
+                .iter()
+                .filter(|(_, it)| it.issued == view.issued && it.state_hash.is_some())
+                .count()
+                == 4
+        };
+        servers.all(is_level).then_some(())
+    });
+}
+
+/// Replaces every copy of `RIGHT` in `bytes`, and returns their offsets.
+fn falsify(bytes: &mut [u8]) -> Vec<usize> {
+    let (mut found, mut rest) = (Vec::new(), &*bytes);
+    while rest.skip_until(RIGHT.as_bytes()[0]).unwrap() > 0 {
+        if rest.starts_with(&RIGHT.as_bytes()[1..]) {
+            found.push(bytes.len() - rest.len() - 1);
+        }
+    }
+    for at in &found {
+        bytes[*at..][..WRONG.len()].copy_from_slice(WRONG.as_bytes());
+    }
+    found
+}
+
+/// Changes the text in the writable memory of a stopped process, and returns the number of copies.
+fn falsify_memory(pid: u32) -> usize {
+    let memory = fs::File::options()
+        .read(true)
+        .write(true)
+        .open(format!("/proc/{pid}/mem"))
+        .unwrap();
+    let mut count = 0;
+    for mapping in fs::read_to_string(format!("/proc/{pid}/maps"))
+        .unwrap()
+        .lines()
+    {
+        let Some((range, _)) = mapping.split_once(" rw-p ") else {
+            continue;
+        };
+        let [start, end] =
+            [0, 1].map(|at| u64::from_str_radix(range.split('-').nth(at).unwrap(), 16).unwrap());
+        // The larger mappings are the stacks of methods.
+        let mut bytes = vec![
+            0;
+            if end - start < 32 << 20 {
+                (end - start) as usize
+            } else {
+                0
+            }
+        ];
+        let _ = memory.read_exact_at(&mut bytes, start);
+        for at in falsify(&mut bytes) {
+            memory
+                .write_all_at(WRONG.as_bytes(), start + at as u64)
+                .unwrap();
+            count += 1;
+        }
+    }
+    count
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn text_changed_in_the_memory_of_any_host_never_reaches_a_client() {
+    let hosts = start();
+    remember(&hosts);
+    for host in 0..4 {
+        converge(&hosts);
+        hosts.signal(host, Signal::STOP);
+        assert!(falsify_memory(hosts.pid(host)) > 0);
+        hosts.signal(host, Signal::CONT);
+        assert_eq!(says(&hosts, "notes"), [RIGHT; 20].join("\n"));
+        // The hosts compare their states at most every few seconds, unless they are asked to.
+        hosts.operate(&ORIGINAL, "compact --key");
+        let named = format!("the state on host {} differs", Hosts::name(host));
+        until(&named, || {
+            hosts.log((host + 1) % 4).contains(&named).then_some(())
+        });
+        until("a repair", || {
+            hosts.log(host).contains("repaired the state").then_some(())
+        });
+    }
+    let shown = hosts.operate(&ORIGINAL, "status --key");
+    assert!(
+        shown.contains("the state on host host4 was wrong"),
+        "{shown}"
+    );
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn snapshot_with_a_repaired_checksum_is_not_used() {
+    let mut hosts = start();
+    remember(&hosts);
+    converge(&hosts);
+    hosts.operate(&ORIGINAL, "compact --key");
+    hosts.stop(&[1, 2], Signal::TERM);
+    let servers = status(&hosts).servers;
+    let counter = servers
+        .iter()
+        .find(|it| it.about.class == "counter")
+        .unwrap()
+        .about
+        .server
+        .0
+        .into();
+    {
+        let (identity, _) = Folder::owner(&hosts.data(1)).unwrap().unwrap();
+        let cluster = identity
+            .byzantine
+            .clone()
+            .unwrap()
+            .configuration
+            .unwrap()
+            .configuration
+            .cluster;
+        let (folder, _) = Folder::open(&hosts.data(1), identity).unwrap();
+        let (mut log, stored, _) = folder
+            .open_log(cluster, &log_name(counter), counter)
+            .unwrap();
+        let mut snapshot = stored.snapshot.unwrap().to_vec();
+        assert!(!falsify(&mut snapshot).is_empty());
+        log.save_snapshot(&snapshot).unwrap();
+    }
+    // With one host down, the edited one is needed for a quorum. Once it has repaired itself, it may
+    // be one of the two that agree on a reply.
+    hosts.run(1, &ORIGINAL);
+    until("a repair", || {
+        hosts.log(1).contains("repaired the state").then_some(())
+    });
+    assert_eq!(says(&hosts, "notes"), [RIGHT; 20].join("\n"));
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn cluster_survives_a_replacement_an_upgrade_and_a_restore() {
+    let mut hosts = start();
+    let old_key = hosts.client_key().with_extension("old");
+    fs::copy(hosts.client_key(), &old_key).unwrap();
+    assert_eq!(says(&hosts, "forward 0"), "executed");
+
+    // Host 2 leads the counter.
+    hosts.kill(1);
+    assert_eq!(says(&hosts, "forward 0"), "executed");
+    fs::remove_dir_all(hosts.data(1)).unwrap();
+    let new = hosts.init_byzantine(1, &ORIGINAL);
+    hosts.operate(&ORIGINAL, &format!("configure --replace {new} --key"));
+    hosts.kill(2);
+    assert_eq!(output_of(begin(&old_key, "forward 0")), "executed");
+    hosts.run(2, &ORIGINAL);
+
+    // The upgrade waits for a method that is calling another server.
+    let slow = begin(&hosts.client_key(), "forward 1");
+    until("the first call", || {
+        (says(&hosts, "get") != "6").then_some(())
+    });
+    hosts.operate(
+        &ORIGINAL,
+        &format!("configure --program {} --key", EDITED.display()),
+    );
+    assert_eq!(output_of(slow), "executed");
+    hosts.stop(&[0, 1, 2, 3], Signal::TERM);
+    (0..4).for_each(|host| hosts.run(host, &EDITED));
+    assert_eq!(says(&hosts, "add"), "9");
+
+    let backup = hosts.client_key().with_file_name("backup");
+    hosts.operate(&EDITED, &format!("backup {} --key", backup.display()));
+    hosts.kill_all();
+    let restored = Hosts::restored_byzantine(&EDITED, &backup);
+    assert_eq!(says(&restored, "forward 0"), "executed");
+    assert_eq!(says(&restored, "get"), "11");
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn only_the_operator_key_changes_the_cluster() {
+    let hosts = start();
+    let refusal = |words: &str, last: &Path| {
+        let mut command = Command::new(&*ORIGINAL);
+        command.arg("kernel").args(words.split(' ')).arg(last);
+        let outcome = cmsl_tests::run(command);
+        assert_ne!(outcome.status, Some(0), "{outcome:?}");
+        outcome.stderr
+    };
+    for words in [
+        "invite --client thief",
+        "invite host5",
+        "remove host2",
+        "compact",
+    ] {
+        let why = refusal(&format!("{words} --data"), &hosts.data(0));
+        assert!(why.contains("the key of a host permits nothing"), "{why}");
+    }
+    let why = refusal("invite --client thief --key", &hosts.client_key());
+    assert!(why.contains("is not an operator key"), "{why}");
+    let why = says(&hosts, "create executive");
+    assert!(why.contains("model byzantine"), "{why}");
+
+    let mut keyless = Command::new(&*ORIGINAL);
+    keyless
+        .arg("get")
+        .env("CMSL_CLUSTER", hosts.address_list())
+        .env("CMSL_UNAVAILABLE_SECONDS", "1");
+    let why = cmsl_tests::run(keyless).stdout;
+    assert!(why.starts_with("raised") && why.contains("key"), "{why}");
+    assert_eq!(says(&hosts, "add"), "1");
+    hosts.operate(&ORIGINAL, "remove test --key");
+    until("the key to be revoked", || {
+        let mut revoked = Command::new(&*ORIGINAL);
+        revoked
+            .arg("get")
+            .env("CMSL_CLUSTER", hosts.client_key())
+            .env("CMSL_UNAVAILABLE_SECONDS", "1");
+        cmsl_tests::run(revoked)
+            .stdout
+            .starts_with("raised")
+            .then_some(())
+    });
+}
+
+#[test]
+#[ignore = "takes long"]
+fn method_is_abandoned_only_if_all_hosts_agree() {
+    let mut hosts = start();
+    let await_method = |hosts: &Hosts| {
+        until("the method", || {
+            let mut replicas = status(hosts).servers.into_iter().flat_map(|it| it.replicas);
+            replicas.find_map(|(_, it)| it.running.filter(|it| it.method == "forward"))
+        })
+    };
+    hosts.kill(3);
+    let slow = begin(&hosts.client_key(), "forward 8");
+    await_method(&hosts);
+    let why = hosts
+        .try_operate(&ORIGINAL, "abandon relay --key")
+        .unwrap_err();
+    assert!(why.contains("all hosts"), "{why}");
+    // The hosts that had stopped the method run it again.
+    assert_eq!(output_of(slow), "executed");
+
+    hosts.run(3, &ORIGINAL);
+    converge(&hosts);
+    let endless = begin(&hosts.client_key(), "forward 1000");
+    await_method(&hosts);
+    hosts.operate(&ORIGINAL, "abandon relay --key");
+    assert!(output_of(endless).contains("abandoned"));
+    assert_eq!(says(&hosts, "forward 0"), "executed");
+    assert_eq!(says(&hosts, "forwarded"), "2");
+}
