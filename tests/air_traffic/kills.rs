@@ -40,7 +40,7 @@ fn a_leader_that_comes_back_catches_up() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+#[ignore = "takes long"]
 fn on_protocol_logical_one_of_two_replicas_dies() {
     let words = [SPEED, ["--protocol", "logical"]].concat();
     let account = cluster(&["--kill", "leader@2.5"], &words);

@@ -59,7 +59,7 @@ fn run(folder: &Path, text: &str) -> Outcome {
 }
 
 #[test]
-#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+#[ignore = "takes long"]
 fn an_edited_program_reads_its_data_by_name_or_is_rejected() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();

@@ -40,7 +40,7 @@ void main () {
 ";
 
 #[test]
-#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+#[ignore = "takes long"]
 fn server_time_is_monotonic_under_faults() {
     let folder = tempfile::tempdir().unwrap();
     let source = folder.path().join("clocks.cmsl");

@@ -8,7 +8,7 @@ use cmsl_tests::editing::judge;
 const PAIRS_MIN: usize = 500;
 
 #[test]
-#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+#[ignore = "takes long"]
 fn random_programs_find_their_data_after_random_edits() {
     let judged = judge("edited-programs", 0..3);
     assert!(judged.report.is_empty(), "{}", judged.report);

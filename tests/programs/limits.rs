@@ -184,7 +184,7 @@ const NESTED: &[(&str, &str, &str, &str, usize)] = &[
 ];
 
 #[test]
-#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+#[ignore = "takes long"]
 fn some_rust_keywords_as_names_and_deep_nesting_compile() {
     compiles("limits", 8);
 }

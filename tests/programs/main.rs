@@ -48,7 +48,7 @@ fn each_program_prints_the_same_under_protocol_logical() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+#[ignore = "takes long"]
 fn each_program_prints_the_same_under_model_byzantine() {
     let report: String = BUILT
         .iter()

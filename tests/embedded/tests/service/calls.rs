@@ -99,7 +99,7 @@ async fn request_id_identifies_exactly_one_call() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+#[ignore = "takes long"]
 async fn retries_with_nested_calls_run_once_under_faults() {
     let mut repeated = 0;
     for seed in 1..=20 {
