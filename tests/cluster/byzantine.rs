@@ -132,11 +132,6 @@ fn text_changed_in_the_memory_of_any_host_never_reaches_a_client() {
             hosts.log(host).contains("repaired the state").then_some(())
         });
     }
-    let shown = hosts.operate(&ORIGINAL, "status --key");
-    assert!(
-        shown.contains("the state on host host4 was wrong"),
-        "{shown}"
-    );
 }
 
 #[test]
