@@ -22,7 +22,7 @@ mod wire;
 
 use crate::identity::{HostId, HostInfo, Replication, RequestId, ServerId, SignedConfiguration};
 use crate::json::{Json, Layout};
-use crate::protocol::Quorum;
+use crate::protocol::{Finding, Quorum};
 use crate::transport::Carrier;
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -86,8 +86,8 @@ pub struct ReplicaStatus {
 pub struct AuditStatus {
     /// The epoch of the replica's configuration, or 0 if it has no state yet.
     pub epoch: u64,
-    /// The hosts whose latest checkpoint differed from the certified one, each with its log index.
-    pub wrong: Vec<(HostId, u64)>,
+    /// The hosts whose replicas have had a wrong state since this replica started.
+    pub findings: Vec<(HostId, Finding)>,
     /// Number of signatures that the replica has verified since it started.
     pub verifications: u64,
 }
@@ -97,8 +97,8 @@ pub struct AuditStatus {
 pub struct Verdict {
     /// The epoch of the server's configuration.
     pub epoch: u64,
-    /// The hosts whose replicas had a wrong state, each with a log index at which it was wrong.
-    pub wrong: Vec<(HostId, u64)>,
+    /// The hosts whose replicas have had a wrong state.
+    pub findings: Vec<(HostId, Finding)>,
 }
 
 /// The configuration of a Byzantine cluster.

@@ -1,7 +1,8 @@
 //! Byzantine clusters of real processes, in which one host is damaged, replaced or upgraded.
 
 use crate::compiled::{EDITED, ORIGINAL, output_of};
-use cmsl_harness::{Hosts, Process, Signal, until};
+use crate::seeing::get;
+use cmsl_harness::{Hosts, Process, Signal, free_addresses, until};
 use cmsl_runtime::contact::Contact;
 use cmsl_runtime::status::{self, ClusterStatus};
 use cmsl_runtime::storage::{Folder, Store as _, log_name};
@@ -114,7 +115,11 @@ fn falsify_memory(pid: u32) -> usize {
 #[test]
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn text_changed_in_the_memory_of_any_host_never_reaches_a_client() {
-    let hosts = start();
+    let mut hosts = start();
+    let metrics = free_addresses(1)[0];
+    hosts.stop(&[0], Signal::TERM);
+    let mut command = hosts.run_command(0, &ORIGINAL);
+    hosts.spawn(0, command.args(["--metrics", &metrics.to_string()]));
     remember(&hosts);
     for host in 0..4 {
         converge(&hosts);
@@ -131,6 +136,23 @@ fn text_changed_in_the_memory_of_any_host_never_reaches_a_client() {
         until("a repair", || {
             hosts.log(host).contains("repaired the state").then_some(())
         });
+    }
+    // The status keeps naming the hosts, but counts on them again.
+    let status = until("the full tolerance", || {
+        let status = status(&hosts);
+        let is_whole = status.servers.iter().all(|it| it.effective_tolerance == 1);
+        is_whole.then_some(status)
+    });
+    let text = status.to_text();
+    for name in (0..4).map(Hosts::name) {
+        let named = format!("the state on host {name} was wrong at log index ");
+        let is_named = |line: &str| line.contains(&named) && line.ends_with("has been repaired");
+        assert!(text.lines().any(is_named), "{text}");
+    }
+    let metrics = get(metrics, "/metrics").unwrap();
+    for counter in ["wrong_checkpoints_total{host=\"host3\"}", "repairs_total"] {
+        let count = |line: &str| line.strip_prefix(&format!("cmsl_{counter} "))?.parse().ok();
+        assert!(metrics.lines().find_map(count) > Some(0_u64), "{metrics}");
     }
 }
 

@@ -353,12 +353,12 @@ impl Bft {
     }
 
     fn execute(&mut self, out: &mut Vec<Output>) {
-        if self.checkpoints.wrong_at.is_none() {
+        if self.checkpoints.wrong_at().is_none() {
             self.executor.run(&self.config, self.can_read, out);
             self.hash_snapshot(out);
         }
         // Hashing may have unblocked the executor, or shown that the state is wrong.
-        if self.checkpoints.wrong_at.is_none() {
+        if self.checkpoints.wrong_at().is_none() {
             self.executor.run(&self.config, self.can_read, out);
         }
     }
@@ -469,8 +469,8 @@ impl Protocol for Bft {
         reported.sort_unstable_by(|one, other| other.cmp(one));
         let proven = reported.get(self.configuration.witnesses() - 1).copied();
         let (leader, tip) = (self.leader_of(self.voting.view), self.chain.tip().index);
-        let peers = self.peers.iter().map(|(id, peer)| (*id, peer.wrong_at));
-        let wrong = peers.chain([(self.config.me, self.checkpoints.wrong_at)]);
+        let peers = self.peers.iter().map(|(id, peer)| (*id, peer.finding));
+        let findings = peers.chain([(self.config.me, self.checkpoints.finding)]);
         Status {
             replica_id: self.config.me,
             serves: self.leads(),
@@ -505,7 +505,7 @@ impl Protocol for Bft {
                 } else {
                     0
                 },
-                wrong: wrong.filter_map(|(id, index)| Some((id, index?))).collect(),
+                findings: findings.filter_map(|(id, it)| Some((id, it?))).collect(),
                 verifications: self.notary.verifications(),
             }),
         }

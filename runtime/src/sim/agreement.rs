@@ -34,7 +34,7 @@ impl Simulation {
             };
             for replica in &status.replicas {
                 let (server, committed) = (replica.server, replica.issued);
-                let mut accused = replica.audit.iter().flat_map(|audit| &audit.wrong);
+                let mut accused = replica.audit.iter().flat_map(|audit| &audit.findings);
                 if let Some(wrong) = accused.find_map(|(id, _)| machines.get(id)) {
                     return Err(format!(
                         "agreement: the state of {server} on host{} differs from a certified checkpoint",

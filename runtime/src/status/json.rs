@@ -66,7 +66,11 @@ impl ClusterStatus {
             Availability::Unavailable => "unavailable",
         };
         let verdict = server.verdict.as_ref();
-        let wrong = verdict.iter().flat_map(|verdict| &verdict.wrong);
+        let found = |is_repaired: bool| {
+            let findings = verdict.iter().flat_map(|verdict| &verdict.findings);
+            let findings = findings.filter(|(_, it)| it.is_repaired == is_repaired);
+            Json::array(findings.map(|(id, _)| self.host_name(*id)))
+        };
         let replicas = server.replicas.iter();
         let replicas =
             replicas.map(|(host, replica)| self.replica_json(*host, replica, server.issued));
@@ -89,10 +93,8 @@ impl ClusterStatus {
                 "epoch",
                 verdict.map(|it| it.epoch).or(server.epoch()).into(),
             ),
-            (
-                "wrong",
-                Json::array(wrong.map(|(id, _)| self.host_name(*id))),
-            ),
+            ("wrong", found(false)),
+            ("repaired", found(true)),
         ])
     }
 

@@ -197,11 +197,15 @@ fn render_server(status: &ClusterStatus, view: &ServerView, width: usize, text: 
         );
     }
     text.push_str(&unreadable(view));
-    for (host, index) in view.verdict.iter().flat_map(|verdict| &verdict.wrong) {
-        let name = status.host_name(*host);
+    for (host, finding) in view.verdict.iter().flat_map(|verdict| &verdict.findings) {
+        let (name, index) = (status.host_name(*host), finding.log_index.0);
+        let since = match finding.is_repaired {
+            true => ", and has been repaired",
+            false => "",
+        };
         let _ = writeln!(
             text,
-            "    the state on host {name} was wrong at log index {index}"
+            "    the state on host {name} was wrong at log index {index}{since}"
         );
     }
     for id in &about.hosts {

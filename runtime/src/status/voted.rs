@@ -7,6 +7,7 @@
 #[cfg(test)]
 mod tests;
 
+use std::cmp::Reverse;
 use std::net::{Ipv4Addr, SocketAddr};
 
 use super::{
@@ -14,6 +15,7 @@ use super::{
     ServerView, Verdict,
 };
 use crate::identity::{Configuration, ConfiguredHost, HostId, HostInfo};
+use crate::protocol::{Finding, LogIndex};
 
 impl ClusterStatus {
     /// Merges the reports of the hosts of a Byzantine cluster. Each report must come from a
@@ -159,10 +161,10 @@ fn view(
     };
     let epoch = vouched(|it| it.audit.as_ref().map_or(0, |audit| audit.epoch));
     let hosts: Vec<HostId> = configuration.hosts.iter().map(|host| host.id).collect();
-    let wrong = hosts
+    let findings: Vec<(HostId, Finding)> = hosts
         .iter()
-        .filter_map(|id| Some((*id, wrong_at(*id, &replicas, needed)?)));
-    let wrong: Vec<(HostId, u64)> = wrong.collect();
+        .filter_map(|id| Some((*id, finding(*id, &replicas, needed)?)))
+        .collect();
     let helps = |host: &HostId| {
         let is_ready = |it: &ReplicaStatus| {
             it.votes && !it.outdated && it.audit.as_ref().is_some_and(|it| it.epoch >= epoch)
@@ -174,11 +176,15 @@ fn view(
             && listeners.count() >= needed
     };
     let voters = hosts.iter().filter(|host| helps(host)).count();
-    let is_sound = |host: &HostId| helps(host) && wrong.iter().all(|(id, _)| id != host);
+    let is_wrong = |host: &HostId| {
+        findings
+            .iter()
+            .any(|(id, it)| id == host && !it.is_repaired)
+    };
     let missing: Vec<HostId> = hosts
         .iter()
         .copied()
-        .filter(|host| !is_sound(host))
+        .filter(|host| !helps(host) || is_wrong(host))
         .collect();
     let view = vouched(|it| it.ballot);
     let leader = configuration.leader(about.server, view);
@@ -194,7 +200,7 @@ fn view(
             .saturating_sub(u32::try_from(missing.len()).unwrap_or(u32::MAX)),
         missing,
         leader_changes: vouched(|it| it.leader_changes),
-        verdict: Some(Verdict { epoch, wrong }),
+        verdict: Some(Verdict { epoch, findings }),
         about: ServerStatus {
             hosts,
             ..about.clone()
@@ -219,14 +225,15 @@ fn drop_unconfirmed<T, K: PartialEq>(
     }
 }
 
-/// Returns a log index at which the state of a host's replica was wrong, if it is known to be.
-fn wrong_at(host: HostId, replicas: &[(HostId, ReplicaStatus)], needed: usize) -> Option<u64> {
+/// Returns the confirmed finding about a host's replica. One that is not repaired takes precedence.
+fn finding(host: HostId, replicas: &[(HostId, ReplicaStatus)], needed: usize) -> Option<Finding> {
     let named_by = |replica: &ReplicaStatus| {
-        let mut wrong = replica.audit.iter().flat_map(|audit| &audit.wrong);
-        wrong.find(|(id, _)| *id == host).map(|(_, index)| *index)
+        let mut findings = replica.audit.iter().flat_map(|audit| &audit.findings);
+        findings.find(|(id, _)| *id == host).map(|(_, it)| *it)
     };
-    let mut named: Vec<u64> = replicas.iter().filter_map(|(_, it)| named_by(it)).collect();
-    named.sort_unstable_by(|one, other| other.cmp(one));
+    let severity = |it: &Finding| (!it.is_repaired, it.log_index);
+    let mut named: Vec<Finding> = replicas.iter().filter_map(|(_, it)| named_by(it)).collect();
+    named.sort_unstable_by_key(|it| Reverse(severity(it)));
     let own = replicas
         .iter()
         .find(|(id, _)| *id == host)
@@ -240,9 +247,8 @@ fn wrong_at(host: HostId, replicas: &[(HostId, ReplicaStatus)], needed: usize) -
         let is_right = |hash: &[u8; 32]| others.iter().filter(|it| *it == hash).count() >= needed;
         state(own).is_some_and(|own| !is_right(&own)) && others.iter().any(is_right)
     });
-    let by_itself = own.and_then(named_by);
-    by_hash
-        .map(|own| own.issued)
-        .or(by_itself)
-        .or(named.get(needed - 1).copied())
+    let by_hash = by_hash.map(|own| Finding::at(LogIndex(own.issued)));
+    let (by_itself, by_witnesses) = (own.and_then(named_by), named.get(needed - 1).copied());
+    let confirmed = [by_hash, by_itself, by_witnesses].into_iter().flatten();
+    confirmed.max_by_key(severity)
 }

@@ -5,6 +5,7 @@ use super::{
     WriteTimes,
 };
 use crate::identity::{Replication, RequestId};
+use crate::protocol::{Finding, LogIndex};
 use crate::wire::{Reader, Wire, WireError, Writer};
 use std::time::Duration;
 
@@ -109,7 +110,7 @@ impl Wire for ReplicaStatus {
         self.unreadable.write(to);
         to.option(self.audit.as_ref(), |to, audit| {
             to.u64(audit.epoch);
-            audit.wrong.write(to);
+            audit.findings.write(to);
             to.u64(audit.verifications);
         });
     }
@@ -134,10 +135,24 @@ impl Wire for ReplicaStatus {
             audit: from.option(|from| {
                 Ok(AuditStatus {
                     epoch: from.u64()?,
-                    wrong: from.value()?,
+                    findings: from.value()?,
                     verifications: from.u64()?,
                 })
             })?,
+        })
+    }
+}
+
+impl Wire for Finding {
+    const BYTES_MIN: usize = 9;
+    fn write(&self, to: &mut Writer) {
+        to.u64(self.log_index.0);
+        to.bool(self.is_repaired);
+    }
+    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
+        Ok(Self {
+            log_index: LogIndex(from.u64()?),
+            is_repaired: from.bool()?,
         })
     }
 }

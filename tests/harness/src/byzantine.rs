@@ -116,12 +116,18 @@ impl Hosts {
         })
     }
 
-    /// Starts a stopped host from its data folder, with `kernel run`.
-    pub fn run(&mut self, host: usize, program: &Path) {
+    /// Returns the command that starts a stopped host from its data folder.
+    #[must_use]
+    pub fn run_command(&self, host: usize, program: &Path) -> Command {
         let mut command = Command::new(program);
         command
             .args(["kernel", "run", "--with-parent", "--data"])
             .arg(self.data(host));
-        self.spawn(host, &mut command);
+        command
+    }
+
+    /// Starts a stopped host from its data folder, with `kernel run`.
+    pub fn run(&mut self, host: usize, program: &Path) {
+        self.spawn(host, &mut self.run_command(host, program));
     }
 }

@@ -84,13 +84,10 @@ impl Replica {
             outdated: self.versions.is_outdated() || status.needs_other_build,
             unreadable: self.unreadable(),
             audit: status.audit.map(|audit| {
-                let wrong = audit
-                    .wrong
-                    .iter()
-                    .map(|(id, index)| (HostId(id.0), index.0));
+                let findings = audit.findings.iter().map(|(id, it)| (HostId(id.0), *it));
                 AuditStatus {
                     epoch: audit.epoch,
-                    wrong: wrong.collect(),
+                    findings: findings.collect(),
                     verifications: audit.verifications,
                 }
             }),

@@ -194,7 +194,7 @@ impl Bft {
         let is_stalled = self.now.since(since) >= STALL;
         let limit = BACKLOG_BYTES_MAX.max(self.checkpoints.state_bytes());
         !self.has_state()
-            || self.checkpoints.wrong_at.is_some()
+            || self.checkpoints.wrong_at().is_some()
             || (is_behind && (is_stalled || self.executor.backlog.1 > limit))
     }
 
@@ -252,7 +252,7 @@ impl Bft {
 
     /// Whether installing the snapshot at this log index would help.
     fn is_useful(&self, index: LogIndex) -> bool {
-        match self.checkpoints.wrong_at {
+        match self.checkpoints.wrong_at() {
             Some(wrong) => index >= wrong,
             None => !self.has_state() || index > self.executor.index(),
         }
@@ -326,14 +326,16 @@ impl Bft {
         out: &mut Vec<Output>,
     ) {
         let (me, log_index) = (self.config.me, snapshot.log_index());
-        if self.checkpoints.wrong_at.is_some() {
-            out.push(Output::Repaired { log_index });
-        }
         // The replica now has this state, and may vouch for it in place of a replaced host.
         checkpoint.signatures.retain(|(id, _)| *id != me);
         checkpoint.signatures.truncate(self.others().len());
         let signature = self.sign(Subject::Checkpoint(checkpoint.summary));
         checkpoint.signatures.insert(0, (me, signature));
+        if self.checkpoints.wrong_at().is_some() {
+            out.push(Output::Repaired { log_index });
+            // An idle server takes no further checkpoint that would show the repair to the others.
+            self.send(self.others(), Payload::Checkpoint(checkpoint.clone()), out);
+        }
         let configuration = snapshot.executed.configuration.clone();
         self.checkpoints.start_from(Own {
             body,

@@ -14,7 +14,7 @@ use super::snapshot::{Encoded, Snapshot};
 use super::storage::{Save, Voting};
 use super::view::{Round, Watch};
 use crate::identity::{Configuration, HostId, Signature};
-use crate::protocol::{LogIndex, Output, ReplicaId};
+use crate::protocol::{Finding, LogIndex, Output, ReplicaId};
 use std::sync::Arc;
 
 /// Number of pieces that are hashed in one step, so that a large snapshot does not stall the host.
@@ -43,8 +43,8 @@ pub(super) struct Checkpoints {
     pub stable: Option<Own>,
     /// The previous stable snapshot, if a peer was still fetching it.
     pub former: Option<Own>,
-    /// The log index of a checkpoint at which this replica's state was wrong, until it is repaired.
-    pub wrong_at: Option<LogIndex>,
+    /// The latest checkpoint at which this replica's state was wrong.
+    pub finding: Option<Finding>,
 }
 
 impl Own {
@@ -69,6 +69,12 @@ impl Checkpoints {
         usize::try_from(bytes).unwrap_or(usize::MAX)
     }
 
+    /// Returns the log index at which this replica's state was wrong, until it is repaired.
+    pub fn wrong_at(&self) -> Option<LogIndex> {
+        let open = self.finding.filter(|it| !it.is_repaired);
+        open.map(|it| it.log_index)
+    }
+
     pub fn is_hashing(&self) -> bool {
         self.hashing.is_some()
     }
@@ -76,7 +82,7 @@ impl Checkpoints {
     /// Whether the replica is waiting for a certificate or for a snapshot.
     pub fn is_unsettled(&self) -> bool {
         !self.pending.is_empty()
-            || self.wrong_at.is_some()
+            || self.wrong_at().is_some()
             || self.certified_index() > self.stable_index()
     }
 
@@ -85,7 +91,8 @@ impl Checkpoints {
         if !stable.checkpoint.signatures.is_empty() && stable.index() >= self.certified_index() {
             self.certified = Some(stable.checkpoint.clone());
         }
-        (self.hashing, self.wrong_at, self.stable) = (None, None, Some(stable));
+        (self.hashing, self.stable) = (None, Some(stable));
+        self.finding = self.finding.map(Finding::repaired);
         self.pending.clear();
     }
 }
@@ -246,15 +253,18 @@ impl Bft {
                 .iter()
                 .find(|(claim, _)| claim.index == log_index);
             match claim.map(|(claim, _)| *claim == right) {
-                Some(true) => drop(peer.wrong_at.take_if(|wrong| *wrong < log_index)),
-                Some(false) if peer.wrong_at.replace(log_index) != Some(log_index) => {
-                    let replica_id = *id;
-                    out.push(Output::Wrong {
-                        replica_id,
-                        log_index,
-                    });
+                Some(true) => peer.finding = peer.finding.map(Finding::repaired),
+                Some(false) => {
+                    let known = peer.finding.replace(Finding::at(log_index));
+                    if known.is_none_or(|it| it.log_index != log_index) {
+                        let replica_id = *id;
+                        out.push(Output::Wrong {
+                            replica_id,
+                            log_index,
+                        });
+                    }
                 }
-                Some(false) | None => {}
+                None => {}
             }
         }
     }
@@ -279,7 +289,7 @@ impl Bft {
 
     /// Stops executing until the certified snapshot at this log index, or a later one, is installed.
     pub(super) fn distrust_state(&mut self, log_index: LogIndex, out: &mut Vec<Output>) {
-        self.checkpoints.wrong_at = Some(log_index);
+        self.checkpoints.finding = Some(Finding::at(log_index));
         self.checkpoints.pending.clear();
         self.executor.cancel(out);
         let replica_id = self.config.me;

@@ -12,7 +12,7 @@ use super::message::{Certificate, Mark, Payload, Progress, Rank, Summary, View};
 use super::order::Vote;
 use crate::clock::Time;
 use crate::identity::{HostId, Signature};
-use crate::protocol::{LogIndex, Output, ReplicaId};
+use crate::protocol::{Finding, LogIndex, Output, ReplicaId};
 
 /// An idle replica sends its progress once per this many heartbeats.
 pub(super) const IDLE_HEARTBEATS: u32 = 10;
@@ -36,8 +36,8 @@ pub(super) struct Peer {
     pub claims: Vec<(Summary, Signature)>,
     /// A checksum that this replica cannot compare until it has executed as far.
     mark: Option<Mark>,
-    /// The latest checkpoint, if the replica's state differed from the certified one.
-    pub wrong_at: Option<LogIndex>,
+    /// The latest checkpoint at which the replica's state differed from the certified one.
+    pub finding: Option<Finding>,
 }
 
 impl Peer {

@@ -47,10 +47,35 @@ pub struct Status {
 pub struct Audit {
     /// The epoch of the configuration that the replica has stored, or 0 if it has no state yet.
     pub epoch: u64,
-    /// The replicas whose latest checkpoint was wrong, each with its log index.
-    pub wrong: Vec<(ReplicaId, LogIndex)>,
+    /// The replicas that have had a wrong state since this replica started.
+    pub findings: Vec<(ReplicaId, Finding)>,
     /// Number of signatures verified since the replica started.
     pub verifications: u64,
+}
+
+/// The latest occasion on which the state of a replica was wrong.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Finding {
+    /// The log index at which the state differed from that of t + 1 replicas.
+    pub log_index: LogIndex,
+    /// Whether the replica has had the certified state since then.
+    pub is_repaired: bool,
+}
+
+impl Finding {
+    pub(crate) fn at(log_index: LogIndex) -> Self {
+        Self {
+            log_index,
+            is_repaired: false,
+        }
+    }
+
+    pub(crate) fn repaired(self) -> Self {
+        Self {
+            is_repaired: true,
+            ..self
+        }
+    }
 }
 
 /// The leader of a group, as one replica sees it.

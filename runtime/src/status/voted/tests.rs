@@ -7,6 +7,11 @@ use crate::status::merge::tests::report;
 use std::time::Duration;
 
 fn merged(falsify: impl Fn(&mut HostStatus)) -> ClusterStatus {
+    merged_with(&[], falsify)
+}
+
+/// Merges reports in which every replica has these findings, before the first is falsified.
+fn merged_with(findings: &[(HostId, Finding)], falsify: impl Fn(&mut HostStatus)) -> ClusterStatus {
     let host = |id: u8| ConfiguredHost {
         id: HostId(id.into()),
         name: format!("h{id}"),
@@ -20,7 +25,7 @@ fn merged(falsify: impl Fn(&mut HostStatus)) -> ClusterStatus {
         (replica.issued, replica.state_hash) = (7, Some([1; 32]));
         replica.audit = Some(AuditStatus {
             epoch: 1,
-            wrong: Vec::new(),
+            findings: findings.to_vec(),
             verifications: 0,
         });
         (HostId(id), report)
@@ -42,7 +47,7 @@ fn one_host_changes_no_fact_about_a_server() {
         (replica.leads, replica.issued, replica.hears) = (true, 1000, Vec::new());
         replica.audit = Some(AuditStatus {
             epoch: 9,
-            wrong: vec![(HostId(1), 3)],
+            findings: vec![(HostId(1), Finding::at(LogIndex(3)))],
             verifications: 0,
         });
         let request = RequestId {
@@ -73,7 +78,7 @@ fn one_host_changes_no_fact_about_a_server() {
         view.verdict,
         Some(Verdict {
             epoch: 1,
-            wrong: Vec::new()
+            findings: Vec::new()
         })
     );
     assert_eq!(view.availability, Availability::Available);
@@ -88,9 +93,29 @@ fn one_host_changes_no_fact_about_a_server() {
 fn host_with_another_state_is_named() {
     let status = merged(|report| report.replicas[0].state_hash = Some([2; 32]));
     let view = &status.servers[0];
-    assert_eq!(view.verdict.as_ref().unwrap().wrong, [(HostId(0), 7)]);
+    assert_eq!(
+        view.verdict.as_ref().unwrap().findings,
+        [(HostId(0), Finding::at(LogIndex(7)))]
+    );
     assert_eq!(
         (&view.missing[..], view.effective_tolerance),
         (&[HostId(0)][..], 0)
     );
+}
+
+#[test]
+fn repaired_host_stays_named_but_counts_again() {
+    let open = Finding::at(LogIndex(5));
+    // The liar claims the opposite of what the others have found.
+    for (found, claimed, tolerance) in [(open.repaired(), open, 1), (open, open.repaired(), 0)] {
+        let status = merged_with(&[(HostId(2), found)], |report| {
+            report.replicas[0].audit.as_mut().unwrap().findings = vec![(HostId(2), claimed)];
+        });
+        let view = &status.servers[0];
+        assert_eq!(
+            view.verdict.as_ref().unwrap().findings,
+            [(HostId(2), found)]
+        );
+        assert_eq!(view.effective_tolerance, tolerance);
+    }
 }
