@@ -15,6 +15,7 @@ mod supervise;
 
 use crate::cache::{self, Cache};
 use crate::failure::{Failure, STATUS_ENVIRONMENT};
+use crate::operator::Operator;
 use crate::{build, say, status};
 use cmsl_runtime::contact::Contact;
 use cmsl_runtime::schema::Schema;
@@ -83,8 +84,8 @@ pub struct Cluster {
     folder: Folder,
     hosts: Vec<Host>,
     end_within: Duration,
-    /// The key file of main, if the cluster is Byzantine.
-    key_file: Option<PathBuf>,
+    /// `None` unless the cluster is Byzantine and has been configured.
+    operator: Option<Operator>,
 }
 
 impl Cluster {
@@ -135,7 +136,7 @@ impl Cluster {
             folder,
             hosts,
             end_within,
-            key_file: None,
+            operator: None,
         };
         for (name, executable) in setup.wrong {
             cluster
@@ -219,8 +220,7 @@ impl Cluster {
             .iter()
             .map(|host| host.address().to_string())
             .collect();
-        self.key_file
-            .as_ref()
+        self.client_key()
             .map_or(addresses.join(","), |file| file.display().to_string())
     }
 

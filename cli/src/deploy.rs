@@ -8,31 +8,23 @@
 mod byzantine;
 mod health;
 mod kubernetes;
+mod machine;
+mod readiness;
 mod remote;
 mod unit;
 
 use crate::failure::Failure;
 use crate::project::is_name;
 use crate::say;
-pub use byzantine::Operator;
-use health::Health;
 pub use kubernetes::Manifest;
+use machine::{Build, Machine};
 use remote::{Input, Remote};
 use std::collections::BTreeMap;
 use std::fs::OpenOptions;
 use std::io::Write as _;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
 pub use unit::Service;
-
-/// Time limit for a host to become ready or safe to stop. Copying a large state is slow.
-const READY_TIMEOUT: Duration = Duration::from_secs(600);
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// Number of restarts by systemd after which a host is considered unable to start.
-const RESTARTS_MAX: u32 = 3;
-/// Number of hexadecimal digits in `Build::version`.
-const VERSION_CHARACTERS: usize = 16;
 
 /// The program's systemd service and the machines to run it on.
 #[derive(Debug)]
@@ -40,40 +32,6 @@ pub struct Deployment {
     service: Service,
     port: u16,
     machines: Vec<Machine>,
-}
-
-/// The program, built for one architecture.
-#[derive(Debug, Clone, PartialEq, Eq)]
-struct Build {
-    executable: PathBuf,
-    /// Hash of the executable and its command-line options.
-    version: String,
-}
-
-/// A target machine and its state before the deployment.
-#[derive(Debug, Clone, PartialEq, Eq)]
-struct Machine {
-    remote: Remote,
-    /// The address at which the other machines reach it.
-    address: String,
-    /// The name of its host in the cluster.
-    host: String,
-    /// The build to install.
-    build: Build,
-    /// The installed version, if any.
-    version: Option<String>,
-    /// Whether a host's data folder exists.
-    has_data: bool,
-    /// Whether the machine has ever had data, judging by whether its unit file uses `kernel run`.
-    /// The unit file is switched to that command only after the host has bootstrapped or joined a
-    /// cluster.
-    had_data: bool,
-    /// Whether the service is active and `had_data` is true.
-    is_running: bool,
-    /// Whether the data is that of a host of a Byzantine cluster.
-    is_byzantine: bool,
-    /// Whether that host has received a configuration.
-    is_configured: bool,
 }
 
 /// One action on one machine.
@@ -398,164 +356,10 @@ impl Deployment {
             ))
         })
     }
-
-    /// Queries the status of the cluster from `machine`.
-    fn health(&self, machine: &Machine) -> Result<Health, Failure> {
-        // Use the new executable: the installed one may be broken.
-        let (program, data) = (
-            self.service.executable(&machine.build.version),
-            self.service.data(),
-        );
-        let status = machine
-            .remote
-            .output(&format!("{program} kernel status --json --data {data}"))?;
-        Health::read(&status).map_err(|why| machine.remote.failed(&why))
-    }
-
-    /// Waits until every server can stay available without this machine's host.
-    fn may_stop(&self, machine: &Machine) -> Result<(), Failure> {
-        let deadline = Instant::now() + READY_TIMEOUT;
-        loop {
-            // If no machine responds, there is no availability to preserve.
-            let mut answers = self.machines.iter().filter_map(|one| self.health(one).ok());
-            let Some(why) = answers
-                .next()
-                .and_then(|health| health.needs(&machine.host))
-            else {
-                return Ok(());
-            };
-            if Instant::now() > deadline {
-                return Err(Failure::world_with_help(
-                    format!("{} was not upgraded: {why}", machine.remote.name()),
-                    "start the other hosts first",
-                ));
-            }
-            std::thread::sleep(POLL_INTERVAL);
-        }
-    }
-
-    /// Waits until the host is ready.
-    fn wait(&self, machine: &Machine) -> Result<(), Failure> {
-        let deadline = Instant::now() + READY_TIMEOUT;
-        loop {
-            let (program, data) = (
-                self.service.executable(&machine.build.version),
-                self.service.data(),
-            );
-            let ready = format!("{program} kernel status --ready --data {data}");
-            let Err(why) = machine.remote.output(&ready) else {
-                return Ok(());
-            };
-            if Instant::now() > deadline || !self.is_trying(machine) {
-                return Err(self.not_ready(machine, &why));
-            }
-            std::thread::sleep(POLL_INTERVAL);
-        }
-    }
-
-    /// Describes a host that does not come up, with the end of its log or else with `why`.
-    fn not_ready(&self, machine: &Machine, why: &Failure) -> Failure {
-        let (name, host) = (self.service.name(), machine.remote.name());
-        let log = format!("journalctl --unit {name} --lines 3 --no-pager --output cat");
-        let log = machine.remote.output(&log).unwrap_or_default();
-        let why = Some(log.trim_end())
-            .filter(|log| !log.is_empty())
-            .map_or_else(|| why.to_string(), str::to_owned);
-        Failure::world_with_help(
-            format!("the host on {host} did not become ready; it reports:\n{why}"),
-            "the remaining hosts were not changed; run the same command again to resume",
-        )
-    }
-
-    /// Whether the host may still come up, that is, systemd has not restarted it too often.
-    fn is_trying(&self, machine: &Machine) -> bool {
-        let show = format!(
-            "systemctl show --property NRestarts --value {}",
-            self.service.name()
-        );
-        let restarts = machine.remote.output(&show);
-        let restarts = restarts
-            .ok()
-            .and_then(|text| text.trim().parse::<u32>().ok());
-        restarts.is_none_or(|restarts| restarts < RESTARTS_MAX)
-    }
-}
-
-impl Build {
-    fn of(executable: PathBuf, service: &Service) -> Result<Self, Failure> {
-        let bytes = std::fs::read(&executable);
-        let bytes = bytes.map_err(|why| Failure::file("read", &executable, &why))?;
-        let mut hasher = blake3::Hasher::new();
-        hasher.update(&bytes);
-        // The options are part of the version, so that changing them also restarts the host.
-        hasher.update(service.options().as_bytes());
-        let hash = hasher.finalize().to_hex();
-        Ok(Self {
-            executable,
-            version: hash.chars().take(VERSION_CHARACTERS).collect(),
-        })
-    }
-}
-
-impl Machine {
-    /// Whether the new version is already installed. The host may be running or stopped.
-    fn is_current(&self) -> bool {
-        self.version.as_ref() == Some(&self.build.version)
-    }
-
-    /// Queries a machine for its architecture and the state of the service.
-    fn find(
-        mut remote: Remote,
-        service: &Service,
-        build: impl FnOnce(&str) -> Result<Build, Failure>,
-    ) -> Result<Self, Failure> {
-        let address = remote.address()?;
-        remote.become_root()?;
-        let probe = format!(
-            "uname -m
-             command -v systemctl > /dev/null && echo systemd || echo
-             basename \"$(readlink {}/current)\"
-             test -e {data}/cluster && echo data || echo
-             grep -qs '^operator ' {data}/cluster && echo byzantine || echo
-             grep -qs '^configuration ' {data}/cluster && echo configured || echo
-             grep -q ' kernel run ' {} 2> /dev/null && echo founded || echo
-             systemctl is-active --quiet {} && echo running || echo",
-            service.programs(),
-            service.unit_file(),
-            service.name(),
-            data = service.data()
-        );
-        let found = remote.output(&probe)?;
-        let mut found = found.lines();
-        let mut next = || found.next().unwrap_or_default().trim();
-        let architecture = next();
-        let build = build(architecture)?;
-        if next() != "systemd" {
-            return Err(remote.failed("systemd is required to run the service, but was not found"));
-        }
-        let version = Some(next()).filter(|version| !version.is_empty());
-        let version = version.map(str::to_owned);
-        let has_data = next() == "data";
-        let (is_byzantine, is_configured) = (next() == "byzantine", next() == "configured");
-        let had_data = next() == "founded";
-        let is_running = had_data && next() == "running";
-        Ok(Self {
-            host: host_name(&remote, &address),
-            remote,
-            build,
-            address,
-            version,
-            has_data,
-            had_data,
-            is_running,
-            is_byzantine,
-            is_configured,
-        })
-    }
 }
 
 /// Writes the key that `invite` returns for the client that is named after `file`.
-fn write_client_key(
+pub fn write_client_key(
     file: &Path,
     invite: impl FnOnce(&str) -> Result<String, Failure>,
 ) -> Result<(), Failure> {
@@ -575,18 +379,6 @@ fn write_client_key(
         .open(file)
         .and_then(|mut file| file.write_all(key.as_bytes()));
     written.map_err(|why| Failure::file("write", file, &why))
-}
-
-/// Derives the name of a host from the ssh destination of its machine.
-fn host_name(remote: &Remote, address: &str) -> String {
-    let name = remote.name();
-    let name = name.rsplit_once('@').map_or(name, |(_, name)| name);
-    let name = if name.contains("://") { address } else { name };
-    let letters = name.chars().map(|letter| {
-        let is_usual = letter.is_ascii_alphanumeric() || "-_.".contains(letter);
-        if is_usual { letter } else { '-' }
-    });
-    letters.collect()
 }
 
 #[cfg(test)]

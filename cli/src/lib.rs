@@ -15,6 +15,7 @@ mod deploy;
 mod failure;
 mod front;
 mod lsp;
+mod operator;
 mod preflight;
 mod project;
 mod say;

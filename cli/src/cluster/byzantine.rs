@@ -3,18 +3,18 @@
 //! `cmsl run` acts as the operator, with the commands of the program's executable. The keys are in
 //! the run's folder, so they last as long as the data.
 
-use std::ffi::OsStr;
+use std::collections::BTreeSet;
 use std::fs;
 use std::io::Write as _;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
 use std::time::Instant;
 
 use cmsl_runtime::identity::{Facts, Known, read_keys};
 
 use super::{Cluster, Host, READY_POLL, READY_WITHIN};
 use crate::failure::Failure;
+use crate::operator::Operator;
 use crate::{build, say, status};
 
 const OPERATOR_KEY: &str = "operator.key";
@@ -50,61 +50,37 @@ impl Cluster {
         self.folder.path().join(name)
     }
 
-    /// Runs a `kernel` command with the operator key, and returns its output.
-    fn operate(&self, arguments: &[&dyn AsRef<OsStr>]) -> Result<String, Failure> {
-        let output = Command::new(&self.executable)
-            .arg("kernel")
-            .args(arguments)
-            .arg(self.file(OPERATOR_KEY))
-            .stdin(Stdio::null())
-            .output()
-            .map_err(|why| Failure::file("start", &self.executable, &why))?;
-        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim_end().to_owned();
-        match output.status.success() {
-            true => Ok(text(&output.stdout)),
-            false => Err(Failure::world(text(&output.stderr))),
-        }
-    }
-
     /// Starts the hosts, and configures them for this executable.
     pub(super) fn start_byzantine(&mut self, tolerance: u16) -> Result<(), Failure> {
-        if !self.file(OPERATOR_KEY).exists() {
-            self.operate(&[&"keygen"])?;
+        let operator = Operator {
+            tolerance,
+            key: self.file(OPERATOR_KEY),
+            executable: self.executable.clone(),
+        };
+        if !operator.key.exists() {
+            operator.create_key()?;
         }
-        let keys = read_keys(&self.file(OPERATOR_KEY), "kernel keygen").map_err(Failure::world)?;
-        let operator = keys
-            .2
-            .map(|trust| trust.operator.to_string())
-            .unwrap_or_default();
+        let public = operator.public_key()?;
         for host in &mut self.hosts {
-            host.set_byzantine(tolerance, &operator);
+            host.set_byzantine(tolerance, &public);
         }
         let (configured, client) = (self.file(CONFIGURED), self.file(CLIENT_KEY));
         if client.exists() && configured.exists() {
-            self.upgrade(&configured)?;
+            self.upgrade(&operator, &configured)?;
         } else {
             self.start_hosts()?;
-            let (hosts, tolerance) = (self.introductions()?.join(","), tolerance.to_string());
-            self.operate(&[
-                &"configure",
-                &"--hosts",
-                &hosts,
-                &"--byzantine",
-                &tolerance,
-                &"--key",
-            ])?;
-            let name = format!("main-{}", std::process::id());
-            let key = self.operate(&[&"invite", &"--client", &name, &"--key"])?;
+            operator.bootstrap(&self.introductions()?)?;
+            let key = operator.invite(&format!("main-{}", std::process::id()))?;
             let file = fs::File::options()
                 .create(true)
                 .write(true)
                 .truncate(true)
                 .mode(0o600)
                 .open(&client);
-            let written = file.and_then(|mut file| writeln!(file, "{key}"));
+            let written = file.and_then(|mut file| file.write_all(key.as_bytes()));
             written.map_err(|why| Failure::file("write", &client, &why))?;
         }
-        self.key_file = Some(client);
+        self.operator = Some(operator);
         // A build that rejects the data cannot start the hosts for the next run.
         self.wait_until_ready()?;
         build::install(&self.executable, &configured)
@@ -112,7 +88,7 @@ impl Cluster {
 
     /// Starts hosts that have data. If the program has changed, they first run the previous one
     /// until they have switched to the new build.
-    fn upgrade(&mut self, configured: &Path) -> Result<(), Failure> {
+    fn upgrade(&mut self, operator: &Operator, configured: &Path) -> Result<(), Failure> {
         let has_changed = fs::read(configured).ok() != fs::read(&self.executable).ok();
         match has_changed {
             true => self
@@ -122,7 +98,7 @@ impl Cluster {
             false => self.start_hosts()?,
         }
         // Even an unchanged program needs this if the previous run configured another build and failed.
-        self.operate(&[&"configure", &"--program", &self.executable, &"--key"])?;
+        operator.configure_build()?;
         if has_changed {
             self.end(None);
             self.start_hosts()?;
@@ -144,41 +120,33 @@ impl Cluster {
 
     /// Returns the operator's key file, if the cluster is Byzantine.
     pub(super) fn operator_key(&self) -> Option<PathBuf> {
-        self.key_file.as_ref().map(|_| self.file(OPERATOR_KEY))
+        self.operator.as_ref().map(|it| it.key.clone())
+    }
+
+    /// Returns the key file of `main`, if the cluster is Byzantine.
+    pub(super) fn client_key(&self) -> Option<PathBuf> {
+        self.operator.as_ref().map(|_| self.file(CLIENT_KEY))
     }
 
     /// Warns about the hosts that the others have found to be wrong.
     pub(super) fn name_wrong_hosts(&self) {
-        if self.hosts.iter().any(Host::has_own_executable) {
-            // The hosts compare their states at each checkpoint, and a short run may have had none.
-            let _ = self.operate(&[&"compact", &"--key"]);
-        }
-        let Some(status) = self
-            .key_file
-            .as_ref()
-            .and_then(|_| status::ask(&self.contact()))
-        else {
+        let Some(operator) = &self.operator else {
             return;
         };
-        for host in &self.hosts {
-            let finding = format!("the state on host {} differs", host.name());
-            let witnesses = self
-                .hosts
-                .iter()
-                .filter(|other| other.has_logged(&finding))
-                .count();
-            let is_named = |(id, _): &(_, u64)| status.host_name(*id) == host.name();
-            let mut verdicts = status.servers.iter().flat_map(|view| &view.verdict);
-            let tolerance = status
-                .byzantine
-                .as_ref()
-                .map_or(0, |it| it.tolerance.into());
-            if witnesses > tolerance || verdicts.any(|verdict| verdict.wrong.iter().any(is_named)) {
-                say::warning(format!(
-                    "{} had a wrong state, and the other hosts outvoted it",
-                    host.name()
-                ));
-            }
+        if self.hosts.iter().any(Host::has_own_executable) {
+            // The hosts compare their states at each checkpoint, and a short run may have had none.
+            let _ = operator.checkpoint();
+        }
+        let Some(status) = status::ask(&self.contact()) else {
+            return;
+        };
+        let verdicts = status.servers.iter().flat_map(|view| &view.verdict);
+        let findings = verdicts.flat_map(|verdict| &verdict.findings);
+        for id in findings.map(|(id, _)| *id).collect::<BTreeSet<_>>() {
+            say::warning(format!(
+                "{} had a wrong state, and the other hosts outvoted it",
+                status.host_name(id)
+            ));
         }
         for id in status.byzantine.iter().flat_map(|it| &it.other_build) {
             say::warning(format!(

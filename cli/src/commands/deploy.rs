@@ -4,9 +4,10 @@ use crate::args::{Deploy, System};
 use crate::build;
 use crate::cache::Cache;
 use crate::cargo::{Platform, Profile};
-use crate::deploy::{Deployment, Manifest, Operator, Service};
+use crate::deploy::{Deployment, Manifest, Service, write_client_key};
 use crate::failure::Failure;
 use crate::front::{self, Generated};
+use crate::operator::Operator;
 use crate::preflight::{check_kind_of_cluster, host_count};
 use crate::project::{HOSTS_MAX, Project, is_name};
 use crate::say;
@@ -69,7 +70,7 @@ pub fn deploy(arguments: &Deploy) -> Result<(), Failure> {
         Some(file) => {
             match &operator {
                 Some(operator) if file.exists() => operator.renew_client(file)?,
-                Some(operator) => operator.admit_client(file)?,
+                Some(operator) => write_client_key(file, |name| operator.invite(name))?,
                 None if file.exists() => {}
                 None => deployment.admit_client(file)?,
             }

@@ -3,13 +3,12 @@
 //! No host may admit another, so this machine acts as the operator. It runs `kernel configure` with
 //! the operator key, which is never copied to a host, and must be able to reach the hosts' port.
 
-use super::{Deployment, Machine, POLL_INTERVAL, Step, write_client_key};
+use super::readiness::POLL_INTERVAL;
+use super::{Deployment, Machine, Step};
 use crate::failure::Failure;
+use crate::operator::Operator;
 use crate::say;
-use cmsl_runtime::identity::{Configuration, Trust, read_keys};
-use std::ffi::OsStr;
-use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use cmsl_runtime::identity::Configuration;
 use std::time::{Duration, Instant};
 
 /// Time limit for a host to create its key, or to answer after a start.
@@ -18,66 +17,6 @@ const START_TIMEOUT: Duration = Duration::from_secs(30);
 /// Prints a step with the name of its subject, and takes it unless the run is dry.
 type Report<'a> =
     &'a mut dyn FnMut(&str, &str, &dyn Fn() -> Result<(), Failure>) -> Result<(), Failure>;
-
-/// The operator of a Byzantine cluster.
-#[derive(Debug)]
-pub struct Operator {
-    /// Number of hosts that may be faulty.
-    pub tolerance: u16,
-    /// The operator's key file, which need not exist before the first deployment.
-    pub key: PathBuf,
-    /// The program, built for this machine.
-    pub executable: PathBuf,
-}
-
-impl Operator {
-    /// Runs a `kernel` command, and returns its output.
-    fn run(&self, arguments: &[&dyn AsRef<OsStr>]) -> Result<String, Failure> {
-        let mut command = Command::new(&self.executable);
-        let output = command
-            .arg("kernel")
-            .args(arguments)
-            .stdin(Stdio::null())
-            .output();
-        let output = output.map_err(|why| Failure::file("start", &self.executable, &why))?;
-        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim_end().to_owned();
-        match output.status.success() {
-            true => Ok(text(&output.stdout)),
-            false => Err(Failure::world(text(&output.stderr))),
-        }
-    }
-
-    fn configure(&self, option: &str, value: &dyn AsRef<OsStr>) -> Result<(), Failure> {
-        self.run(&[&"configure", &"--key", &self.key, &option, value])
-            .map(drop)
-    }
-
-    /// Returns the contents of the key file, or `None` if there is no such file.
-    fn trust(&self) -> Result<Option<Trust>, Failure> {
-        if !self.key.exists() {
-            return Ok(None);
-        }
-        match read_keys(&self.key, "kernel keygen").map_err(Failure::Usage)? {
-            (Some(key), _, Some(trust)) if key.public() == trust.operator => Ok(Some(trust)),
-            _ => Err(Failure::Usage(format!(
-                "`{}` is not an operator key",
-                self.key.display()
-            ))),
-        }
-    }
-
-    /// Updates the hosts in a client's key file.
-    pub fn renew_client(&self, file: &Path) -> Result<(), Failure> {
-        self.run(&[&"renew", &file]).map(drop)
-    }
-
-    /// Admits a client to the cluster and writes its key to `file`.
-    pub fn admit_client(&self, file: &Path) -> Result<(), Failure> {
-        write_client_key(file, |name| {
-            Ok(self.run(&[&"invite", &"--client", &name, &"--key", &self.key])? + "\n")
-        })
-    }
-}
 
 impl Deployment {
     /// Like `execute`, for a Byzantine cluster.
@@ -97,9 +36,7 @@ impl Deployment {
                 "create the operator key {}; keep it safe",
                 operator.key.display()
             );
-            step("operator", &what, &|| {
-                operator.run(&[&"keygen", &operator.key]).map(drop)
-            })?;
+            step("operator", &what, &|| operator.create_key())?;
         }
         for machine in self.machines.iter().filter(|it| !it.is_current()) {
             step(
@@ -154,11 +91,8 @@ impl Deployment {
             })?;
             return self.wait_for_all(is_dry);
         };
-        let configure = || operator.configure("--program", &operator.executable);
-        if !operator
-            .run(&[&"build-id"])?
-            .starts_with(&format!("{:016x} ", known.build))
-        {
+        let configure = || operator.configure_build();
+        if !operator.has_build(known.build)? {
             step(
                 "operator",
                 "configure the new build; calls wait until the hosts have restarted",
@@ -175,7 +109,7 @@ impl Deployment {
             step(
                 "operator",
                 &format!("replace the host {}", machine.host),
-                &|| operator.configure("--replace", &self.introduction(machine)?),
+                &|| operator.replace(&self.introduction(machine)?),
             )?;
         }
         if steps == 0 {
@@ -252,10 +186,7 @@ impl Deployment {
         if machine.has_data {
             return self.install(machine, "run");
         }
-        let public = operator
-            .trust()?
-            .map(|it| it.operator.to_string())
-            .unwrap_or_default();
+        let public = operator.public_key()?;
         let (tolerance, name, listen) =
             (operator.tolerance, &machine.host, self.arguments(machine));
         self.install(
@@ -272,18 +203,7 @@ impl Deployment {
             .iter()
             .map(|it| self.introduction(it))
             .collect();
-        let (hosts, tolerance) = (hosts?.join(","), operator.tolerance.to_string());
-        operator
-            .run(&[
-                &"configure",
-                &"--key",
-                &operator.key,
-                &"--hosts",
-                &hosts,
-                &"--byzantine",
-                &tolerance,
-            ])
-            .map(drop)
+        operator.bootstrap(&hosts?)
     }
 
     /// Waits until a host has a key, and returns its `NAME=ADDRESS/KEY`.
