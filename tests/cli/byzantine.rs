@@ -85,6 +85,42 @@ fn byzantine_server_needs_a_byzantine_cluster() {
 
 #[test]
 #[ignore = "takes long"]
+fn data_survives_an_edit_and_a_build_that_rejects_it() {
+    const PROGRAM: &str = r#"
+        server class counter {
+          public:
+            long add () { count += 1; return count; }
+          private:
+            attribute long count;
+        }
+        void main () {
+            counter c = find<counter> ("c");
+            if (c == null) { c = server counter tolerance (1) model byzantine name ("c"); }
+            println ("{}", c->add ());
+        }"#;
+    let folder = tempfile::tempdir().unwrap();
+    let run = |source: &str| {
+        std::fs::write(folder.path().join("edited_counter.cmsl"), source).unwrap();
+        let words = "run edited_counter.cmsl --byzantine 1 --data data";
+        Cmsl::new(words.split(' ')).current_dir(folder.path()).run()
+    };
+    assert_eq!(run(PROGRAM).expect_status(0).stdout, "1\n");
+    assert_eq!(run(PROGRAM).expect_status(0).stdout, "2\n");
+    let edited = PROGRAM.replace("+= 1", "+= 10");
+    assert_eq!(run(&edited).expect_status(0).stdout, "12\n");
+    let unfit = PROGRAM
+        .replace("long count", "string count")
+        .replace("count += 1; return count;", "return length (count);");
+    let refused = run(&unfit);
+    assert!(
+        refused.status != Some(0) && refused.stderr.contains("count"),
+        "{refused:?}"
+    );
+    assert_eq!(run(&edited).expect_status(0).stdout, "22\n");
+}
+
+#[test]
+#[ignore = "takes long"]
 fn simulation_finds_a_forged_reply_only_with_too_many_liars() {
     let folder = tempfile::tempdir().unwrap();
     let simulate = |options: &[&str]| ledger("sim", options).current_dir(folder.path()).run();

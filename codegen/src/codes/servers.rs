@@ -51,8 +51,9 @@ rules! {
     NOT_SENDABLE = "E0510" Error "the value cannot be sent";
 
     /// A server can have at most 63 replicas. A tolerance of t needs 2t + 1 replicas, so the
-    /// maximum tolerance is 31. With `model byzantine` it needs 3t + 1 replicas, and the maximum
-    /// is 20. With `protocol logical` it needs t + 1 replicas.
+    /// maximum tolerance is 31. With `protocol logical` it needs t + 1 replicas. With
+    /// `model byzantine` it needs 3t + 1, and a Byzantine cluster has at most 31 hosts, so a
+    /// tolerance above 10 cannot run even if it compiles.
     TOO_MANY_REPLICAS = "E0512" Error "too many replicas";
 
     /// The chosen protocol does not tolerate the failures that the model allows. `executive` and

@@ -63,6 +63,11 @@ impl Replica {
         self.machine.status().leadership.map_or(0, |it| it.changes)
     }
 
+    #[cfg(test)]
+    pub fn waiting(&self) -> usize {
+        self.machine.status().waiting
+    }
+
     pub fn tip(&self) -> Position {
         self.machine.tip()
     }

@@ -64,6 +64,7 @@ fn statement_with_surplus_witnesses_does_not_block_the_log() {
             encoded(Payload::Forward(vec![item])),
         ))
         .unwrap();
+    assert_eq!(world.replicas[0].waiting(), 0, "the item must be dropped");
     world.recover().unwrap();
     assert_eq!(
         world.replicas[0].view_changes(),
@@ -121,4 +122,30 @@ fn stale_manifest_does_not_keep_a_replica_from_catching_up() {
             .unwrap()
     });
     assert_eq!(world.replicas[2].tip(), world.replicas[0].tip());
+}
+
+#[test]
+fn busy_leader_that_ignores_one_request_is_replaced() {
+    let mut world = world();
+    world.adversary.id = ReplicaId(REPLICAS);
+    world.request().unwrap();
+    let ignored = world.requests[0].0.id;
+    // The faulty leader is correct, except that it never sees the first request.
+    let leader = world.replicas[0].with_key(ReplicaId(0), signer(0), world.now);
+    world.replicas.push(leader);
+    let is_forward = |message: &Bytes| {
+        let payload = Message::from_bytes(message).unwrap().payload;
+        matches!(payload, Payload::Forward(_))
+    };
+    for _ in 0..200 {
+        world.request().unwrap();
+        world.tell_all(|| Input::WantSnapshot);
+        world.network.retain(|(.., message)| !is_forward(message));
+        world.round(None).unwrap();
+        let mut committed = world.replicas[0].history().flat_map(|it| it.requests());
+        if committed.any(|request| request.id == ignored) {
+            return assert!(world.committed.len() > 2, "the leader must have been busy");
+        }
+    }
+    panic!("the request was never committed");
 }
