@@ -142,11 +142,16 @@ impl Cluster {
         };
         let verdicts = status.servers.iter().flat_map(|view| &view.verdict);
         let findings = verdicts.flat_map(|verdict| &verdict.findings);
-        for id in findings.map(|(id, _)| *id).collect::<BTreeSet<_>>() {
-            say::warning(format!(
-                "{} had a wrong state, and the other hosts outvoted it",
-                status.host_name(id)
-            ));
+        let named: BTreeSet<&str> = findings.map(|(id, _)| status.host_name(*id)).collect();
+        for name in self.hosts.iter().map(Host::name) {
+            // Only the logs still cover the unnamed servers, which `main` has deleted.
+            let finding = format!("the state on host {name} differs");
+            let witnesses = self.hosts.iter().filter(|it| it.has_logged(&finding));
+            if named.contains(name) || witnesses.count() > operator.tolerance.into() {
+                say::warning(format!(
+                    "{name} had a wrong state, and the other hosts outvoted it"
+                ));
+            }
         }
         for id in status.byzantine.iter().flat_map(|it| &it.other_build) {
             say::warning(format!(

@@ -70,6 +70,10 @@ impl Host {
         &self.data
     }
 
+    pub fn has_logged(&self, text: &str) -> bool {
+        String::from_utf8_lossy(&fs::read(&self.log).unwrap_or_default()).contains(text)
+    }
+
     /// Whether the host's data comes from release 0.1.0, which did not record the layout of its
     /// classes. Such data has a `cluster` file in the old format or, if a newer release has already
     /// opened it, a `classes` file.

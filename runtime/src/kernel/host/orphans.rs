@@ -3,8 +3,8 @@
 //!
 //! A session is *present* while it has a connection to any kernel, even an idle one. Kernels list
 //! their connected sessions in heartbeats. The host that leads the directory deletes the servers
-//! whose owner has been absent for too long. In a Byzantine cluster, it takes t + 1 hosts to report a
-//! session as present, and t + 1 to delete its servers.
+//! whose owner has been absent for too long. In a Byzantine cluster, a session is absent only while
+//! a quorum of hosts say so, and it takes t + 1 hosts to delete its servers.
 
 use super::{Effect, Host};
 use crate::call::directory::DirectoryCall;
@@ -38,6 +38,17 @@ impl Presence {
         // Ignore sessions that are not known to own a server, so that they cannot accumulate.
         if let Some(seen) = self.seen.get_mut(&session) {
             *seen = now;
+        }
+    }
+
+    /// Counts each session as present unless a quorum, with this host, reports it absent. A host that
+    /// cannot be heard may be connected to it.
+    fn assume_present(&mut self, quorum: usize, now: Time) {
+        for (session, seen) in &mut self.seen {
+            let others = self.reported.values().filter(|it| !it.contains(session));
+            if 1 + others.count() < quorum {
+                *seen = now;
+            }
         }
     }
 
@@ -102,27 +113,12 @@ impl Host {
     /// Records the owners that another host lists in its heartbeat.
     pub(super) fn heard_owners(&mut self, from: HostId, mut owners: Vec<u128>, now: Time) {
         let presence = &mut self.presence;
-        if let Some(byzantine) = &self.byzantine {
+        if self.byzantine.is_some() {
             owners.retain(|session| presence.seen.contains_key(session));
-            presence
-                .reported
-                .insert(from, owners.iter().copied().collect());
-            presence
-                .reported
-                .retain(|host, _| self.membership.is_alive(*host));
-            let witnesses = |session: &u128| {
-                presence
-                    .reported
-                    .values()
-                    .filter(|it| it.contains(session))
-                    .count()
-            };
-            owners
-                .retain(|session| witnesses(session) >= byzantine.newest.configuration.witnesses());
+            presence.reported.insert(from, owners.into_iter().collect());
+        } else {
+            owners.into_iter().for_each(|it| presence.seen(it, now));
         }
-        owners
-            .into_iter()
-            .for_each(|session| presence.seen(session, now));
     }
 
     /// Deletes orphaned servers if this host leads the directory.
@@ -132,6 +128,11 @@ impl Host {
         effects: &mut Vec<Effect>,
     ) -> Result<(), Fatal> {
         let here: BTreeSet<u128> = self.clients.values().flatten().copied().collect();
+        if let Some(byzantine) = &self.byzantine {
+            let (presence, membership) = (&mut self.presence, &self.membership);
+            presence.reported.retain(|id, _| membership.is_alive(*id));
+            presence.assume_present(byzantine.newest.configuration.quorum(), now);
+        }
         let orphans = {
             let shared = self.shared.lock();
             let shared = shared.unwrap_or_else(std::sync::PoisonError::into_inner);
@@ -224,6 +225,17 @@ mod tests {
         assert_eq!(look(&mut presence, &[7], &[], (500, 1200)), [4]);
         presence.postpone(TIMEOUT, Time::ZERO + Duration::from_millis(1150));
         assert_eq!(look(&mut presence, &[7], &[], (1200, 1700)), [3]);
+    }
+
+    #[test]
+    fn silent_host_does_not_confirm_a_liar() {
+        let mut presence = Presence::default();
+        look(&mut presence, &[], &[], (0, 50));
+        // Host 1 denies every session, host 2 has session 7, and host 3 cannot be heard.
+        presence.reported = [(HostId(1), [].into()), (HostId(2), [7].into())].into();
+        look(&mut presence, &[], &[], (50, 900));
+        presence.assume_present(3, Time::ZERO + Duration::from_millis(900));
+        assert_eq!(look(&mut presence, &[], &[], (900, 1500)), [3, 4]);
     }
 
     #[test]

@@ -70,6 +70,9 @@ pub(super) struct Hashes {
     is_hashing: bool,
     /// Whether a snapshot has replaced the state that is being hashed.
     is_stale: bool,
+    /// The committed log index when a call last changed the state. Under `bft`, an entry has several
+    /// calls, and the state between two of them belongs to no log index.
+    pub changed_after: Option<u64>,
     /// Comparison interval, in commands. It is [`COMPARED_EVERY`] times a power of two, and is
     /// equal on replicas that have the same state.
     every: u64,
@@ -81,6 +84,7 @@ impl Default for Hashes {
             last: None,
             is_hashing: false,
             is_stale: false,
+            changed_after: None,
             every: COMPARED_EVERY,
         }
     }
@@ -90,7 +94,7 @@ impl Hashes {
     /// Invalidates the hashes when a snapshot replaces the state. The new state may differ even at
     /// the same log index.
     pub(super) fn forget(&mut self) {
-        (self.last, self.is_stale) = (None, self.is_hashing);
+        (self.last, self.changed_after, self.is_stale) = (None, None, self.is_hashing);
     }
 
     /// Records a finished hash. Returns whether it is due for comparison.
@@ -124,8 +128,14 @@ impl Replica {
         job
     }
 
+    fn can_hash(&self) -> bool {
+        let is_within_entry =
+            self.hashes.changed_after == Some(self.state.committed) && self.entry.is_voted();
+        !(self.hashes.is_hashing || self.versions.is_outdated() || is_within_entry)
+    }
+
     fn hash_job_of(&mut self, service: &dyn Service) -> Option<HashJob> {
-        if self.hashes.is_hashing || self.versions.is_outdated() {
+        if !self.can_hash() {
             return None;
         }
         let summary = service.summary()?;
@@ -160,7 +170,7 @@ impl Replica {
     /// already in progress.
     pub(super) fn state_hash(&mut self) -> Option<[u8; 32]> {
         let known = self.known_hash();
-        if known.is_some() || self.hashes.is_hashing || self.versions.is_outdated() {
+        if known.is_some() || !self.can_hash() {
             return known;
         }
         let hash = self.state.service.as_ref()?.hash();

@@ -345,3 +345,14 @@ fn damaged_delta_stops_the_host() {
         "{stopped:?}"
     );
 }
+
+#[test]
+fn voted_state_has_no_hash_in_the_middle_of_an_entry() {
+    let mut bench = Bench::constructed();
+    Arc::make_mut(&mut bench.replica.entry).protocol = ProtocolRecord::Bft(Default::default());
+    bench.emit([Output::DiscardUndo]).unwrap();
+    assert_eq!(bench.replica.state_hash(), None);
+    let log_index = LogIndex(2);
+    bench.emit([Output::Committed { log_index }]).unwrap();
+    assert!(bench.replica.state_hash().is_some());
+}

@@ -125,7 +125,10 @@ impl Replica {
                     self.versions.fit.undoes(self.state.committed);
                     service.undo();
                 }
-                Work::DiscardUndo => service.discard_undo(),
+                Work::DiscardUndo => {
+                    self.hashes.changed_after = Some(self.state.committed);
+                    service.discard_undo();
+                }
                 Work::Committed(log_index) => {
                     self.state.committed = log_index.0;
                     self.update_may_serve(inner);

@@ -38,6 +38,7 @@ const PROPERTIES: Properties = Properties {
 
 /// The directory's data for one server.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[cfg_attr(test, derive(Default))]
 pub struct Record {
     /// The epoch in which the server was created, or 0 if it was restored from a backup.
     epoch: u64,

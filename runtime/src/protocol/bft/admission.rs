@@ -351,6 +351,7 @@ impl Bft {
         let is_next = |request: &Request| {
             let proposed = self.pool.proposed(request.id.session);
             self.next_configuration().is_none()
+                && !self.executor.is_overloaded(&self.config)
                 && self.can_execute(request)
                 && self.executor.is_next(request, proposed, &self.config)
         };

@@ -328,13 +328,11 @@ impl Bft {
         let (me, log_index) = (self.config.me, snapshot.log_index());
         // The replica now has this state, and may vouch for it in place of a replaced host.
         checkpoint.signatures.retain(|(id, _)| *id != me);
-        checkpoint.signatures.truncate(self.others().len());
-        let signature = self.sign(Subject::Checkpoint(checkpoint.summary));
+        let summary = checkpoint.summary;
+        let signature = self.sign(Subject::Checkpoint(summary));
         checkpoint.signatures.insert(0, (me, signature));
         if self.checkpoints.wrong_at().is_some() {
             out.push(Output::Repaired { log_index });
-            // An idle server takes no further checkpoint that would show the repair to the others.
-            self.send(self.others(), Payload::Checkpoint(checkpoint.clone()), out);
         }
         let configuration = snapshot.executed.configuration.clone();
         self.checkpoints.start_from(Own {
@@ -342,6 +340,7 @@ impl Bft {
             checkpoint,
             configuration: configuration.clone(),
         });
+        self.note_claim(summary, (me, signature), out);
         self.skip_to(snapshot, out);
         self.begin_epoch(configuration, out);
         self.catch_up = CatchUp::default();

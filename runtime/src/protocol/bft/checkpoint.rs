@@ -15,6 +15,7 @@ use super::storage::{Save, Voting};
 use super::view::{Round, Watch};
 use crate::identity::{Configuration, HostId, Signature};
 use crate::protocol::{Finding, LogIndex, Output, ReplicaId};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// Number of pieces that are hashed in one step, so that a large snapshot does not stall the host.
@@ -136,9 +137,14 @@ impl Bft {
         self.compare(out);
     }
 
-    /// Repeats the signatures on this replica's snapshots that have no certificate.
+    /// Repeats the signatures on this replica's snapshots that have no certificate. After a repair
+    /// it also repeats the latest certificate, because an idle server takes no further checkpoint
+    /// that would show the repair to the others.
     pub(super) fn send_claims(&self, out: &mut Vec<Output>) {
-        for own in &self.checkpoints.pending {
+        let checkpoints = &self.checkpoints;
+        let is_repaired = checkpoints.finding.is_some_and(|it| it.is_repaired);
+        let repaired = checkpoints.stable.iter().filter(|_| is_repaired);
+        for own in repaired.chain(&checkpoints.pending) {
             self.send(
                 self.others(),
                 Payload::Checkpoint(own.checkpoint.clone()),
@@ -169,14 +175,29 @@ impl Bft {
     pub(super) fn certificate_for(&self, offered: Checkpoint) -> Option<Checkpoint> {
         let known = self.checkpoints.certified.clone();
         let known = known.filter(|it| it.summary == offered.summary);
-        known.or_else(|| self.is_certified(&offered).then_some(offered))
+        known.or_else(|| self.verified(offered))
     }
 
-    fn is_certified(&self, checkpoint: &Checkpoint) -> bool {
-        let subject = Subject::Checkpoint(checkpoint.summary);
+    /// Drops the invalid signatures, and returns the checkpoint if the others certify it.
+    fn verified(&self, mut checkpoint: Checkpoint) -> Option<Checkpoint> {
+        let (summary, mut seen) = (checkpoint.summary, BTreeSet::new());
+        let signatures = &mut checkpoint.signatures;
+        signatures.retain(|signed| seen.insert(signed.0) && self.is_claim(summary, *signed));
+        self.are_enough(signatures).then_some(checkpoint)
+    }
+
+    /// Whether this is a certifier's signature on the summary.
+    fn is_claim(&self, summary: Summary, (id, signature): (ReplicaId, Signature)) -> bool {
+        let key = self.certifiers().find_map(|hosts| hosts.key(HostId(id.0)));
+        let subject = Subject::Checkpoint(summary);
+        key.is_some_and(|key| self.notary.verify(key, subject, &signature))
+    }
+
+    /// Whether these signatures, which are valid and of different replicas, form a certificate.
+    fn are_enough(&self, signatures: &[(ReplicaId, Signature)]) -> bool {
         self.certifiers().any(|hosts| {
-            let signed = checkpoint.signatures.iter().map(|one| (subject, *one));
-            self.notary.verify_many(hosts, hosts.witnesses(), signed)
+            let is_member = |(id, _): &&(ReplicaId, _)| hosts.host(HostId(id.0)).is_some();
+            signatures.iter().filter(is_member).count() >= hosts.witnesses()
         })
     }
 
@@ -185,15 +206,11 @@ impl Bft {
         if summary.index < self.checkpoints.certified_index() {
             return;
         }
-        let subject = Subject::Checkpoint(summary);
         let signers = self.others().len() + 1;
         for signed in checkpoint.signatures.into_iter().take(signers) {
             let claims = self.peers.get(&signed.0).map(|peer| &peer.claims);
             let is_known = claims.is_some_and(|claims| claims.contains(&(summary, signed.1)));
-            let key = self
-                .certifiers()
-                .find_map(|hosts| hosts.key(HostId(signed.0.0)));
-            if !is_known && key.is_some_and(|key| self.notary.verify(key, subject, &signed.1)) {
+            if !is_known && self.is_claim(summary, signed) {
                 self.note_claim(summary, signed, out);
             }
         }
@@ -201,13 +218,22 @@ impl Bft {
     }
 
     /// Records a verified signature, and forms a certificate if there are enough.
-    fn note_claim(
+    pub(super) fn note_claim(
         &mut self,
         summary: Summary,
         (id, signature): (ReplicaId, Signature),
         out: &mut Vec<Output>,
     ) {
+        let certified = self.checkpoints.certified.as_ref().map(|it| it.summary);
         let claims = &mut self.peers.entry(id).or_default().claims;
+        // Anyone can replay the wrong claim that a replica made before its repair.
+        let is_right = |(known, _): &(Summary, _)| Some(*known) == certified;
+        if claims
+            .iter()
+            .any(|it| is_right(it) && it.0.index == summary.index)
+        {
+            return;
+        }
         claims.retain(|(known, _)| known.index != summary.index);
         if claims.len() == CLAIMS_MAX {
             claims.remove(0);
@@ -219,14 +245,9 @@ impl Bft {
             claim.map(|(_, signature)| (*id, *signature))
         });
         let signatures: Vec<_> = signers.collect();
-        let are_enough = self.certifiers().any(|hosts| {
-            let members = signatures
-                .iter()
-                .filter(|(id, _)| hosts.host(HostId(id.0)).is_some());
-            members.count() >= hosts.witnesses()
-        });
-        let certified = self.checkpoints.certified.as_ref().map(|it| it.summary);
-        if are_enough && certified.is_none_or(|it| it.index < summary.index || it == summary) {
+        if self.are_enough(&signatures)
+            && certified.is_none_or(|it| it.index < summary.index || it == summary)
+        {
             let checkpoint = Checkpoint {
                 summary,
                 signatures,

@@ -27,12 +27,16 @@ const CHECKPOINT_AGE: Duration = Duration::from_secs(60);
 const CHECKPOINT_BYTES_PER_SECOND: usize = 64 << 10;
 /// Number of recent checksums that are kept for comparison with lagging replicas.
 const MARKS_MAX: usize = 1024;
+/// Estimated memory of a queued entry beyond its encoded size.
+const ENTRY_OVERHEAD: usize = 512;
 
 #[derive(Debug, Clone)]
 pub(super) struct Executor {
     pub executed: Executed,
     /// Entries that are committed but not executed.
     entries: VecDeque<Entry>,
+    /// Estimated memory of `entries`.
+    entry_bytes: usize,
     /// Number of finished items in the first of `entries`.
     place: usize,
     /// For each session, the highest sequence number that `entries` will execute.
@@ -83,6 +87,7 @@ impl Executor {
             is_constructor_ordered: executed.is_constructed,
             executed,
             entries: VecDeque::new(),
+            entry_bytes: 0,
             place: 0,
             ordered: BTreeMap::new(),
             backlog: (0, 0),
@@ -164,6 +169,12 @@ impl Executor {
         (self.index().next(), self.place as u64)
     }
 
+    /// Whether so much is waiting for execution that only awaited statements may be ordered. A
+    /// faulty leader could otherwise fill memory and disk with old requests while a method runs.
+    pub fn is_overloaded(&self, config: &Config) -> bool {
+        self.entry_bytes > 2 * config.settings.waiting_bytes_max
+    }
+
     pub fn is_running(&self, ticket: Ticket) -> bool {
         self.running.is_some() && ticket == self.ticket
     }
@@ -233,6 +244,7 @@ impl Executor {
     /// Queues the next committed entry, and handles its statements immediately.
     pub fn deliver(&mut self, entry: &Entry, config: &Config, out: &mut Vec<Output>) {
         self.entries.push_back(entry.clone());
+        self.entry_bytes += entry.size() + ENTRY_OVERHEAD;
         for content in entry.items.iter().map(|item| &item.content) {
             match content {
                 Content::Request(request) => self.deliver_request(request, config),
@@ -416,6 +428,7 @@ impl Executor {
             executed.configuration = next.clone();
         }
         self.entries.pop_front();
+        self.entry_bytes -= entry.size() + ENTRY_OVERHEAD;
         self.place = 0;
         self.last.bytes += entry.size();
         if self.last.time == Time::ZERO {

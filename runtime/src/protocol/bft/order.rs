@@ -12,7 +12,7 @@
 use std::time::Duration;
 
 use super::chain::Gap;
-use super::entry::{Body, Entry, Position};
+use super::entry::{Body, Entry, Item, Position};
 use super::message::{Certificate, Payload, Proposal, Rank, View};
 use super::pool::Key;
 use super::signing::Subject;
@@ -103,7 +103,7 @@ impl Bft {
                 items.push(item);
             }
         }
-        self.pool.has_news = !items.is_empty();
+        self.pool.has_news = !items.is_empty() || self.executor.is_overloaded(&self.config);
         (next.is_some() || !items.is_empty()).then(|| {
             Entry::new(Body {
                 parent,
@@ -233,6 +233,12 @@ impl Bft {
             if self.executor.index() < entry.parent.index {
                 return None;
             }
+        }
+        let is_awaited = |item: &Item| self.executor.awaits(&item.content);
+        if self.executor.is_overloaded(&self.config)
+            && (entry.items.is_empty() || !entry.items.iter().all(is_awaited))
+        {
+            return None;
         }
         Some(self.is_valid(entry, candidate.received))
     }

@@ -9,7 +9,11 @@ use cmsl_runtime::protocol::{
 
 pub(super) struct Replica {
     pub id: ReplicaId,
-    config: Config,
+    pub config: Config,
+    /// The state of the service.
+    pub state: u8,
+    /// Whether methods never return.
+    pub is_blocked: bool,
     machine: Bft,
     disk: Recovered,
     /// The writes that a crash would lose.
@@ -29,6 +33,8 @@ impl Replica {
         Self {
             id: config.me,
             config,
+            state: 1,
+            is_blocked: false,
             machine,
             disk,
             unsynced: Vec::new(),
@@ -59,13 +65,8 @@ impl Replica {
     }
 
     #[cfg(test)]
-    pub fn view_changes(&self) -> u64 {
-        self.machine.status().leadership.map_or(0, |it| it.changes)
-    }
-
-    #[cfg(test)]
-    pub fn waiting(&self) -> usize {
-        self.machine.status().waiting
+    pub fn status(&self) -> cmsl_runtime::protocol::Status {
+        self.machine.status()
     }
 
     pub fn tip(&self) -> Position {
@@ -96,7 +97,7 @@ impl Replica {
                     write_sequence,
                     records,
                 } => self.unsynced.push((write_sequence, records)),
-                Output::Execute { ticket, .. } => {
+                Output::Execute { ticket, .. } if !self.is_blocked => {
                     let execution = Execution {
                         delta: [].into(),
                         reply: [].into(),
@@ -106,7 +107,7 @@ impl Replica {
                         .step(Input::Executed { ticket, execution }, now, &mut self.out);
                 }
                 Output::TakeSnapshot { log_index } => {
-                    let state = vec![1].into();
+                    let state = vec![self.state].into();
                     self.machine.step(
                         Input::SnapshotTaken { log_index, state },
                         now,

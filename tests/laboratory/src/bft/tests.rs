@@ -2,7 +2,8 @@
 
 use super::*;
 use cmsl_runtime::protocol::bft::{
-    Body, Content, Entry, Item, Notary, Payload, Position, Proof, Proposal, Subject, View, Witness,
+    Body, Certificate, Content, Entry, Item, Notary, Payload, Position, Proof, Proposal, Rank,
+    Subject, View, Witness,
 };
 
 /// Returns a run in which the adversary leads the first view.
@@ -11,6 +12,19 @@ fn world() -> World {
         .map(World::new)
         .find(|it| it.adversary.id == ReplicaId(0))
         .unwrap()
+}
+
+/// Returns a run in which the fourth replica, which leads the first view, behaves correctly.
+fn world_of_four() -> World {
+    let mut world = world();
+    world.adversary.id = ReplicaId(REPLICAS);
+    let leader = world.replicas[0].with_key(ReplicaId(0), signer(0), world.now);
+    world.replicas.push(leader);
+    world
+}
+
+fn decoded(message: &Bytes) -> Payload {
+    Message::from_bytes(message).unwrap().payload
 }
 
 fn encoded(payload: Payload) -> Bytes {
@@ -64,10 +78,14 @@ fn statement_with_surplus_witnesses_does_not_block_the_log() {
             encoded(Payload::Forward(vec![item])),
         ))
         .unwrap();
-    assert_eq!(world.replicas[0].waiting(), 0, "the item must be dropped");
+    assert_eq!(
+        world.replicas[0].status().waiting,
+        0,
+        "the item must be dropped"
+    );
     world.recover().unwrap();
     assert_eq!(
-        world.replicas[0].view_changes(),
+        world.replicas[0].status().leadership.unwrap().changes,
         1,
         "the first correct leader must succeed"
     );
@@ -126,17 +144,13 @@ fn stale_manifest_does_not_keep_a_replica_from_catching_up() {
 
 #[test]
 fn busy_leader_that_ignores_one_request_is_replaced() {
-    let mut world = world();
-    world.adversary.id = ReplicaId(REPLICAS);
+    let mut world = world_of_four();
+    // The leader never sees the first request.
+    let leader = world.replicas.pop().unwrap();
     world.request().unwrap();
-    let ignored = world.requests[0].0.id;
-    // The faulty leader is correct, except that it never sees the first request.
-    let leader = world.replicas[0].with_key(ReplicaId(0), signer(0), world.now);
     world.replicas.push(leader);
-    let is_forward = |message: &Bytes| {
-        let payload = Message::from_bytes(message).unwrap().payload;
-        matches!(payload, Payload::Forward(_))
-    };
+    let ignored = world.requests[0].0.id;
+    let is_forward = |message: &Bytes| matches!(decoded(message), Payload::Forward(_));
     for _ in 0..200 {
         world.request().unwrap();
         world.tell_all(|| Input::WantSnapshot);
@@ -148,4 +162,119 @@ fn busy_leader_that_ignores_one_request_is_replaced() {
         }
     }
     panic!("the request was never committed");
+}
+
+#[test]
+fn leader_cannot_fill_the_log_while_a_method_blocks_it() {
+    let mut world = world();
+    for replica in &mut world.replicas {
+        replica.config.settings.waiting_bytes_max = 4 << 10;
+        replica.restart(world.now);
+        replica.is_blocked = true;
+    }
+    world.request().unwrap();
+    let (request, endorsement) = world.requests[0].clone();
+    let (content, proof) = (Content::Request(request), Proof::Client(endorsement));
+    let mut items = vec![Item { content, proof }];
+    let (mut parent, mut high) = (world.replicas[0].tip(), None);
+    for _ in 0..100 {
+        let entry = Entry::new(Body {
+            parent,
+            time: world.now,
+            items: std::mem::take(&mut items),
+            next: None,
+        });
+        parent = entry.position();
+        let proposal = match high {
+            Some(high) => Proposal::Next(high, entry),
+            None => Proposal::First(Vec::new(), entry),
+        };
+        let proposal = Payload::Propose(View(0), proposal);
+        world
+            .adversary
+            .overhear(ReplicaId(0), proposal.clone())
+            .unwrap();
+        world.lie_to_all(&encoded(proposal));
+        (0..3).for_each(|at| world.sync(at).unwrap());
+        let rank = Rank {
+            view: View(0),
+            position: parent,
+        };
+        let vote = |(from, _, message): &Packet| match decoded(message) {
+            Payload::Vote(voted, signature) if voted == rank => Some((*from, signature)),
+            _ => None,
+        };
+        let votes: BTreeMap<_, _> = world.network.iter().filter_map(vote).collect();
+        let votes = votes.into_iter().collect();
+        high = Some(Certificate { rank, votes });
+        (0..2).for_each(|_| world.round(None).unwrap());
+    }
+    let committed = world.committed.len();
+    assert!((5..50).contains(&committed), "{committed} entries");
+}
+
+#[test]
+fn repair_is_noticed_despite_lost_and_replayed_messages() {
+    let mut world = world_of_four();
+    let wrong = world.replicas[2].id;
+    world.replicas[2].state = 2;
+    world.recover().unwrap();
+    world.tell_all(|| Input::WantSnapshot);
+    let finding = |replica: &Replica| {
+        let mut findings = replica.status().audit.unwrap().findings.into_iter();
+        findings.find_map(|(id, it)| (id == wrong).then_some(it.is_repaired))
+    };
+    let is_claim =
+        |(from, _, it): &&Packet| *from == wrong && matches!(decoded(it), Payload::Checkpoint(_));
+    let mut claim = None;
+    for _ in 0..100 {
+        world.round(None).unwrap();
+        claim = claim.or(world.network.iter().find(is_claim).map(|it| it.2.clone()));
+        if finding(&world.replicas[2]) == Some(true) {
+            break;
+        }
+    }
+    world.network.clear();
+    assert_eq!(finding(&world.replicas[0]), Some(false));
+    (0..100).for_each(|_| world.round(None).unwrap());
+    assert_eq!(finding(&world.replicas[0]), Some(true));
+    world.lie_to_all(&claim.unwrap());
+    assert_eq!(finding(&world.replicas[0]), Some(true));
+}
+
+#[test]
+fn invented_signatures_do_not_displace_those_of_a_certificate() {
+    let mut world = world_of_four();
+    let lagging = world.replicas.remove(2);
+    world.checkpoint();
+    let manifest_of = |world: &mut World, id| {
+        let question = (ReplicaId(0), id, encoded(Payload::WantManifest));
+        world.deliver(question).unwrap();
+        match decoded(&world.network.pop().unwrap().2) {
+            Payload::Manifest(checkpoint, manifest) => (checkpoint, manifest),
+            other => panic!("{other:?}"),
+        }
+    };
+    let older = Payload::Checkpoint(manifest_of(&mut world, ReplicaId(1)).0);
+    world.checkpoint();
+    let (mut padded, manifest) = manifest_of(&mut world, ReplicaId(1));
+    let signature = padded.signatures[0].1;
+    let invented = (10..13).map(|id| (ReplicaId(id), signature));
+    padded.signatures.splice(..0, invented);
+    let padded = encoded(Payload::Manifest(padded, manifest));
+
+    let id = lagging.id;
+    world.replicas.push(lagging);
+    world.lie_to_all(&encoded(older));
+    for _ in 0..400 {
+        // The lagging replica learns of the newer certificate only from the liar.
+        let is_claim =
+            |it: &Bytes| matches!(decoded(it), Payload::Checkpoint(_) | Payload::Manifest(..));
+        world.network.retain(|(.., it)| !is_claim(it));
+        let lie = (ReplicaId(0), id, padded.clone());
+        world.round(Some(lie)).unwrap();
+    }
+    let signatures = manifest_of(&mut world, id).0.signatures;
+    let are_real = signatures.iter().all(|(id, _)| id.0 < REPLICAS);
+    assert!(are_real && signatures.len() > 2, "{signatures:?}");
 }
