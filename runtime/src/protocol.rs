@@ -41,6 +41,7 @@
 #[cfg(feature = "host")]
 #[macro_use]
 mod encode;
+mod finding;
 mod kind;
 
 #[cfg(feature = "host")]
@@ -62,6 +63,7 @@ mod sessions;
 #[cfg(feature = "host")]
 mod stable;
 
+pub use finding::Finding;
 #[cfg(feature = "host")]
 pub use interface::*;
 pub use kind::Quorum;

@@ -228,6 +228,11 @@ fn cluster_survives_a_replacement_an_upgrade_and_a_restore() {
         &format!("configure --program {} --key", EDITED.display()),
     );
     assert_eq!(output_of(slow), "executed");
+    hosts.wait_for_log("configuration 3 is committed; it names another build");
+    until("the advice to restart", || {
+        let text = status(&hosts).to_text();
+        text.contains("unavailable; restart host1, ").then_some(())
+    });
     hosts.stop(&[0, 1, 2, 3], Signal::TERM);
     (0..4).for_each(|host| hosts.run(host, &EDITED));
     assert_eq!(says(&hosts, "add"), "9");
@@ -262,6 +267,9 @@ fn only_the_operator_key_changes_the_cluster() {
     }
     let why = refusal("invite --client thief --key", &hosts.client_key());
     assert!(why.contains("is not an operator key"), "{why}");
+    let source = format!("configure --program {} --key", hosts.client_key().display());
+    let why = refusal(&source, &hosts.operator_key());
+    assert!(why.contains("is not an executable that CMSL"), "{why}");
     let why = says(&hosts, "create executive");
     assert!(why.contains("model byzantine"), "{why}");
 

@@ -142,7 +142,12 @@ fn up(status: &ClusterStatus, answer: &HostView) -> String {
 /// Describes whether a server is available, and how many more host failures it tolerates.
 fn availability(status: &ClusterStatus, view: &ServerView) -> String {
     let missing = status.names(&view.missing);
+    let outdated = status.byzantine.as_ref().map(|it| &it.other_build[..]);
+    let outdated = status.names(outdated.unwrap_or_default());
     match view.availability {
+        Availability::Unavailable if !outdated.is_empty() => {
+            format!("unavailable; restart {outdated} with the configured build")
+        }
         Availability::Unavailable if missing.is_empty() => "unavailable".to_owned(),
         Availability::Unavailable => format!("unavailable without {missing}"),
         Availability::NoLeader if !unreadable(view).is_empty() => {
@@ -198,7 +203,7 @@ fn render_server(status: &ClusterStatus, view: &ServerView, width: usize, text: 
     }
     text.push_str(&unreadable(view));
     for (host, finding) in view.verdict.iter().flat_map(|verdict| &verdict.findings) {
-        let (name, index) = (status.host_name(*host), finding.log_index.0);
+        let (name, index) = (status.host_name(*host), finding.log_index);
         let since = match finding.is_repaired {
             true => ", and has been repaired",
             false => "",

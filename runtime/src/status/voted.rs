@@ -15,7 +15,7 @@ use super::{
     ServerView, Verdict,
 };
 use crate::identity::{Configuration, ConfiguredHost, HostId, HostInfo};
-use crate::protocol::{Finding, LogIndex};
+use crate::protocol::Finding;
 
 impl ClusterStatus {
     /// Merges the reports of the hosts of a Byzantine cluster. Each report must come from a
@@ -247,7 +247,7 @@ fn finding(host: HostId, replicas: &[(HostId, ReplicaStatus)], needed: usize) ->
         let is_right = |hash: &[u8; 32]| others.iter().filter(|it| *it == hash).count() >= needed;
         state(own).is_some_and(|own| !is_right(&own)) && others.iter().any(is_right)
     });
-    let by_hash = by_hash.map(|own| Finding::at(LogIndex(own.issued)));
+    let by_hash = by_hash.map(|own| Finding::at(own.issued));
     let (by_itself, by_witnesses) = (own.and_then(named_by), named.get(needed - 1).copied());
     let confirmed = [by_hash, by_itself, by_witnesses].into_iter().flatten();
     confirmed.max_by_key(severity)

@@ -5,7 +5,7 @@ use super::{
     WriteTimes,
 };
 use crate::identity::{Replication, RequestId};
-use crate::protocol::{Finding, LogIndex};
+use crate::protocol::Finding;
 use crate::wire::{Reader, Wire, WireError, Writer};
 use std::time::Duration;
 
@@ -146,12 +146,12 @@ impl Wire for ReplicaStatus {
 impl Wire for Finding {
     const BYTES_MIN: usize = 9;
     fn write(&self, to: &mut Writer) {
-        to.u64(self.log_index.0);
+        to.u64(self.log_index);
         to.bool(self.is_repaired);
     }
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
         Ok(Self {
-            log_index: LogIndex(from.u64()?),
+            log_index: from.u64()?,
             is_repaired: from.bool()?,
         })
     }

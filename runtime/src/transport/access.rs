@@ -167,6 +167,10 @@ impl Access {
     pub(super) fn check_pin(&self, peer: &Identity, key: Option<PublicKey>) -> Result<(), Closed> {
         let listed = self.listed();
         let pinned = listed.pinned.as_ref().filter(|_| peer.role == Role::Kernel);
+        if pinned.is_some_and(BTreeMap::is_empty) {
+            let why = "a new host is still waiting for `kernel configure`";
+            return Err(Closed::Refused(why.to_owned()));
+        }
         match pinned.map(|pinned| pinned.get(&HostId(peer.number))) {
             Some(expected) if expected.is_none() || expected != key.as_ref() => Err(Closed::Refused(
                 "the host's key is not in the configuration: the host was replaced, is new, or \

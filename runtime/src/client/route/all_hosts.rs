@@ -39,7 +39,7 @@ impl Route for AllHosts {
         let lost: Vec<&str> = lost.map(|host| host.name.as_str()).collect();
         let why = "too few hosts have given the same answer";
         match lost.as_slice() {
-            [] => why.to_owned(),
+            [] => format!("{why}; `status` shows whether they wait for an upgrade"),
             lost => format!("{why}; unreachable hosts: {}", lost.join(", ")),
         }
     }

@@ -150,7 +150,11 @@ fn build_in(executable: &Path, program: &Program) -> Result<u64, CommandError> {
     let output = std::process::Command::new(path)
         .args(["kernel", "build-id"])
         .output();
-    let line = String::from_utf8_lossy(&output.map_err(failed)?.stdout).into_owned();
+    let line = match output {
+        Ok(output) => String::from_utf8_lossy(&output.stdout).into_owned(),
+        Err(why) if why.kind() == std::io::ErrorKind::PermissionDenied => String::new(),
+        Err(why) => return Err(failed(why)),
+    };
     let (shown, own) = (executable.display(), program.name);
     match line
         .trim()
@@ -182,8 +186,8 @@ impl Operator {
             .map(|it| it.configuration.cluster);
         if known.is_some_and(|cluster| cluster != first.cluster) {
             return Err(CommandError::Refused(
-                "this key already has another cluster; change that with --replace or --program, or \
-                 create a key for the new one with `kernel keygen`".to_owned(),
+                "this key has already bootstrapped a cluster; change that cluster with --replace or \
+                 --program, or create a key for a new one with `kernel keygen`".to_owned(),
             ));
         }
         let signed = first.signed(&Signer::new(&self.key));

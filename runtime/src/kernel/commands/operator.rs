@@ -34,7 +34,8 @@ impl Operator {
                 configuration: trust.configuration,
             }),
             _ => Err(format!(
-                "{} is not an operator key; `kernel keygen FILE` creates one",
+                "{} is not an operator key; pass the file that `kernel keygen` wrote. A client's \
+                 key belongs in CMSL_CLUSTER, or after `cmsl status --cluster`",
                 path.display()
             )),
         }

@@ -229,7 +229,7 @@ fn status() -> Command {
 
 fn backup() -> Command {
     let about = "Write all durable servers to a file, while the cluster runs";
-    let form = "BIN kernel backup FILE (--data FOLDER | --cluster CLUSTER) [--servers NAME,…]";
+    let form = "BIN kernel backup FILE (--data FOLDER | --cluster CLUSTER | --key FILE) [--servers NAME,…]";
     let servers = "Back up only these servers, given by name or else by class";
     cluster_command("backup", about, form)
         .arg(Arg::new("FILE").required(true).help("The file to write"))
@@ -252,12 +252,12 @@ fn maintenance() -> [Command; 4] {
     let compact = cluster_command(
         "compact",
         "Replace all logs by snapshots, to free disk space and erase removed data",
-        "BIN kernel compact (--data FOLDER | --cluster CLUSTER)",
+        "BIN kernel compact (--data FOLDER | --cluster CLUSTER | --key FILE)",
     );
     let abandon = cluster_command(
         "abandon",
         "Abort the method that blocks a server",
-        "BIN kernel abandon SERVER (--data FOLDER | --cluster CLUSTER)",
+        "BIN kernel abandon SERVER (--data FOLDER | --cluster CLUSTER | --key FILE)",
     )
     .arg(
         Arg::new("SERVER")
@@ -271,12 +271,12 @@ fn maintenance() -> [Command; 4] {
     let reset_clock = cluster_command(
         "reset-clock",
         "Set the time of servers back to the clock, after clocks were wrongly ahead",
-        "BIN kernel reset-clock (--data FOLDER | --cluster CLUSTER)",
+        "BIN kernel reset-clock (--data FOLDER | --cluster CLUSTER | --key FILE)",
     );
     let rollback = cluster_command(
         "rollback",
         "Return to this program after a later one added attributes or server classes",
-        "BIN kernel rollback (--data FOLDER | --cluster CLUSTER) [--yes]",
+        "BIN kernel rollback (--data FOLDER | --cluster CLUSTER | --key FILE) [--yes]",
     )
     .arg(switch("yes", "Drop the listed data"))
     .after_help(

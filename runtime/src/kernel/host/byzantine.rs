@@ -214,6 +214,13 @@ impl Host {
         byzantine.access.adopt(committed);
         if byzantine.roster.current() != known.current() {
             byzantine.has_switched = false;
+            let configuration = &byzantine.committed().configuration;
+            let advice = match configuration.build == byzantine.build {
+                true => "",
+                false => "; it names another build, so restart this host with that executable",
+            };
+            let note = format!("configuration {} is committed{advice}", configuration.epoch);
+            effects.push(Effect::Note(note));
             self.greet(self.clients.keys(), effects);
         }
         self.follow_configuration(now, effects)

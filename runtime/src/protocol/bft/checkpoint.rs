@@ -73,7 +73,7 @@ impl Checkpoints {
     /// Returns the log index at which this replica's state was wrong, until it is repaired.
     pub fn wrong_at(&self) -> Option<LogIndex> {
         let open = self.finding.filter(|it| !it.is_repaired);
-        open.map(|it| it.log_index)
+        open.map(|it| LogIndex(it.log_index))
     }
 
     pub fn is_hashing(&self) -> bool {
@@ -276,8 +276,8 @@ impl Bft {
             match claim.map(|(claim, _)| *claim == right) {
                 Some(true) => peer.finding = peer.finding.map(Finding::repaired),
                 Some(false) => {
-                    let known = peer.finding.replace(Finding::at(log_index));
-                    if known.is_none_or(|it| it.log_index != log_index) {
+                    let known = peer.finding.replace(Finding::at(log_index.0));
+                    if known.is_none_or(|it| it.log_index != log_index.0) {
                         let replica_id = *id;
                         out.push(Output::Wrong {
                             replica_id,
@@ -310,7 +310,7 @@ impl Bft {
 
     /// Stops executing until the certified snapshot at this log index, or a later one, is installed.
     pub(super) fn distrust_state(&mut self, log_index: LogIndex, out: &mut Vec<Output>) {
-        self.checkpoints.finding = Some(Finding::at(log_index));
+        self.checkpoints.finding = Some(Finding::at(log_index.0));
         self.checkpoints.pending.clear();
         self.executor.cancel(out);
         let replica_id = self.config.me;

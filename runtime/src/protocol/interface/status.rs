@@ -1,6 +1,7 @@
 //! The state of a replica, in terms that apply to every protocol.
 
 use super::{LogIndex, ReplicaId};
+use crate::protocol::Finding;
 
 /// A summary of a replica's state, for `status` and for tests.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -51,31 +52,6 @@ pub struct Audit {
     pub findings: Vec<(ReplicaId, Finding)>,
     /// Number of signatures verified since the replica started.
     pub verifications: u64,
-}
-
-/// The latest occasion on which the state of a replica was wrong.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Finding {
-    /// The log index at which the state differed from that of t + 1 replicas.
-    pub log_index: LogIndex,
-    /// Whether the replica has had the certified state since then.
-    pub is_repaired: bool,
-}
-
-impl Finding {
-    pub(crate) fn at(log_index: LogIndex) -> Self {
-        Self {
-            log_index,
-            is_repaired: false,
-        }
-    }
-
-    pub(crate) fn repaired(self) -> Self {
-        Self {
-            is_repaired: true,
-            ..self
-        }
-    }
 }
 
 /// The leader of a group, as one replica sees it.

@@ -4,7 +4,7 @@ use super::{Liars, altered, hash};
 use crate::clock::Time;
 use crate::identity::{Configuration, HostId, RequestId, Signer};
 use crate::message::{Refusal, ServerRequest, ToClient, ToKernel};
-use crate::protocol::{Endorsement, Finding, LogIndex, Request};
+use crate::protocol::{Endorsement, Finding, Request};
 use crate::status::HostStatus;
 
 impl Liars {
@@ -147,9 +147,7 @@ fn false_status(status: &mut HostStatus, me: HostId) {
         replica.issued += 1000;
         if let Some(audit) = &mut replica.audit {
             audit.epoch += 1;
-            audit
-                .findings
-                .push((HostId(me.0 ^ 1), Finding::at(LogIndex(1))));
+            audit.findings.push((HostId(me.0 ^ 1), Finding::at(1)));
         }
     }
 }

@@ -47,7 +47,7 @@ fn one_host_changes_no_fact_about_a_server() {
         (replica.leads, replica.issued, replica.hears) = (true, 1000, Vec::new());
         replica.audit = Some(AuditStatus {
             epoch: 9,
-            findings: vec![(HostId(1), Finding::at(LogIndex(3)))],
+            findings: vec![(HostId(1), Finding::at(3))],
             verifications: 0,
         });
         let request = RequestId {
@@ -95,7 +95,7 @@ fn host_with_another_state_is_named() {
     let view = &status.servers[0];
     assert_eq!(
         view.verdict.as_ref().unwrap().findings,
-        [(HostId(0), Finding::at(LogIndex(7)))]
+        [(HostId(0), Finding::at(7))]
     );
     assert_eq!(
         (&view.missing[..], view.effective_tolerance),
@@ -105,7 +105,7 @@ fn host_with_another_state_is_named() {
 
 #[test]
 fn repaired_host_stays_named_but_counts_again() {
-    let open = Finding::at(LogIndex(5));
+    let open = Finding::at(5);
     // The liar claims the opposite of what the others have found.
     for (found, claimed, tolerance) in [(open.repaired(), open, 1), (open, open.repaired(), 0)] {
         let status = merged_with(&[(HostId(2), found)], |report| {
