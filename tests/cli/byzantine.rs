@@ -94,8 +94,10 @@ fn data_survives_an_edit_and_a_build_that_rejects_it() {
             attribute long count;
         }
         void main () {
-            counter c = find<counter> ("c");
-            if (c == null) { c = server counter tolerance (1) model byzantine name ("c"); }
+            counter c;
+            try { c = find<counter> ("c"); } catch (no_such_element e) {
+                c = server counter tolerance (1) model byzantine name ("c");
+            }
             println ("{}", c->add ());
         }"#;
     let folder = tempfile::tempdir().unwrap();
