@@ -63,6 +63,22 @@ pub(super) fn rollback(operator: &mut Operator) -> Step {
         rolling(operator)?;
         operator.expect_recovery()?;
     }
+    match return_to_first(operator) {
+        // A host cannot save a snapshot while its method waits for a server that is already down.
+        Err(why) if why.what.contains("Start the later program again") => {
+            operator.count("refused rollback is repeated");
+            for machine in operator.shuffled() {
+                restart(operator, machine, Version::Second);
+            }
+            operator.version = Version::Second;
+            operator.expect_recovery()?;
+            return_to_first(operator)
+        }
+        outcome => outcome,
+    }
+}
+
+fn return_to_first(operator: &mut Operator) -> Step {
     for machine in operator.shuffled() {
         restart(operator, machine, Version::First);
         operator.pause(SECOND / 2);
