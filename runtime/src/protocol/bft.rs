@@ -332,9 +332,8 @@ impl Bft {
         if self.has_state() {
             self.commit(out);
             self.execute(out);
-            if self.next_configuration().is_some() {
-                self.closing.get_or_insert(self.now);
-            }
+            let since = self.closing.unwrap_or(self.now);
+            self.closing = self.next_configuration().map(|_| since);
             self.skip_absent_leader(out);
             self.propose(out);
             self.vote(out);
@@ -497,7 +496,8 @@ impl Protocol for Bft {
             connected,
             votes: self.is_voter(),
             needs_other_build: self.config.build != self.configuration.build,
-            waiting: self.pool.size().0 + self.executor.backlog.0,
+            waiting: (self.pool.size().0 + self.executor.backlog.0)
+                .max(self.may_commit_items().into()),
             garbage: self.garbage,
             audit: Some(Audit {
                 epoch: if self.has_state() {

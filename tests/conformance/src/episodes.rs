@@ -117,8 +117,8 @@ const ORDINARY: &[Episode] = &[
     episode("restore of a backup", is_original_cluster, folders::restore),
 ];
 
-/// Plays a whole run.
-pub(crate) fn play(operator: &mut Operator) -> Step {
+/// Plays a whole run, with only the episode of this name if one is given.
+pub(crate) fn play(operator: &mut Operator, only: Option<&str>) -> Step {
     clocks::set_all(operator, 0);
     match operator.protocol.is_byzantine() {
         true => byzantine::bootstrap(operator, None)?,
@@ -130,7 +130,7 @@ pub(crate) fn play(operator: &mut Operator) -> Step {
     operator.await_health()?;
     for _ in 0..EPISODES_PER_RUN {
         let possible: Vec<&Episode> = episodes(&operator.protocol)
-            .filter(|it| (it.is_possible)(operator))
+            .filter(|it| (it.is_possible)(operator) && only.is_none_or(|name| name == it.name))
             .collect();
         let episode = possible[operator.random.below(possible.len() as u64) as usize];
         operator.note(format!("EPISODE: {}", episode.name));

@@ -25,7 +25,7 @@ pub use clients::{JOURNAL, Workload};
 pub use coverage::Coverage;
 pub use operator::{OFFICE, Operator, Step, Storage};
 pub use protocols::{PROTOCOLS, Protocol};
-pub use run::{Run, run, run_with};
+pub use run::{Run, run, run_episode, run_with};
 pub use versions::Version;
 
 // Generated code must be at the root of the crate.

@@ -37,7 +37,15 @@ pub struct Run {
 /// # Errors
 /// Fails if the operating system cannot start a thread.
 pub fn run(protocol: Protocol, seed: u64) -> Result<Run, String> {
-    run_with(protocol, seed, play)
+    run_with(protocol, seed, |operator| play(operator, None))
+}
+
+/// Like [`run`], but repeats one episode, which must always be possible.
+///
+/// # Errors
+/// Fails if the operating system cannot start a thread.
+pub fn run_episode(protocol: Protocol, seed: u64, name: &'static str) -> Result<Run, String> {
+    run_with(protocol, seed, move |operator| play(operator, Some(name)))
 }
 
 /// Like [`run`], but the operator follows the given script instead of the suite's episodes.

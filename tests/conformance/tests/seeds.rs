@@ -1,6 +1,6 @@
 //! Runs the conformance suite: a few seeds in CI, and many in `.ci/long`.
 
-use cmsl_conformance::{Coverage, PROTOCOLS, run};
+use cmsl_conformance::{Coverage, PROTOCOLS, run, run_episode};
 use std::ops::Range;
 
 /// Runs the seeds for every protocol, and returns the episodes that some protocol never met.
@@ -31,6 +31,19 @@ fn every_protocol_conforms() {
 #[ignore = "takes long"]
 fn every_protocol_conforms_in_every_episode() {
     assert_eq!(assert_conforms(0..200), [""; 0]);
+}
+
+/// A call that reaches only some hosts as the upgrade begins is rare, so this needs many upgrades.
+#[test]
+#[ignore = "takes long"]
+fn byzantine_upgrades_complete_while_clients_call() {
+    let bft = PROTOCOLS.into_iter().find(|it| it.is_byzantine()).unwrap();
+    for seed in 0..60 {
+        let run = run_episode(bft, seed, "rollback").expect("threads can be started");
+        if let Some(failure) = run.failure {
+            panic!("{failure}");
+        }
+    }
 }
 
 #[test]

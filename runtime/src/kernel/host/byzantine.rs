@@ -53,8 +53,6 @@ pub(super) struct Byzantine {
     pub newest: SignedConfiguration,
     /// The keys and configurations that the replicas have been given.
     authority: Arc<Authority>,
-    /// The latest epoch for which no method was left that calls other servers.
-    drained: u64,
     /// Whether every local replica has reached the latest committed configuration.
     has_switched: bool,
     /// The credentials with which local methods call other servers.
@@ -94,7 +92,6 @@ impl Byzantine {
             roster: Arc::default(),
             newest: options.joined.clone(),
             authority: Arc::new(authority),
-            drained: 0,
             has_switched: false,
             access: Arc::new(Access::byzantine(
                 options.key.clone(),
@@ -260,12 +257,16 @@ impl Host {
         byzantine.has_switched = is_started && self.replicas.values().all(has_switched);
 
         // A server that has switched to another build answers no calls until the hosts restart. So
-        // none may switch while a method could still call it.
-        let is_calling = |it: &Replica| it.may_call_servers() && it.protocol_status().waiting > 0;
-        if is_started && !self.replicas.values().any(is_calling) {
-            byzantine.drained = committed;
-        }
-        let is_held_back = byzantine.is_upgrading() && byzantine.drained < committed;
+        // none may switch while a method could still call it. A host that lags may see such a method
+        // late, and then holds the configuration back again.
+        let is_calling = |it: &Replica| {
+            !has_switched(it) && it.may_call_servers() && it.protocol_status().waiting > 0
+        };
+        let is_upgrading = byzantine.is_upgrading();
+        let is_held_back = is_upgrading && (!is_started || self.replicas.values().any(is_calling));
+        // The replicas drop the calls of programs that are not ordered yet. One that only some hosts
+        // have would otherwise split them between the call and the configuration.
+        let clients = byzantine.roster.clients.values().filter(|_| !is_upgrading);
         let all = byzantine
             .roster
             .configurations
@@ -274,7 +275,7 @@ impl Host {
         let released = all.filter(|it| !is_held_back || it.epoch < committed);
         let authority = Authority {
             operator: byzantine.operator(),
-            clients: byzantine.roster.clients.values().copied().collect(),
+            clients: clients.copied().collect(),
             configurations: released.cloned().collect(),
             newest: Arc::clone(&byzantine.newest.configuration),
         };

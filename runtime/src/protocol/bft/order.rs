@@ -123,6 +123,14 @@ impl Bft {
         next.is_some_and(|next| next.epoch > self.voting.epoch)
     }
 
+    /// Whether this replica has voted for or is locked on an uncommitted entry, other than the last
+    /// of the epoch. Its requests may still be executed, even if they have left the pool.
+    pub(super) fn may_commit_items(&self) -> bool {
+        let high = self.voting.high.as_ref().map(|high| high.rank.position);
+        let mut open = [high, self.voting.voted].into_iter().flatten();
+        open.any(|it| it.index > self.chain.tip().index && !self.ends_epoch(it))
+    }
+
     fn high_of_this_view(&self) -> Option<&Certificate> {
         let high = self.voting.high.as_ref();
         high.filter(|high| high.rank.view == self.voting.view)
