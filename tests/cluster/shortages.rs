@@ -52,7 +52,8 @@ fn logs_and_snapshots_are_written_when_the_process_can_open_no_more_files() {
 #[test]
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn the_past_commands_of_all_servers_share_one_memory_budget() {
-    let cluster = Cluster::start(1);
+    // By default glibc keeps freed blocks of this size, in amounts that depend on thread scheduling.
+    let cluster = Cluster::start_with(1, &[("MALLOC_MMAP_THRESHOLD_", "65536")]);
     let mut client = cluster.client();
     let text = "a".repeat(1_000_000);
     let before = peak_mib(&cluster);
