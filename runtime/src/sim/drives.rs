@@ -267,17 +267,40 @@ impl Drives {
     }
 
     /// Repairs the disks and removes the space limit. A disk that has failed may lose a random part
-    /// of its unsynced data.
+    /// of its unsynced data, unless its log is still open because the kernel never saw the failure.
     pub(super) fn mend(&mut self, random: &mut Random) {
         for drive in self.drives.values() {
             // Half of the time, skip the power cut: only the process restarts, and it reads the
             // unsynced data from the page cache.
-            if drive.disk.has_failed() && random.one_in(2) {
+            if drive.log.is_none() && drive.disk.has_failed() && random.one_in(2) {
                 let left = |bytes: usize| random.below(bytes as u64 + 1) as usize;
                 drive.disk.power_cut(left);
             }
             drive.disk.fail_after(None);
             drive.disk.limit(None);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_disk_failure_that_the_kernel_never_saw_loses_nothing() {
+        let server = ServerId(1);
+        for seed in 0..32 {
+            let mut random = Random::new(seed);
+            let mut drives = Drives::new(&mut random);
+            drives.open(1, server).unwrap();
+            let snapshot = Content::Snapshot(vec![vec![7].into()]);
+            drives.write(server, None, snapshot, Time::ZERO);
+            drives.sync(server, Time::ZERO).unwrap();
+
+            drives.drives[&server].disk.fail_after(Some(0));
+            drives.mend(&mut random);
+            drives.close(server).unwrap();
+            assert!(drives.open(1, server).unwrap().snapshot.is_some());
         }
     }
 }
