@@ -115,7 +115,6 @@ impl Shared {
             simulation.end_kernel(machine, true);
             simulation.twins.remove(&machine);
             let shared = Arc::clone(&simulation.shared);
-            shared.inner().liars.remove(machine);
             if let Some(host) = simulation.host(machine) {
                 host.erase(&mut shared.inner());
                 (host.command, host.is_gone, host.stays_down) = (Command::Run, false, false);

@@ -127,6 +127,8 @@ impl SimulatedHost {
         self.folder = Folder::new(Drives::new(&mut inner.random), inner.number());
         self.damaged_by_fault = None;
         inner.files_are_lost(self.machine);
+        // The key of a liar is lost with its folder.
+        inner.liars.remove(self.machine);
     }
 
     /// Lets the kernel handle an event, and performs the resulting effects.

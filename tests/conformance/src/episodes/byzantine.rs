@@ -12,11 +12,11 @@ use cmsl_runtime::sim::Cluster;
 /// Starts a cluster of four or five hosts that tolerates one.
 pub(super) fn bootstrap(operator: &mut Operator, backup: Option<MemoryBackup>) -> Step {
     let hosts = 4 + u16::from(operator.random.one_in(4));
-    operator.members = (0..hosts).map(HostId).collect();
-    for machine in &operator.members {
-        operator
-            .cluster
-            .install(*machine, operator.version.program());
+    operator.members.clear();
+    for machine in (0..hosts).map(HostId) {
+        let program = operator.version.program();
+        operator.cluster.install(machine, program);
+        operator.add_member(machine);
     }
     operator.cluster.init_byzantine(hosts, 1, backup)?;
     maybe_corrupt(operator);
@@ -48,6 +48,7 @@ fn replace_host(operator: &mut Operator, machine: HostId) -> Step {
     // The noise would restart the old host, or keep the new one from starting.
     operator.calm()?;
     let new = operator.cluster.introduce(machine);
+    operator.add_member(machine);
     operator.maybe_start_noise();
     operator.insist("kernel configure --replace", || {
         operator.cluster.configure(Some(&new), None)
