@@ -496,8 +496,8 @@ impl Protocol for Bft {
             connected,
             votes: self.is_voter(),
             needs_other_build: self.config.build != self.configuration.build,
-            waiting: (self.pool.size().0 + self.executor.backlog.0)
-                .max(self.may_commit_items().into()),
+            waiting: self.pool.size().0 + self.executor.backlog.0,
+            has_open_vote: self.may_commit_items(),
             garbage: self.garbage,
             audit: Some(Audit {
                 epoch: if self.has_state() {

@@ -37,6 +37,9 @@ pub struct Status {
     pub needs_other_build: bool,
     /// Number of requests waiting for execution.
     pub waiting: usize,
+    /// Whether the replica has voted for requests that may still commit, although they no longer
+    /// count as waiting. A Byzantine upgrade waits for them; other protocols report false.
+    pub has_open_vote: bool,
     /// Number of messages that could not be decoded.
     pub garbage: u64,
     /// `None` unless the protocol tolerates replicas that lie.
