@@ -1,6 +1,6 @@
 //! Byzantine clusters of real processes, in which one host is damaged, replaced or upgraded.
 
-use crate::compiled::{EDITED, ORIGINAL, output_of};
+use crate::compiled::{EDITED, ORIGINAL, built, output_of};
 use crate::seeing::get;
 use cmsl_harness::{Hosts, Process, Signal, free_addresses, until};
 use cmsl_runtime::contact::Contact;
@@ -58,6 +58,13 @@ fn converge(hosts: &Hosts) {
                 == 4
         };
         servers.all(is_level).then_some(())
+    });
+}
+
+fn await_method(hosts: &Hosts, method: &str) {
+    until("the method", || {
+        let mut replicas = status(hosts).servers.into_iter().flat_map(|it| it.replicas);
+        replicas.find_map(|(_, it)| it.running.filter(|it| it.method == method))
     });
 }
 
@@ -299,15 +306,9 @@ fn only_the_operator_key_changes_the_cluster() {
 #[ignore = "takes long"]
 fn method_is_abandoned_only_if_all_hosts_agree() {
     let mut hosts = start();
-    let await_method = |hosts: &Hosts| {
-        until("the method", || {
-            let mut replicas = status(hosts).servers.into_iter().flat_map(|it| it.replicas);
-            replicas.find_map(|(_, it)| it.running.filter(|it| it.method == "forward"))
-        })
-    };
     hosts.kill(3);
     let slow = begin(&hosts.client_key(), "forward 8");
-    await_method(&hosts);
+    await_method(&hosts, "forward");
     let why = hosts
         .try_operate(&ORIGINAL, "abandon relay --key")
         .unwrap_err();
@@ -318,9 +319,50 @@ fn method_is_abandoned_only_if_all_hosts_agree() {
     hosts.run(3, &ORIGINAL);
     converge(&hosts);
     let endless = begin(&hosts.client_key(), "forward 1000");
-    await_method(&hosts);
+    await_method(&hosts, "forward");
     hosts.operate(&ORIGINAL, "abandon relay --key");
     assert!(output_of(endless).contains("abandoned"));
     assert_eq!(says(&hosts, "forward 0"), "executed");
     assert_eq!(says(&hosts, "forwarded"), "2");
+}
+
+#[test]
+#[ignore = "takes long"]
+fn method_creates_a_server_while_an_upgrade_waits_for_it() {
+    const PROGRAM: &str = r#"
+        server class part { public: long one () { return 1; } }
+        server class maker {
+          public:
+            long make () {
+                sleep (3.0);
+                part made = server part tolerance (1) model byzantine name ("part");
+                return made->one ();
+            }
+        }
+        void main (list<string> args) {
+            if (length (args) > 0) {
+                println ("{}", find<part> ("part")->one ());
+            } else {
+                maker m = server maker tolerance (1) model byzantine name ("maker");
+                println ("{}", m->make ());
+            }
+        }"#;
+    let old = built("maker-1/maker.cmsl", PROGRAM);
+    let new = built("maker-2/maker.cmsl", &PROGRAM.replace("n 1;", "n 2;"));
+    let mut hosts = Hosts::byzantine(&old, &[]);
+    let client = |hosts: &Hosts, args: &[&str]| {
+        let mut client = Command::new(&old);
+        client.args(args).env("CMSL_CLUSTER", hosts.client_key());
+        Process::spawn(client.stdout(Stdio::piped()))
+    };
+    let making = client(&hosts, &[]);
+    await_method(&hosts, "make");
+    hosts.operate(
+        &old,
+        &format!("configure --program {} --key", new.display()),
+    );
+    assert_eq!(output_of(making), "1");
+    hosts.stop(&[0, 1, 2, 3], Signal::TERM);
+    (0..4).for_each(|host| hosts.run(host, &new));
+    assert_eq!(output_of(client(&hosts, &["find"])), "2");
 }

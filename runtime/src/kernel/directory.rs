@@ -41,6 +41,8 @@ pub struct Shared {
     pub hosts: Vec<HostIncarnation>,
     /// Written by the kernel: the operator key, if the cluster is Byzantine.
     pub operator: Option<PublicKey>,
+    /// Written by the kernel: the id of this host's build, if the cluster is Byzantine.
+    pub build: Option<u64>,
     /// Written by the directory: the committed catalogue.
     pub committed: Catalogue,
     /// Incremented whenever `committed` changes.

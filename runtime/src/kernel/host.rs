@@ -206,6 +206,7 @@ impl Host {
         // A heartbeat, which carries the time, can be requested before the first event.
         host.seen.now = now;
         host.shared().operator = host.byzantine.as_ref().map(Byzantine::operator);
+        host.shared().build = host.byzantine.as_ref().map(|it| it.build);
         host.publish_hosts();
         host.listed = host.keys();
         if host.bootstrap.cluster().is_some() {

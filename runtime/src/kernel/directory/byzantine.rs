@@ -109,7 +109,12 @@ impl Directory {
         owner: Option<u128>,
         roster: &Roster,
     ) -> Result<Vec<Arc<Entry>>, DirectoryReply> {
-        let Some(configuration) = roster.current() else {
+        // A method that an upgrade waits for can use its new server only under the old build. All
+        // replicas execute this call with the same build, so they choose the same configuration.
+        let build = self.shared().build;
+        let all = roster.configurations.iter().map(|it| &it.configuration);
+        let running = all.rev().find(|it| Some(it.build) == build);
+        let Some(configuration) = running.or(roster.current()) else {
             return invalid("the cluster has no configuration; repeat `kernel configure`");
         };
         let (class, about) = (&spec.class, self.class_of(spec)?);
