@@ -64,9 +64,14 @@ enum Role {
 
 impl Byzantine {
     fn role(&self, key: Option<&PublicKey>) -> Role {
+        // The set is faster to search than the roster, but is empty during an upgrade.
+        let is_client = |key| match self.authority.clients.is_empty() {
+            true => self.roster.clients.values().any(|it| it == key),
+            false => self.authority.clients.contains(key),
+        };
         match key {
             Some(key) if *key == self.operator() => Role::Operator,
-            Some(key) if self.authority.clients.contains(key) => Role::Program,
+            Some(key) if is_client(key) => Role::Program,
             Some(_) | None => Role::Host,
         }
     }
@@ -116,7 +121,6 @@ impl Host {
             },
             byzantine.keys.get(&to),
         );
-        let is_closed = byzantine.is_upgrading() && byzantine.role(key) == Role::Program;
         let response = match self.not_here(named, &request.call) {
             Some(ToClient::Refused {
                 request,
@@ -125,7 +129,6 @@ impl Host {
                 let why = Refusal::Interrupted;
                 Some(ToClient::Refused { request, why })
             }
-            None if is_closed => Some(ToClient::Unknown { request: named }),
             response => response,
         };
         if let Some(message) = response {
