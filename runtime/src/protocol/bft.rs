@@ -497,7 +497,7 @@ impl Protocol for Bft {
             votes: self.is_voter(),
             needs_other_build: self.config.build != self.configuration.build,
             waiting: self.pool.size().0 + self.executor.backlog.0,
-            has_open_vote: self.may_commit_items(),
+            has_work: self.has_work(),
             garbage: self.garbage,
             audit: Some(Audit {
                 epoch: if self.has_state() {

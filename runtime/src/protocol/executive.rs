@@ -563,7 +563,7 @@ impl Protocol for Executive {
             votes: self.votes(),
             replica_ids: replica_ids.to_vec(),
             waiting: self.executor.waiting() + reads,
-            has_open_vote: false,
+            has_work: false,
             needs_other_build: false,
             garbage: self.garbage,
             audit: None,

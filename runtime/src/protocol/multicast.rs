@@ -438,7 +438,7 @@ impl Protocol for Logical {
             votes: active.members.contains(&me),
             needs_other_build: !self.can_execute() || self.epochs.others().any(runs_another),
             waiting: self.executor.waiting.len(),
-            has_open_vote: false,
+            has_work: false,
             garbage: self.garbage,
             audit: None,
         }

@@ -20,7 +20,7 @@ use crate::kernel::replica::{ClientId, Replica, constructor_of};
 use crate::kernel::replication::Credentials;
 use crate::message::ToPeer;
 use crate::object::ServerClass;
-use crate::protocol::{self, Authority, Input};
+use crate::protocol::{Authority, Input};
 use crate::transport::{Access, Listed};
 use crate::wire::{Wire, Writer};
 use requests::Tombstones;
@@ -260,8 +260,7 @@ impl Host {
         // none may switch while a method could still call it. A host that lags may see such a method
         // late, and then holds the configuration back again.
         let is_calling = |it: &Replica| {
-            let is_busy = |status: protocol::Status| status.waiting > 0 || status.has_open_vote;
-            !has_switched(it) && it.may_call_servers() && is_busy(it.protocol_status())
+            !has_switched(it) && it.may_call_servers() && it.protocol_status().has_work
         };
         let is_upgrading = byzantine.is_upgrading();
         let is_held_back = is_upgrading && (!is_started || self.replicas.values().any(is_calling));

@@ -75,7 +75,7 @@ impl Protocol for Scripted {
             votes: true,
             needs_other_build: false,
             waiting: 0,
-            has_open_vote: false,
+            has_work: false,
             garbage: 0,
         }
     }

@@ -338,11 +338,13 @@ impl Bft {
     pub(super) fn is_obsolete(&self, content: &Content) -> bool {
         match content.request() {
             None => !self.executor.awaits(content),
-            Some(request) => {
-                request.id.sequence <= self.executor.frontier(request.id.session)
-                    || self.executor.outcome(request).is_some()
-            }
+            Some(request) => self.is_obsolete_request(request),
         }
+    }
+
+    pub(super) fn is_obsolete_request(&self, request: &Request) -> bool {
+        request.id.sequence <= self.executor.frontier(request.id.session)
+            || self.executor.outcome(request).is_some()
     }
 
     /// Whether a leader should propose this item now.

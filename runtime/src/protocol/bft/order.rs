@@ -12,7 +12,7 @@
 use std::time::Duration;
 
 use super::chain::Gap;
-use super::entry::{Body, Entry, Item, Position};
+use super::entry::{Body, Content, Entry, Item, Position};
 use super::message::{Certificate, Payload, Proposal, Rank, View};
 use super::pool::Key;
 use super::signing::Subject;
@@ -20,7 +20,7 @@ use super::storage::Record;
 use super::{Bft, Deferred};
 use crate::clock::Time;
 use crate::identity::Signature;
-use crate::protocol::{Output, ReplicaId};
+use crate::protocol::{Output, ReplicaId, Request};
 
 /// Maximum difference between the time of an entry and the clock of a replica that votes for it.
 const CLOCK_DIFFERENCE_MAX: Duration = Duration::from_secs(1);
@@ -123,12 +123,22 @@ impl Bft {
         next.is_some_and(|next| next.epoch > self.voting.epoch)
     }
 
-    /// Whether this replica has voted for or is locked on an uncommitted entry, other than the last
-    /// of the epoch. Its requests may still be executed, even if they have left the pool.
-    pub(super) fn may_commit_items(&self) -> bool {
+    /// Whether a request is committed and not executed, or may still be executed in this epoch. A
+    /// request that has left the pool counts while it is in an entry that this replica has voted for
+    /// or is locked on. Requests without an effect do not count, since a leader can repeat them.
+    pub(super) fn has_work(&self) -> bool {
+        let would_run = |request: &Request| {
+            !self.is_obsolete_request(request)
+                && self.can_execute(request)
+                && self.executor.is_next(request, 0, &self.config)
+        };
         let high = self.voting.high.as_ref().map(|high| high.rank.position);
-        let mut open = [high, self.voting.voted].into_iter().flatten();
-        open.any(|it| it.index > self.chain.tip().index && !self.ends_epoch(it))
+        let open = [high, self.voting.voted].into_iter().flatten();
+        let mut entries = open.flat_map(|last| self.chain.path(last).unwrap_or_default());
+        let pending = self.pool.iter().map(|(_, it)| &it.item.content);
+        self.executor.backlog.0 > 0
+            || pending.filter_map(Content::request).any(would_run)
+            || entries.any(|entry| entry.requests().any(would_run))
     }
 
     fn high_of_this_view(&self) -> Option<&Certificate> {

@@ -37,9 +37,9 @@ pub struct Status {
     pub needs_other_build: bool,
     /// Number of requests waiting for execution.
     pub waiting: usize,
-    /// Whether the replica has voted for requests that may still commit, although they no longer
-    /// count as waiting. A Byzantine upgrade waits for them; other protocols report false.
-    pub has_open_vote: bool,
+    /// Whether the replica is executing a request, or knows one that it may still execute with its
+    /// build. A Byzantine upgrade waits until this is false. Other protocols always report false.
+    pub has_work: bool,
     /// Number of messages that could not be decoded.
     pub garbage: u64,
     /// `None` unless the protocol tolerates replicas that lie.

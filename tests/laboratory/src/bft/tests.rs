@@ -43,6 +43,36 @@ impl World {
         });
     }
 
+    /// Lets the adversary propose an entry in the first view, and returns the votes for it.
+    fn propose(&mut self, high: Option<Certificate>, items: Vec<Item>) -> Certificate {
+        let parent = high.as_ref().map(|high| high.rank.position);
+        let entry = Entry::new(Body {
+            parent: parent.unwrap_or(self.replicas[0].tip()),
+            time: self.now,
+            items,
+            next: None,
+        });
+        let (view, position) = (View(0), entry.position());
+        let proposal = match high {
+            Some(high) => Proposal::Next(high, entry),
+            None => Proposal::First(Vec::new(), entry),
+        };
+        let proposal = Payload::Propose(view, proposal);
+        self.adversary
+            .overhear(ReplicaId(0), proposal.clone())
+            .unwrap();
+        self.lie_to_all(&encoded(proposal));
+        (0..3).for_each(|at| self.sync(at).unwrap());
+        let rank = Rank { view, position };
+        let vote = |(from, _, message): &Packet| match decoded(message) {
+            Payload::Vote(voted, signature) if voted == rank => Some((*from, signature)),
+            _ => None,
+        };
+        let votes: BTreeMap<_, _> = self.network.iter().filter_map(vote).collect();
+        let votes = votes.into_iter().collect();
+        Certificate { rank, votes }
+    }
+
     /// Commits a request, certifies a checkpoint, and drops the log before it.
     fn checkpoint(&mut self) {
         self.recover().unwrap();
@@ -176,41 +206,45 @@ fn leader_cannot_fill_the_log_while_a_method_blocks_it() {
     let (request, endorsement) = world.requests[0].clone();
     let (content, proof) = (Content::Request(request), Proof::Client(endorsement));
     let mut items = vec![Item { content, proof }];
-    let (mut parent, mut high) = (world.replicas[0].tip(), None);
+    let mut high = None;
     for _ in 0..100 {
-        let entry = Entry::new(Body {
-            parent,
-            time: world.now,
-            items: std::mem::take(&mut items),
-            next: None,
-        });
-        parent = entry.position();
-        let proposal = match high {
-            Some(high) => Proposal::Next(high, entry),
-            None => Proposal::First(Vec::new(), entry),
-        };
-        let proposal = Payload::Propose(View(0), proposal);
-        world
-            .adversary
-            .overhear(ReplicaId(0), proposal.clone())
-            .unwrap();
-        world.lie_to_all(&encoded(proposal));
-        (0..3).for_each(|at| world.sync(at).unwrap());
-        let rank = Rank {
-            view: View(0),
-            position: parent,
-        };
-        let vote = |(from, _, message): &Packet| match decoded(message) {
-            Payload::Vote(voted, signature) if voted == rank => Some((*from, signature)),
-            _ => None,
-        };
-        let votes: BTreeMap<_, _> = world.network.iter().filter_map(vote).collect();
-        let votes = votes.into_iter().collect();
-        high = Some(Certificate { rank, votes });
+        high = Some(world.propose(high, std::mem::take(&mut items)));
         (0..2).for_each(|_| world.round(None).unwrap());
     }
     let committed = world.committed.len();
     assert!((5..50).contains(&committed), "{committed} entries");
+}
+
+/// An upgrade waits until no replica has work.
+#[test]
+fn leader_cannot_invent_work_with_empty_entries_or_old_requests() {
+    let mut world = world();
+    world.request().unwrap();
+    let (request, endorsement) = world.requests[0].clone();
+    let (content, proof) = (Content::Request(request), Proof::Client(endorsement));
+    let item = Item { content, proof };
+    // The request leaves the pool, but the votes for it remain.
+    let mut high = world.propose(None, vec![item.clone()]);
+    let now = world.now;
+    world.replicas.iter_mut().for_each(|it| it.restart(now));
+    assert!(world.replicas.iter().all(|it| it.status().has_work));
+    for items in [vec![], vec![item]] {
+        (0..3).for_each(|_| world.round(None).unwrap());
+        high = world.propose(Some(high), items);
+        assert_eq!(high.votes.len(), 3);
+        assert!(world.replicas.iter().all(|it| !it.status().has_work));
+    }
+}
+
+#[test]
+fn request_for_another_build_is_no_work() {
+    let mut world = world();
+    world.replicas[0].config.build = 1;
+    world.replicas[0].restart(world.now);
+    world.request().unwrap();
+    let [other, same] = [0, 1].map(|at| world.replicas[at].status());
+    assert_eq!((other.waiting, other.has_work), (1, false));
+    assert_eq!((same.waiting, same.has_work), (1, true));
 }
 
 #[test]
