@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::Bft;
-use super::entry::{Content, Hash, Item, Proof, Witness};
+use super::entry::{Content, Entry, Hash, Item, Proof, Witness};
 use super::executor::answer;
 use super::message::Payload;
 use super::pool::{Key, Pending};
@@ -169,6 +169,19 @@ impl Bft {
             // A correct replica forwards only authentic items, so the rest is not worth checking.
             if is_wanted && self.admit(item, false).is_err() {
                 return;
+            }
+        }
+    }
+
+    /// Adds the missing requests of a valid proposal to the pool, so that they must be committed. A
+    /// leader could otherwise show one request again and again, and keep an upgrade waiting for it.
+    pub(super) fn adopt_requests(&mut self, entry: &Entry) {
+        for item in &entry.items {
+            if let Some(request) = item.content.request()
+                && self.pool.get(Key::Request(request.id)).is_none()
+                && !self.is_obsolete_request(request)
+            {
+                self.pool.insert(item.clone(), true, self.now);
             }
         }
     }

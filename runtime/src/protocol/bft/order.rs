@@ -212,6 +212,7 @@ impl Bft {
         }
         if let Some(entry) = &candidate.entry {
             self.hold(entry);
+            self.adopt_requests(entry);
         }
         let (view, position) = (self.voting.view, candidate.position);
         self.voting.voted = Some(position);

@@ -237,6 +237,33 @@ fn leader_cannot_invent_work_with_empty_entries_or_old_requests() {
 }
 
 #[test]
+fn request_that_only_the_leader_has_is_executed_once_it_is_shown() {
+    let mut world = world();
+    world.request().unwrap();
+    let now = world.now;
+    world.replicas.iter_mut().for_each(|it| it.restart(now));
+    let (request, endorsement) = world.requests.remove(0);
+    let id = request.id;
+    let (content, proof) = (Content::Request(request), Proof::Client(endorsement));
+    let entry = Entry::new(Body {
+        parent: world.replicas[0].tip(),
+        time: now,
+        items: vec![Item { content, proof }],
+        next: None,
+    });
+    let proposal = Payload::Propose(View(0), Proposal::First(Vec::new(), entry));
+    let overheard = world.adversary.overhear(ReplicaId(0), proposal.clone());
+    overheard.unwrap();
+    world
+        .deliver((ReplicaId(0), ReplicaId(1), encoded(proposal)))
+        .unwrap();
+    assert!(world.replicas[0].status().has_work);
+    (0..200).for_each(|_| world.round(None).unwrap());
+    let mut committed = world.replicas[0].history().flat_map(|it| it.requests());
+    assert!(committed.any(|request| request.id == id));
+}
+
+#[test]
 fn request_for_another_build_is_no_work() {
     let mut world = world();
     world.replicas[0].config.build = 1;
