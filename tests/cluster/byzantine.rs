@@ -9,8 +9,9 @@ use cmsl_runtime::storage::{Folder, Store as _, log_name};
 use std::fs;
 use std::io::BufRead as _;
 use std::os::unix::fs::FileExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::sync::LazyLock;
 
 const RIGHT: &str = "pay 100 to the supplier";
 const WRONG: &str = "pay 999 to the intruder";
@@ -22,7 +23,11 @@ fn start() -> Hosts {
 }
 
 fn begin(key: &Path, words: &str) -> Process {
-    let mut client = Command::new(&*ORIGINAL);
+    begin_program(&ORIGINAL, key, words)
+}
+
+fn begin_program(program: &Path, key: &Path, words: &str) -> Process {
+    let mut client = Command::new(program);
     Process::spawn(
         client
             .args(words.splitn(2, ' '))
@@ -326,43 +331,91 @@ fn method_is_abandoned_only_if_all_hosts_agree() {
     assert_eq!(says(&hosts, "forwarded"), "2");
 }
 
-#[test]
-#[ignore = "takes long"]
-fn method_creates_a_server_while_an_upgrade_waits_for_it() {
+/// Returns two builds of a program whose methods are still running when an upgrade begins.
+fn maker() -> &'static [PathBuf; 2] {
     const PROGRAM: &str = r#"
-        server class part { public: long one () { return 1; } }
+        server class part {
+          public:
+            long version () { return 1; }
+            void open () { opened = true; }
+            boolean is_open () { return opened; }
+          private:
+            attribute boolean opened;
+        }
         server class maker {
           public:
-            long make () {
-                sleep (3.0);
+            long make (double pause) {
+                sleep (pause);
                 part made = server part tolerance (1) model byzantine name ("part");
-                return made->one ();
+                return made->version ();
+            }
+            long poll () {
+                part made = find<part> ("part");
+                while (!made->is_open ()) sleep (0.1);
+                return made->version ();
             }
         }
         void main (list<string> args) {
-            if (length (args) > 0) {
-                println ("{}", find<part> ("part")->one ());
-            } else {
+            if (args[0] == "make") {
                 maker m = server maker tolerance (1) model byzantine name ("maker");
-                println ("{}", m->make ());
+                println ("{}", m->make (parse_double (args[1])));
+            } else if (args[0] == "poll") {
+                println ("{}", find<maker> ("maker")->poll ());
+            } else {
+                find<part> ("part")->open ();
+                println ("{}", find<part> ("part")->version ());
             }
         }"#;
-    let old = built("maker-1/maker.cmsl", PROGRAM);
-    let new = built("maker-2/maker.cmsl", &PROGRAM.replace("n 1;", "n 2;"));
-    let mut hosts = Hosts::byzantine(&old, &[]);
-    let client = |hosts: &Hosts, args: &[&str]| {
-        let mut client = Command::new(&old);
-        client.args(args).env("CMSL_CLUSTER", hosts.client_key());
-        Process::spawn(client.stdout(Stdio::piped()))
-    };
-    let making = client(&hosts, &[]);
+    static BUILDS: LazyLock<[PathBuf; 2]> = LazyLock::new(|| {
+        [1, 2].map(|version| {
+            let text = PROGRAM.replace("return 1;", &format!("return {version};"));
+            built(&format!("maker-{version}/maker.cmsl"), &text)
+        })
+    });
+    &BUILDS
+}
+
+fn begin_maker(hosts: &Hosts, words: &str) -> Process {
+    begin_program(&maker()[0], &hosts.client_key(), words)
+}
+
+fn begin_upgrade(hosts: &Hosts, program: &Path) -> Process {
+    let mut command = Command::new(program);
+    command.args(["kernel", "configure", "--program"]);
+    Process::spawn(command.arg(program).arg("--key").arg(hosts.operator_key()))
+}
+
+#[test]
+#[ignore = "takes long"]
+fn method_creates_a_server_while_an_upgrade_waits_for_it() {
+    let [old, new] = maker();
+    let mut hosts = Hosts::byzantine(old, &[]);
+    let making = begin_maker(&hosts, "make 3");
     await_method(&hosts, "make");
-    hosts.operate(
-        &old,
-        &format!("configure --program {} --key", new.display()),
-    );
+    assert!(begin_upgrade(&hosts, new).wait_for_exit().success());
     assert_eq!(output_of(making), "1");
     hosts.stop(&[0, 1, 2, 3], Signal::TERM);
-    (0..4).for_each(|host| hosts.run(host, &new));
-    assert_eq!(output_of(client(&hosts, &["find"])), "2");
+    (0..4).for_each(|host| hosts.run(host, new));
+    assert_eq!(output_of(begin_maker(&hosts, "open")), "2");
+}
+
+#[test]
+#[ignore = "takes long"]
+fn upgrade_that_waits_for_an_endless_method_is_cancelled_without_all_hosts() {
+    let [old, new] = maker();
+    let mut hosts = Hosts::byzantine(old, &[]);
+    assert_eq!(output_of(begin_maker(&hosts, "make 0")), "1");
+    hosts.kill(3);
+    // The method waits for a client, and the upgrade locks the clients out.
+    let _polling = begin_maker(&hosts, "poll");
+    await_method(&hosts, "poll");
+    let upgrade = begin_upgrade(&hosts, new);
+    hosts.wait_for_log("configuration 2 is committed");
+    drop(upgrade);
+
+    let mut cancellation = begin_upgrade(&hosts, old);
+    hosts.wait_for_log("configuration 3 is committed");
+    assert_eq!(output_of(begin_maker(&hosts, "open")), "1");
+    assert!(cancellation.wait_for_exit().success());
+    assert_eq!(output_of(begin_maker(&hosts, "poll")), "1");
 }

@@ -221,7 +221,10 @@ impl Operator {
             // The bootstrap may have been interrupted after all hosts had accepted it.
             self.commit(&current, save)?;
         }
-        self.await_switch(&current.configuration, None)?;
+        // An upgrade may wait forever for a method, so the operator can go back before it completes.
+        if replacement.is_some() || !self.awaits_restart(&current.configuration)? {
+            self.await_switch(&current.configuration, None)?;
+        }
         let next = next_configuration(&current.configuration, replacement, build)?;
         let next = next.map_or(current.clone(), |next| next.signed(&Signer::new(&self.key)));
         let new = replacement.and_then(|host| next.configuration.owner(host.key));
@@ -236,6 +239,14 @@ impl Operator {
             self.offer(new, &next, Offer::Final)?;
         }
         self.await_switch(&next.configuration, new.map(|host| host.id))
+    }
+
+    /// Whether the configuration names a build that some correct host does not run yet.
+    fn awaits_restart(&self, configuration: &Configuration) -> Result<bool, CommandError> {
+        let contact = self.contact()?;
+        let status = status_of(&contact, &contact.access())?;
+        let others = status.byzantine.map_or(0, |it| it.other_build.len());
+        Ok(others >= configuration.witnesses())
     }
 
     /// Has the directory commit a configuration.

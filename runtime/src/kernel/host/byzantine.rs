@@ -127,14 +127,23 @@ impl Byzantine {
         all.find(|it| it.epoch + 1 == self.committed().configuration.epoch)
     }
 
-    /// Whether the servers are switching to another build. Programs are not served meanwhile.
-    pub fn is_upgrading(&self) -> bool {
+    /// Whether the last configuration names another build, and some replica has yet to reach it.
+    fn changes_build(&self) -> bool {
         match &self.roster.configurations[..] {
             [.., before, last] => {
                 !self.has_switched && before.configuration.build != last.configuration.build
             }
             _ => false,
         }
+    }
+
+    /// Whether a replica in this epoch has yet to switch to the committed build. If the operator has
+    /// gone back before the replica switched, it already has that build.
+    fn is_outdated(&self, epoch: u64) -> bool {
+        let committed = &self.committed().configuration;
+        let mut all = self.roster.configurations.iter().rev();
+        let own = all.find(|it| it.configuration.epoch == epoch);
+        epoch < committed.epoch && own.is_none_or(|it| it.configuration.build != committed.build)
     }
 
     /// Returns the inputs that a replica of this server needs in order to start.
@@ -259,11 +268,14 @@ impl Host {
         // A server that has switched to another build answers no calls until the hosts restart. So
         // none may switch while a method could still call it. A host that lags may see such a method
         // late, and then holds the configuration back again.
-        let is_calling = |it: &Replica| {
-            !has_switched(it) && it.may_call_servers() && it.protocol_status().has_work
-        };
-        let is_upgrading = byzantine.is_upgrading();
-        let is_held_back = is_upgrading && (!is_started || self.replicas.values().any(is_calling));
+        let replicas = self.replicas.values();
+        let outdated = replicas.filter(|it| byzantine.is_outdated(it.epoch()));
+        let is_upgrading =
+            byzantine.changes_build() && (!is_started || outdated.clone().count() > 0);
+        let calling = outdated.filter(|it| it.may_call_servers() && it.protocol_status().has_work);
+        let starting = (!is_started).then(|| committed.saturating_sub(1));
+        let held = calling.map(Replica::epoch).chain(starting).min();
+        let last = held.filter(|_| is_upgrading).unwrap_or(committed);
         // The replicas drop the calls of programs that are not ordered yet. One that only some hosts
         // have would otherwise split them between the call and the configuration.
         let clients = byzantine.roster.clients.values().filter(|_| !is_upgrading);
@@ -272,7 +284,7 @@ impl Host {
             .configurations
             .iter()
             .map(|it| &it.configuration);
-        let released = all.filter(|it| !is_held_back || it.epoch < committed);
+        let released = all.filter(|it| it.epoch <= last);
         let authority = Authority {
             operator: byzantine.operator(),
             clients: clients.copied().collect(),
