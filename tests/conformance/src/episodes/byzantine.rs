@@ -2,12 +2,14 @@
 
 use super::folders::back_up_and_destroy;
 use super::upgrades::abandon_interrupted;
-use crate::operator::{Operator, SECOND, Step};
+use crate::operator::{OFFICE, Operator, SECOND, Step};
 use crate::versions::Version;
 use cmsl_runtime::identity::HostId;
 use cmsl_runtime::kernel::backup::MemoryBackup;
 use cmsl_runtime::kernel::rollback::{Confirmation, rollback as roll_back};
 use cmsl_runtime::sim::Cluster;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Starts a cluster of four or five hosts that tolerates one.
 pub(super) fn bootstrap(operator: &mut Operator, backup: Option<MemoryBackup>) -> Step {
@@ -73,7 +75,34 @@ pub(super) fn stale_copy(operator: &mut Operator) -> Step {
 }
 
 pub(super) fn upgrade(operator: &mut Operator) -> Step {
+    if operator.version == Version::First && operator.random.one_in(3) {
+        cancel_upgrade(operator)?;
+    }
     switch_to(operator, Version::Second)
+}
+
+/// Goes back to the first version while the servers may still be switching to the second.
+fn cancel_upgrade(operator: &mut Operator) -> Step {
+    operator.maybe_start_noise();
+    operator.note("kernel configure --program, and back again");
+    let (cluster, has_returned) = (operator.cluster.clone(), Arc::new(AtomicBool::new(false)));
+    let returns = Arc::clone(&has_returned);
+    operator.cluster.spawn(OFFICE, move || {
+        // The outcome does not matter, because the operator has given up on this command.
+        let _ = cluster.configure(None, Some(Version::Second.program()));
+        returns.store(true, Ordering::Relaxed);
+    });
+    operator.pause(SECOND / 4);
+    operator.insist("kernel configure --program", || {
+        // The first command may commit its configuration at any time until it returns.
+        let is_final = has_returned.load(Ordering::Relaxed);
+        let first = Version::First.program();
+        operator.cluster.configure(None, Some(first))?;
+        let pending = || "the first command has not returned".to_owned();
+        is_final.then_some(()).ok_or_else(pending)
+    })?;
+    operator.count("upgrade is cancelled");
+    operator.expect_recovery()
 }
 
 fn switch_to(operator: &mut Operator, version: Version) -> Step {
