@@ -179,7 +179,7 @@ impl Bft {
         for item in &entry.items {
             if let Some(request) = item.content.request()
                 && self.pool.get(Key::Request(request.id)).is_none()
-                && !self.is_obsolete_request(request)
+                && self.would_run(request)
             {
                 self.pool.insert(item.clone(), true, self.now);
             }
@@ -355,7 +355,14 @@ impl Bft {
         }
     }
 
-    pub(super) fn is_obsolete_request(&self, request: &Request) -> bool {
+    /// Whether this replica would execute the request if it were committed next.
+    pub(super) fn would_run(&self, request: &Request) -> bool {
+        !self.is_obsolete_request(request)
+            && self.can_execute(request)
+            && self.executor.is_next(request, 0, &self.config)
+    }
+
+    fn is_obsolete_request(&self, request: &Request) -> bool {
         request.id.sequence <= self.executor.frontier(request.id.session)
             || self.executor.outcome(request).is_some()
     }

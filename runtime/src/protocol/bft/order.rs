@@ -127,11 +127,7 @@ impl Bft {
     /// request that has left the pool counts while it is in an entry that this replica has voted for
     /// or is locked on. Requests without an effect do not count, since a leader can repeat them.
     pub(super) fn has_work(&self) -> bool {
-        let would_run = |request: &Request| {
-            !self.is_obsolete_request(request)
-                && self.can_execute(request)
-                && self.executor.is_next(request, 0, &self.config)
-        };
+        let would_run = |request: &Request| self.would_run(request);
         let high = self.voting.high.as_ref().map(|high| high.rank.position);
         let open = [high, self.voting.voted].into_iter().flatten();
         let mut entries = open.flat_map(|last| self.chain.path(last).unwrap_or_default());
