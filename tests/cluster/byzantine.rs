@@ -4,6 +4,7 @@ use crate::compiled::{EDITED, ORIGINAL, built, output_of};
 use crate::seeing::get;
 use cmsl_harness::{Hosts, Process, Signal, free_addresses, until};
 use cmsl_runtime::contact::Contact;
+use cmsl_runtime::identity::JoinState;
 use cmsl_runtime::status::{self, ClusterStatus};
 use cmsl_runtime::storage::{Folder, Store as _, log_name};
 use std::fs;
@@ -379,9 +380,12 @@ fn begin_maker(hosts: &Hosts, words: &str) -> Process {
     begin_program(&maker()[0], &hosts.client_key(), words)
 }
 
-fn begin_upgrade(hosts: &Hosts, program: &Path) -> Process {
+fn begin_upgrade(hosts: &Hosts, program: &Path, options: &[&str]) -> Process {
     let mut command = Command::new(program);
-    command.args(["kernel", "configure", "--program"]);
+    command
+        .args(["kernel", "configure"])
+        .args(options)
+        .arg("--program");
     Process::spawn(command.arg(program).arg("--key").arg(hosts.operator_key()))
 }
 
@@ -392,7 +396,7 @@ fn method_creates_a_server_while_an_upgrade_waits_for_it() {
     let mut hosts = Hosts::byzantine(old, &[]);
     let making = begin_maker(&hosts, "make 3");
     await_method(&hosts, "make");
-    assert!(begin_upgrade(&hosts, new).wait_for_exit().success());
+    assert!(begin_upgrade(&hosts, new, &[]).wait_for_exit().success());
     assert_eq!(output_of(making), "1");
     hosts.stop(&[0, 1, 2, 3], Signal::TERM);
     (0..4).for_each(|host| hosts.run(host, new));
@@ -409,11 +413,23 @@ fn upgrade_that_waits_for_an_endless_method_is_cancelled_without_all_hosts() {
     // The method waits for a client, and the upgrade locks the clients out.
     let _polling = begin_maker(&hosts, "poll");
     await_method(&hosts, "poll");
-    let upgrade = begin_upgrade(&hosts, new);
-    hosts.wait_for_log("configuration 2 is committed");
+    // It also replaces a host, whose votes the servers need until they switch.
+    let (folder, mut options) = (tempfile::tempdir().unwrap(), hosts.byzantine_options(2));
+    options.truncate(options.iter().position(|it| it == "--listen").unwrap());
+    let mut init = Command::new(old);
+    init.args(["kernel", "init"]).args(options);
+    init.arg("--listen").arg(free_addresses(1)[0].to_string());
+    init.arg("--data").arg(folder.path());
+    let mut successor = Process::spawn(init.stdout(Stdio::piped()));
+    let introduced = successor.read_line();
+    let upgrade = begin_upgrade(&hosts, new, &["--replace", introduced.trim()]);
+    until("the new host to join", || {
+        let joined = Folder::owner(folder.path()).ok()??.1;
+        matches!(joined, JoinState::Member(_)).then_some(())
+    });
     drop(upgrade);
 
-    let mut cancellation = begin_upgrade(&hosts, old);
+    let mut cancellation = begin_upgrade(&hosts, old, &[]);
     hosts.wait_for_log("configuration 3 is committed");
     assert_eq!(output_of(begin_maker(&hosts, "open")), "1");
     assert!(cancellation.wait_for_exit().success());

@@ -88,8 +88,8 @@ impl fmt::Display for CommandError {
             Self::NotSwitched { server, epoch } => write!(
                 f,
                 "{server} has not switched to configuration {epoch}. `kernel status` shows whether \
-                 hosts are down or a method is still running; then run this command again. To cancel \
-                 an upgrade, configure the previous executable"
+                 hosts are down or a method is still running; then run this command again. If an \
+                 upgrade keeps the clients waiting, configure the previous executable to cancel it"
             ),
             Self::NoRandomness(why) => why.fmt(f),
             Self::NoAnswer(why) => write!(f, "no host answers: {why}"),

@@ -116,15 +116,18 @@ impl Byzantine {
         latest.unwrap_or(joined)
     }
 
-    /// Returns the configuration before the committed one, if it is known.
-    fn previous(&self) -> Option<&Arc<Configuration>> {
-        let all = self
-            .roster
-            .configurations
-            .iter()
-            .chain([&self.options.joined]);
-        let mut all = all.map(|it| &it.configuration);
-        all.find(|it| it.epoch + 1 == self.committed().configuration.epoch)
+    /// Returns the last configuration with other hosts than the committed one, unless it is older
+    /// than both the previous configuration and the epoch `oldest`.
+    fn before_replacement(&self, oldest: Option<u64>) -> Option<&Arc<Configuration>> {
+        let committed = &self.committed().configuration;
+        let is_recent =
+            |epoch| epoch + 1 == committed.epoch || oldest.is_some_and(|it| it <= epoch);
+        let all = self.roster.configurations.iter().rev();
+        let mut all = all
+            .chain([&self.options.joined])
+            .map(|it| &it.configuration);
+        let last = all.find(|it| it.epoch < committed.epoch && it.hosts != committed.hosts);
+        last.filter(|it| is_recent(it.epoch))
     }
 
     /// Whether the last configuration names another build, and some replica has yet to reach it.
@@ -138,12 +141,13 @@ impl Byzantine {
     }
 
     /// Whether a replica in this epoch has yet to switch to the committed build. If the operator has
-    /// gone back before the replica switched, it already has that build.
+    /// gone back before the replica switched, it already has that build. A replica without a state,
+    /// whose epoch is 0, takes no part in the switch.
     fn is_outdated(&self, epoch: u64) -> bool {
         let committed = &self.committed().configuration;
         let mut all = self.roster.configurations.iter().rev();
         let own = all.find(|it| it.configuration.epoch == epoch);
-        epoch < committed.epoch && own.is_none_or(|it| it.configuration.build != committed.build)
+        epoch < committed.epoch && own.is_some_and(|it| it.configuration.build != committed.build)
     }
 
     /// Returns the inputs that a replica of this server needs in order to start.
@@ -319,7 +323,9 @@ impl Host {
             return Ok(());
         }
         let committed = &byzantine.committed().configuration;
-        let previous = byzantine.previous().into_iter().flat_map(|it| &it.hosts);
+        let epochs = self.replicas.values().map(Replica::epoch);
+        let previous = byzantine.before_replacement(epochs.filter(|it| *it > 0).min());
+        let previous = previous.into_iter().flat_map(|it| &it.hosts);
         let leaving = previous.filter(|old| {
             let is_taken = committed.hosts.iter().any(|new| new.address == old.address);
             !byzantine.has_switched && !is_taken
