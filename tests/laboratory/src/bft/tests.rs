@@ -264,6 +264,22 @@ fn request_that_only_the_leader_has_is_executed_once_it_is_shown() {
 }
 
 #[test]
+fn leader_cannot_fill_the_pool_with_requests_that_would_not_run() {
+    let mut world = world();
+    world.request().unwrap();
+    let now = world.now;
+    world.replicas.iter_mut().for_each(|it| it.restart(now));
+    // The session's first request is missing.
+    let (mut request, _) = world.requests.remove(0);
+    request.id.sequence = 2;
+    let endorsement = Endorsement::new(&world.client, (world.cluster, SERVER), &request);
+    let (content, proof) = (Content::Request(request), Proof::Client(endorsement));
+    let certificate = world.propose(None, vec![Item { content, proof }]);
+    assert_eq!(certificate.votes.len(), 3);
+    assert!(world.replicas.iter().all(|it| it.status().waiting == 0));
+}
+
+#[test]
 fn request_for_another_build_is_no_work() {
     let mut world = world();
     world.replicas[0].config.build = 1;
