@@ -80,15 +80,20 @@ pub fn build_of(fingerprint: &str, classes: &[ServerClass]) -> u64 {
 impl Byzantine {
     pub fn new(host: &HostOptions) -> Option<Self> {
         let options = host.byzantine.clone()?;
+        let build = build_of(host.fingerprint, host.classes);
+        Some(Self::with_build(options, build))
+    }
+
+    fn with_build(options: ByzantineOptions, build: u64) -> Self {
         let authority = Authority {
             operator: options.operator,
             clients: BTreeSet::new(),
             configurations: Vec::new(),
             newest: Arc::clone(&options.joined.configuration),
         };
-        Some(Self {
+        Self {
             signer: Signer::new(&options.key),
-            build: build_of(host.fingerprint, host.classes),
+            build,
             roster: Arc::default(),
             newest: options.joined.clone(),
             authority: Arc::new(authority),
@@ -101,7 +106,7 @@ impl Byzantine {
             tombstones: Tombstones::default(),
             gossiped: Time::ZERO,
             options,
-        })
+        }
     }
 
     pub fn operator(&self) -> PublicKey {

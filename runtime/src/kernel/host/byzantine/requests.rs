@@ -191,3 +191,38 @@ impl Host {
 
 /// The sender of a request that expects no reply.
 const NOBODY: ClientId = ClientId(u64::MAX);
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::identity::{Configuration, ConfiguredHost, HostId, Secret, Signer};
+    use crate::kernel::host::byzantine::ByzantineOptions;
+
+    #[test]
+    fn client_may_ask_for_a_compaction_while_an_upgrade_refuses_its_calls() {
+        let key = |number| Secret::of([number; 32]);
+        let host = |id: u8| ConfiguredHost {
+            id: HostId(id.into()),
+            name: format!("h{id}"),
+            address: format!("10.0.0.{id}:1"),
+            key: key(id).public(),
+        };
+        let configuration = Configuration::first(1, (0..4).map(host).collect(), 0, None).unwrap();
+        let (operator, client) = (key(8), key(9).public());
+        let options = ByzantineOptions {
+            operator: operator.public(),
+            joined: configuration.signed(&Signer::new(&operator)),
+            key: key(0),
+            trusts_copy: false,
+        };
+        // As during an upgrade, the roster has the client and the replicas accept no client.
+        let mut byzantine = Byzantine::with_build(options, 0);
+        Arc::make_mut(&mut byzantine.roster).clients = [("teller".to_owned(), client)].into();
+        assert!(byzantine.authority.clients.is_empty());
+        byzantine.keys = [(ClientId(1), key(1).public()), (ClientId(2), client)].into();
+        let is_refused = |id| byzantine.refuses(id, &ToKernel::Compact).is_some();
+        assert_eq!([ClientId(1), ClientId(2)].map(is_refused), [true, false]);
+    }
+}
