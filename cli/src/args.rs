@@ -392,6 +392,9 @@ pub struct Replicate {
     /// The replication protocol: executive (2t + 1 replicas, the default) or logical (t + 1).
     #[arg(long, value_name = "PROTOCOL")]
     pub protocol: Option<String>,
+    /// The replicas that answer read-only methods: latest (the default) or any.
+    #[arg(long, value_name = "READS")]
+    pub reads: Option<String>,
     /// Place the servers of an array on different hosts.
     #[arg(long)]
     pub disjoint: bool,

@@ -60,7 +60,7 @@ fn is_directory(view: &ServerView) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use cmsl_runtime::identity::{HostId, HostInfo, Replication};
+    use cmsl_runtime::identity::{HostId, HostInfo, Reads, Replication};
     use cmsl_runtime::status::{Availability, ServerStatus};
 
     fn server(id: u64, class: &str, hosts: u16) -> ServerView {
@@ -75,6 +75,7 @@ mod tests {
                 durable: true,
                 hosts: (0..hosts).map(HostId).collect(),
                 coming: Vec::new(),
+                reads: Reads::Latest,
             },
             leader: Some(HostId(1)),
             issued: 0,

@@ -8,6 +8,7 @@ mod construction;
 mod consts;
 mod deadlock;
 mod effects;
+mod reads;
 mod recursion;
 mod repeatable;
 mod sharing;
@@ -32,6 +33,7 @@ pub(crate) fn run(checker: &mut Checker<'_>) {
         effects::follow(checker);
     }
     sharing::warn(checker, &rejected);
+    reads::check(checker);
     deadlock::check(checker);
     recursion::mark(checker);
 }

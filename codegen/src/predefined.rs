@@ -118,7 +118,16 @@ pub(crate) const FUNCTIONS: &[(&str, Builtin, &[Type], Type)] = &[
 
 /// Functions that do not fit into `FUNCTIONS`, because their types depend on their arguments or
 /// because they return a list, whose type must first be interned.
-pub(crate) const GENERIC: [&str; 7] = ["hosts", "args", "length", "abs", "min", "max", "to_string"];
+pub(crate) const GENERIC: [&str; 8] = [
+    "hosts",
+    "args",
+    "length",
+    "abs",
+    "min",
+    "max",
+    "to_string",
+    "refresh",
+];
 
 /// Methods of non-generic types: receiver type, name, method, parameters, result.
 pub(crate) const METHODS: &[(Type, &str, Builtin, &[Type], Type)] = &[

@@ -10,6 +10,7 @@ mod first;
 
 pub(crate) use first::FirstCalls;
 
+use crate::clock::Time;
 use crate::identity::ServerId;
 use crate::wire::{Reader, WireError, Writer};
 
@@ -39,7 +40,14 @@ pub const ROLL_BACK: u64 = READ_ONLY - 4;
 /// The rejection is committed like any reply, so no other copy of the call can be executed later.
 pub(crate) const REFUSE: u64 = READ_ONLY - 5;
 
-/// Whether `number` is one of the reserved method numbers above.
+/// Reserved method number: a time follows, and then the actual call, in which `now ()` must not
+/// return an earlier time. Only a server with `reads any` applies it.
+const NOT_BEFORE: u64 = READ_ONLY - 6;
+
+/// Reserved method number: a read without a method, which needs a quorum even under `reads any`.
+pub const REFRESH: u64 = read_only(READ_ONLY - 7);
+
+/// Whether `number` is one of the reserved method numbers from `SETTLE` to `REFUSE`.
 pub(crate) fn is_reserved_method(number: u64) -> bool {
     (REFUSE..=SETTLE).contains(&number)
 }
@@ -89,6 +97,8 @@ pub struct Call<'a> {
     /// Hash of the caller's idempotency key. Of all calls with this key, from any client, only one
     /// is executed.
     pub request_id: Option<u128>,
+    /// The latest `now ()` that the caller has seen.
+    pub not_before: Option<Time>,
     /// The method number and the arguments.
     pub body: &'a [u8],
 }
@@ -117,7 +127,12 @@ impl<'a> Call<'a> {
             return Err(WireError::TooLong);
         }
         let mut body = reader.rest();
-        let mut request_id = None;
+        let (mut request_id, mut not_before) = (None, None);
+        if let Some(rest) = body.strip_prefix(&NOT_BEFORE.to_le_bytes()) {
+            let mut reader = Reader::new(rest);
+            not_before = Some(Time::from_nanos(reader.i64()?));
+            body = reader.rest();
+        }
         if let Some(rest) = body.strip_prefix(&WITH_REQUEST_ID.to_le_bytes()) {
             let mut reader = Reader::new(rest);
             request_id = Some(reader.u128()?);
@@ -126,8 +141,24 @@ impl<'a> Call<'a> {
         Ok(Self {
             chain,
             request_id,
+            not_before,
             body,
         })
+    }
+
+    /// The inverse of [`Call::decode`].
+    #[must_use]
+    pub fn to_bytes(&self) -> Vec<u8> {
+        let mut prefix = Writer::new();
+        if let Some(time) = self.not_before {
+            prefix.u64(NOT_BEFORE);
+            prefix.i64(time.nanos());
+        }
+        if let Some(id) = self.request_id {
+            prefix.u64(WITH_REQUEST_ID);
+            prefix.u128(id);
+        }
+        Self::encode(&self.chain, &[prefix.as_slice(), self.body])
     }
 
     /// Returns the method number, or 0 if the body is too short to hold one.

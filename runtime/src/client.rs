@@ -12,6 +12,7 @@
 //! call with an unknown outcome is to find out whether it was executed, and to prevent its
 //! execution if it was not.
 
+mod bookmarks;
 mod calls;
 mod connector;
 mod link;
@@ -39,6 +40,7 @@ use std::time::Duration;
 
 pub use crate::call::directory::{Model, ServerSpec};
 pub use crate::world::{LinkEvent, LinkId, Links};
+pub(crate) use bookmarks::Bookmarks;
 pub use connector::{Connector, Reached};
 pub use nested::{Gate, Nested};
 pub(crate) use task::Progress;
@@ -282,6 +284,13 @@ impl Client {
         self.hosts = hosts;
     }
 
+    /// Makes this client use the bookmarks of a program's other sessions. Call it before the first
+    /// request.
+    pub(crate) fn sharing(mut self, bookmarks: Bookmarks) -> Self {
+        self.session.bookmarks = bookmarks;
+        self
+    }
+
     /// Sets the servers that are waiting in the current call chain.
     pub fn set_chain(&mut self, chain: &[ServerId]) {
         self.chain.clear();
@@ -439,7 +448,7 @@ impl Client {
 
 /// Tells a simulation about a reply when it arrives, because the program may never read it.
 fn observe_reply(message: &ToClient) {
-    if let ToClient::Reply { request, reply } = message {
+    if let ToClient::Reply { request, reply, .. } = message {
         world::observe(|| Observation::Replied {
             server: request.server,
             reply: checksum(&[reply.get(1..).unwrap_or_default()]),

@@ -39,7 +39,7 @@ mod sessions;
 #[cfg(feature = "sim")]
 pub mod testing;
 
-pub use crate::call::directory::Replication;
+pub use crate::call::directory::{Reads, Replication};
 pub use crate::client::Model;
 pub use call::Call;
 pub use cluster::{Cluster, Connect, Settled};
@@ -50,7 +50,7 @@ pub use served::{Client, client, find};
 
 /// Items that every included module re-exports, unless the program defines the same name.
 pub mod common {
-    pub use super::{Cluster, Failure, HostError, Model, Node, Replication, Settled};
+    pub use super::{Cluster, Failure, HostError, Model, Node, Reads, Replication, Settled};
 }
 
 /// Items for generated code only.

@@ -50,6 +50,17 @@ pub enum Replication {
     Bft,
 }
 
+/// The replicas that answer calls of read-only methods, as set by the `reads` property.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
+pub enum Reads {
+    /// A read sees every change that was answered before it began. It needs a quorum.
+    #[default]
+    Latest,
+    /// The replicas take turns, and each answers from its own state. A read may miss recent changes,
+    /// but not those that the same program has made or seen.
+    Any,
+}
+
 /// Id of a host. For the initial hosts it is the position in the list of peers, sorted by name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct HostId(pub u16);

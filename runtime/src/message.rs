@@ -5,10 +5,12 @@
 //! fetched in *pieces*, one per request. Bytes from a peer are untrusted: decoding malformed input
 //! returns an error, and the receiver closes the connection.
 
+mod bookmark;
 mod client;
 mod digest;
 mod piece;
 
+pub use bookmark::{Bookmark, Receipt};
 pub use digest::{Digest, StateMark};
 pub use piece::{BackupPiece, StatePiece};
 
@@ -60,6 +62,8 @@ pub enum ToKernel {
         /// An encoded `call::Call`: the chain of servers that are waiting for this call, the method
         /// number and the arguments.
         call: Vec<u8>,
+        /// `None` until a reply has shown that the server has `reads any`.
+        bookmark: Option<Bookmark>,
     },
     /// A `Request` in a Byzantine cluster, which the client sends to every host.
     Signed {
@@ -145,6 +149,8 @@ pub enum ToClient {
         /// A status byte (0 for a result, 1 for an exception, otherwise not executed), followed by
         /// the encoded result or exception.
         reply: Vec<u8>,
+        /// `None` unless the server has `reads any`.
+        receipt: Option<Box<Receipt>>,
     },
     /// This host cannot serve the request. The client should try the leader.
     Redirect {
@@ -206,6 +212,29 @@ pub enum ToClient {
         /// Servers whose snapshots do not fit on the disk, with the size of each.
         without_room: Vec<(ServerId, u64)>,
     },
+}
+
+impl ToClient {
+    /// Returns the request to which the message responds.
+    #[must_use]
+    pub fn request(&self) -> Option<ServerRequest> {
+        match self {
+            Self::Reply { request, .. }
+            | Self::Redirect { request, .. }
+            | Self::Expired { request, .. }
+            | Self::Refused { request, .. }
+            | Self::Working { request }
+            | Self::Unknown { request }
+            | Self::TooLarge { request, .. } => Some(*request),
+            Self::Hosts { .. }
+            | Self::Configuration(_)
+            | Self::Configured(_)
+            | Self::Status(_)
+            | Self::ReplicaState { .. }
+            | Self::Backup { .. }
+            | Self::Compacted { .. } => None,
+        }
+    }
 }
 
 /// The reason why a server rejects a request.

@@ -46,6 +46,7 @@ mod observe;
 mod parameters;
 mod program;
 mod reference;
+mod refresh;
 mod refusal;
 mod relation;
 mod remote;
@@ -83,6 +84,7 @@ pub use main::{
 pub(crate) use parameters::append_names;
 pub use program::{Program, ServerClass, Start};
 pub use reference::{Identity, Item, Ref};
+pub use refresh::refresh;
 pub(crate) use refusal::{
     arguments_too_large, checked_arguments, effects_too_large, encode_refusal, method_name,
     refused, too_large,
@@ -306,6 +308,12 @@ pub trait Service: Send {
     /// Returns an upper bound on all times that `now ()` has returned, or `None` if it was never
     /// called.
     fn time_bound(&self) -> Option<i64> {
+        None
+    }
+
+    /// Returns the last time that `now ()` returned in the latest execution, if that was a read under
+    /// `reads any`.
+    fn time_of_read(&self) -> Option<i64> {
         None
     }
 

@@ -20,7 +20,9 @@ mod text;
 mod voted;
 mod wire;
 
-use crate::identity::{HostId, HostInfo, Replication, RequestId, ServerId, SignedConfiguration};
+use crate::identity::{
+    HostId, HostInfo, Reads, Replication, RequestId, ServerId, SignedConfiguration,
+};
 use crate::json::{Json, Layout};
 use crate::protocol::{Finding, Quorum};
 use crate::transport::Carrier;
@@ -192,6 +194,8 @@ pub struct ServerStatus {
     pub tolerance: u32,
     /// The replication protocol.
     pub protocol: Replication,
+    /// The replicas that answer read-only methods.
+    pub reads: Reads,
     /// Whether the state survives restarts.
     pub durable: bool,
     /// The hosts that hold a replica.

@@ -11,7 +11,7 @@ use cmsl_runtime::call::directory::{Admission, DirectoryCall, DirectoryReply};
 use cmsl_runtime::call::{Call, method, read_only};
 use cmsl_runtime::client::{Model, ServerSpec};
 use cmsl_runtime::clock::Time;
-use cmsl_runtime::identity::{HostId, HostInfo, JoinState, PublicKey, ServerId};
+use cmsl_runtime::identity::{HostId, HostInfo, JoinState, PublicKey, Reads, ServerId};
 use cmsl_runtime::kernel::directory::{Catalogue, Change, Entry, Members, Moves, PendingMove};
 use cmsl_runtime::kernel::replication::ProtocolRecord;
 use cmsl_runtime::message::{
@@ -267,6 +267,7 @@ fn questions(call: &[u8]) -> [ToKernel; 6] {
             request: request(),
             acknowledged: 11,
             call: call.to_vec(),
+            bookmark: None,
         },
         ToKernel::Probe { request: request() },
         ToKernel::Status,
@@ -303,6 +304,7 @@ fn clients() -> Vec<Vec<u8>> {
         ToClient::Reply {
             request: request(),
             reply: vec![0, 1, 2],
+            receipt: None,
         },
         ToClient::Redirect {
             request: request(),
@@ -361,6 +363,7 @@ fn entry(id: u64) -> Arc<Entry> {
             },
             &[(HostId(0), 5), (HostId(1), 6), (HostId(2), 7)],
         ),
+        reads: Reads::Latest,
     })
 }
 
@@ -378,6 +381,7 @@ fn spec() -> ServerSpec {
         priority: -3,
         name: Some("main".to_owned()),
         durable: true,
+        reads: Reads::Latest,
     }
 }
 

@@ -60,6 +60,9 @@ fn properties(arguments: &Replicate) -> String {
     if let Some(protocol) = &arguments.protocol {
         parts.push(format!("protocol {protocol}"));
     }
+    if let Some(reads) = &arguments.reads {
+        parts.push(format!("reads {reads}"));
+    }
     if arguments.disjoint {
         parts.push("disjoint".to_owned());
     }

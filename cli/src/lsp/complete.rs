@@ -122,6 +122,7 @@ pub fn complete(place: &Place<'_>, editor: Editor) -> Value {
             Some(Property::Any(given)) => properties(&given, &mut proposals),
             Some(Property::Model) => proposals.add_all(words::MODELS, ENUM_MEMBER),
             Some(Property::Protocol) => proposals.add_all(words::PROTOCOLS, ENUM_MEMBER),
+            Some(Property::Reads) => proposals.add_all(words::READS, ENUM_MEMBER),
             None => names(place, &scope, &mut proposals),
         },
     }
@@ -218,6 +219,8 @@ enum Property {
     Model,
     /// After `protocol`.
     Protocol,
+    /// After `reads`.
+    Reads,
 }
 
 /// Returns the kind of word that is expected next, if the tokens end among the properties of a
@@ -243,6 +246,7 @@ fn property(tokens: &[Token<'_>]) -> Option<Property> {
     match rest.last().map(|token| token.text) {
         Some("model") => return Some(Property::Model),
         Some("protocol") => return Some(Property::Protocol),
+        Some("reads") => return Some(Property::Reads),
         _ => {}
     }
     // In a property list, only words and balanced brackets follow the class name.

@@ -3,7 +3,7 @@
 pub use cmsl_parser::words::{GENERIC_TYPES, KEYWORDS, TYPES};
 
 /// The properties of `server C`, each with the snippet that the editor inserts.
-pub const PROPERTIES: [(&str, &str); 10] = [
+pub const PROPERTIES: [(&str, &str); 11] = [
     ("disjoint", "disjoint"),
     ("durable", "durable"),
     ("hosts", "hosts ($1)"),
@@ -11,6 +11,7 @@ pub const PROPERTIES: [(&str, &str); 10] = [
     ("name", "name (\"$1\")"),
     ("priority", "priority ($1)"),
     ("protocol", "protocol $1"),
+    ("reads", "reads $1"),
     ("replicas", "replicas ($1)"),
     ("tolerance", "tolerance ($1)"),
     ("tolerate", "tolerate ($1)"),
@@ -21,3 +22,6 @@ pub const MODELS: [&str; 3] = ["byzantine", "correct", "crash"];
 
 /// The values of `protocol`.
 pub const PROTOCOLS: [&str; 3] = ["bft", "executive", "logical"];
+
+/// The values of `reads`.
+pub const READS: [&str; 2] = ["any", "latest"];

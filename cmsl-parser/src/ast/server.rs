@@ -52,6 +52,8 @@ pub enum PropertyKind {
     /// `protocol executive`. The parser accepts any name; a later phase checks that the protocol
     /// exists.
     Protocol(Name),
+    /// `reads any`
+    Reads(Reads),
     /// `name ("radar")`
     Name(Expr),
     /// `durable`, or `durable (condition)`
@@ -69,4 +71,13 @@ pub enum FailureModel {
     Crash,
     /// Failed replicas may behave arbitrarily.
     Byzantine,
+}
+
+/// The replicas that answer calls of read-only methods.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Reads {
+    /// One that has the latest state.
+    Latest,
+    /// Each replica in turn.
+    Any,
 }

@@ -98,6 +98,7 @@ crate::rules! {
     /// - `disjoint`
     /// - `priority (p)`
     /// - `protocol NAME`
+    /// - `reads latest` or `reads any`
     /// - `name ("…")`
     /// - `durable`
     UNKNOWN_PROPERTY = "E0115" Error "unknown server property";

@@ -60,6 +60,8 @@ pub(crate) struct Replicated {
     pub logical: Option<Span>,
     /// The span of `model byzantine`, if present.
     pub byzantine: Option<Span>,
+    /// The span of `reads any`, if present.
+    pub reads_any: Option<Span>,
 }
 
 /// Code that belongs to a class but is outside any body.

@@ -6,7 +6,7 @@ rules! {
     /// Diagnostic codes for servers and communication.
     pub static SERVERS;
 
-    /// `server C`, `find<C>` and `delete` require a class that is declared as `server class`.
+    /// `server C`, `find<C>`, `delete` and `refresh` require a class that is declared as `server class`.
     NOT_A_SERVER_CLASS = "E0501" Error "the class is not a server class";
 
     /// A server class uses a global variable, directly or through a function that it calls. Servers
@@ -59,6 +59,9 @@ rules! {
     /// The chosen protocol does not tolerate the failures that the model allows. `executive` and
     /// `logical` tolerate replicas that crash, but not replicas that behave arbitrarily. `bft` is
     /// only for `model byzantine`. Omit `protocol` to get the default for the model.
+    ///
+    /// `reads any` cannot be combined with `model byzantine` either, because it trusts the answer of a
+    /// single replica.
     PROTOCOL_MODEL = "E0513" Error "the protocol does not support the failure model";
 
     /// Each replica holds a copy of the server's state, but objects of `extern` classes cannot be
@@ -176,6 +179,13 @@ rules! {
     ///
     /// Make the variable an attribute, pass it as an argument, or declare it `const`.
     MAY_SHARE_STATE = "W0511" Warning "a server class may use a shared variable";
+
+    /// `reads any` lets each replica of a server answer read-only methods in turn. It has no effect if
+    /// the server has a single replica, or if its class has no public read-only method.
+    ///
+    /// A method is read-only if it changes no attribute, and does not call a server, print, use
+    /// `random ()` or call `extern` code. `cmsl check --effects` shows what each method does.
+    READS_WITHOUT_EFFECT = "W0512" Warning "reads any has no effect";
 }
 
 /// Returns the error for two expressions in one `hosts` list that refer to the same host.

@@ -30,6 +30,12 @@ impl BodyEmitter<'_> {
                 Code::fallible(quote!(host(#name, cx)), Cx::Writes)
             }
             B::Settle => self.settle(object),
+            // The full path lets programs have their own variable named `refresh`.
+            B::Refresh => {
+                let server = self.borrowed_from_outside(object).value();
+                let call = quote!(cmsl_runtime::object::refresh(#server, cx));
+                Code::fallible(call, Cx::Writes)
+            }
             B::Sleep => {
                 let seconds = self.owned(object).value();
                 Code::atom(quote!(sleep(#seconds, cx)), Cx::Writes)

@@ -81,6 +81,9 @@ impl BodyEmitter<'_> {
                 );
             }
         }
+        if creation.reads_any {
+            option("reads", quote!(cmsl_runtime::embed::Reads::Any));
+        }
         if let Some(name) = &creation.name {
             let name = self.owned(name).value();
             option("name", quote!(Some(#name)));

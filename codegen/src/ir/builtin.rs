@@ -16,6 +16,8 @@ pub enum Builtin {
     Now,
     /// `sleep (double)`
     Sleep,
+    /// `refresh (server)`
+    Refresh,
     /// `args () : list<string>`
     Args,
     /// `random () : double`

@@ -221,6 +221,8 @@ pub struct ServerCreation {
     /// A `long`.
     pub priority: Option<Expr>,
     pub protocol: Option<Protocol>,
+    /// Whether the server has `reads any`.
+    pub reads_any: bool,
     /// A `string`.
     pub name: Option<Expr>,
     /// A `boolean`. Defaults to false for [`FaultModel::Correct`] and to true otherwise.

@@ -195,6 +195,7 @@ impl<'a> Lower<'_, 'a> {
         };
         let possible = self.check_property_ranges(&budget);
         let protocol = self.protocol_and_model(&budget, properties);
+        let reads_any = self.reads_any(&budget, properties);
         if !possible || !protocol {
             return None;
         }
@@ -214,6 +215,7 @@ impl<'a> Lower<'_, 'a> {
                 span,
                 logical: protocol.filter(|_| budget.is_logical()),
                 byzantine: model.filter(|_| is_byzantine),
+                reads_any,
             });
         }
         let hosts = u32::try_from(budget.hosts()).ok();
@@ -297,6 +299,34 @@ impl<'a> Lower<'_, 'a> {
             None => diagnostic,
         });
         false
+    }
+
+    /// Checks `reads any`, and returns its span unless it is absent or has been reported.
+    fn reads_any(&mut self, budget: &Budget<'_>, properties: &[ast::Property]) -> Option<Span> {
+        let place = property_span(properties, |kind| {
+            matches!(kind, ast::PropertyKind::Reads(ast::Reads::Any))
+        })?;
+        let model = property_span(properties, |kind| {
+            matches!(kind, ast::PropertyKind::Model(ast::FailureModel::Byzantine))
+        });
+        if let Some(model) = model {
+            let message = "`reads any` does not tolerate byzantine faults";
+            self.report(
+                Diagnostic::new(servers::PROTOCOL_MODEL, place, message)
+                    .note("trusts the answer of a single replica")
+                    .label(model, "allows a replica to lie")
+                    .help("remove `reads any`, or write `model crash`"),
+            );
+        } else if budget.replicas_known() == Some(1) {
+            let message = "`reads any` has no effect on a server with one replica";
+            self.report(
+                Diagnostic::new(servers::READS_WITHOUT_EFFECT, place, message)
+                    .help("remove it, or add replicas: `tolerance (1) model crash reads any`"),
+            );
+        } else {
+            return Some(place);
+        }
+        None
     }
 
     fn tolerance_of_correct(&mut self, budget: &Budget<'_>, properties: &[ast::Property]) {

@@ -67,7 +67,9 @@ impl Lower<'_, '_> {
             }
             Builtin::Now | Builtin::Sleep => effects.time = true,
             Builtin::Random => effects.randomness = true,
-            Builtin::Settle => (effects.calls_servers, effects.waits) = (true, true),
+            Builtin::Settle | Builtin::Refresh => {
+                (effects.calls_servers, effects.waits) = (true, true)
+            }
             _ => {}
         }
     }
@@ -122,6 +124,7 @@ impl Lower<'_, '_> {
                 );
                 (Builtin::Length, fits, Type::Int)
             }
+            "refresh" => return self.refresh(value, span),
             "to_string" => (Builtin::ToString, is_printable(ty), Type::String),
             _ => (Builtin::Abs, ty.is_number() || ty == Type::Interval, ty),
         };

@@ -7,9 +7,31 @@ use crate::checker::{Call, Receiver};
 use crate::codes::{classes, names, servers, unsupported};
 use crate::index::Area;
 use crate::ir::{
-    CallTarget, ClassId, ClassKind, ConstructorId, Expr, ExprKind, FaultModel, Literal, Protocol,
-    ServerCreation, Type,
+    Builtin, CallTarget, ClassId, ClassKind, ConstructorId, Expr, ExprKind, FaultModel, Literal,
+    Protocol, ServerCreation, Type,
 };
+
+/// Returns a `server` expression with the default of each property, and placeholders for the rest.
+fn without_properties() -> ServerCreation {
+    ServerCreation {
+        class: ClassId(0),
+        constructor: ConstructorId(0),
+        arguments: Vec::new(),
+        size: None,
+        replicas: None,
+        tolerance: None,
+        replicas_known: None,
+        hosts_needed: None,
+        model: FaultModel::Correct,
+        hosts: Vec::new(),
+        disjoint: false,
+        priority: None,
+        protocol: None,
+        reads_any: false,
+        name: None,
+        durable: None,
+    }
+}
 
 impl<'a> Lower<'_, 'a> {
     /// `new C (a) [n]`
@@ -170,6 +192,26 @@ impl<'a> Lower<'_, 'a> {
         }
     }
 
+    /// `refresh (s)`
+    pub fn refresh(&mut self, server: Expr, span: Span) -> Expr {
+        self.note_effects(Builtin::Refresh);
+        let is_server = match server.ty {
+            Type::Class(class) => self.checker.program.class(class).may_be_server,
+            _ => false,
+        };
+        if is_server {
+            let call = ExprKind::Builtin(Builtin::Refresh, vec![server]);
+            return typed(call, Type::Void, span);
+        }
+        let message = format!("`{}` is not a server class", self.show(server.ty));
+        self.report(
+            Diagnostic::new(servers::NOT_A_SERVER_CLASS, server.span, message)
+                .note("only servers can be refreshed")
+                .help("pass a reference to a server with `reads any`"),
+        );
+        typed(poison(span).kind, Type::Void, span)
+    }
+
     /// `server C (a) [n] property*`
     pub fn server(&mut self, server: &'a ast::Server, span: Span) -> Expr {
         let class = self.checker.class_named(&server.class, self.scope);
@@ -196,20 +238,8 @@ impl<'a> Lower<'_, 'a> {
         }
         let creation = ServerCreation {
             class,
-            constructor: ConstructorId(0),
-            arguments: Vec::new(),
             size,
-            replicas: None,
-            tolerance: None,
-            replicas_known: None,
-            hosts_needed: None,
-            model: FaultModel::Correct,
-            hosts: Vec::new(),
-            disjoint: false,
-            priority: None,
-            protocol: None,
-            name: None,
-            durable: None,
+            ..without_properties()
         };
         let creation = self.properties(&server.properties, Some(creation), head);
         if let Some(class) = self.checker.class_mut(class) {
@@ -235,23 +265,7 @@ impl<'a> Lower<'_, 'a> {
         span: Span,
     ) -> Option<ServerCreation> {
         let wanted = creation.is_some();
-        let mut creation = creation.unwrap_or(ServerCreation {
-            class: ClassId(0),
-            constructor: ConstructorId(0),
-            arguments: Vec::new(),
-            size: None,
-            replicas: None,
-            tolerance: None,
-            replicas_known: None,
-            hosts_needed: None,
-            model: FaultModel::Correct,
-            hosts: Vec::new(),
-            disjoint: false,
-            priority: None,
-            protocol: None,
-            name: None,
-            durable: None,
-        });
+        let mut creation = creation.unwrap_or_else(without_properties);
         let mut seen: Vec<(std::mem::Discriminant<ast::PropertyKind>, Span)> = Vec::new();
         for property in properties {
             let kind = std::mem::discriminant(&property.kind);
@@ -312,6 +326,7 @@ impl<'a> Lower<'_, 'a> {
             }
             ast::PropertyKind::Disjoint => creation.disjoint = true,
             ast::PropertyKind::Protocol(name) => creation.protocol = self.protocol(name),
+            ast::PropertyKind::Reads(reads) => creation.reads_any = *reads == ast::Reads::Any,
             ast::PropertyKind::Hosts(hosts) => {
                 creation.hosts = self.hosts(hosts, property);
             }
@@ -341,11 +356,19 @@ impl<'a> Lower<'_, 'a> {
     }
 
     fn protocol(&mut self, name: &ast::Name) -> Option<Protocol> {
-        const LATER: [&str; 5] = ["timed", "view", "register", "backoff", "vr"];
+        const LATER: [&str; 4] = ["timed", "register", "backoff", "vr"];
         match name.as_str() {
             "executive" => return Some(Protocol::Executive),
             "logical" => return Some(Protocol::Logical),
             "bft" => return Some(Protocol::Bft),
+            "view" => {
+                self.report(
+                    Diagnostic::new(unsupported::PROTOCOL, name.span, "`view` is not a protocol")
+                        .note("reading at any replica works with `executive` and `logical`")
+                        .help("replace `protocol view` with `reads any`"),
+                );
+                return None;
+            }
             _ => {}
         }
         let diagnostic = if LATER.contains(&name.as_str()) {

@@ -34,6 +34,7 @@ const ALL: &[Predefined] = predefined! {
         length "int length (T x)" "The number of chars in a string, elements in a collection or array, or objects in a reference.";
         now "timestamp now ()" "The current time, in UTC.";
         sleep "void sleep (double seconds)" "Waits for the given number of seconds.";
+        refresh "void refresh (C server)" "Makes later reads of a server with `reads any` see every change that has been answered so far.";
         random "double random ()" "A random number in [0, 1).";
         args "list<string> args ()" "The command-line arguments after `--`.";
         hosts "list<host> hosts ()" "The hosts of the cluster, sorted by name.";

@@ -3,7 +3,7 @@
 use crate::identity::{HostId, PublicKey, ServerId, SignedConfiguration};
 use crate::wire::{Reader, Wire, WireError, Writer};
 
-pub use crate::identity::Replication;
+pub use crate::identity::{Reads, Replication};
 
 /// The failure model of a server's replicas: the `model` property of a `server` expression.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
@@ -31,6 +31,7 @@ pub struct ServerSpec {
     pub tolerance: u32,
     pub model: Model,
     pub protocol: Replication,
+    pub reads: Reads,
     /// Preferred hosts, in order of preference.
     pub hosts: Vec<HostId>,
     /// Whether to place the servers of an array on different hosts where possible.
@@ -204,6 +205,8 @@ pub enum DirectoryReply {
 /// byte of its own, because journals store checksums of encoded calls and an extra byte would
 /// change them.
 const PROTOCOL_SHIFT: u8 = 4;
+/// The bit of the model's byte that is set for `reads any`.
+const READS_ANY: u8 = 1 << 3;
 
 impl Wire for ServerSpec {
     const BYTES_MIN: usize = 24;
@@ -218,7 +221,7 @@ impl Wire for ServerSpec {
             Model::Crash => 1,
             Model::Byzantine => 2,
         };
-        to.u8(model | self.protocol.tag() << PROTOCOL_SHIFT);
+        to.u8(model | self.reads.flag(READS_ANY) | self.protocol.tag() << PROTOCOL_SHIFT);
         self.hosts.write(to);
         to.bool(self.disjoint);
         to.i32(self.priority);
@@ -237,7 +240,8 @@ impl Wire for ServerSpec {
             tolerance,
             protocol: Replication::from_tag(model >> PROTOCOL_SHIFT)
                 .ok_or(WireError::BadTag("protocol"))?,
-            model: match model % (1 << PROTOCOL_SHIFT) {
+            reads: Reads::from_flag(model & READS_ANY),
+            model: match model % READS_ANY {
                 0 => Model::Correct,
                 1 => Model::Crash,
                 2 => Model::Byzantine,

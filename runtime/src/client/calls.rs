@@ -4,7 +4,7 @@ use super::nested::is_nested;
 use super::session::Kind;
 use super::{CallError, Client, Reply, ServerSpec, Ticket};
 use crate::call::directory::{Admission, DirectoryCall, DirectoryReply};
-use crate::call::{Call, is_read_only};
+use crate::call::{Call, REFRESH, is_read_only};
 use crate::clock::Time;
 use crate::identity::{HostId, PublicKey, ServerId};
 use crate::wire::{FRAME_BYTES_MAX, Wire};
@@ -131,12 +131,32 @@ impl Client {
         }
         let call = Call::encode(&self.chain, &[&method.to_le_bytes(), args]);
         // A Byzantine cluster orders reads like writes.
-        let kind = if is_read_only(method) && self.voting.is_none() {
-            Kind::Read
-        } else {
+        let kind = if !is_read_only(method) || self.voting.is_some() {
             Kind::Change
+        } else if method == REFRESH || !self.chain.is_empty() {
+            Kind::LatestRead
+        } else {
+            Kind::Read
         };
         self.submit(server, kind, call)
+    }
+
+    /// Advances the bookmarks of servers with `reads any` to their latest committed state.
+    ///
+    /// # Errors
+    /// `ServerFailed` if a server has no quorum.
+    pub fn refresh(&mut self, servers: &[ServerId]) -> Result<(), CallError> {
+        let tickets = servers.iter().map(|it| self.invoke(*it, REFRESH, &[]));
+        let mut outcome = Ok(());
+        for ticket in tickets.collect::<Result<Vec<Ticket>, CallError>>()? {
+            outcome = outcome.and(self.reply(ticket).map(drop));
+            self.forget(ticket);
+        }
+        outcome.map_err(|error| match error {
+            // It changes nothing, so it does not matter whether it was executed.
+            CallError::OutcomeUnknown { why, .. } => CallError::ServerFailed(why),
+            error => error,
+        })
     }
 
     pub(super) fn submit(

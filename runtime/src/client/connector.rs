@@ -5,7 +5,7 @@
 //! journal, so that a new leader can replay it. Its execution is *cancelled* if the server is
 //! stopped or the leader changes.
 
-use super::{CallError, Client, Nested};
+use super::{Bookmarks, CallError, Client, Nested};
 use crate::clock::Time;
 use crate::identity::ServerId;
 use crate::thread;
@@ -45,6 +45,7 @@ struct Shared {
     find: Option<Find>,
     addresses: Vec<SocketAddr>,
     access: Arc<Access>,
+    bookmarks: Bookmarks,
     client: Option<Client>,
     /// Whether a background thread is retrying calls that methods invoked without waiting.
     has_retry_thread: bool,
@@ -65,10 +66,16 @@ impl Connector {
             find: None,
             addresses,
             access,
+            bookmarks: Bookmarks::default(),
             client: None,
             has_retry_thread: false,
             keep: None,
         })
+    }
+
+    /// Sets the bookmarks for a client that has not connected yet.
+    pub(crate) fn share(&self, bookmarks: Bookmarks) {
+        self.lock().bookmarks = bookmarks;
     }
 
     /// Whether the keys are those of a Byzantine cluster.
@@ -85,6 +92,7 @@ impl Connector {
             find,
             addresses: Vec::new(),
             access: Arc::default(),
+            bookmarks: Bookmarks::default(),
             client: None,
             has_retry_thread: false,
             keep: None,
@@ -282,7 +290,7 @@ impl Connector {
                 Err(_) if self.nested.as_deref().is_some_and(must_not_fail) => {
                     world::sleep(CONNECT_AGAIN)
                 }
-                connected => return connected,
+                connected => return connected.map(|it| it.sharing(shared.bookmarks.clone())),
             }
         }
     }

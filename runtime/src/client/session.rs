@@ -6,7 +6,7 @@
 //!
 //! Reads are numbered outside that sequence. To preserve program order, a read bypasses the
 //! sequence only while no sequenced request is unanswered, and sequenced requests are held back
-//! while reads are unanswered.
+//! while reads are unanswered. The reads of a server with `reads any` bypass the stream altogether.
 //!
 //! A server counts as unavailable only when no replica that can serve it has responded for the
 //! configured time and every host has been tried.
@@ -16,18 +16,19 @@
 //! under the call's number. A *probe* asks a host whether it is still working on a request.
 
 mod failure;
+mod local_reads;
 mod patience;
-
 mod stream;
 #[cfg(test)]
 mod tests;
 mod voting;
 
-use crate::client::{CallError, Reply, Ticket};
+use crate::client::{Bookmarks, CallError, Reply, Ticket};
 use crate::clock::Time;
 use crate::identity::{Caller, HostId, HostInfo, ServerId, random_bits_of};
 use crate::message::{Refusal, ServerRequest, ToClient, ToKernel};
 use failure::{failed, name_of, outcome_of};
+use local_reads::{LocalReads, Queued};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use stream::{Numbering, Origin, Stream, StreamKey};
@@ -49,6 +50,8 @@ pub(super) enum Kind {
     Change,
     /// A read-only call.
     Read,
+    /// A read-only call that must see the latest state, even under `reads any`.
+    LatestRead,
 }
 
 /// The identity that a journal assigns to a nested call.
@@ -72,6 +75,8 @@ pub(super) struct Session {
     id: u128,
     unavailable_after: Duration,
     streams: BTreeMap<StreamKey, Stream>,
+    local: LocalReads,
+    pub(super) bookmarks: Bookmarks,
     tickets: BTreeMap<Ticket, TicketState>,
     next_ticket: u64,
     arrivals: u64,
@@ -103,6 +108,8 @@ impl Session {
             id,
             unavailable_after,
             streams: BTreeMap::new(),
+            local: LocalReads::default(),
+            bookmarks: Bookmarks::default(),
             tickets: BTreeMap::new(),
             next_ticket: 1,
             arrivals: 0,
@@ -146,17 +153,21 @@ impl Session {
         now: Time,
         out: &mut Vec<Outgoing>,
     ) -> Ticket {
-        let (numbers, origin) = match kind {
-            Kind::Construction => (Numbering::Construction, Origin::Shared),
-            Kind::Change | Kind::Read => (Numbering::Own, Origin::Own),
-        };
-        self.queue(
-            (StreamKey { server, numbers }, kind, origin),
-            None,
-            call,
-            now,
-            out,
-        )
+        if kind == Kind::Construction {
+            let numbers = Numbering::Construction;
+            let key = StreamKey { server, numbers };
+            return self.queue((key, kind, Origin::Shared), None, call, now, out);
+        }
+        let ticket = self.new_ticket();
+        self.route(server, Queued { ticket, kind, call }, now, out);
+        ticket
+    }
+
+    /// Adds a call to the stream of the client's own session.
+    fn push_own(&mut self, server: ServerId, queued: Queued, now: Time, out: &mut Vec<Outgoing>) {
+        let numbers = Numbering::Own;
+        let key = StreamKey { server, numbers };
+        self.push((key, Origin::Own), None, queued, now, out);
     }
 
     /// Queues a nested call.
@@ -235,6 +246,18 @@ impl Session {
         now: Time,
         out: &mut Vec<Outgoing>,
     ) -> Ticket {
+        let ticket = self.new_ticket();
+        self.push(
+            (key, origin),
+            number,
+            Queued { ticket, kind, call },
+            now,
+            out,
+        );
+        ticket
+    }
+
+    fn new_ticket(&mut self) -> Ticket {
         let ticket = Ticket(self.next_ticket);
         self.next_ticket += 1;
         let state = TicketState {
@@ -242,6 +265,17 @@ impl Session {
             forgotten: false,
         };
         self.tickets.insert(ticket, state);
+        ticket
+    }
+
+    fn push(
+        &mut self,
+        (key, origin): (StreamKey, Origin),
+        number: Option<(u64, u64)>,
+        Queued { ticket, kind, call }: Queued,
+        now: Time,
+        out: &mut Vec<Outgoing>,
+    ) {
         let own = match self.generation {
             0 => self.id,
             generation => Caller::Program.session(generation, random_bits_of(self.id)),
@@ -250,7 +284,7 @@ impl Session {
         let stream = self
             .streams
             .entry(key)
-            .or_insert_with(|| Stream::new(home, session, now));
+            .or_insert_with(|| Stream::new(home, session, self.bookmarks.clone(), now));
         if let Some((number, settled)) = number {
             stream.number_from(number, settled);
         }
@@ -260,13 +294,14 @@ impl Session {
         } else if self.connected.contains(&stream.target()) && stream.retry_at.is_none() {
             stream.send_more(key.server, out);
         }
-        ticket
     }
 
     /// Marks servers as deleted, and fails their pending requests.
     pub(super) fn deleted(&mut self, servers: &[ServerId]) {
         for server in servers {
             self.deleted.insert(*server);
+            self.bookmarks.forget(*server);
+            self.fail_local(*server, &format!("{server} was deleted"));
             let first = StreamKey {
                 server: *server,
                 numbers: Numbering::Own,
@@ -291,10 +326,16 @@ impl Session {
         }
     }
 
-    /// Returns the disconnected hosts for which requests are waiting.
+    /// Returns the disconnected hosts for which requests are waiting, or which could answer local
+    /// reads.
     pub(super) fn wanted(&self) -> BTreeSet<HostId> {
         let busy = self.streams.values().filter(|stream| !stream.is_idle());
+        let mut local: BTreeSet<HostId> = self.local.targets().map(|(_, host)| host).collect();
+        for server in BTreeSet::from_iter(self.local.targets().map(|(server, _)| server)) {
+            local.extend(self.bookmarks.hosts(server));
+        }
         busy.map(|stream| stream.target())
+            .chain(local)
             .filter(|target| !self.connected.contains(target))
             .collect()
     }
@@ -302,6 +343,7 @@ impl Session {
     /// Handles a new connection by sending the requests that wait for it.
     pub(super) fn connected(&mut self, host: HostId, now: Time, out: &mut Vec<Outgoing>) {
         self.connected.insert(host);
+        self.local_connected(host, now, out);
         for (key, stream) in &mut self.streams {
             if stream.target() == host {
                 stream.send_all(key.server, now, out);
@@ -312,6 +354,7 @@ impl Session {
     /// Handles a lost or failed connection by moving its streams to other hosts.
     pub(super) fn disconnected(&mut self, host: HostId, now: Time) {
         self.connected.remove(&host);
+        self.local_disconnected(host, now);
         for stream in self.streams.values_mut() {
             if stream.target() == host && !stream.is_idle() {
                 stream.switch_host(&self.hosts, now);
@@ -327,8 +370,19 @@ impl Session {
         now: Time,
         out: &mut Vec<Outgoing>,
     ) {
+        if let ToClient::Reply {
+            request, receipt, ..
+        } = &message
+        {
+            let random = random_bits_of(self.id);
+            self.bookmarks
+                .note(request.server, receipt.as_deref(), random);
+        }
+        let Some(message) = self.handle_local(from, message, now, out) else {
+            return;
+        };
         match message {
-            ToClient::Reply { request, reply } => {
+            ToClient::Reply { request, reply, .. } => {
                 if let Some(outcome) = outcome_of(reply) {
                     self.take_answer(request, outcome, now, out);
                 }
@@ -467,6 +521,10 @@ impl Session {
     pub(super) fn tick(&mut self, now: Time, out: &mut Vec<Outgoing>) {
         let pause = now.since(self.driven);
         self.driven = now;
+        if pause > IDLE_GAP {
+            self.local.extend_timeouts(pause, now);
+        }
+        self.tick_local(now, out);
         let mut given_up = Vec::new();
         for (key, stream) in &mut self.streams {
             if stream.is_idle() {
@@ -510,6 +568,7 @@ impl Session {
         let pause = now.since(self.driven);
         self.driven = now;
         if pause > IDLE_GAP {
+            self.local.extend_timeouts(pause, now);
             for stream in self.streams.values_mut() {
                 stream.extend_timeouts(pause, now);
             }
@@ -522,6 +581,7 @@ impl Session {
             .values()
             .filter(|stream| !stream.is_idle())
             .map(Stream::due)
+            .chain(self.local.due())
             .min()
     }
 

@@ -272,7 +272,11 @@ impl Cluster {
         job: impl FnOnce(&mut Context) -> Outcome<T> + Send + 'static,
     ) -> Result<T, Failure> {
         let (reply, answer) = oneshot::channel();
+        let bookmarks = self.sessions().bookmarks.clone();
         let job: Job = Box::new(move |cx| {
+            if let Ok(connector) = cx.connector() {
+                connector.share(bookmarks);
+            }
             let outcome = job(cx).map_err(|raised| Failure::of(&raised, cx));
             // The caller may have stopped waiting.
             let _ = reply.send(outcome);

@@ -4,7 +4,7 @@ use super::cluster::Cluster;
 use super::failure::Failure;
 use super::remote::Arguments;
 use super::served::Client;
-use crate::call::directory::Replication;
+use crate::call::directory::{Reads, Replication};
 use crate::client::{self, Model};
 use crate::object::{
     Class, Context, Outcome, Predefined, Raised, Ref, ServerOptions, host, running_server,
@@ -110,6 +110,13 @@ impl<C: Client> Creation<C> {
     /// code.
     pub fn protocol(mut self, protocol: Replication) -> Self {
         self.options.protocol = protocol;
+        self
+    }
+
+    /// Sets the replicas that answer read-only methods, like `reads latest` or `reads any`. It cannot
+    /// be changed once the server exists, and a Byzantine cluster refuses [`Reads::Any`].
+    pub fn reads(mut self, reads: Reads) -> Self {
+        self.options.reads = reads;
         self
     }
 

@@ -5,6 +5,7 @@ use super::cluster::Cluster;
 use super::convert::{Copying, FromValue, ToValue};
 use super::failure::Failure;
 use super::sessions::Request;
+use crate::call::REFRESH;
 use crate::client::Reply;
 use crate::object::{
     ARGUMENT_BYTES_MAX, Class, ClassInfo, Context, Encoder, Outcome, Predefined, Raised, Ref,
@@ -117,6 +118,29 @@ impl<C: Class> Remote<C> {
             (C::INFO.name, name),
             request,
             decode::<V, T, E>,
+        )
+    }
+
+    /// Prepares a call after which reads see every change that was answered before it.
+    pub fn refresh<E: Exceptions>(&self) -> Call<(), E> {
+        let server = self.server.server();
+        let server = server.and_then(|server| server.ok_or_else(Raised::null));
+        let request = server.map(|server| Request {
+            server: server.id,
+            method: REFRESH,
+            arguments: Vec::new(),
+            id: None,
+            timeout: None,
+        });
+        let decode = |reply: Outcome<Reply>, cluster: &Cluster| match reply {
+            Ok(_) => Ok(()),
+            failed => decode::<(), (), E>(failed, cluster),
+        };
+        Call::new(
+            self.cluster.clone(),
+            (C::INFO.name, "refresh"),
+            request,
+            decode,
         )
     }
 

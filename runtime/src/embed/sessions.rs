@@ -4,7 +4,7 @@
 //! without an intermediate thread.
 
 use super::backend::{Backend, Timer};
-use crate::client::{CallError, Client, Progress, Reply};
+use crate::client::{Bookmarks, CallError, Client, Progress, Reply};
 use crate::clock::Time;
 use crate::contact::Contact;
 use crate::identity::ServerId;
@@ -53,6 +53,7 @@ pub(super) struct Request {
 
 pub(super) struct Sessions {
     pub route: Route,
+    pub bookmarks: Bookmarks,
     places: Arc<Semaphore>,
     idle: Arc<Idle>,
 }
@@ -78,6 +79,7 @@ impl Sessions {
         let places = Arc::new(Semaphore::new(most.clamp(1, Semaphore::MAX_PERMITS)));
         Self {
             route,
+            bookmarks: Bookmarks::default(),
             places,
             idle: Arc::default(),
         }
@@ -105,7 +107,7 @@ impl Sessions {
                     _place: place,
                 });
             }
-            let route = Arc::clone(&self.route);
+            let (route, bookmarks) = (Arc::clone(&self.route), self.bookmarks.clone());
             // The connecting thread holds the semaphore permit, so there are never more such
             // threads than sessions. If this call times out first, the next call gets the new
             // session.
@@ -113,6 +115,7 @@ impl Sessions {
                 let route = route().map_err(CallError::ServerFailed);
                 let opened =
                     route.and_then(|(addresses, access)| Client::connect_with(&addresses, access));
+                let opened = opened.map(|client| client.sharing(bookmarks));
                 (
                     place,
                     opened.map(|client| idle.clients().push((client, Timer::default()))),

@@ -136,6 +136,13 @@ impl Clocks {
         Time::from_nanos(now.nanos().saturating_add(self.used))
     }
 
+    /// The latest time that a method on any host should see at the monotonic time `now`.
+    #[must_use]
+    pub fn latest_plausible(&self, now: Time) -> Time {
+        let ahead = self.used.max(self.median()).saturating_add(AHEAD_MAX);
+        Time::from_nanos(now.nanos().saturating_add(ahead)) + DELAY_MAX
+    }
+
     /// The system clock at the monotonic time `now`.
     #[must_use]
     pub fn system_time(&self, now: Time) -> Time {

@@ -315,6 +315,7 @@ fn entry(
         durable: spec.durable,
         hosts: set,
         protocol: ProtocolRecord::first(spec, &placed),
+        reads: spec.reads,
     })
 }
 

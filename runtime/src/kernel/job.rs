@@ -11,7 +11,7 @@ mod replay;
 pub use gate::StepGate;
 
 use super::replica::ClientId;
-use crate::call::{Call, REFUSE, SETTLE};
+use crate::call::{Call, REFRESH, REFUSE, SETTLE};
 
 use crate::identity::ServerId;
 use crate::limits::{CallLimits, Interrupt};
@@ -162,6 +162,11 @@ impl Job {
             }
             _ if self.outcome == Outcome::LeftOpen => (0, self.instead(Vec::new())),
             Ok(call) if call.method() == SETTLE => return self.skip(),
+            Ok(call) if call.method() == REFRESH => {
+                let verdict = Verdict::Completed;
+                let nothing = self.instead(Vec::new());
+                (REFRESH, Execution { verdict, ..nothing })
+            }
             Ok(call) if call.method() == REFUSE => {
                 (REFUSE, object::refused(self.service.as_mut(), &call))
             }

@@ -142,6 +142,22 @@ const GAUGES: [Gauge; 10] = [
     ),
 ];
 
+/// The metrics of servers with `reads any`.
+const READS: [Gauge; 2] = [
+    (
+        "cmsl_reads_answered_total",
+        "counter",
+        "Reads that this replica has answered.",
+        |listed| Some(listed.reads?.answered),
+    ),
+    (
+        "cmsl_reads_refused_total",
+        "counter",
+        "Reads that this replica has refused, for example because it was behind the client.",
+        |listed| Some(listed.reads?.refused),
+    ),
+];
+
 const VERIFICATIONS: Gauge = (
     "cmsl_verifications_total",
     "counter",
@@ -217,6 +233,11 @@ impl Metrics {
         histogram(&mut text, "cmsl_call_seconds", help, calls);
         for gauge in &GAUGES {
             self.servers(&mut text, gauge);
+        }
+        if self.replicas.iter().any(|it| it.reads.is_some()) {
+            for gauge in &READS {
+                self.servers(&mut text, gauge);
+            }
         }
         if self.replicas.iter().any(|it| it.replica.audit.is_some()) {
             self.audit(&mut text);
@@ -311,6 +332,7 @@ mod tests {
                 hears: vec![HostId(0), HostId(1)],
                 ..ReplicaStatus::default()
             },
+            reads: None,
         };
         let figures = Metrics {
             program: "96d9",

@@ -11,6 +11,7 @@ mod backup;
 mod class;
 mod execution;
 mod hash;
+mod local_reads;
 mod monitor;
 mod outputs;
 mod oversized;
@@ -30,6 +31,8 @@ pub(super) use class::Class;
 use execution::Executions;
 use hash::Hashes;
 pub use hash::{HashJob, Hashed};
+use local_reads::LocalReads;
+pub use local_reads::ReadCounts;
 use monitor::Watched;
 pub(super) use outputs::ForHost;
 use requests::Requests;
@@ -107,6 +110,7 @@ pub struct Replica {
     wake: Time,
     state: State,
     requests: Requests,
+    local_reads: LocalReads,
     executions: Executions,
     inspections: Inspections,
     backups: Backups,
@@ -137,6 +141,7 @@ impl Replica {
             wake: Time::NEVER,
             state: State::new(service),
             requests: Requests::default(),
+            local_reads: LocalReads::default(),
             executions: Executions::new(connector),
             inspections: Inspections::default(),
             backups: Backups::default(),

@@ -44,11 +44,12 @@ impl Wire for ToKernel {
                 request,
                 acknowledged,
                 call,
+                bookmark,
             } => {
-                to.u8(0);
-                request.write(to);
+                tagged(to, 0, request);
                 to.u64(*acknowledged);
                 to.bytes(call);
+                bookmark.write(to);
             }
             Self::Probe { request } => {
                 to.u8(1);
@@ -106,6 +107,7 @@ impl Wire for ToKernel {
                 request: from.value()?,
                 acknowledged: from.u64()?,
                 call: from.bytes()?.to_vec(),
+                bookmark: from.value()?,
             }),
             1 => Ok(Self::Probe {
                 request: from.value()?,
@@ -159,9 +161,14 @@ impl Wire for ToClient {
                 hosts.write(to);
                 to.varint(*generation);
             }
-            Self::Reply { request, reply } => {
+            Self::Reply {
+                request,
+                reply,
+                receipt,
+            } => {
                 tagged(to, 1, request);
                 to.bytes(reply);
+                to.option(receipt.as_deref(), |to, receipt| receipt.write(to));
             }
             Self::Redirect {
                 request,
@@ -227,6 +234,7 @@ impl Wire for ToClient {
             1 => Ok(Self::Reply {
                 request: from.value()?,
                 reply: from.bytes()?.to_vec(),
+                receipt: from.option(|from| from.value().map(Box::new))?,
             }),
             2 => Ok(Self::Redirect {
                 request: from.value()?,

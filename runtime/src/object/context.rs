@@ -126,6 +126,11 @@ impl Context {
         self.code.positions.iter().map(|(_, it)| *it).collect()
     }
 
+    /// Whether the context runs a server's method, as opposed to `main`.
+    pub(super) fn is_in_method(&self) -> bool {
+        self.host.is_some()
+    }
+
     pub(super) fn stack(&self) -> Stack {
         self.stack
     }

@@ -37,6 +37,8 @@ pub struct Timing {
     /// The time by which a read-only call sets the bound ahead of the clock, so that further
     /// read-only calls within this time need no command.
     pub lead: Duration,
+    /// The latest time that the caller has seen, under `reads any`.
+    pub not_before: Option<i64>,
 }
 
 /// The replicas that execute a call.
@@ -49,6 +51,8 @@ pub enum Executors {
     Any,
     /// Only this replica, such as the leader under `protocol executive`.
     One,
+    /// Only this replica, for a read under `reads any`. The bound is not updated.
+    Reader,
     /// All replicas (`protocol logical`), which must compute the same time.
     All {
         /// Whether this replica gave the call its stamp, and has not restarted since.
@@ -112,6 +116,8 @@ pub(super) struct Headers {
     uncommitted: VecDeque<Option<(Header, Header)>>,
     /// The latest time returned, if this replica wrote the bound.
     returned: Option<i64>,
+    /// The latest time returned in the latest execution, if that was a read under `reads any`.
+    pub time_of_read: Option<i64>,
 }
 
 impl Headers {
@@ -135,11 +141,12 @@ impl Headers {
     /// Returns the earliest time that `now ()` may return in the next execution.
     pub(super) fn floor(&self, timing: Timing) -> i64 {
         let bound = self.live.time_bound.unwrap_or(timing.inherited_bound);
-        match timing.executors {
+        let floor = match timing.executors {
             Executors::Any => i64::MIN,
             Executors::One => self.returned.unwrap_or(bound),
-            Executors::All { .. } => bound,
-        }
+            Executors::Reader | Executors::All { .. } => bound,
+        };
+        floor.max(timing.not_before.unwrap_or(floor))
     }
 
     /// Pushes the undo record of a local execution, and prefixes the header to `delta` if it must
@@ -154,7 +161,9 @@ impl Headers {
     ) {
         let mut header = self.live;
         let timing = environment.timing;
-        let latest = latest.filter(|_| timing.executors != Executors::Any);
+        let is_reader = timing.executors == Executors::Reader;
+        self.time_of_read = latest.filter(|_| is_reader);
+        let latest = latest.filter(|_| timing.executors != Executors::Any && !is_reader);
         let is_covered = timing.executors == Executors::One
             && self.returned.is_some()
             && latest <= header.time_bound;
@@ -191,6 +200,7 @@ impl Headers {
     /// Pushes the undo record of another replica's execution.
     pub(super) fn applied(&mut self, header: Option<Header>) {
         self.returned.take_if(|_| header.is_some());
+        self.time_of_read = None;
         self.push(header);
     }
 

@@ -16,7 +16,7 @@ use super::value::{Array, List, Text, Value};
 use super::{
     ARGUMENT_BYTES_MAX, Damaged, Decoder, Host, arguments_too_large, checked_arguments, method_name,
 };
-use crate::call::directory::Replication;
+use crate::call::directory::{Reads, Replication};
 use crate::client::{CallError, Client, Model, ServerSpec, Ticket};
 use crate::identity::ServerId;
 use crate::world::{self, CallId, Observation, Target};
@@ -380,6 +380,8 @@ pub struct ServerOptions {
     pub priority: i64,
     /// `protocol`
     pub protocol: Replication,
+    /// `reads`
+    pub reads: Reads,
     /// `name ("…")`
     pub name: Option<Text>,
     /// `durable`. `None` means off under the model `correct`, and on otherwise.
@@ -397,6 +399,7 @@ impl Default for ServerOptions {
             disjoint: false,
             priority: 0,
             protocol: Replication::default(),
+            reads: Reads::default(),
             name: None,
             durable: None,
         }
@@ -455,6 +458,7 @@ pub(crate) fn start_encoded<T: Class>(
         model: options.model,
         hosts: hosts.map(|host| host.id).collect(),
         protocol: options.protocol,
+        reads: options.reads,
         disjoint: options.disjoint,
         priority: priority(options.priority)?,
         name: options.name.map(|name| name.to_string()),

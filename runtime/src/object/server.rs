@@ -311,6 +311,10 @@ impl<T: Served> Service for ServerObject<T> {
         self.headers.live().time_bound
     }
 
+    fn time_of_read(&self) -> Option<i64> {
+        self.headers.time_of_read
+    }
+
     fn last_program(&self) -> Option<u64> {
         self.headers.live().program
     }

@@ -450,6 +450,7 @@ impl Protocol for Bft {
             }
             // Every request needs a signature, and the operator decides the membership.
             Input::Request(_)
+            | Input::LocalRead { .. }
             | Input::Members { .. }
             | Input::Directory(_)
             | Input::Contradicted(_) => {}

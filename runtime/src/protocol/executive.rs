@@ -50,6 +50,7 @@
 //!
 //! - `execution`: request groups, the single execution in progress, and batching. `journal`:
 //!   methods that call other servers. `reads`: requests that are answered without a command.
+//!   `local_reads`: reads that need no quorum.
 //! - `election`: failure detection and election timers. `pre_vote`: permission to campaign.
 //!   `links`: adaptive timeouts. `handover`: leadership transfer.
 //! - `snapshot`: compaction. `transfer`: snapshot transfer. `recovery`: restart from stable
@@ -84,6 +85,7 @@ mod journal;
 mod leader;
 mod learner;
 mod links;
+mod local_reads;
 mod log;
 mod members;
 mod message;
@@ -121,8 +123,10 @@ use self::execution::Executor;
 use self::held::Held;
 use self::leader::Leader;
 use self::learner::CatchUp;
+use self::local_reads::LocalReads;
 use self::log::Log;
 use self::members::Members;
+use self::reads::Freshness;
 use self::snapshot::Snapshots;
 use self::stale_recovery::StaleRecovery;
 use super::journal::Journal;
@@ -131,7 +135,8 @@ use super::stable::Stable;
 use crate::clock::Time;
 use crate::identity::Caller;
 use crate::protocol::{
-    Bytes, Footprint, Input, Leadership, LogIndex, MayServe, Output, Protocol, ReplicaId, Status,
+    Bytes, CommitPoint, Footprint, Input, Leadership, LogIndex, MayServe, Output, Protocol,
+    ReplicaId, Status,
 };
 use crate::random::Random;
 use crate::wire::{Part, Wire};
@@ -158,6 +163,7 @@ pub struct Executive {
     stable: Stable<Held>,
     role: RoleState,
     executor: Executor,
+    local_reads: LocalReads,
     election: Election,
     catch_up: CatchUp,
     snapshots: Snapshots,
@@ -213,6 +219,7 @@ impl Executive {
             stable: Stable::default(),
             role: RoleState::Following,
             executor: Executor::default(),
+            local_reads: LocalReads::default(),
             election,
             catch_up: CatchUp::default(),
             snapshots: Snapshots::default(),
@@ -475,6 +482,10 @@ impl Protocol for Executive {
         self.sessions.next_generation(caller)
     }
 
+    fn commit_point(&self) -> CommitPoint {
+        self.last_commit_point()
+    }
+
     fn snapshot(&self) -> Option<(LogIndex, Vec<Part>)> {
         self.snapshots.latest()
     }
@@ -484,15 +495,21 @@ impl Protocol for Executive {
         let ticked = matches!(input, Input::Tick);
         match input {
             Input::Message { from, message } => self.handle_message(from, message, out),
-            Input::Request(request) if request.id.is_read() => self.handle_read(request, out),
+            Input::Request(request) if request.id.is_read() => {
+                self.handle_read(request, Freshness::Latest, out)
+            }
+            Input::LocalRead { request, after } => self.handle_local_read(request, after, out),
             Input::Request(request) => self.handle_request(request, out),
             Input::Executed { ticket, execution } => {
-                if !self.handle_read_executed(ticket, &execution, out) {
+                if !self.handle_read_executed(ticket, &execution, out)
+                    && !self.handle_local_read_executed(ticket, &execution, out)
+                {
                     self.handle_executed(ticket, execution, out);
                 }
             }
             Input::Journal { ticket, step } => {
                 self.note_step_of_read(ticket);
+                self.local_reads.note_step(ticket);
                 self.handle_journal(ticket, step, out);
             }
             Input::Durable { write_sequence } => self.stable.durable(write_sequence, self.now),
@@ -516,6 +533,7 @@ impl Protocol for Executive {
             | Input::Contradicted(_) => {}
         }
         self.step_down_if_required(out);
+        self.run_local_read(out);
         self.end_step(ticked, out);
     }
 
@@ -528,7 +546,7 @@ impl Protocol for Executive {
             state_bytes: self.snapshots.offered.state_bytes(),
             log_bytes: self.log.bytes_since_snapshot(),
             history_bytes: self.log.bytes(),
-            waiting_bytes: self.executor.waiting_bytes() + reads,
+            waiting_bytes: self.executor.waiting_bytes() + reads + self.local_reads.bytes(),
         }
     }
 
@@ -562,7 +580,7 @@ impl Protocol for Executive {
             quorum_connected: self.is_quorum(connected),
             votes: self.votes(),
             replica_ids: replica_ids.to_vec(),
-            waiting: self.executor.waiting() + reads,
+            waiting: self.executor.waiting() + reads + self.local_reads.len(),
             has_work: false,
             needs_other_build: false,
             garbage: self.garbage,

@@ -1,6 +1,7 @@
 //! The trait that every protocol implements, and the types that cross it.
 
 mod authority;
+mod commit_point;
 mod execution;
 mod input;
 mod output;
@@ -21,6 +22,7 @@ pub use super::sessions::SessionLimits;
 pub use crate::identity::RequestId;
 pub(super) use authority::request_text;
 pub use authority::{Authority, Endorsement, Privilege, SESSION_EXPIRY_DELAY};
+pub use commit_point::CommitPoint;
 pub use execution::{Execution, Journaled, Mode, Request, Stamped, Step, Ticket, Verdict};
 pub use input::{Input, MayServe};
 pub use output::{Output, Refusal};
@@ -43,6 +45,12 @@ pub trait Protocol: Any + Send {
     /// Returns the latest snapshot, if any: its last log index, and the portion that is common to
     /// all replicas, as parts to be concatenated.
     fn snapshot(&self) -> Option<(LogIndex, Vec<Part>)>;
+
+    /// Returns a committed command that covers every reply so far. Only a protocol that answers
+    /// [`Input::LocalRead`] locally must implement it.
+    fn commit_point(&self) -> CommitPoint {
+        CommitPoint::default()
+    }
 
     /// Returns, for each session, the highest sequence number that this replica has executed or
     /// voted for. Only a protocol whose replicas accept requests from each other must implement it.

@@ -1,6 +1,6 @@
 //! The facts about each protocol that a program needs even if it only queries hosts.
 
-use crate::identity::Replication;
+use crate::identity::{Reads, Replication};
 
 /// The replicas that a server needs in order to answer calls.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,6 +32,32 @@ impl Quorum {
             Self::Majority => "ballot",
             Self::Members => "epoch",
             Self::Byzantine => "view",
+        }
+    }
+}
+
+impl Reads {
+    /// Returns the value of the `reads` property.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Latest => "latest",
+            Self::Any => "any",
+        }
+    }
+
+    /// Returns `bit` for `reads any`, and 0 for the default.
+    pub(crate) fn flag(self, bit: u8) -> u8 {
+        match self {
+            Self::Latest => 0,
+            Self::Any => bit,
+        }
+    }
+
+    pub(crate) fn from_flag(flag: u8) -> Self {
+        match flag {
+            0 => Self::Latest,
+            _ => Self::Any,
         }
     }
 }

@@ -15,7 +15,7 @@
 //! | layer | provides | supporting modules |
 //! | --- | --- | --- |
 //! | `link` | the messages of each source: complete, once and in order | `member` |
-//! | `order` | one total order of the messages of an epoch | `member`, `request_queue` |
+//! | `order` | one total order of the messages of an epoch | `member`, `request_queue`, `local_reads` |
 //! | `epoch` | the membership and, with `group`, the authoritative history | `install`, `watch` |
 //! | `executor` | one execution per request, the same recorded values everywhere | `snapshot`, `learner` |
 //!
@@ -38,6 +38,7 @@ mod hashes;
 mod install;
 mod learner;
 mod link;
+mod local_reads;
 mod member;
 mod message;
 mod order;
@@ -76,8 +77,8 @@ use super::offered::Offered;
 use super::recovered::{Damaged, Recovered};
 use super::stable::Stable;
 use super::{
-    Bytes, Footprint, Input, LogIndex, MayServe, Output, PACKET_BYTES_MAX, Protocol, ReplicaId,
-    Status,
+    Bytes, CommitPoint, Footprint, Input, LogIndex, MayServe, Output, PACKET_BYTES_MAX, Protocol,
+    ReplicaId, Status,
 };
 use crate::clock::Time;
 use crate::identity::Caller;
@@ -350,6 +351,7 @@ impl Protocol for Logical {
                 Ok(_) | Err(_) => self.garbage += 1,
             },
             Input::Request(request) => self.handle_request(request, out),
+            Input::LocalRead { request, after } => self.handle_local_read(request, after, out),
             Input::Executed { ticket, execution } => {
                 self.executor
                     .end(ticket, execution, &self.config.settings, out)
@@ -455,6 +457,10 @@ impl Protocol for Logical {
 
     fn next_generation(&self, caller: Caller) -> u64 {
         self.executor.executed.sessions.next_generation(caller)
+    }
+
+    fn commit_point(&self) -> CommitPoint {
+        self.last_commit_point()
     }
 
     fn snapshot(&self) -> Option<(LogIndex, Vec<Part>)> {

@@ -299,6 +299,7 @@ mod tests {
                 issued: committed,
                 ..ReplicaStatus::default()
             },
+            reads: None,
         };
         for (step, replica) in [(false, 1, 0), (true, 2, 0), (true, 2, 3), (false, 4, 3)]
             .map(|(leads, ballot, committed)| replica(leads, ballot, committed))

@@ -95,6 +95,7 @@ impl ClusterStatus {
             ),
             ("wrong", found(false)),
             ("repaired", found(true)),
+            ("reads", about.reads.name().into()),
         ])
     }
 

@@ -3,7 +3,7 @@
 use super::{
     Availability, ClusterStatus, HostView, ReplicaStatus, Running, ServerView, hex, size_text,
 };
-use crate::identity::{HostId, HostInfo};
+use crate::identity::{HostId, HostInfo, Reads};
 use crate::protocol::Quorum;
 use crate::transport::Carrier;
 use std::fmt::Write as _;
@@ -169,6 +169,10 @@ fn availability(status: &ClusterStatus, view: &ServerView) -> String {
 fn render_server(status: &ClusterStatus, view: &ServerView, width: usize, text: &mut String) {
     let about = &view.about;
     let durable = if about.durable { ", durable" } else { "" };
+    let reads = match about.reads {
+        Reads::Latest => "",
+        Reads::Any => ", reads any",
+    };
     let round = about.protocol.quorum().round_name();
     let protocol = match about.protocol.quorum() {
         Quorum::Majority => format!("leader changed {}×", view.leader_changes),
@@ -176,7 +180,7 @@ fn render_server(status: &ClusterStatus, view: &ServerView, width: usize, text: 
     };
     let _ = writeln!(
         text,
-        "  {} ({}): committed {}, {}{durable}, {protocol}",
+        "  {} ({}): committed {}, {}{durable}{reads}, {protocol}",
         view.title(),
         about.server,
         view.issued,
@@ -305,6 +309,7 @@ mod tests {
             name: None,
             tolerance: 1,
             protocol: Replication::Executive,
+            reads: Reads::Latest,
             durable: true,
             hosts: hosts.to_vec(),
             coming: Vec::new(),

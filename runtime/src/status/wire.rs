@@ -4,7 +4,7 @@ use super::{
     AuditStatus, DiskSpace, HostStatus, ReplicaStatus, Running, ServerStatus, Unreadable,
     WriteTimes,
 };
-use crate::identity::{Replication, RequestId};
+use crate::identity::{Reads, Replication, RequestId};
 use crate::protocol::Finding;
 use crate::wire::{Reader, Wire, WireError, Writer};
 use std::time::Duration;
@@ -158,13 +158,14 @@ impl Wire for Finding {
 }
 
 impl Wire for ServerStatus {
-    const BYTES_MIN: usize = 17;
+    const BYTES_MIN: usize = 18;
     fn write(&self, to: &mut Writer) {
         self.server.write(to);
         to.str(&self.class);
         self.name.write(to);
         to.u32(self.tolerance);
         to.u8(self.protocol.tag());
+        to.u8(self.reads.flag(1));
         to.bool(self.durable);
         self.hosts.write(to);
         self.coming.write(to);
@@ -176,6 +177,7 @@ impl Wire for ServerStatus {
             name: from.value()?,
             tolerance: from.u32()?,
             protocol: Replication::from_tag(from.u8()?).ok_or(WireError::BadTag("protocol"))?,
+            reads: Reads::from_flag(from.u8()?),
             durable: from.bool()?,
             hosts: from.value()?,
             coming: from.value()?,

@@ -2,11 +2,13 @@
 
 mod once;
 mod order;
+mod sequential;
 #[cfg(test)]
 mod tests;
 mod time;
 
 pub(crate) use order::linearizable;
+pub(crate) use sequential::sequentially_consistent;
 
 use crate::clients::{JOURNAL, RELAY};
 use crate::history::{History, Operation, Outcome};
@@ -48,7 +50,7 @@ pub(crate) fn check(history: &History, protocol: &Protocol) -> Result<(), Violat
         once::exactly_once(operations)?;
         (protocol.consistency)(operations)?;
         once::no_surplus(operations)?;
-        time::follows_the_clock(operations, history, protocol.time_margin)
+        time::follows_the_clock(operations, history, protocol)
     })
 }
 

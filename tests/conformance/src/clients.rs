@@ -9,7 +9,7 @@ use crate::history::{History, Operation};
 use crate::operator::MACHINES;
 use crate::versions::Version;
 use cmsl_runtime::client::Connector;
-use cmsl_runtime::identity::HostId;
+use cmsl_runtime::identity::{HostId, Reads};
 use cmsl_runtime::object::Start;
 use cmsl_runtime::random::Random;
 use cmsl_runtime::sim::Cluster;
@@ -68,6 +68,8 @@ impl Default for Workload {
 pub(crate) struct Board {
     pub history: History,
     pub workload: Workload,
+    /// The `reads` property of the servers.
+    pub reads: Reads,
     /// The names of the durable servers that the clients call. [`JOURNAL`] comes first.
     pub durable: Vec<String>,
     /// The name of the current volatile server.

@@ -10,7 +10,9 @@ use std::time::Duration;
 pub(crate) enum Call {
     /// Appends this id, which no other call appends to the same server.
     Append(i64),
+    /// One read of the length, or several that are sent together.
     Size,
+    /// Follows a `refresh` if the server has `reads any`.
     Contents,
     /// Returns `now ()` and stores it.
     Stamp,

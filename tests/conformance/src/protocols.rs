@@ -1,15 +1,16 @@
 //! The protocols under test, with the properties in which the manual lets them differ.
 
-use crate::check::{Check, linearizable};
-use cmsl_runtime::identity::Replication;
+use crate::check::{Check, linearizable, sequentially_consistent};
+use cmsl_runtime::identity::{Reads, Replication};
 use std::time::Duration;
 
 /// A replication protocol, and what the suite expects of it.
 #[derive(Clone, Copy, Debug)]
 pub struct Protocol {
-    /// The name in `server` expressions.
+    /// The name in `server` expressions, followed by `-any` for `reads any`.
     pub name: &'static str,
     pub(crate) replication: Replication,
+    pub(crate) reads: Reads,
     /// Checks the replies of one server against the protocol's consistency model.
     pub(crate) consistency: Check,
     /// Distance by which `now ()` may be ahead of the clocks.
@@ -37,10 +38,11 @@ impl Protocol {
 }
 
 /// Every protocol. Add a new one here.
-pub const PROTOCOLS: [Protocol; 3] = [
+pub const PROTOCOLS: [Protocol; 5] = [
     Protocol {
         name: "executive",
         replication: Replication::Executive,
+        reads: Reads::Latest,
         consistency: linearizable,
         time_margin: Duration::from_secs(1),
         takeover: Takeover::Majority,
@@ -48,6 +50,7 @@ pub const PROTOCOLS: [Protocol; 3] = [
     Protocol {
         name: "logical",
         replication: Replication::Logical,
+        reads: Reads::Latest,
         consistency: linearizable,
         time_margin: Duration::from_millis(250),
         takeover: Takeover::LastMember,
@@ -55,8 +58,25 @@ pub const PROTOCOLS: [Protocol; 3] = [
     Protocol {
         name: "bft",
         replication: Replication::Bft,
+        reads: Reads::Latest,
         consistency: linearizable,
         time_margin: Duration::from_secs(1),
         takeover: Takeover::Configuration,
+    },
+    Protocol {
+        name: "executive-any",
+        replication: Replication::Executive,
+        reads: Reads::Any,
+        consistency: sequentially_consistent,
+        time_margin: Duration::ZERO,
+        takeover: Takeover::Majority,
+    },
+    Protocol {
+        name: "logical-any",
+        replication: Replication::Logical,
+        reads: Reads::Any,
+        consistency: sequentially_consistent,
+        time_margin: Duration::ZERO,
+        takeover: Takeover::LastMember,
     },
 ];

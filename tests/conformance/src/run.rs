@@ -59,6 +59,7 @@ pub fn run_with(
 ) -> Result<Run, String> {
     let settings = settings(seed);
     let (clients, diary) = (Clients::default(), SharedDiary::default());
+    clients.board().reads = protocol.reads;
     let shared = (clients.clone(), diary.clone());
     let report = run_script(Version::First.program(), settings, move |cluster| {
         let (clients, diary) = shared;

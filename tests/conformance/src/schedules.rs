@@ -38,6 +38,7 @@ fn append(client: &mut Client, durable: bool) -> Result<(), CallError> {
             tolerance: 1,
             model: Model::Crash,
             protocol: protocol.replication,
+            reads: protocol.reads,
             durable,
             ..ServerSpec::default()
         })?);

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cmsl_runtime::identity::{HostId, Replication, ServerId};
+use cmsl_runtime::identity::{HostId, Reads, Replication, ServerId};
 use cmsl_runtime::message::{ToClient, ToKernel};
 use cmsl_runtime::status::{
     DiskSpace, HostStatus, ReplicaStatus, Running, ServerStatus, WriteTimes,
@@ -42,6 +42,7 @@ pub(super) fn status() -> HostStatus {
             durable: true,
             hosts: vec![HostId(0), HostId(1)],
             coming: vec![HostId(2)],
+            reads: Reads::Latest,
         }],
         replicas: vec![ReplicaStatus {
             audit: None,

@@ -2,11 +2,11 @@
 
 use super::{Builder, Pair, Parts};
 use crate::Span;
-use crate::ast::{Expr, ExprKind, FailureModel, Name, New, Property, PropertyKind, Server};
+use crate::ast::{Expr, ExprKind, FailureModel, Name, New, Property, PropertyKind, Reads, Server};
 use crate::diagnostic::{Diagnostic, PROPERTY_FORM, UNKNOWN_PROPERTY, nearest};
 use crate::parse::grammar::Rule;
 
-const PROPERTIES: [&str; 10] = [
+const PROPERTIES: [&str; 11] = [
     "replicas",
     "tolerance",
     "tolerate",
@@ -15,6 +15,7 @@ const PROPERTIES: [&str; 10] = [
     "disjoint",
     "priority",
     "protocol",
+    "reads",
     "name",
     "durable",
 ];
@@ -118,9 +119,27 @@ impl<'a> Builder<'a> {
     }
 
     fn named_property(&mut self, property: &Name, value: Name) -> PropertyKind {
-        if property.as_str() == "protocol" {
-            return PropertyKind::Protocol(value);
+        match property.as_str() {
+            "protocol" => PropertyKind::Protocol(value),
+            "reads" => self.reads(&value),
+            _ => self.model(&value),
         }
+    }
+
+    fn reads(&mut self, value: &Name) -> PropertyKind {
+        match value.as_str() {
+            "latest" => PropertyKind::Reads(Reads::Latest),
+            "any" => PropertyKind::Reads(Reads::Any),
+            unknown => {
+                let message = format!("unknown kind of reads `{unknown}`");
+                let help = "write `reads any`, or `reads latest`, which is the default";
+                self.error(UNKNOWN_PROPERTY, value.span, message, help);
+                PropertyKind::Error
+            }
+        }
+    }
+
+    fn model(&mut self, value: &Name) -> PropertyKind {
         let model = match value.as_str() {
             "correct" => FailureModel::Correct,
             "crash" => FailureModel::Crash,

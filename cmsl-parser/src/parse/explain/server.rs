@@ -187,14 +187,14 @@ fn of_property(clue: &ErrorContext<'_>) -> Advice {
             "the name of a server must be a string".to_owned(),
             format!("write `name (\"{found}\")`"),
         ),
-        (named @ ("model" | "protocol"), "(") if clue.has_word("server") => (
+        (named @ ("model" | "protocol" | "reads"), "(") if clue.has_word("server") => (
             format!("the value of `{named}` must not be in parentheses"),
             format!(
                 "write `{named} {}`",
-                if named == "model" {
-                    "crash"
-                } else {
-                    "executive"
+                match named {
+                    "model" => "crash",
+                    "reads" => "any",
+                    _ => "executive",
                 }
             ),
         ),

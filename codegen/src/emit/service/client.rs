@@ -63,6 +63,8 @@ impl Service<'_> {
         let methods: TokenStream = methods
             .map(|method| self.method(id, method, &variants, &mut taken))
             .collect();
+        // A method of the class keeps the name `refresh`.
+        let (refresh, errors) = (ident(&unique("refresh", &mut taken)), &self.errors[&id]);
         quote! {
             #about
             #[derive(Clone, Debug)]
@@ -81,6 +83,11 @@ impl Service<'_> {
                 /// Deletes the server and all its state.
                 pub async fn delete(self) -> Result<(), embed::Failure> {
                     self.remote.delete().await
+                }
+
+                /// Makes later reads see every change that has been answered so far. Only a server with `Reads::Any` needs it.
+                pub fn #refresh(&self) -> Call<(), #errors> {
+                    self.remote.refresh()
                 }
 
                 #methods

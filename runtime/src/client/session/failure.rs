@@ -111,7 +111,7 @@ pub(super) fn outcome_of(mut reply: Vec<u8>) -> Option<Result<Reply, CallError>>
     })
 }
 
-fn refused(request: ServerRequest, why: Refusal, unknown: Option<u64>) -> CallError {
+pub(super) fn refused(request: ServerRequest, why: Refusal, unknown: Option<u64>) -> CallError {
     let server = name_of(request.server);
     let why = match why {
         Refusal::Deleted | Refusal::Interrupted => format!("{server} was deleted"),

@@ -14,12 +14,14 @@ impl Session {
 
     /// Fails all pending requests to a server. `waited` is the timeout to report in the error.
     pub(in crate::client) fn give_up(&mut self, server: ServerId, waited: Duration, now: Time) {
-        let numbers = Numbering::Own;
-        let Some(stream) = self.streams.get_mut(&StreamKey { server, numbers }) else {
-            return;
-        };
         let (name, seconds) = (name_of(server), waited.as_secs_f64());
         let mut why = format!("{name} did not respond within {seconds} s");
+        self.give_up_local(server, &why, now);
+        let numbers = Numbering::Own;
+        let stream = self.streams.get_mut(&StreamKey { server, numbers });
+        let Some(stream) = stream.filter(|stream| !stream.is_idle()) else {
+            return;
+        };
         // Add a reason only if the leader has been silent for long enough. Otherwise it is working
         // on the call, or the timeout was too short to tell.
         if now.since(stream.alive) > super::PROBE + super::TIMEOUT {

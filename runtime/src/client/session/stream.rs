@@ -15,9 +15,9 @@
 
 use super::failure::UNREADABLE;
 use super::{Kind, Outgoing};
-use crate::client::Ticket;
 use crate::client::route::{AllHosts, FindLeader, Resend, Route};
 use crate::client::voting::ALL_HOSTS;
+use crate::client::{Bookmarks, Ticket};
 use crate::clock::Time;
 use crate::identity::{Caller, HostId, HostInfo, ServerId, generation_of, random_bits_of};
 use crate::message::{Refusal, ServerRequest, ToKernel};
@@ -26,9 +26,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Initial delay before a request that no host accepted is resent. It doubles with each attempt.
-const RETRY_MIN: Duration = Duration::from_millis(2);
+pub(super) const RETRY_MIN: Duration = Duration::from_millis(2);
 /// Maximum delay before such a request is resent.
-const RETRY_MAX: Duration = Duration::from_millis(50);
+pub(super) const RETRY_MAX: Duration = Duration::from_millis(50);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct StreamKey {
@@ -118,6 +118,7 @@ pub(super) struct Stream {
     /// Number of replies since the window last changed.
     answered: usize,
     route: Box<dyn Route>,
+    bookmarks: Bookmarks,
     /// Nothing is sent before this time.
     pub retry_at: Option<Time>,
     pause: Duration,
@@ -138,7 +139,7 @@ pub(super) struct Stream {
 }
 
 impl Stream {
-    pub(super) fn new(home: HostId, session: u128, now: Time) -> Self {
+    pub(super) fn new(home: HostId, session: u128, bookmarks: Bookmarks, now: Time) -> Self {
         let route: Box<dyn Route> = match home {
             ALL_HOSTS => Box::new(AllHosts { target: home }),
             _ => Box::new(FindLeader::new(home)),
@@ -157,6 +158,7 @@ impl Stream {
             window: usize::MAX,
             answered: 0,
             route,
+            bookmarks,
             retry_at: None,
             is_unreadable: false,
             pause: RETRY_MIN,
@@ -170,6 +172,11 @@ impl Stream {
 
     pub(super) fn is_idle(&self) -> bool {
         self.pending.is_empty() && self.reads.is_empty()
+    }
+
+    /// Whether sequenced requests are unanswered.
+    pub(super) fn has_changes(&self) -> bool {
+        !self.pending.is_empty()
     }
 
     pub(super) fn has(&self, seq: u64) -> bool {
@@ -203,7 +210,7 @@ impl Stream {
             returned: 0,
             origin,
         };
-        if kind == Kind::Read && self.pending.is_empty() {
+        if matches!(kind, Kind::Read | Kind::LatestRead) && self.pending.is_empty() {
             self.push_read(request)
         } else {
             self.holds = !self.reads.is_empty();
@@ -500,6 +507,7 @@ impl Stream {
                 request: self.request(server, seq),
                 acknowledged: self.settled.unwrap_or(u64::MAX).min(oldest - 1),
                 call,
+                bookmark: self.bookmarks.of(server),
             };
             out.push((self.target(), message));
             self.in_flight += 1;

@@ -57,6 +57,7 @@ fn reply(seq: u64) -> ToClient {
     ToClient::Reply {
         request: request(seq),
         reply: vec![0, 42],
+        receipt: None,
     }
 }
 
@@ -277,6 +278,7 @@ fn a_call_is_settled_under_its_own_number() {
         let reply = ToClient::Reply {
             request: call,
             reply: vec![how, 42],
+            receipt: None,
         };
         session.handle(HERE, reply, at(20_101), &mut out);
         let outcome = session.outcome(again).unwrap().unwrap().1.clone();
@@ -486,7 +488,16 @@ fn expired_session_is_renewed() {
         assert!(id.session > 1 << 64, "{id:?}");
         let request = ServerRequest { server: SERVER, id };
         let reply = vec![0, 42];
-        session.handle(HERE, ToClient::Reply { request, reply }, at(2), &mut out);
+        session.handle(
+            HERE,
+            ToClient::Reply {
+                request,
+                reply,
+                receipt: None,
+            },
+            at(2),
+            &mut out,
+        );
     }
     assert_eq!(answered(&session, &tickets), [true, true]);
 }
@@ -503,7 +514,16 @@ fn calls_of_old_and_new_session_are_both_answered() {
     for id in sent {
         let request = ServerRequest { server: SERVER, id };
         let reply = vec![0, 42];
-        session.handle(HERE, ToClient::Reply { request, reply }, at(1), &mut out);
+        session.handle(
+            HERE,
+            ToClient::Reply {
+                request,
+                reply,
+                receipt: None,
+            },
+            at(1),
+            &mut out,
+        );
     }
     assert_eq!(answered(&session, &[before, after]), [true, true]);
 }

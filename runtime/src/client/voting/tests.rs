@@ -29,6 +29,7 @@ fn sent() -> Ballots {
         request: REQUEST,
         acknowledged: 0,
         call: vec![1],
+        bookmark: None,
     };
     ballots.send(&request, Time::ZERO, &mut out);
     assert_eq!(out.len(), 4);
@@ -45,6 +46,7 @@ fn reply(byte: u8) -> ToClient {
     ToClient::Reply {
         request: REQUEST,
         reply: vec![byte],
+        receipt: None,
     }
 }
 

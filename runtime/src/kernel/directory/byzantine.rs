@@ -10,7 +10,7 @@ use std::sync::Arc;
 use super::{Change, Directory, Entry};
 use crate::call::directory::{DirectoryCall, DirectoryReply, Model, ServerSpec};
 use crate::call::{Call, REFUSE, RESET_CLOCK, ROLL_BACK, SETTLE};
-use crate::identity::{Configuration, PublicKey, ServerId, SignedConfiguration};
+use crate::identity::{Configuration, PublicKey, Reads, ServerId, SignedConfiguration};
 use crate::kernel::replication::{ProtocolRecord, is_byzantine_protocol};
 use crate::protocol::Privilege;
 use crate::wire::{Reader, Wire, WireError, Writer};
@@ -121,6 +121,8 @@ impl Directory {
         let (tolerance, hosts) = (configuration.tolerance, configuration.hosts.len());
         let why = if spec.model != Model::Byzantine || !is_byzantine_protocol(spec.protocol) {
             "a Byzantine cluster runs only servers with model byzantine".to_owned()
+        } else if spec.reads == Reads::Any {
+            "model byzantine cannot have reads any, which trusts a single replica".to_owned()
         } else if !spec.durable {
             "model byzantine needs a durable server, because replicas must remember their votes"
                 .to_owned()

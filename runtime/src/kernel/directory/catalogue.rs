@@ -6,7 +6,7 @@
 
 use super::Roster;
 use super::members::{Members, Moves};
-use crate::identity::{HostId, Replication, ServerId};
+use crate::identity::{HostId, Reads, Replication, ServerId};
 use crate::kernel::replication::{Policy, Properties, ProtocolRecord};
 use crate::protocol::Quorum;
 use crate::wire::{Reader, Wire, WireError, Writer};
@@ -34,11 +34,14 @@ pub struct Entry {
     /// The hosts of the replicas, preferred hosts first.
     pub hosts: Vec<HostId>,
     pub protocol: ProtocolRecord,
+    pub reads: Reads,
 }
 
-/// Set in the flags byte of an encoded [`Entry`] if `durable` is true. The higher bits hold the
-/// protocol.
+/// Set in the flags byte of an encoded [`Entry`] if `durable` is true. The next four bits hold
+/// the protocol.
 const DURABLE: u8 = 1;
+/// Set in the flags byte for `reads any`.
+const READS_ANY: u8 = 1 << 7;
 
 impl Entry {
     pub(in crate::kernel) fn policy(&self) -> &dyn Policy {
@@ -245,7 +248,8 @@ impl Wire for Entry {
         to.option(self.owner, |to, session| to.u128(session));
         to.u32(self.tolerance);
         to.i32(self.priority);
-        to.u8((u8::from(self.durable) * DURABLE) | (self.protocol.kind().tag() << 1));
+        let flags = (u8::from(self.durable) * DURABLE) | self.reads.flag(READS_ANY);
+        to.u8(flags | (self.protocol.kind().tag() << 1));
         self.hosts.write(to);
         self.policy().write(to);
     }
@@ -270,7 +274,8 @@ impl Wire for Entry {
                 flags & DURABLE != 0
             },
             hosts: from.value()?,
-            protocol: match Replication::from_tag(flags >> 1) {
+            reads: Reads::from_flag(flags & READS_ANY),
+            protocol: match Replication::from_tag((flags & !READS_ANY) >> 1) {
                 Some(kind) => ProtocolRecord::read(kind, from)?,
                 None => return Err(WireError::BadValue("a server's flags")),
             },

@@ -560,6 +560,7 @@ mod tests {
                 durable: true,
                 hosts: hosts.iter().copied().map(HostId).collect(),
                 protocol: Default::default(),
+                reads: crate::identity::Reads::Latest,
             })
         };
         let mut before = Catalogue::default();

@@ -133,7 +133,11 @@ mod tests {
         let mut replies = Replies::default();
         for &(client, bytes, next, time) in rounds {
             let reply = vec![0; bytes];
-            let message = ToClient::Reply { request, reply };
+            let message = ToClient::Reply {
+                request,
+                reply,
+                receipt: None,
+            };
             if bytes > 0 {
                 replies.send(ClientId(client), &connection, &message);
             }

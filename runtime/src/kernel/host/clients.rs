@@ -9,8 +9,8 @@ use crate::clock::Time;
 use crate::identity::{PublicKey, Replication, ServerId};
 use crate::kernel::fatal::Fatal;
 use crate::kernel::metrics::Metrics;
-use crate::kernel::replica::{ClientId, Replica};
-use crate::message::{Refusal, ServerRequest, ToClient, ToKernel};
+use crate::kernel::replica::{ClientId, ReadCounts, Replica};
+use crate::message::{Bookmark, Refusal, ServerRequest, ToClient, ToKernel};
 use crate::protocol::Request;
 use crate::status::{HostStatus, ReplicaStatus, ServerStatus, WriteTimes};
 use crate::transport::Rights;
@@ -91,7 +91,11 @@ impl Host {
                 request,
                 acknowledged,
                 call,
-            } => self.take_request(client, (request, acknowledged), call, now, effects),
+                bookmark,
+            } => {
+                let call = (call, bookmark.unwrap_or_default());
+                self.take_request(client, (request, acknowledged), call, now, effects)
+            }
             ToKernel::Signed {
                 request: ServerRequest { server, id },
                 acknowledged,
@@ -155,7 +159,7 @@ impl Host {
         &mut self,
         client: ClientId,
         (request, acknowledged): (ServerRequest, u64),
-        call: Vec<u8>,
+        (call, bookmark): (Vec<u8>, Bookmark),
         now: Time,
         effects: &mut Vec<Effect>,
     ) -> Result<(), Fatal> {
@@ -170,7 +174,7 @@ impl Host {
             call: refusal.unwrap_or(call).into(),
         };
         self.with_replica(request.server, now, effects, |replica, cx| {
-            replica.request(client, taken, cx)
+            replica.request(client, taken, bookmark, cx)
         })
     }
 
@@ -296,6 +300,7 @@ impl Host {
                 name: entry.name.clone(),
                 tolerance: entry.tolerance,
                 protocol: entry.protocol.kind(),
+                reads: entry.reads,
                 durable: entry.durable && !self.options.volatile,
                 // Every host of a Byzantine cluster has a replica, so `status` lists those.
                 hosts: if entry.is_voted() {
@@ -385,6 +390,7 @@ impl Host {
             name: replica.entry.name.clone(),
             tolerance: replica.entry.tolerance,
             protocol: replica.entry.protocol.kind(),
+            reads: replica.read_counts(),
             hosts: replica.entry.hosts.len(),
             behind: replica.protocol_status().behind,
             replica: replica.cheap_status(self.seen.now),
@@ -402,6 +408,8 @@ pub struct ListedReplica {
     /// The server's declared tolerance.
     pub tolerance: u32,
     pub protocol: Replication,
+    /// `None` unless the server has `reads any`.
+    pub reads: Option<ReadCounts>,
     /// Number of replicas of the server.
     pub hosts: usize,
     /// Number of commands that are known to be committed but are missing at this replica.

@@ -179,6 +179,7 @@ mod tests {
                 durable: true,
                 hosts: Vec::new(),
                 protocol: Default::default(),
+                reads: crate::identity::Reads::Latest,
             })
         });
         let mut catalogue = Catalogue::default();

@@ -3,7 +3,7 @@
 use super::{Effect, Host, Kept, Stored};
 
 use crate::clock::Time;
-use crate::identity::{HostId, ServerId};
+use crate::identity::{HostId, Reads, ServerId};
 use crate::kernel::directory::{Directory, Entry};
 use crate::kernel::fatal::Fatal;
 use crate::kernel::fatal::unknown_class;
@@ -274,6 +274,7 @@ impl Host {
             durable: !self.options.volatile,
             hosts,
             protocol,
+            reads: Reads::Latest,
         }
     }
 

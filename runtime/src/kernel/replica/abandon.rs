@@ -33,6 +33,10 @@ impl Interrupts {
         self.interrupt.clone()
     }
 
+    pub(super) fn running_request(&self) -> Option<RequestId> {
+        self.running.map(|(_, id)| id)
+    }
+
     pub(super) fn end(&mut self) {
         self.running = None;
         self.interrupt.clear();

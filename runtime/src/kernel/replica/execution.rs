@@ -154,7 +154,6 @@ impl Replica {
         let Execute {
             ticket,
             id,
-            time,
             stamped,
             ..
         } = *execute;
@@ -173,7 +172,7 @@ impl Replica {
             .flatten()
             .map_or_else(|| Bytes::clone(&execute.call), Bytes::from);
         let method = Call::decode(&call).map_or(0, |call| call.method());
-        let (now, timing) = self.timing(time, stamped, cx);
+        let (now, timing) = self.timing(execute, cx);
         let interrupt = self.executions.interrupts.begin(ticket, id);
         if mode == Some(Mode::Abandoned) {
             interrupt.raise();
@@ -276,6 +275,10 @@ impl Replica {
         self.executions.gates.running = None;
         let method = self.running(cx.now);
         self.watched.ends();
+        if let Some(id) = self.executions.interrupts.running_request() {
+            self.local_reads
+                .note_time(id, finished.service.time_of_read());
+        }
         self.executions.interrupts.end();
         self.requests.oversized = Oversized::effects(finished.method, &finished.execution);
         self.state.service = Some(finished.service);

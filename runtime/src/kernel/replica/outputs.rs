@@ -93,8 +93,12 @@ impl Replica {
                 Output::Cancel { ticket } => self.cancel(ticket),
                 Output::Reply { id, reply } => {
                     let request = ServerRequest { server, id };
-                    let reply = reply.to_vec();
-                    self.answer(id, ToClient::Reply { request, reply }, cx);
+                    let message = ToClient::Reply {
+                        request,
+                        reply: reply.to_vec(),
+                        receipt: None,
+                    };
+                    self.answer(id, message, cx);
                 }
                 Output::Refused { id, why } => {
                     let message = self.refusal(id, why);

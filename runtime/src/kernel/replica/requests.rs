@@ -8,7 +8,7 @@ use crate::identity::{Caller, HostId, ServerId};
 use crate::kernel::directory::Entry;
 use crate::kernel::fatal::Fatal;
 use crate::kernel::host::Effect;
-use crate::message::{Refusal, ServerRequest, ToClient};
+use crate::message::{Bookmark, Refusal, ServerRequest, ToClient};
 use crate::protocol::{self, Endorsement, Input, Request, RequestId};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -110,6 +110,7 @@ impl Replica {
         &mut self,
         client: ClientId,
         request: Request,
+        bookmark: Bookmark,
         cx: &mut HostContext<'_>,
     ) -> Result<(), Fatal> {
         let id = request.id;
@@ -149,7 +150,8 @@ impl Replica {
         self.log_call(id, cx, |server| format!("received for {server}"));
         self.requests.oversized = Oversized::arguments(&request.call);
         self.requests.arriving = Some(id);
-        self.step(Input::Request(request), cx)
+        let input = self.input_for(request, bookmark, cx);
+        self.step(input, cx)
     }
 
     /// Handles a signed request. The sender may be a faulty host that uses the id of another
@@ -201,6 +203,9 @@ impl Replica {
         let serves = status.serves || self.entry.is_voted();
         let message = match self.requests.waiting.get(&id) {
             None => ToClient::Unknown { request },
+            Some(_) if self.is_working_on_read(id, status.quorum_connected) => {
+                ToClient::Working { request }
+            }
             Some(_) if serves && status.quorum_connected => ToClient::Working { request },
             Some(_) if serves => return,
             Some(_) => ToClient::Redirect {
@@ -276,6 +281,7 @@ impl Replica {
         mut message: ToClient,
         cx: &mut HostContext<'_>,
     ) {
+        self.add_receipt(id, &mut message);
         if let Some((_, to)) = self.requests.signed.take_if(|(signed, _)| *signed == id) {
             let is_reply = matches!(message, ToClient::Reply { .. });
             let message = message.clone();

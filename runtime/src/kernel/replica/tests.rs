@@ -150,6 +150,7 @@ impl Bench {
             durable: false,
             hosts: vec![HostId(0)],
             protocol: ProtocolRecord::default(),
+            reads: crate::identity::Reads::Latest,
         };
         let scripted = Scripted::default();
         let (machine, service) = (Box::new(scripted.clone()), Box::new(scripted.clone()));
@@ -215,8 +216,15 @@ impl Bench {
             acknowledged: 0,
             call: call(),
         };
-        self.with(|replica, cx| replica.request(ClientId(client), request, cx))
-            .unwrap();
+        self.with(|replica, cx| {
+            replica.request(
+                ClientId(client),
+                request,
+                crate::message::Bookmark::default(),
+                cx,
+            )
+        })
+        .unwrap();
     }
 
     fn seen(&self) -> Vec<String> {

@@ -4,13 +4,18 @@
 //! Raising the bound needs a command, so a read-only call raises it a little beyond the clock, and
 //! the following reads need no command. Because `now ()` never goes back, it is *frozen* while the
 //! bound is far ahead of the clock.
+//!
+//! Under `reads any`, reads leave the bound alone. Each client instead sends the latest time that it
+//! has seen, so `now ()` never goes back for one program.
 
+use super::execution::Execute;
 use super::{HostContext, Replica};
+use crate::call::Call;
 use crate::clock::Time;
 use crate::kernel::host::Effect;
 use crate::kernel::log::Rfc3339;
 use crate::object::{Executors, Timing};
-use crate::protocol::{Mode, Stamped};
+use crate::protocol::Mode;
 use std::time::Duration;
 
 /// A frozen `now ()` counts as following the clock again once the bound is within this distance.
@@ -19,15 +24,13 @@ const RESUMES_WITHIN: Duration = Duration::from_secs(1);
 const STANDSTILL_MIN: Duration = Duration::from_secs(2);
 
 impl Replica {
-    /// Returns the clock reading for an execution, and the rules for using it. `inherited` is the
-    /// time of the last command stored by an earlier release.
-    pub(super) fn timing(
-        &self,
-        inherited: Time,
-        stamped: Option<Stamped>,
-        cx: &HostContext<'_>,
-    ) -> (Time, Timing) {
+    /// Returns the clock reading for an execution, and the rules for using it.
+    pub(super) fn timing(&self, execute: &Execute, cx: &HostContext<'_>) -> (Time, Timing) {
+        let (inherited, stamped) = (execute.time, execute.stamped);
         let (now, executors) = match stamped.map(|stamped| (stamped.now, stamped.mode)) {
+            None if self.reads_any() && execute.id.is_read() => {
+                (cx.clocks.time(cx.now), Executors::Reader)
+            }
             None => (cx.clocks.time(cx.now), Executors::One),
             Some((_, Mode::Legacy)) => (inherited, Executors::Any),
             Some((now, mode)) => (
@@ -39,10 +42,14 @@ impl Replica {
         };
         let properties = self.entry.properties();
         let lead = match self.class.may_block {
+            _ if self.reads_any() => Duration::ZERO,
             true => properties.caller_clock_lead,
             false => properties.clock_lead,
         };
+        let call = self.reads_any().then(|| Call::decode(&execute.call).ok());
+        let not_before = call.flatten().and_then(|call| call.not_before);
         let timing = Timing {
+            not_before: not_before.map(Time::nanos),
             executors,
             inherited_bound: inherited.nanos(),
             correction: cx.clocks.correction(),

@@ -110,6 +110,15 @@ impl Replica {
         self.update_may_serve(inner);
     }
 
+    /// Whether this program may answer reads without a quorum. During an upgrade only one version does,
+    /// so that successive reads do not alternate between two versions of a method. If all replicas
+    /// execute, the members already run the same version.
+    pub(super) fn may_read_locally(&self) -> bool {
+        let versions = &self.versions;
+        let is_current = versions.share != ProgramMajority::Minority && !versions.awaits_majority();
+        !versions.fit.is_reading && (is_current || self.entry.all_execute())
+    }
+
     /// Steps down instead of starting an execution if this program must not execute yet. Returns
     /// whether it did. A lagging replica may detect this only after it has become leader.
     pub(super) fn yields(&mut self, inner: &mut VecDeque<InternalInput>) -> bool {

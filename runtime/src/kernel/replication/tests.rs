@@ -40,6 +40,7 @@ fn entry(protocol: Replication, durable: bool) -> Entry {
         durable,
         hosts: hosts.to_vec(),
         protocol: ProtocolRecord::first(&spec, &hosts.map(|host| (host, 7))),
+        reads: crate::identity::Reads::Latest,
     }
 }
 

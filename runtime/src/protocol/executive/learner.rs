@@ -74,7 +74,7 @@ impl Executive {
 
     /// Returns the commands from the end of the committed log up to `frontier`, if this replica has
     /// voted for each of them.
-    fn votes_up_to(&self, frontier: Frontier) -> Option<Vec<Arc<Command>>> {
+    pub(super) fn votes_up_to(&self, frontier: Frontier) -> Option<Vec<Arc<Command>>> {
         let mut id = frontier.id;
         let mut commands = Vec::new();
         while id.log_index > self.log.last().log_index {

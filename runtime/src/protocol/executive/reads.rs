@@ -13,6 +13,8 @@
 //! in the leader state. One round serves all reads that are waiting when it starts, and no round
 //! starts unless a read is waiting.
 //!
+//! A *local* read needs only the first condition, and a failed precondition is its reply.
+//!
 //! A request that cannot be answered this way is refused. That applies to an execution that changed
 //! the state or was about to call another server, since it is not a read after all, and to an
 //! execution whose precondition failed, since other requests may yet satisfy the precondition. The
@@ -33,6 +35,18 @@ use crate::protocol::{
     Bytes, Execution, LogIndex, Output, Refusal, ReplicaId, Request, RequestId, Ticket, Verdict,
 };
 
+/// The state that a read must see.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Freshness {
+    /// Everything that was committed before the read arrived.
+    Latest,
+    /// Everything that this replica knows to be committed.
+    Local,
+}
+
+/// The round that a local read waits for. It counts as confirmed from the start.
+const NO_ROUND: u64 = 0;
+
 /// The reads received during one period of leadership.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Reads {
@@ -41,8 +55,8 @@ pub(super) struct Reads {
     /// Total size of the calls in `arrived`, in bytes.
     arrived_bytes: usize,
     executing: Option<Executing>,
-    /// Reads that are executed but not answered, in order. Their `round` and `state` never decrease
-    /// along the queue.
+    /// Reads that are executed but not answered, in order. Their `state` never decreases along the
+    /// queue.
     executed: VecDeque<Executed>,
     /// Total size of the replies in `executed`, in bytes.
     held_bytes: usize,
@@ -135,34 +149,57 @@ impl Reads {
 }
 
 impl Executive {
-    pub(super) fn handle_read(&mut self, request: Request, out: &mut Vec<Output>) {
+    pub(super) fn handle_read(
+        &mut self,
+        request: Request,
+        freshness: Freshness,
+        out: &mut Vec<Output>,
+    ) {
         let (id, call) = (request.id, request.call);
         let hint = self.leader_hint();
-        let RoleState::Leading(leader) = &mut self.role else {
-            let why = Refusal::Redirect { hint };
-            out.push(Output::Refused { id, why });
-            return;
+        let refusal = match &self.role {
+            RoleState::Leading(leader) => {
+                self.refusal_of_read(call.len(), (leader.reads.len(), leader.reads.bytes()))
+            }
+            RoleState::Following | RoleState::Trying(_) => Some(Refusal::Redirect { hint }),
+        };
+        let (RoleState::Leading(leader), None) = (&mut self.role, refusal) else {
+            return out.extend(refusal.map(|why| Output::Refused { id, why }));
         };
         let reads = &mut leader.reads;
-        if call.len() > self.config.settings.command_bytes_max {
-            let why = Refusal::TooLarge;
-            out.push(Output::Refused { id, why });
-            return;
-        }
-        let bytes = reads.arrived_bytes + call.len();
-        if reads.len() >= self.config.settings.waiting_max
-            || bytes > self.config.settings.waiting_bytes_max
-        {
-            let why = Refusal::Busy;
-            out.push(Output::Refused { id, why });
-            return;
-        }
-        let round = reads.begun + 1;
+        let round = match freshness {
+            Freshness::Latest => reads.begun + 1,
+            Freshness::Local => NO_ROUND,
+        };
         reads.wanted = reads.wanted.max(round);
-        reads.arrived_bytes = bytes;
+        reads.arrived_bytes += call.len();
         reads.arrived.push_back(Arrived { id, call, round });
         self.begin_round(out);
         self.run_waiting(out);
+    }
+
+    /// Checks a read of `bytes` against the limits, given the number and the size of those that wait.
+    pub(super) fn refusal_of_read(
+        &self,
+        bytes: usize,
+        (waiting, waiting_bytes): (usize, usize),
+    ) -> Option<Refusal> {
+        let limits = &self.config.settings;
+        if bytes > limits.command_bytes_max {
+            return Some(Refusal::TooLarge);
+        }
+        (waiting >= limits.waiting_max || waiting_bytes + bytes > limits.waiting_bytes_max)
+            .then_some(Refusal::Busy)
+    }
+
+    /// Checks that an execution was a read, and that its reply can be sent. `calls` is whether the
+    /// method tried to call another server.
+    pub(super) fn refusal_of_reply(&self, execution: &Execution, calls: bool) -> Option<Refusal> {
+        if calls || !execution.delta.is_empty() {
+            return Some(Refusal::NeedsCommand);
+        }
+        (execution.reply.len() > self.config.settings.answer_bytes_max())
+            .then_some(Refusal::TooLarge)
     }
 
     /// Whether so many consecutive reads have run that sequenced requests must go first. Resets the
@@ -244,19 +281,16 @@ impl Executive {
         let RoleState::Leading(leader) = &mut self.role else {
             return false;
         };
-        let reads = &mut leader.reads;
-        let Some(done) = reads.executing.take_if(|read| read.ticket == ticket) else {
+        let Some(done) = leader.reads.executing.take_if(|read| read.ticket == ticket) else {
             return false;
         };
         let id = done.id;
-        let changed = done.calls || !execution.delta.is_empty();
-        if changed || execution.verdict == Verdict::PreconditionFailed {
-            let why = Refusal::NeedsCommand;
+        let may_wait = execution.verdict == Verdict::PreconditionFailed && done.round != NO_ROUND;
+        let refusal = may_wait.then_some(Refusal::NeedsCommand);
+        if let Some(why) = refusal.or_else(|| self.refusal_of_reply(execution, done.calls)) {
             out.push(Output::Refused { id, why });
-        } else if execution.reply.len() > self.config.settings.answer_bytes_max() {
-            let why = Refusal::TooLarge;
-            out.push(Output::Refused { id, why });
-        } else {
+        } else if let RoleState::Leading(leader) = &mut self.role {
+            let reads = &mut leader.reads;
             reads.held_bytes += execution.reply.len();
             reads.executed.push_back(Executed {
                 id,

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::{
-    Authority, Endorsement, Execution, LogIndex, ReplicaId, Request, RequestId, Step, Ticket,
-    WriteSequence,
+    Authority, CommitPoint, Endorsement, Execution, LogIndex, ReplicaId, Request, RequestId, Step,
+    Ticket, WriteSequence,
 };
 #[cfg(doc)]
 use super::{Output, Protocol};
@@ -23,6 +23,14 @@ pub enum Input<'a> {
     },
     /// A client's request arrived at this host.
     Request(Request),
+    /// A read that this replica may answer from its own committed state, without a message to the
+    /// others. If it cannot, it treats the read as an [`Input::Request`].
+    LocalRead {
+        /// A request whose id is that of a read.
+        request: Request,
+        /// The read must see this command.
+        after: CommitPoint,
+    },
     /// A signed request arrived at a host of a Byzantine cluster. A response that this step emits
     /// for it is meant for its sender alone.
     Signed {

@@ -198,6 +198,17 @@ impl Order {
         Some(stamp)
     }
 
+    /// Delivers the messages up to `last`, which another member has delivered in this epoch.
+    pub(super) fn deliver_up_to(&mut self, last: Stamp) {
+        assert!(last > self.last, "delivered stamps must increase");
+        for source in &mut self.sources {
+            while source.undelivered.pop_front_if(|it| *it <= last).is_some() {
+                source.delivered += 1;
+            }
+        }
+        self.last = last;
+    }
+
     /// Returns the latest confirmation round that this member has started.
     pub(super) fn round(&self) -> u64 {
         self.sources

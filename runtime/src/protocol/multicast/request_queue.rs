@@ -47,6 +47,15 @@ pub(super) struct RequestQueue {
 }
 
 impl RequestQueue {
+    pub(super) fn push(&mut self, request: Request) {
+        self.bytes += request.call.len();
+        if request.id.is_read() {
+            self.unasked.push(request);
+        } else {
+            self.unstamped.push_back(request);
+        }
+    }
+
     /// Removes a delivered batch from the queue, if this member stamped it.
     pub(super) fn delivered(&mut self, stamp: Stamp) {
         self.stamped.pop_front_if(|own| own.stamp == stamp);
@@ -100,11 +109,17 @@ impl RequestQueue {
 }
 
 impl Logical {
-    /// Queues a client's request, or answers it immediately if it is a retry or must be refused.
     pub(super) fn handle_request(&mut self, request: Request, out: &mut Vec<Output>) {
+        if let Some(request) = self.admit(request, out) {
+            self.request_queue.push(request);
+        }
+    }
+
+    /// Registers a client's request. Returns it, unless it is a retry or must be refused.
+    pub(super) fn admit(&mut self, request: Request, out: &mut Vec<Output>) -> Option<Request> {
         let (id, bytes, limits) = (request.id, request.call.len(), &self.config.settings);
         if !self.executor.waiting.insert(id) {
-            return;
+            return None;
         }
         let is_full = self.executor.waiting.len() > limits.waiting_max
             || self.waiting_bytes() + bytes > limits.waiting_bytes_max;
@@ -126,15 +141,11 @@ impl Logical {
                 .filter(|known| !id.is_read() && *known != Err(Refusal::Busy));
             known.or(is_full.then_some(Err(Refusal::Busy)))
         };
-        if let Some(outcome) = at_once {
-            return self.executor.answer(id, outcome, out);
-        }
-        self.request_queue.bytes += bytes;
-        if id.is_read() {
-            self.request_queue.unasked.push(request);
-        } else {
-            self.request_queue.unstamped.push_back(request);
-        }
+        let Some(outcome) = at_once else {
+            return Some(request);
+        };
+        self.executor.answer(id, outcome, out);
+        None
     }
 
     /// Returns the total size of the unstamped requests and the unexecuted reads, in bytes.

@@ -29,9 +29,14 @@ impl Liars {
         }
         self.lies += 1;
         match message {
-            ToClient::Reply { request, reply } if choice % 2 == 0 => Some(ToClient::Reply {
+            ToClient::Reply {
+                request,
+                reply,
+                receipt,
+            } if choice % 2 == 0 => Some(ToClient::Reply {
                 request,
                 reply: altered(&reply),
+                receipt,
             }),
             ToClient::Reply { request, .. }
             | ToClient::Working { request }

@@ -36,6 +36,7 @@ pub(in crate::status) fn report(me: u16, hears: &[u16], leads: bool) -> HostStat
             durable: true,
             hosts: (0..3).map(HostId).collect(),
             coming: Vec::new(),
+            reads: crate::identity::Reads::Latest,
         }],
         replicas: vec![ReplicaStatus {
             server: SERVER,

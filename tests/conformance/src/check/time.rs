@@ -2,14 +2,14 @@
 
 use super::Violation;
 use crate::history::{Call, History, Operation};
+use crate::protocols::Protocol;
+use cmsl_runtime::identity::Reads;
 use cmsl_runtime::sim::Cluster;
-use std::time::Duration;
 
-/// `margin` is the distance by which the protocol lets `now ()` be ahead of the clocks.
 pub(super) fn follows_the_clock(
     operations: &[Operation],
     history: &History,
-    margin: Duration,
+    protocol: &Protocol,
 ) -> Result<(), Violation> {
     let readings = operations
         .iter()
@@ -19,7 +19,7 @@ pub(super) fn follows_the_clock(
     for (time, reading) in readings.iter().copied() {
         let (least, most) = errors_during(reading, history);
         let earliest = (Cluster::BEGIN + reading.invoked).nanos() + least;
-        let latest = (Cluster::BEGIN + reading.returned + margin).nanos() + most;
+        let latest = (Cluster::BEGIN + reading.returned + protocol.time_margin).nanos() + most;
         if !(earliest..=latest).contains(&time) {
             let error = (time - (Cluster::BEGIN + reading.invoked).nanos()) as f64 / 1e9;
             let what = format!("time: now () is wrong by {error:.3} s");
@@ -27,7 +27,12 @@ pub(super) fn follows_the_clock(
         }
         let went_back = readings.iter().find(|(before, earlier)| {
             let mut resets = history.clock_resets.iter();
+            // Under `reads any`, a read is ordered only with the calls of its own client.
+            let is_ordered = protocol.reads == Reads::Latest
+                || earlier.client == reading.client
+                || [earlier.call, reading.call] == [Call::Stamp; 2];
             *before > time
+                && is_ordered
                 && earlier.returned < reading.invoked
                 && !resets.any(|it| earlier.invoked <= it.end && it.start <= reading.returned)
         });

@@ -2,6 +2,7 @@
 
 use super::{Board, Clients, Habit, JOURNAL, RELAY, Request};
 use crate::history::{Call, Operation, Outcome};
+use cmsl_runtime::identity::Reads;
 use cmsl_runtime::random::Random;
 use cmsl_runtime::sim::Cluster;
 
@@ -69,8 +70,11 @@ impl Process {
         let clients = self.clients.clone();
         self.review(&mut clients.board());
         let most = clients.board().workload.thinking;
+        let reads = clients.board().reads;
         match clients.is_busy(self.number) {
             true => Duration::ZERO,
+            // Replicas are behind a client only for a moment after its last call.
+            false if reads == Reads::Any && self.random.one_in(2) => Duration::ZERO,
             false => self.random.between(Duration::ZERO, most),
         }
     }
@@ -109,7 +113,9 @@ impl Process {
             Call::Append(_) if plan.target.is_some() => "forward",
             Call::Append(_) if !padding.is_empty() => "append_large",
             Call::Append(_) => "append",
+            Call::Size if board.reads == Reads::Any && self.random.one_in(3) => "sizes",
             Call::Size => "size",
+            Call::Contents if board.reads == Reads::Any => "refreshed_contents",
             Call::Contents => "contents",
             Call::Stamp => "stamp",
             Call::ReadClock => "read_clock",

@@ -73,6 +73,7 @@ impl Operator {
                 Model::Crash
             },
             protocol: self.protocol.replication,
+            reads: self.protocol.reads,
             hosts: machines.map(|machine| self.cluster.id(machine)).collect(),
             name: Some(name.to_owned()),
             durable: storage == Storage::Durable,
