@@ -104,7 +104,7 @@ const RESTRICTED: [(&str, &[&str]); 8] = [
     ("storage", &["clock", "wire", "thread", "identity"]),
     ("transport", &["clock", "wire", "thread", "identity"]),
     ("protocol", &["clock", "wire", "random", "identity"]),
-    ("call", &["wire", "identity"]),
+    ("call", &["clock", "wire", "identity"]),
     (
         "client",
         &[

@@ -20,6 +20,7 @@ mod scene;
 mod sent;
 mod simulated;
 mod squitters;
+mod stale;
 mod takeover;
 
 // The example's decoders do no I/O, so they are included and tested directly.

@@ -15,15 +15,15 @@ use cmsl_runtime::identity::{HostId, HostInfo, JoinState, PublicKey, Reads, Serv
 use cmsl_runtime::kernel::directory::{Catalogue, Change, Entry, Members, Moves, PendingMove};
 use cmsl_runtime::kernel::replication::ProtocolRecord;
 use cmsl_runtime::message::{
-    BackupPiece, Digest, Refusal, ServerRequest, StateMark, StatePiece, Stop, ToClient, ToKernel,
-    ToPeer,
+    BackupPiece, Bookmark, Digest, Receipt, Refusal, ServerRequest, StateMark, StatePiece, Stop,
+    ToClient, ToKernel, ToPeer,
 };
 use cmsl_runtime::object::{Service, Verdict};
 use cmsl_runtime::protocol::executive::{
     Advice, Answered, Ballot, Candidacy, Command, CommandId, Entry as Executed, EntryKind,
     Frontier, Heartbeat, Message, PeerState, Record, Timing, Vote,
 };
-use cmsl_runtime::protocol::{Bytes, LogIndex, ReplicaId, RequestId, Step};
+use cmsl_runtime::protocol::{Bytes, CommitPoint, LogIndex, ReplicaId, RequestId, Step};
 use cmsl_runtime::storage::disk::{Disk, Simulated};
 use cmsl_runtime::storage::{Log, Store};
 use cmsl_runtime::wire::{Wire, Writer, frame};
@@ -261,13 +261,23 @@ fn hosts() -> Vec<HostInfo> {
     vec![host(0, "127.0.0.1:4000"), host(1, "[::1]:4001")]
 }
 
+fn bookmark() -> Bookmark {
+    Bookmark {
+        commit: CommitPoint {
+            log_index: LogIndex(2),
+            fingerprint: Some(99),
+        },
+        time: Some(Time::from_nanos(7)),
+    }
+}
+
 fn questions(call: &[u8]) -> [ToKernel; 6] {
     [
         ToKernel::Request {
             request: request(),
             acknowledged: 11,
             call: call.to_vec(),
-            bookmark: None,
+            bookmark: Some(bookmark()),
         },
         ToKernel::Probe { request: request() },
         ToKernel::Status,
@@ -304,7 +314,12 @@ fn clients() -> Vec<Vec<u8>> {
         ToClient::Reply {
             request: request(),
             reply: vec![0, 1, 2],
-            receipt: None,
+            receipt: Some(Box::new(Receipt {
+                bookmark: bookmark(),
+                hosts: vec![HostId(0), HostId(2)],
+                rejected_commit: Some(bookmark().commit),
+                rejected_time: bookmark().time,
+            })),
         },
         ToClient::Redirect {
             request: request(),

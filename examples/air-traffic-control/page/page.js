@@ -47,6 +47,8 @@ function showPicture(picture) {
   element("selected").ariaLive = "off";
   showSelected();
   redraw();
+  element("scope").classList.toggle("stale", picture.stale_s > 0);
+  if (picture.stale_s > 0) return `Stale: no update for ${picture.stale_s} s. The feed is silent, or the database has lost its majority.`;
 }
 
 function showTwin(state) {

@@ -5,8 +5,7 @@
 //! hosts. All servers keep their state in memory only.
 
 mod bare;
-mod calls;
-mod hosts;
+pub mod calls;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -16,12 +15,12 @@ use cmsl_runtime::identity::Replication::{Executive, Logical};
 use cmsl_runtime::transport::Carrier::{Multicast, Tcp, Udp};
 
 use crate::cluster::text;
+use crate::hosts::Hosts;
 use crate::options::Options;
 use crate::process::{Cpus, Running};
 use crate::report::Target::{self, AtLeast, AtMost};
 use crate::report::{Report, median};
 use calls::{LARGE, SINGLE, SMALL};
-use hosts::Hosts;
 
 /// Time after which the runtime treats a silent host as failed, in milliseconds. It is the baseline
 /// for the pauses after a failure.

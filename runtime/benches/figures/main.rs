@@ -12,14 +12,16 @@
 mod byzantine;
 mod cluster;
 mod compare;
+mod delay;
 mod etcd;
-
 mod grpc;
+mod hosts;
 mod load;
 mod logical;
 mod options;
 mod process;
 mod raw;
+mod reads_any;
 mod report;
 mod service;
 mod stores;
@@ -74,6 +76,9 @@ fn measure(options: &Options) -> Result<(), String> {
     }
     if options.wants("reads") {
         compare::reads(options, folder.path(), &mut report)?;
+    }
+    if options.wants("reads-any") {
+        reads_any::measure(options, folder.path(), &mut report)?;
     }
     if options.wants("failover") {
         compare::fail_over(folder.path(), &mut report)?;

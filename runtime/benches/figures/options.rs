@@ -16,13 +16,14 @@ pub struct Options {
     pub data: Option<PathBuf>,
 }
 
-const PARTS: [&str; 9] = [
+const PARTS: [&str; 10] = [
     "raw",
     "stores",
     "latency",
     "encryption",
     "durable",
     "reads",
+    "reads-any",
     "failover",
     "logical",
     "byzantine",

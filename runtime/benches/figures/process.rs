@@ -86,6 +86,16 @@ impl Running {
             .map_err(|_| format!("{} printed {line:?}", self.name))
     }
 
+    /// Returns the processor time that the child has used, to a hundredth of a second.
+    pub fn processor_seconds(&self) -> Result<f64, String> {
+        let stat = fs::read_to_string(format!("/proc/{}/stat", self.child.id()));
+        let stat = stat.map_err(|error| format!("{}: {error}", self.name))?;
+        // The user and system time are the 12th and 13th field after the command's name.
+        let fields = stat.rsplit(") ").next().unwrap_or_default().split(' ');
+        let ticks = fields.skip(11).take(2).flat_map(str::parse::<f64>);
+        Ok(ticks.sum::<f64>() / 100.0)
+    }
+
     /// Suspends the child with SIGSTOP. Its connections stay open.
     pub fn stop(&mut self) {
         // The child may already have exited.

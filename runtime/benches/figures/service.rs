@@ -2,6 +2,7 @@
 //! not depend on the compiler.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::time::{Duration, Instant};
 
 use cmsl_runtime::call::{method, read_only};
 use cmsl_runtime::object::{Damaged, Environment, Execution, Service, Verdict};
@@ -19,6 +20,8 @@ pub const SET: u64 = method("set");
 /// The number of the method that returns the value of a key. It takes a key-value pair like the
 /// others, and ignores the value.
 pub const GET: u64 = read_only(method("get"));
+/// The number of a read-only method that computes for about a millisecond.
+pub const SEARCH: u64 = read_only(method("search"));
 
 /// The program that the benchmark's kernels run.
 pub static PROGRAM: Program = Program {
@@ -91,6 +94,11 @@ impl Service for Store {
             (GET, Some((key, _))) => {
                 let value = self.values.get(&key);
                 execution.reply = value.cloned().unwrap_or_default();
+                self.undo.push_back(None);
+            }
+            (SEARCH, _) => {
+                let end = Instant::now() + Duration::from_millis(1);
+                while Instant::now() < end {}
                 self.undo.push_back(None);
             }
             _ => self.undo.push_back(None),

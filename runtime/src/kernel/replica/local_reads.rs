@@ -67,11 +67,11 @@ impl Replica {
         let Some(Ok(call)) = self.reads_any().then(|| Call::decode(&request.call)) else {
             return Input::Request(request);
         };
-        // While `now ()` is frozen, reads return the time at which it is frozen.
         let latest = cx.clocks.latest_plausible(cx.now);
-        let latest = latest.max(self.frozen_until.unwrap_or(latest));
         let not_before = sent.time.filter(|time| *time <= latest);
-        let is_time_rejected = not_before != sent.time;
+        // The time at which `now ()` is frozen is in the state. It must not be passed on, because the
+        // call might be executed after `kernel reset-clock`, and would undo the reset.
+        let is_time_rejected = not_before != sent.time && sent.time > self.frozen_until;
         let is_local = request.id.is_read()
             && call.chain.is_empty()
             && call.method() != REFRESH

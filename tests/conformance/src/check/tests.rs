@@ -1,6 +1,6 @@
 //! Each check accepts a correct history, and rejects the smallest wrong ones.
 
-use super::check;
+use super::{check, sequentially_consistent};
 use crate::history::Call::{Append, Contents, ReadClock, Size, Stamp};
 use crate::history::{Call, History, Operation, Outcome};
 use crate::protocols::PROTOCOLS;
@@ -144,4 +144,27 @@ fn time_follows_the_clock_and_goes_back_only_in_a_reset() {
         ..History::default()
     };
     assert_eq!(verdict(reset, &back), "correct");
+}
+
+#[test]
+fn reads_any_lets_only_other_clients_see_an_old_state() {
+    let of = |client, operation| Operation {
+        client,
+        ..operation
+    };
+    let is_correct = |later: &[Operation]| {
+        let appends = [answered(0, Append(7), &[1]), answered(1, Append(8), &[2])];
+        sequentially_consistent(&[&appends, later].concat()).is_ok()
+    };
+    assert!(is_correct(&[of(2, answered(2, Size, &[0]))]));
+    assert!(is_correct(&[of(2, answered(2, Size, &[2, 1]))]));
+    // A client misses its own change, or one that it has seen.
+    assert!(!is_correct(&[answered(2, Size, &[2, 1])]));
+    let backwards = [answered(2, Size, &[2, 1]), answered(3, Size, &[1])];
+    assert!(!is_correct(&backwards.map(|it| of(2, it))));
+    // A read after `refresh` is old.
+    assert!(!is_correct(&[of(2, answered(2, Contents, &[7]))]));
+    // A read has seen a change that was never committed.
+    let undone = [of(2, answered(2, Size, &[3])), answered(3, Append(9), &[3])];
+    assert!(!is_correct(&undone));
 }

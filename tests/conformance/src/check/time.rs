@@ -5,6 +5,10 @@ use crate::history::{Call, History, Operation};
 use crate::protocols::Protocol;
 use cmsl_runtime::identity::Reads;
 use cmsl_runtime::sim::Cluster;
+use std::time::Duration;
+
+/// Distance by which a client's time may be ahead of the clocks under `reads any`.
+const CLIENT_AHEAD_MAX: Duration = Duration::from_secs(5);
 
 pub(super) fn follows_the_clock(
     operations: &[Operation],
@@ -31,8 +35,15 @@ pub(super) fn follows_the_clock(
             let is_ordered = protocol.reads == Reads::Latest
                 || earlier.client == reading.client
                 || [earlier.call, reading.call] == [Call::Stamp; 2];
+            // Such a read stores its time only in the client, which drops it once the clocks are far
+            // behind it.
+            let is_dropped = protocol.reads == Reads::Any
+                && earlier.call == Call::ReadClock
+                && *before
+                    > (Cluster::BEGIN + reading.invoked + CLIENT_AHEAD_MAX).nanos() + least.max(0);
             *before > time
                 && is_ordered
+                && !is_dropped
                 && earlier.returned < reading.invoked
                 && !resets.any(|it| earlier.invoked <= it.end && it.start <= reading.returned)
         });

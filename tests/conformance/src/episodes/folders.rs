@@ -48,10 +48,9 @@ pub(super) fn lost_replica(operator: &mut Operator) -> Step {
     });
     operator.calm()?;
     world::sleep(SECOND);
-    if operator
-        .within(SECOND * 6, || operator.is_healthy())
-        .is_err()
-    {
+    // Other servers do not count: one that is still catching up may have its only copy on the victim.
+    let has_rejoined = || operator.has_its_tolerance(JOURNAL);
+    if operator.within(SECOND * 6, has_rejoined).is_err() {
         operator.stop(victim);
         operator.invite(victim, Invitation::Replace)?;
     }

@@ -1,10 +1,10 @@
 //! Episodes in which the hosts change to another version of the program.
 
-use crate::clients::RELAY;
+use crate::clients::{JOURNAL, RELAY};
 use crate::operator::{Operator, SECOND, Step};
 use crate::protocols::Takeover;
 use crate::versions::Version;
-use cmsl_runtime::identity::HostId;
+use cmsl_runtime::identity::{HostId, Reads};
 use cmsl_runtime::kernel::remedies::abandon;
 use cmsl_runtime::kernel::rollback::{Confirmation, rollback as roll_back};
 use cmsl_runtime::sim::Kind;
@@ -135,6 +135,43 @@ pub(super) fn trial(operator: &mut Operator) -> Step {
     for machine in absent {
         operator.start(*machine, Version::First);
     }
+    if operator.protocol.reads == Reads::Any && !restarts.is_empty() {
+        expect_reads_of_first_version(operator)?;
+    }
     restart(operator, first, Version::First);
     Ok(())
+}
+
+/// Checks that no replica answers reads with the second version.
+fn expect_reads_of_first_version(operator: &Operator) -> Step {
+    let class = Version::First.program().class("journal");
+    let method = class.and_then(|it| it.calls.iter().find(|(name, _)| *name == "version"));
+    let &(_, method) = method.ok_or_else(|| "the journal has no method `version`".to_owned())?;
+    let replies = operator.insist("reading the version", || {
+        operator.command(|client| {
+            let journal = client
+                .find(&["journal"], JOURNAL)?
+                .map(|(_, server)| server);
+            let read = |server| {
+                world::sleep(SECOND / 20);
+                let ticket = client.invoke(server, method, &[])?;
+                client.reply(ticket)
+            };
+            journal
+                .into_iter()
+                .cycle()
+                .take(12)
+                .map(read)
+                .collect::<Result<Vec<_>, _>>()
+        })
+    })?;
+    match replies
+        .iter()
+        .all(|it| it.body.ends_with(&1_i64.to_le_bytes()))
+    {
+        true => Ok(()),
+        false => Err("upgrade: a single upgraded host has answered a read"
+            .to_owned()
+            .into()),
+    }
 }

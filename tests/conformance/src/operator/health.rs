@@ -1,5 +1,6 @@
 //! The liveness checks: the cluster regains its tolerance, and every server answers again.
 
+use super::servers::named;
 use super::{Operator, SECOND, Step};
 use crate::check::Violation;
 use crate::clients::{RELAY, Request};
@@ -65,6 +66,12 @@ impl Operator {
                 None => Ok(()),
             }
         })
+    }
+
+    /// Checks that the named server has its tolerance.
+    pub(crate) fn has_its_tolerance(&self, server: &str) -> Result<(), String> {
+        let status = self.status();
+        has_its_tolerance(named(&status, server).ok_or_else(|| format!("{server} is gone"))?)
     }
 
     /// Whether a server answers a new client soon.

@@ -5,6 +5,7 @@ mod byzantine;
 mod calls;
 mod hosts;
 mod observed;
+mod reads_any;
 mod simulated;
 mod types;
 

@@ -1,5 +1,4 @@
-//! A cluster for the `protocol logical` benchmarks, with any number of hosts that use a given
-//! carrier.
+//! A cluster with any number of hosts that use a given carrier.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -7,15 +6,16 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use cmsl_runtime::client::{Client, Model, ServerSpec};
-use cmsl_runtime::identity::{Replication, ServerId};
+use cmsl_runtime::identity::{Reads, Replication, ServerId};
 use cmsl_runtime::status::ask;
 use cmsl_runtime::transport::Carrier;
 use cmsl_runtime::wire::Wire;
 use tempfile::TempDir;
 
-use super::calls::Calls;
 use crate::cluster::{text, wait};
+use crate::delay::Delay;
 use crate::load::Load;
+use crate::logical::calls::Calls;
 use crate::process::{Cpus, Running, free_port};
 use crate::service;
 
@@ -34,18 +34,31 @@ impl Hosts {
     /// Starts `count` kernels that may use `best` and the carriers after it in the order multicast,
     /// UDP, TCP.
     pub fn start(folder: &Path, count: u32, best: Carrier) -> Result<Self, String> {
+        Self::start_behind(folder, count, best, None)
+    }
+
+    /// Like `start`, optionally with a delay on every TCP connection.
+    pub fn start_behind(
+        folder: &Path,
+        count: u32,
+        best: Carrier,
+        delay: Option<&Delay>,
+    ) -> Result<Self, String> {
         let folder = TempDir::new_in(folder).map_err(text)?;
         let mut addresses = BTreeSet::new();
         while addresses.len() < count as usize {
             addresses.insert(SocketAddr::from(([127, 0, 0, 1], free_port()?)));
         }
-        let addresses = Vec::from_iter(addresses);
+        let listened = addresses;
+        let advertised = |at: &SocketAddr| delay.map_or(Ok(*at), |delay| delay.before(*at));
+        let addresses: Result<Vec<_>, _> = listened.iter().map(advertised).collect();
+        let addresses = addresses.map_err(text)?;
         let named = || ('a'..).map(String::from).zip(&addresses);
         let peers: Vec<_> = named().map(|(name, at)| format!("{name}={at}")).collect();
         let allowed = Carrier::ALL.into_iter().filter(|one| *one >= best);
         let allowed: Vec<_> = allowed.map(Carrier::name).collect();
         let own = std::env::current_exe().map_err(text)?;
-        let kernels = named().map(|(name, at)| {
+        let kernels = named().zip(&listened).map(|((name, _), at)| {
             Running::start(Cpus::Both, &own, |command| {
                 command
                     .args(["kernel", "--with-parent", "--name", &name])
@@ -75,6 +88,15 @@ impl Hosts {
 
     /// Creates a server in memory.
     pub fn create(&mut self, protocol: Replication, replicas: u32) -> Result<ServerId, String> {
+        self.create_with(protocol, Reads::Latest, replicas)
+    }
+
+    pub fn create_with(
+        &mut self,
+        protocol: Replication,
+        reads: Reads,
+        replicas: u32,
+    ) -> Result<ServerId, String> {
         let spec = ServerSpec {
             class: service::CLASS.to_owned(),
             args: service::CONSTRUCT.to_le_bytes().to_vec(),
@@ -82,9 +104,22 @@ impl Hosts {
             tolerance: 1,
             model: Model::Crash,
             protocol,
+            reads,
             ..ServerSpec::default()
         };
         Ok(self.client.create(&spec).map_err(text)?[0])
+    }
+
+    pub fn addresses(&self) -> &[SocketAddr] {
+        &self.addresses
+    }
+
+    /// Returns the processor time that each kernel has used.
+    pub fn processor_seconds(&self) -> Result<Vec<f64>, String> {
+        self.kernels
+            .iter()
+            .map(Running::processor_seconds)
+            .collect()
     }
 
     /// Runs a workload against the host of the server's leader, or of its first member.
