@@ -139,9 +139,11 @@ impl History {
                 true => it.clone(),
                 false => it.undecided(),
             });
-            // A relay may report a reply that it received from the original server.
+            // A relay may report a reply that it received from the original server. So may a client
+            // that has sent several reads together.
             let is_certain = |it: &Operation| {
-                let is_direct = it.through.is_none() && it.outcome != Outcome::Executed;
+                let is_fork = matches!((it.call, &it.outcome), (Call::Size, Outcome::Answered(sizes)) if sizes.len() > 1);
+                let is_direct = it.through.is_none() && it.outcome != Outcome::Executed && !is_fork;
                 it.returned < lost.start
                     || it.invoked >= lost.end
                     || (it.returned >= lost.end && is_direct)

@@ -73,8 +73,12 @@ impl Process {
         let reads = clients.board().reads;
         match clients.is_busy(self.number) {
             true => Duration::ZERO,
-            // Replicas are behind a client only for a moment after its last call.
-            false if reads == Reads::Any && self.random.one_in(2) => Duration::ZERO,
+            // Replicas are behind a client only for a moment after its last call, so calls come in
+            // bursts. Their average rate stays the same.
+            false if reads == Reads::Any => match self.random.one_in(2) {
+                true => Duration::ZERO,
+                false => self.random.between(Duration::ZERO, most * 2),
+            },
             false => self.random.between(Duration::ZERO, most),
         }
     }
