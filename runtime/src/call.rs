@@ -132,6 +132,10 @@ impl<'a> Call<'a> {
             let mut reader = Reader::new(rest);
             not_before = Some(Time::from_nanos(reader.i64()?));
             body = reader.rest();
+            // A host may remove the first time, and the second would then escape its checks.
+            if body.starts_with(&NOT_BEFORE.to_le_bytes()) {
+                return Err(WireError::BadValue("a call with two times"));
+            }
         }
         if let Some(rest) = body.strip_prefix(&WITH_REQUEST_ID.to_le_bytes()) {
             let mut reader = Reader::new(rest);
@@ -167,5 +171,19 @@ impl<'a> Call<'a> {
         self.body
             .first_chunk()
             .map_or(0, |bytes| u64::from_le_bytes(*bytes))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn call_has_at_most_one_time() {
+        let time = [NOT_BEFORE.to_le_bytes(), 5_i64.to_le_bytes()].concat();
+        let method = RESET_CLOCK.to_le_bytes();
+        let once = Call::encode(&[], &[&time, &method]);
+        assert_eq!(Call::decode(&once).unwrap().method(), RESET_CLOCK);
+        assert!(Call::decode(&Call::encode(&[], &[&time, &time, &method])).is_err());
     }
 }

@@ -91,10 +91,6 @@ impl Bookmarks {
         Some(host)
     }
 
-    pub(super) fn forget(&self, server: ServerId) {
-        self.lock().remove(&server);
-    }
-
     fn lock(&self) -> MutexGuard<'_, BTreeMap<ServerId, Server>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -300,7 +300,7 @@ impl Session {
     pub(super) fn deleted(&mut self, servers: &[ServerId]) {
         for server in servers {
             self.deleted.insert(*server);
-            self.bookmarks.forget(*server);
+            // The bookmark stays, because other sessions of the program may still read the server.
             self.fail_local(*server, &format!("{server} was deleted"));
             let first = StreamKey {
                 server: *server,

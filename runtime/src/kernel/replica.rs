@@ -190,7 +190,7 @@ impl Replica {
         if let Input::Journal { step, .. } = &input {
             self.watched.calls(step);
         }
-        self.machine.step(input, cx.now, &mut self.outputs);
+        self.step_machine(input, cx.now);
         self.distribute(cx, &mut inner);
         self.perform(cx, &mut inner)?;
         if self.must_construct() {
@@ -217,11 +217,16 @@ impl Replica {
                 InternalInput::MayServe(may_serve) => Input::MayServe(may_serve),
                 InternalInput::Construct => Input::Request(self.construct()),
             };
-            self.machine.step(input, cx.now, &mut self.outputs);
+            self.step_machine(input, cx.now);
             self.distribute(cx, &mut inner);
             self.perform(cx, &mut inner)?;
         }
         Ok(())
+    }
+
+    fn step_machine(&mut self, input: Input<'_>, now: Time) {
+        self.local_reads.commit_point = None;
+        self.machine.step(input, now, &mut self.outputs);
     }
 
     /// Forgets a disconnected client and its pending replies.

@@ -25,6 +25,10 @@ use std::time::Duration;
 /// Maximum number of unanswered local reads of one server. Further reads wait in the queue.
 const IN_FLIGHT_MAX: usize = 256;
 
+const SILENT: &str = "no replica has responded";
+const REFUSED: &str = "the reachable replicas have no quorum, and none can answer alone; they may lack \
+                       a change that this program has already seen";
+
 /// The local reads of one session.
 #[derive(Default)]
 pub(super) struct LocalReads {
@@ -57,8 +61,8 @@ struct Read {
     /// The hosts that have been tried since the last pause.
     tried: BTreeSet<HostId>,
     pause: Duration,
-    /// Whether a host has reported that its program cannot read the state.
-    is_unreadable: bool,
+    /// The reason to give if the read times out.
+    obstacle: &'static str,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -129,6 +133,7 @@ impl Session {
         let stream = self.streams.get(&StreamKey { server, numbers });
         let is_local = queued.kind == Kind::Read
             && stream.is_none_or(|stream| !stream.has_changes())
+            && !self.deleted.contains(&server)
             && self.bookmarks.of(server).is_some();
         let in_flight = self.local.in_flight(server);
         if in_flight >= if is_local { IN_FLIGHT_MAX } else { 1 } {
@@ -147,7 +152,7 @@ impl Session {
             alive: now,
             tried: BTreeSet::new(),
             pause: RETRY_MIN,
-            is_unreadable: false,
+            obstacle: SILENT,
         };
         self.send_to_next(server, read, now, out);
         None
@@ -303,7 +308,7 @@ impl Session {
                 why: Refusal::Unreadable,
                 ..
             } => {
-                read.is_unreadable = true;
+                read.obstacle = UNREADABLE;
                 return self.retry(server, read, now, out);
             }
             ToClient::Refused { why, .. } => Err(refused(request, why, None)),
@@ -312,6 +317,9 @@ impl Session {
                 if let ToClient::Redirect { hosts, .. } = other {
                     let random = random_bits_of(self.id);
                     self.bookmarks.set_hosts(server, &hosts, random);
+                    if read.obstacle == SILENT && hosts.contains(&from) {
+                        read.obstacle = REFUSED;
+                    }
                 }
                 return self.retry(server, read, now, out);
             }
@@ -366,12 +374,7 @@ impl Session {
             } else if read.phase == Phase::Paused && now.since(read.alive) > self.unavailable_after
             {
                 let (name, seconds) = (name_of(server), self.unavailable_after.as_secs_f64());
-                let reason = match read.is_unreadable {
-                    true => UNREADABLE,
-                    false => {
-                        "no reachable replica has the state that this program has already seen"
-                    }
-                };
+                let reason = read.obstacle;
                 let why =
                     format!("{name} has been unavailable for more than {seconds} s: {reason}");
                 self.answer(read.ticket, Err(CallError::ServerFailed(why)));

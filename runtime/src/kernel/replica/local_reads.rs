@@ -11,7 +11,7 @@ use crate::clock::Time;
 use crate::identity::{Reads, RequestId};
 use crate::message::{Bookmark, Receipt, ToClient};
 use crate::object::ARGUMENT_BYTES_MAX;
-use crate::protocol::{Input, Request};
+use crate::protocol::{CommitPoint, Input, Request};
 use std::collections::BTreeMap;
 
 /// The reads of one replica of a server with `reads any`.
@@ -19,6 +19,9 @@ use std::collections::BTreeMap;
 pub(super) struct LocalReads {
     unanswered: BTreeMap<RequestId, Read>,
     counts: ReadCounts,
+    /// Caches the state machine's commit point until its next step, because all replies of a batch
+    /// need it.
+    pub commit_point: Option<CommitPoint>,
 }
 
 /// Numbers of reads since a replica started.
@@ -119,7 +122,8 @@ impl Replica {
             return;
         };
         counts.answered += reads;
-        let commit = self.machine.commit_point();
+        let cached = &mut self.local_reads.commit_point;
+        let commit = *cached.get_or_insert_with(|| self.machine.commit_point());
         let mut complete = Receipt {
             bookmark: Bookmark { commit, time: None },
             hosts: self.entry.hosts.clone(),

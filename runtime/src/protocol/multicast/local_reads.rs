@@ -12,7 +12,7 @@ use crate::protocol::{CommitPoint, Output, Request};
 
 /// The seed of a batch is random, so no other batch has the same fingerprint. The epoch is included
 /// because a later epoch may deliver the batch after other batches than this epoch would have.
-fn fingerprint(epoch: u64, batch: &Batch) -> u64 {
+pub(super) fn fingerprint(epoch: u64, batch: &Batch) -> u64 {
     CommitPoint::fingerprint([epoch, batch.stamp.time, batch.seed])
 }
 

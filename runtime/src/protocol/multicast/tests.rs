@@ -5,6 +5,7 @@ mod damage;
 mod epoch;
 mod executor;
 mod link;
+mod local_reads;
 mod order;
 
 use super::Stamp;

@@ -92,6 +92,8 @@ pub(super) fn all_ahead(operator: &mut Operator) -> Step {
         reset_clock(&operator.cluster.contact()?).map_err(|why| why.to_string())
     })?;
     operator.note(format!("kernel reset-clock: {said}"));
+    // Under `reads any`, a follower answers with the old time until it has learnt of the reset.
+    world::sleep(SECOND);
 
     let period = begun..operator.cluster.elapsed();
     operator.clients.board().history.clock_resets.push(period);

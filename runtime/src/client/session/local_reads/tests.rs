@@ -179,7 +179,7 @@ fn read_fails_once_no_replica_has_worked_on_it_for_too_long() {
         }
     }
     let failed = script.outcome(read);
-    assert!(matches!(failed, Some(Err(CallError::ServerFailed(_)))));
+    assert!(matches!(failed, Some(Err(CallError::ServerFailed(why))) if why.ends_with(SILENT)));
     assert_eq!(script.now.since(Time::ZERO).as_secs(), 10);
     assert_eq!(script.only().1.id.sequence, 2);
     assert_eq!(script.outcome(change), None);
@@ -207,4 +207,18 @@ fn reads_beyond_the_limit_wait_in_the_queue() {
     assert_eq!(sent.len(), IN_FLIGHT_MAX);
     script.reply(sent[9], 5);
     script.only();
+}
+
+#[test]
+fn deletion_fails_later_reads_and_keeps_the_bookmark_for_other_sessions() {
+    let mut script = Script::new();
+    script.invoke(Kind::Change);
+    let late = script.only();
+    script.session.deleted(&[SERVER]);
+    assert!(script.session.bookmarks.of(SERVER).is_some());
+    script.reply(late, 6);
+    let read = script.invoke(Kind::Read);
+    assert_eq!(script.sent(), []);
+    let failed = script.outcome(read);
+    assert!(matches!(failed, Some(Err(CallError::ServerFailed(_)))));
 }
