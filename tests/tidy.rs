@@ -85,8 +85,10 @@ const PHASES: [&str; 19] = [
 const GENERATED: [&str; 2] = ["externs", "data"];
 
 /// The parts of the runtime that may name a particular replication protocol.
-const PROTOCOL_SPECIFIC: [&str; 5] = [
+const PROTOCOL_SPECIFIC: [&str; 7] = [
     "protocol",
+    "client/session/register",
+    "object/cells",
     "kernel/replication",
     "client/route",
     "sim/record/",
@@ -432,6 +434,9 @@ fn only_the_modules_of_a_protocol_name_it() {
         "ProtocolRecord::Logical",
         "Replication::Bft",
         "ProtocolRecord::Bft",
+        "protocol::register",
+        "Replication::Register",
+        "ProtocolRecord::Register",
     ];
     let mut found = Vec::new();
     for file in source_files("runtime/src/") {

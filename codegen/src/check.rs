@@ -4,6 +4,7 @@
 //! then check the rules that depend on effects: `const` methods, shared variables, replay and
 //! deadlocks.
 
+mod cells;
 mod construction;
 mod consts;
 mod deadlock;
@@ -34,6 +35,7 @@ pub(crate) fn run(checker: &mut Checker<'_>) {
     }
     sharing::warn(checker, &rejected);
     reads::check(checker);
+    cells::check(checker);
     deadlock::check(checker);
     recursion::mark(checker);
 }

@@ -19,6 +19,7 @@ mod attempt;
 mod body;
 mod builtin;
 mod call;
+mod cells;
 mod chain;
 mod class;
 mod client;

@@ -32,8 +32,9 @@ pub use expr::{
     Template, TemplatePiece, Timeout, UnaryOp,
 };
 pub use items::{
-    Body, Class, ClassKind, Condition, Constructor, Documentation, Enumeration, Field, Function,
-    Global, Local, Method, Module, Multiplicity, PredefinedClass, Typedef, Variant,
+    Body, CellUse, Cells, Class, ClassKind, Condition, Constructor, Documentation, Enumeration,
+    Field, Function, Global, Local, Method, Module, Multiplicity, PredefinedClass, Typedef,
+    Variant,
 };
 pub use program::{Obstacle, Program, ServerLoop};
 pub use stmt::{AssignOp, Block, Catch, Label, Mutation, Stmt, StmtKind, SwitchCase};

@@ -48,6 +48,8 @@ pub enum Replication {
     Logical,
     /// All replicas execute each call and vote on the result, so that some of them may lie.
     Bft,
+    /// There is no leader and no log. Each call reads or overwrites one cell at a quorum.
+    Register,
 }
 
 /// The replicas that answer calls of read-only methods, as set by the `reads` property.
@@ -100,6 +102,16 @@ pub struct RequestId {
 impl RequestId {
     /// Reads have sequence numbers above this value.
     pub const READS: u64 = 1 << 63;
+
+    /// Returns the id of a server's constructor call, the only request that a server sends to
+    /// itself.
+    #[must_use]
+    pub const fn construction(server: ServerId) -> Self {
+        Self {
+            session: server.0 as u128,
+            sequence: 1,
+        }
+    }
 
     #[must_use]
     pub const fn is_read(self) -> bool {

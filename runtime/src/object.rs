@@ -28,6 +28,7 @@
 mod access;
 mod arena;
 mod call;
+mod cells;
 mod class;
 mod collect;
 mod context;
@@ -63,6 +64,8 @@ mod warnings;
 
 pub use call::{Answer, Arguments, Call, Many, Parameters, answer};
 pub(crate) use call::{decode_reply, decode_reply_with, is_refusal, raised};
+pub(crate) use cells::Cells;
+pub use cells::{CellAccess, CellAttributes};
 pub use class::{Attribute, Class, ClassInfo, Field, Object};
 pub use context::{Code, Context, host, print, println, sleep};
 pub(crate) use definition::texts_of;
@@ -299,6 +302,26 @@ pub trait Service: Send {
         None
     }
 
+    /// Makes the service skip surplus attributes and still execute methods. That is safe only if the
+    /// result is never stored in place of the skipped values.
+    fn ignore_surplus(&mut self) {}
+
+    /// Returns the stored names of the attributes that can hold the cells of a register.
+    ///
+    /// # Errors
+    /// The reason why the class cannot have `protocol register`.
+    fn cell_attributes(&self) -> CellAttributes {
+        Err(cells::NOT_ANALYSED)
+    }
+
+    /// Returns the cell of a register that a call uses. Pushes no undo record.
+    ///
+    /// # Errors
+    /// The execution that refuses the call.
+    fn cell_of(&mut self, _call: &[u8], _: &Environment) -> Result<CellAccess, Box<Execution>> {
+        Ok(CellAccess::default())
+    }
+
     /// Returns new warnings about data and calls from another version of the program, for the
     /// host's log. Each warning is returned once.
     fn take_warnings(&mut self) -> Vec<String> {
@@ -386,7 +409,7 @@ pub fn inspect(class: &ServerClass, snapshot: &[u8], method: &str) -> Result<Str
             class.name
         ));
     };
-    let mut service = (class.blank)();
+    let mut service = class.blank_for(snapshot);
     service
         .restore(snapshot)
         .map_err(|damage| damage.to_string())?;

@@ -59,6 +59,8 @@ mod offered;
 #[cfg(feature = "host")]
 mod recovered;
 #[cfg(feature = "host")]
+pub mod register;
+#[cfg(feature = "host")]
 mod sessions;
 #[cfg(feature = "host")]
 mod stable;

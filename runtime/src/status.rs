@@ -309,12 +309,17 @@ pub struct ServerView {
 
 impl ServerView {
     /// Returns the highest epoch among the members, or `None` unless the server uses `protocol
-    /// logical`.
+    /// logical` or `protocol register`.
     #[must_use]
     pub fn epoch(&self) -> Option<u64> {
         let members = self.replicas.iter().filter(|(_, replica)| replica.votes);
         let epoch = members.map(|(_, replica)| replica.ballot).max();
-        epoch.filter(|_| self.about.protocol.quorum() == Quorum::Members)
+        epoch.filter(|_| {
+            matches!(
+                self.about.protocol.quorum(),
+                Quorum::Members | Quorum::Overlapping
+            )
+        })
     }
 
     /// Whether `replica` is a member of the [highest epoch](Self::epoch).
@@ -331,6 +336,13 @@ impl ServerView {
     pub fn survives(&self, away: &BTreeSet<HostId>) -> bool {
         match self.about.protocol.quorum() {
             Quorum::Majority | Quorum::Byzantine => true,
+            Quorum::Overlapping => {
+                let members = self.replicas.iter().filter(|(host, replica)| {
+                    self.is_member(replica) && replica.has_quorum && !away.contains(host)
+                });
+                let (hosts, tolerance) = (self.about.hosts.len(), self.about.tolerance);
+                members.count() >= Quorum::Overlapping.survivors_min(hosts, tolerance)
+            }
             Quorum::Members => self.replicas.iter().any(|(host, replica)| {
                 self.is_member(replica) && replica.has_quorum && !away.contains(host)
             }),

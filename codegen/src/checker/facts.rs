@@ -51,7 +51,7 @@ pub(crate) enum Nondeterminism {
     Output,
 }
 
-/// A `server` expression with several replicas, `protocol logical` or `model byzantine`.
+/// A `server` expression with several replicas, a protocol other than the default, or `model byzantine`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Replicated {
     pub class: ClassId,
@@ -62,6 +62,8 @@ pub(crate) struct Replicated {
     pub byzantine: Option<Span>,
     /// The span of `reads any`, if present.
     pub reads_any: Option<Span>,
+    /// The span of `protocol register`, if present.
+    pub register: Option<Span>,
 }
 
 /// Code that belongs to a class but is outside any body.

@@ -104,6 +104,23 @@ rules! {
     /// The message shows the chain of calls that leads to the function.
     BYZANTINE_HOST = "E0518" Error "a server with model byzantine asks for hosts or arguments";
 
+    /// With `protocol register`, each attribute, and each key of a map attribute, is a separate *cell*.
+    /// The replicas agree on the last value of each cell, but not on an order of the calls. Each public
+    /// method must therefore follow these rules:
+    ///
+    /// - It uses at most one cell. The key of a map is a parameter that the method does not change.
+    /// - It either only reads that cell, or overwrites it on every path without reading it.
+    /// - It does not use other servers, `extern` code, `print`, or `this` as a value.
+    ///
+    /// ```text
+    /// void put (string id, point p) { last[id] = p; }   // allowed
+    /// void add (int n) { total += n; }                   // error: depends on the old value
+    /// ```
+    ///
+    /// An invariant may use one attribute, which must not be a map. Counters, locks and anything else
+    /// that depends on an old value need the default protocol.
+    NOT_A_REGISTER = "E0519" Error "the class cannot be a register";
+
     /// `invoke` returns a future, which is the only way to find out whether the call succeeded.
     /// Assign the future and pass it to `accept`, or omit `invoke` to wait for the call.
     UNUSED_INVOKE = "W0501" Warning "the future of an invoke is not used";
@@ -186,6 +203,13 @@ rules! {
     /// A method is read-only if it changes no attribute, and does not call a server, print, use
     /// `random ()` or call `extern` code. `cmsl check --effects` shows what each method does.
     READS_WITHOUT_EFFECT = "W0512" Warning "reads any has no effect";
+
+    /// With `protocol register`, every replica runs a call with its own clock, and one of the results is
+    /// used. A later call can therefore get an earlier time, by as much as the clocks differ. If that
+    /// matters, pass the time as an argument.
+    ///
+    /// This warning is reported once per class.
+    REGISTER_CLOCK = "W0513" Warning "now () can move backwards in a register";
 }
 
 /// Returns the error for two expressions in one `hosts` list that refer to the same host.

@@ -80,6 +80,12 @@ impl BodyEmitter<'_> {
                     quote!(cmsl_runtime::embed::Replication::Logical),
                 );
             }
+            Some(Protocol::Register) => {
+                option(
+                    "protocol",
+                    quote!(cmsl_runtime::embed::Replication::Register),
+                );
+            }
         }
         if creation.reads_any {
             option("reads", quote!(cmsl_runtime::embed::Reads::Any));

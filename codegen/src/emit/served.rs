@@ -62,6 +62,7 @@ impl Emitter<'_> {
             })
             .collect();
         let (constructor, method) = (chosen(constructors), chosen(methods));
+        let cells = self.cells(id);
         quote! {
             impl Served for #name {
                 fn construct_served(call: &Call<'_>, cx: &mut Context) -> Outcome<Ref<Self>> {
@@ -71,12 +72,14 @@ impl Emitter<'_> {
                 fn serve(this: &Ref<Self>, call: &Call<'_>, cx: &mut Context) -> Outcome<Answer> {
                     #method
                 }
+
+                #cells
             }
         }
     }
 
     /// Returns the statement that decodes the arguments of a call, and the variables that it binds.
-    fn take(&self, body: &Body, here: ModuleId) -> (TokenStream, Vec<Ident>) {
+    pub(super) fn take(&self, body: &Body, here: ModuleId) -> (TokenStream, Vec<Ident>) {
         let names: Vec<Ident> = (1..=body.parameters)
             .map(|number| super::name::ident(&format!("argument_{number}")))
             .collect();
@@ -168,7 +171,7 @@ impl Emitter<'_> {
 const FIRST_METHOD_CALL: usize = 1000;
 
 /// Generates a `match` on the call number that rejects unknown calls.
-fn chosen(arms: TokenStream) -> TokenStream {
+pub(super) fn chosen(arms: TokenStream) -> TokenStream {
     if arms.is_empty() {
         return quote!(Err(call.unknown()));
     }

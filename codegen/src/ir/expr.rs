@@ -194,6 +194,8 @@ pub enum Protocol {
     Logical,
     /// Every replica executes every call, and the callers vote on the replies.
     Bft,
+    /// Each call reads or overwrites one cell at a quorum of the replicas.
+    Register,
 }
 
 /// A `server` expression. The constructor arguments are evaluated first, then the size, then the

@@ -5,6 +5,7 @@ use cmsl_parser::Span;
 
 use super::effects::Effects;
 use super::expr::{Expr, Literal};
+use super::program::Obstacle;
 use super::stmt::Block;
 use super::types::{ClassId, ConstructorId, FieldId, LocalId, MethodId, ModuleId, Type};
 
@@ -166,12 +167,32 @@ pub struct Class {
     /// Whether a server of this class may run the Rust code behind an `extern` declaration. Rust
     /// code that runs in the servers that it calls does not count.
     pub calls_rust: bool,
+    /// `None` unless the class is a server class.
+    pub cells: Option<Cells>,
     /// A hash of the source code of the class and of everything that it uses. Zero if the program
     /// has no server classes.
     pub code: u64,
     /// Whether the class is `exception` or derives from it.
     pub is_exception: bool,
     pub documentation: Documentation,
+}
+
+/// Whether a server class can have `protocol register`. A *cell* is an attribute, or one key of a map
+/// attribute.
+#[derive(Clone, Debug)]
+pub enum Cells {
+    /// Each public method with the cell that it uses, if any.
+    Proved(Vec<(MethodId, Option<CellUse>)>),
+    Impossible(Obstacle),
+}
+
+/// A read or a write of one cell.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct CellUse {
+    pub field: FieldId,
+    /// For a map, the index of the parameter that holds the key.
+    pub key: Option<usize>,
+    pub is_write: bool,
 }
 
 /// The number of objects that one side of a relation refers to, as determined by its type.

@@ -58,8 +58,8 @@ pub struct ServerLoop {
     pub obstacle: Option<Obstacle>,
 }
 
-/// The reason why a loop must wait for each reply before it sends the next call, such as a
-/// dependency between its iterations.
+/// The reason why a loop must wait for each reply before it sends the next call, or why a class cannot
+/// be a register.
 #[derive(Clone, Debug)]
 pub struct Obstacle {
     /// The reason, phrased as a lower-case clause.

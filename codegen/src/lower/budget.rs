@@ -203,7 +203,8 @@ impl<'a> Lower<'_, 'a> {
         self.tolerance_of_correct(&budget, properties);
         self.placement(&budget, properties);
         let is_byzantine = creation.model == FaultModel::Byzantine;
-        if budget.replicas() > 1 || budget.is_logical() || is_byzantine {
+        let is_register = creation.protocol == Some(Protocol::Register);
+        if budget.replicas() > 1 || budget.is_logical() || is_byzantine || is_register {
             let protocol = property_span(properties, |kind| {
                 matches!(kind, ast::PropertyKind::Protocol(_))
             });
@@ -216,6 +217,7 @@ impl<'a> Lower<'_, 'a> {
                 logical: protocol.filter(|_| budget.is_logical()),
                 byzantine: model.filter(|_| is_byzantine),
                 reads_any,
+                register: protocol.filter(|_| is_register),
             });
         }
         let hosts = u32::try_from(budget.hosts()).ok();
@@ -273,10 +275,10 @@ impl<'a> Lower<'_, 'a> {
                 "assumes that no replica lies",
             ),
             (Some(protocol), FaultModel::Byzantine) => {
-                let name = if protocol == Protocol::Logical {
-                    "logical"
-                } else {
-                    "executive"
+                let name = match protocol {
+                    Protocol::Logical => "logical",
+                    Protocol::Register => "register",
+                    Protocol::Executive | Protocol::Bft => "executive",
                 };
                 (
                     format!("`protocol {name}` does not tolerate byzantine faults"),
@@ -316,6 +318,15 @@ impl<'a> Lower<'_, 'a> {
                     .note("trusts the answer of a single replica")
                     .label(model, "allows a replica to lie")
                     .help("remove `reads any`, or write `model crash`"),
+            );
+        } else if budget.creation.protocol == Some(Protocol::Register) {
+            let message = "a register cannot have `reads any`";
+            self.report(
+                Diagnostic::new(servers::PROTOCOL_MODEL, place, message)
+                    .note("needs a log, which a register does not have")
+                    .help(
+                        "remove `reads any`: a register already answers a read in one round trip",
+                    ),
             );
         } else if budget.replicas_known() == Some(1) {
             let message = "`reads any` has no effect on a server with one replica";

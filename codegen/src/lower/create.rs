@@ -356,11 +356,12 @@ impl<'a> Lower<'_, 'a> {
     }
 
     fn protocol(&mut self, name: &ast::Name) -> Option<Protocol> {
-        const LATER: [&str; 4] = ["timed", "register", "backoff", "vr"];
+        const LATER: [&str; 3] = ["timed", "backoff", "vr"];
         match name.as_str() {
             "executive" => return Some(Protocol::Executive),
             "logical" => return Some(Protocol::Logical),
             "bft" => return Some(Protocol::Bft),
+            "register" => return Some(Protocol::Register),
             "view" => {
                 self.report(
                     Diagnostic::new(unsupported::PROTOCOL, name.span, "`view` is not a protocol")
@@ -378,7 +379,7 @@ impl<'a> Lower<'_, 'a> {
             let message = format!("unknown protocol `{name}`");
             Diagnostic::new(names::UNKNOWN_NAME, name.span, message)
         };
-        let help = "write `protocol executive`, `protocol logical` or `protocol bft`, or remove the property";
+        let help = "write `executive`, `logical`, `register` or `bft`, or remove the property";
         self.report(diagnostic.help(help));
         None
     }

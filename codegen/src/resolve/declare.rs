@@ -152,6 +152,7 @@ impl<'a> Checker<'a> {
             is_created_as_server: false,
             calls_servers: false,
             calls_rust: false,
+            cells: None,
             code: 0,
             is_exception: matches!(kind, ClassKind::Predefined(_)),
             documentation: Vec::new(),

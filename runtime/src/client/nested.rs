@@ -421,6 +421,21 @@ impl Nested {
         take_outgoing
     }
 
+    /// Returns the server of a call, and the earlier calls to it that have no outcome yet.
+    fn open_before(&mut self, ticket: Ticket) -> Option<(u64, Vec<Ticket>)> {
+        let server = self.call_of(ticket)?.1.server;
+        let earlier = (FIRST_TICKET..ticket.0).map(Ticket).zip(&self.calls);
+        let open = earlier.filter(|(_, call)| call.server == server && call.outcome.is_none());
+        Some((server, open.map(|(ticket, _)| ticket).collect()))
+    }
+
+    /// Whether no other execution of the method regards this call as its own.
+    fn owns(&self, call: &Call) -> bool {
+        let is_new = || call.number.is_some_and(|number| !number.is_shared);
+        self.ordered
+            .map_or_else(is_new, |ordered| ordered.is_origin)
+    }
+
     fn call_of(&mut self, ticket: Ticket) -> Option<(u32, &mut Call)> {
         let index = ticket.0.checked_sub(FIRST_TICKET)?;
         let call = self.calls.get_mut(usize::try_from(index).ok()?)?;
@@ -538,11 +553,18 @@ impl Client {
     pub(super) fn end_execution(&mut self) -> Result<(), CallError> {
         let left = self.flush_calls();
         let left = left.and_then(|()| self.nested.as_mut().map_or(Ok(()), Nested::end));
-        let calls = self.nested.iter().flat_map(|nested| &nested.calls);
-        let unanswered = calls.filter(|call| call.outcome.is_none());
-        for ticket in unanswered.filter_map(|call| call.sent).collect::<Vec<_>>() {
-            self.session.forget(ticket);
+        let (mut out, now) = (Vec::new(), self.clock.now());
+        if let Some(nested) = &self.nested {
+            let unanswered = nested.calls.iter().filter(|call| call.outcome.is_none());
+            for (call, ticket) in unanswered.filter_map(|call| Some((call, call.sent?))) {
+                if left.is_ok() && nested.owns(call) {
+                    self.session
+                        .detach(ServerId(call.server), ticket, now, &mut out);
+                }
+                self.session.forget(ticket);
+            }
         }
+        self.send(&out);
         left
     }
 

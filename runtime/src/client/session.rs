@@ -18,6 +18,7 @@
 mod failure;
 mod local_reads;
 mod patience;
+mod register;
 mod stream;
 #[cfg(test)]
 mod tests;
@@ -29,6 +30,8 @@ use crate::identity::{Caller, HostId, HostInfo, ServerId, random_bits_of};
 use crate::message::{Refusal, ServerRequest, ToClient, ToKernel};
 use failure::{failed, name_of, outcome_of};
 use local_reads::{LocalReads, Queued};
+pub(super) use register::Continuation;
+use register::Registers;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use stream::{Numbering, Origin, Stream, StreamKey};
@@ -76,6 +79,7 @@ pub(super) struct Session {
     unavailable_after: Duration,
     streams: BTreeMap<StreamKey, Stream>,
     local: LocalReads,
+    registers: Registers,
     pub(super) bookmarks: Bookmarks,
     tickets: BTreeMap<Ticket, TicketState>,
     next_ticket: u64,
@@ -100,6 +104,8 @@ struct TicketState {
     /// The position in the order of completion, and the result.
     outcome: Option<(u64, Result<Reply, CallError>)>,
     forgotten: bool,
+    /// Whether this nested call may go on without its journal. See [`Session::detach`].
+    is_detached: bool,
 }
 
 impl Session {
@@ -109,6 +115,7 @@ impl Session {
             unavailable_after,
             streams: BTreeMap::new(),
             local: LocalReads::default(),
+            registers: Registers::default(),
             bookmarks: Bookmarks::default(),
             tickets: BTreeMap::new(),
             next_ticket: 1,
@@ -263,6 +270,7 @@ impl Session {
         let state = TicketState {
             outcome: None,
             forgotten: false,
+            is_detached: false,
         };
         self.tickets.insert(ticket, state);
         ticket
@@ -276,6 +284,10 @@ impl Session {
         now: Time,
         out: &mut Vec<Outgoing>,
     ) {
+        if self.registers.knows(key.server) && kind != Kind::Construction {
+            let is_first = number.is_none_or(|(number, settled)| number == settled + 1);
+            return self.push_operation((key, is_first), Queued { ticket, kind, call }, now, out);
+        }
         let own = match self.generation {
             0 => self.id,
             generation => Caller::Program.session(generation, random_bits_of(self.id)),
@@ -302,6 +314,7 @@ impl Session {
             self.deleted.insert(*server);
             // The bookmark stays, because other sessions of the program may still read the server.
             self.fail_local(*server, &format!("{server} was deleted"));
+            self.forget_register(*server);
             let first = StreamKey {
                 server: *server,
                 numbers: Numbering::Own,
@@ -336,6 +349,7 @@ impl Session {
         }
         busy.map(|stream| stream.target())
             .chain(local)
+            .chain(self.registers.targets())
             .filter(|target| !self.connected.contains(target))
             .collect()
     }
@@ -344,6 +358,8 @@ impl Session {
     pub(super) fn connected(&mut self, host: HostId, now: Time, out: &mut Vec<Outgoing>) {
         self.connected.insert(host);
         self.local_connected(host, now, out);
+        self.registers.connected(host, now);
+        self.tick_registers(now, out);
         for (key, stream) in &mut self.streams {
             if stream.target() == host {
                 stream.send_all(key.server, now, out);
@@ -378,7 +394,8 @@ impl Session {
             self.bookmarks
                 .note(request.server, receipt.as_deref(), random);
         }
-        let Some(message) = self.handle_local(from, message, now, out) else {
+        let message = self.handle_local(from, message, now, out);
+        let Some(message) = message.and_then(|it| self.handle_register(from, it, now, out)) else {
             return;
         };
         match message {
@@ -523,8 +540,10 @@ impl Session {
         self.driven = now;
         if pause > IDLE_GAP {
             self.local.extend_timeouts(pause, now);
+            self.registers.extend_timeouts(pause, now);
         }
         self.tick_local(now, out);
+        self.tick_registers(now, out);
         let mut given_up = Vec::new();
         for (key, stream) in &mut self.streams {
             if stream.is_idle() {
@@ -569,6 +588,7 @@ impl Session {
         self.driven = now;
         if pause > IDLE_GAP {
             self.local.extend_timeouts(pause, now);
+            self.registers.extend_timeouts(pause, now);
             for stream in self.streams.values_mut() {
                 stream.extend_timeouts(pause, now);
             }
@@ -582,6 +602,7 @@ impl Session {
             .filter(|stream| !stream.is_idle())
             .map(Stream::due)
             .chain(self.local.due())
+            .chain(self.registers.due())
             .min()
     }
 

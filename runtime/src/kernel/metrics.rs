@@ -135,7 +135,10 @@ const GAUGES: [Gauge; 10] = [
         "Number of further host failures that the server can tolerate. Reported only by the \
          leader.",
         |listed| {
-            let quorum = listed.protocol.quorum().survivors_min(listed.hosts);
+            let quorum = listed
+                .protocol
+                .quorum()
+                .survivors_min(listed.hosts, listed.tolerance);
             let spare = listed.replica.hears.len().saturating_sub(quorum);
             listed.replica.leads.then_some(spare as u64)
         },

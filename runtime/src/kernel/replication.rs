@@ -8,6 +8,7 @@
 mod bft;
 mod executive;
 mod logical;
+mod register;
 #[cfg(test)]
 mod tests;
 
@@ -37,6 +38,7 @@ pub enum ProtocolRecord {
     Logical(logical::Record),
     /// `protocol bft`.
     Bft(bft::Record),
+    Register(register::Record),
 }
 
 /// The record of the directory itself, and of a durable server with the default protocol.
@@ -54,6 +56,7 @@ impl ProtocolRecord {
             Replication::Executive => Self::Executive(executive::Record::first(spec, hosts)),
             Replication::Logical => Self::Logical(logical::Record::first(hosts)),
             Replication::Bft => Self::byzantine(0),
+            Replication::Register => Self::Register(register::Record::first(spec, hosts)),
         }
     }
 
@@ -63,6 +66,7 @@ impl ProtocolRecord {
             Self::Executive(_) => Replication::Executive,
             Self::Logical(_) => Replication::Logical,
             Self::Bft(_) => Replication::Bft,
+            Self::Register(_) => Replication::Register,
         }
     }
 
@@ -86,6 +90,7 @@ impl ProtocolRecord {
             Self::Executive(record) => record,
             Self::Logical(record) => record,
             Self::Bft(record) => record,
+            Self::Register(record) => record,
         }
     }
 
@@ -95,6 +100,7 @@ impl ProtocolRecord {
             Replication::Executive => Self::Executive(executive::Record::read(from)?),
             Replication::Logical => Self::Logical(logical::Record::read(from)?),
             Replication::Bft => Self::Bft(bft::Record::read(from)?),
+            Replication::Register => Self::Register(register::Record::read(from)?),
         })
     }
 }
@@ -117,6 +123,7 @@ pub(super) fn requirements(
         Replication::Bft => Err(bft::needs_byzantine_cluster(spec)),
         Replication::Executive => Ok(executive::requirements(spec)),
         Replication::Logical => logical::requirements(spec, class, hosts),
+        Replication::Register => register::requirements(spec, class),
     }
 }
 
@@ -124,7 +131,7 @@ pub(super) fn requirements(
 pub(super) fn kept_in_rollback(view: &ServerView) -> Vec<&ReplicaStatus> {
     let replicas = view.replicas.iter().map(|(_, replica)| replica);
     match view.about.protocol {
-        Replication::Executive | Replication::Bft => replicas.collect(),
+        Replication::Executive | Replication::Bft | Replication::Register => replicas.collect(),
         Replication::Logical => Vec::from_iter(logical::donor_of_rollback(replicas)),
     }
 }
@@ -208,6 +215,9 @@ pub(super) struct Properties {
     pub after_copy: &'static str,
     /// Whether the host logs that a replica has lost or regained its vote.
     pub logs_votes: bool,
+    /// Whether calls that change the state are entered in a log. Otherwise the protocol gets every call
+    /// as a read, because running it changes nothing.
+    pub has_log: bool,
 }
 
 /// [`ProtocolRecord::start`], or a simulation's replacement for it, which can change the settings and

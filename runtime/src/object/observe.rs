@@ -87,6 +87,18 @@ pub(super) fn created(call: Option<CallId>, raised: Option<&Raised>, cx: &Contex
     });
 }
 
+/// Returns a call without the id that [`send`] has appended.
+pub(super) fn without_id(call: &[u8]) -> &[u8] {
+    world::observer().map_or(call, |_| untag::<u64>(call, size_of::<u64>()).0)
+}
+
+/// Reports that a replica of a register has stored the delta of a write.
+pub(super) fn stored(delta: &[u8]) {
+    if let (_, Some(id)) = Executions::split(delta) {
+        world::observe(|| Observation::Committed(id));
+    }
+}
+
 fn tag(bytes: &mut Vec<u8>, id: &[u8]) {
     bytes.extend_from_slice(id);
     bytes.extend_from_slice(&TAG_MARK);

@@ -7,6 +7,7 @@
 //! its reply is stored for retries.
 
 use super::call::{Answer, Call, encode_raised, misread};
+use super::cells::{CellAccess, CellAttributes, NOT_ANALYSED};
 use super::class::Class;
 use super::context::{Code, Context};
 use super::exception::{Cause, Outcome, Predefined, Raised};
@@ -39,6 +40,17 @@ pub trait Served: Class {
     /// # Errors
     /// The exception that the method raises.
     fn serve(this: &Ref<Self>, call: &Call<'_>, cx: &mut Context) -> Outcome<Answer>;
+
+    /// The attributes that can hold cells under `protocol register`.
+    const CELLS: CellAttributes = Err(NOT_ANALYSED);
+
+    /// Returns the cell that `call` uses under `protocol register`.
+    ///
+    /// # Errors
+    /// `server_failed` if the method is unknown, or its arguments cannot be read.
+    fn cell(call: &Call<'_>, _cx: &mut Context) -> Outcome<CellAccess> {
+        Err(call.unknown())
+    }
 }
 
 /// One replica of a server of class `T`.
@@ -53,6 +65,7 @@ pub struct ServerObject<T> {
     rules: String,
     /// Whether no delta or snapshot has changed the state since the last `review`.
     is_reviewed: bool,
+    ignores_surplus: bool,
     root: std::marker::PhantomData<fn() -> T>,
 }
 
@@ -68,6 +81,7 @@ impl<T: Served> ServerObject<T> {
             has_refused: false,
             rules: rules::of(&T::INFO, code.classes),
             is_reviewed: true,
+            ignores_surplus: false,
             root: std::marker::PhantomData,
         }
     }
@@ -277,6 +291,12 @@ impl<T: Served> ServerObject<T> {
     }
 }
 
+fn unfit_for_register(why: &str) -> Raised {
+    let why =
+        format!("the server has protocol register, but in the program that the hosts run, {why}");
+    Raised::server_failed(why).without_runtime_position()
+}
+
 /// Returns the called method as `class::method`, or only the class if it has no such method.
 fn name_of<T: Class>(call: &Call<'_>, environment: &Environment) -> String {
     let mut calls = environment.calls.iter();
@@ -353,7 +373,51 @@ impl<T: Served> Service for ServerObject<T> {
     }
 
     fn surplus(&self) -> Option<Surplus> {
-        self.context.heap().surplus()
+        self.context
+            .heap()
+            .surplus()
+            .filter(|_| !self.ignores_surplus)
+    }
+
+    fn ignore_surplus(&mut self) {
+        self.skip_surplus();
+        self.ignores_surplus = true;
+    }
+
+    fn cell_attributes(&self) -> CellAttributes {
+        T::CELLS
+    }
+
+    fn cell_of(
+        &mut self,
+        call: &[u8],
+        environment: &Environment,
+    ) -> Result<CellAccess, Box<Execution>> {
+        let (bytes, _) = parameters::split(observe::without_id(call));
+        self.context.heap_mut().start(None);
+        let cx = &mut self.context;
+        let access = limits::within(environment.limits, || {
+            let (Some(call), Ok(_)) = (Call::parse(bytes), T::CELLS) else {
+                let why = T::CELLS.err().unwrap_or("the call is empty");
+                return Err(unfit_for_register(why));
+            };
+            let access = T::cell(&call, cx);
+            call.with_read_only_flipped()
+                .map_or(access, |call| T::cell(&call, cx))
+        });
+        let access = access
+            .unwrap_or_else(|exceeded| Err(stopped(T::INFO.name, exceeded, bytes, environment)))
+            .map_err(|raised| Execution {
+                delta: Vec::new(),
+                reply: encode_raised(
+                    &named(T::INFO.name, raised, bytes, environment),
+                    &self.context,
+                ),
+                verdict: Verdict::Raised,
+            });
+        self.context.heap_mut().abandon();
+        self.context.heap_mut().undo_newest();
+        access.map_err(Box::new)
     }
 
     fn take_warnings(&mut self) -> Vec<String> {

@@ -40,8 +40,8 @@ pub use error::Error;
 pub use list::{List, ListEdit};
 pub use map::{Map, MapEdit};
 pub use set::{Bag, BagEdit, Set, SetEdit};
-pub use show::show;
-use show::{Described, Show, listed};
+use show::{Described, listed};
+pub use show::{Show, show};
 pub use text::Text;
 pub use time::{Date, Interval, Time, Timestamp};
 

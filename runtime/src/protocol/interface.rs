@@ -46,6 +46,11 @@ pub trait Protocol: Any + Send {
     /// all replicas, as parts to be concatenated.
     fn snapshot(&self) -> Option<(LogIndex, Vec<Part>)>;
 
+    /// Announces a backup. Until the state holds every change that has been answered so far,
+    /// [`Protocol::snapshot`] must return `None`. Nothing needs to be done if a serving replica
+    /// always has these changes.
+    fn begin_backup(&mut self) {}
+
     /// Returns a committed command that covers every reply so far. Only a protocol that answers
     /// [`Input::LocalRead`] locally must implement it.
     fn commit_point(&self) -> CommitPoint {

@@ -12,16 +12,22 @@ pub enum Quorum {
     Members,
     /// More than two thirds of the replicas, some of which may lie.
     Byzantine,
+    /// Any write quorum of the members of the current epoch. There is no leader.
+    Overlapping,
 }
 
 impl Quorum {
-    /// Returns the number of replicas, out of `replicas`, that must survive.
+    /// Returns the number of replicas, out of `replicas`, that must survive. `tolerance` is the
+    /// declared one.
     #[must_use]
-    pub fn survivors_min(self, replicas: usize) -> usize {
+    pub fn survivors_min(self, replicas: usize, tolerance: u32) -> usize {
         match self {
             Self::Majority => replicas / 2 + 1,
             Self::Members => 1,
             Self::Byzantine => replicas - replicas.saturating_sub(1) / 3,
+            Self::Overlapping => {
+                replicas - (replicas.saturating_sub(1) / 2).min(tolerance as usize)
+            }
         }
     }
 
@@ -30,7 +36,7 @@ impl Quorum {
     pub fn round_name(self) -> &'static str {
         match self {
             Self::Majority => "ballot",
-            Self::Members => "epoch",
+            Self::Members | Self::Overlapping => "epoch",
             Self::Byzantine => "view",
         }
     }
@@ -70,6 +76,7 @@ impl Replication {
             Self::Executive => "executive",
             Self::Logical => "logical",
             Self::Bft => "bft",
+            Self::Register => "register",
         }
     }
 
@@ -80,6 +87,7 @@ impl Replication {
             Self::Executive => Quorum::Majority,
             Self::Logical => Quorum::Members,
             Self::Bft => Quorum::Byzantine,
+            Self::Register => Quorum::Overlapping,
         }
     }
 
@@ -89,7 +97,7 @@ impl Replication {
     #[must_use]
     pub const fn all_execute(self) -> bool {
         match self {
-            Self::Executive => false,
+            Self::Executive | Self::Register => false,
             Self::Logical | Self::Bft => true,
         }
     }
@@ -101,11 +109,12 @@ impl Replication {
             Self::Executive => 0,
             Self::Logical => 1,
             Self::Bft => 2,
+            Self::Register => 3,
         }
     }
 
     pub(crate) fn from_tag(tag: u8) -> Option<Self> {
-        [Self::Executive, Self::Logical, Self::Bft]
+        [Self::Executive, Self::Logical, Self::Bft, Self::Register]
             .into_iter()
             .find(|protocol| protocol.tag() == tag)
     }

@@ -116,6 +116,11 @@ impl<Held> Stable<Held> {
         }
     }
 
+    /// Returns the number of held actions.
+    pub fn held(&self) -> usize {
+        self.held.len()
+    }
+
     /// Whether a write is in progress.
     pub fn is_writing(&self) -> bool {
         !self.begun.is_empty()

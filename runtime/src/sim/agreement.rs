@@ -4,6 +4,7 @@ use super::Simulation;
 use super::kernel::SimulatedHost;
 use crate::identity::{HostId, ServerId};
 use crate::kernel::host::Host;
+use crate::protocol::Quorum;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -51,7 +52,11 @@ impl Simulation {
                         machine.0 + 1
                     ));
                 }
-                let Some(hash) = replica.state_hash else {
+                // Until writes end, members of a register can have different cells at the same count.
+                let has_log = status.servers.iter().all(|about| {
+                    about.server != server || about.protocol.quorum() != Quorum::Overlapping
+                });
+                let Some(hash) = replica.state_hash.filter(|_| has_log || in_the_end) else {
                     continue;
                 };
                 let (other, known) = self

@@ -191,7 +191,9 @@ impl Record {
             let before = self.seen.insert((host, server), now);
             let (led, ballot, committed) = before.unwrap_or((false, 0, replica.issued));
             let change = match (protocol.quorum(), led, replica.leads) {
-                (Quorum::Members, _, true) if !led || ballot != replica.ballot => {
+                (Quorum::Members | Quorum::Overlapping, _, true)
+                    if !led || ballot != replica.ballot =>
+                {
                     Some(HostEvent::Joins(server, replica.ballot))
                 }
                 (Quorum::Majority | Quorum::Byzantine, false, true) => {
@@ -200,7 +202,7 @@ impl Record {
                 (Quorum::Majority | Quorum::Byzantine, true, false) => {
                     Some(HostEvent::Follows(server, replica.ballot))
                 }
-                (Quorum::Members | Quorum::Majority | Quorum::Byzantine, ..) => None,
+                _ => None,
             };
             if let Some(change) = change {
                 self.mark(host, at, change);

@@ -145,8 +145,9 @@ impl Simulation {
                 (Quorum::Majority, false) => "ballot",
                 (Quorum::Byzantine, true) => "leads view",
                 (Quorum::Byzantine, false) => "view",
-                (Quorum::Members, true) => "member, epoch",
+                (Quorum::Members | Quorum::Overlapping, true) => "member, epoch",
                 (Quorum::Members, false) => "spare, epoch",
+                (Quorum::Overlapping, false) => "joins, epoch",
             };
             let state = core.and_then(|core| core.describe(about.server));
             let state = state.unwrap_or_else(|| "a method is running".to_owned());

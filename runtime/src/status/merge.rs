@@ -33,6 +33,7 @@ impl ClusterStatus {
             match view.about.protocol.quorum() {
                 Quorum::Majority | Quorum::Byzantine => {}
                 Quorum::Members => judge_by_members(view, of_directory),
+                Quorum::Overlapping => judge_by_write_quorum(view),
             }
         }
         let mut status = Self {
@@ -211,6 +212,31 @@ fn judge_by_members(view: &mut ServerView, directory_tolerance: u32) {
     view.leader = None;
     view.availability = availability;
     view.effective_tolerance = others.min(directory_tolerance);
+}
+
+/// Recomputes the availability of a server on `protocol register`, from the member that reaches the most
+/// others.
+fn judge_by_write_quorum(view: &mut ServerView) {
+    let members = view.replicas.iter().filter(|(_, one)| view.is_member(one));
+    let best = members
+        .map(|(_, one)| one)
+        .max_by_key(|one| (one.has_quorum, one.hears.len()));
+    let is_available = best.is_some_and(|member| member.has_quorum);
+    let is_heard = |host: &HostId| {
+        view.replica(*host).is_some() && best.is_some_and(|member| member.hears.contains(host))
+    };
+    let (counting, missing): (Vec<HostId>, _) =
+        view.about.hosts.iter().partition(|it| is_heard(it));
+    let needed = Quorum::Overlapping.survivors_min(view.about.hosts.len(), view.about.tolerance);
+    let spare = counting.len().saturating_sub(needed);
+    (view.leader, view.missing) = (None, missing);
+    (view.availability, view.effective_tolerance) = match is_available {
+        true => (
+            Availability::Available,
+            u32::try_from(spare).unwrap_or(u32::MAX),
+        ),
+        false => (Availability::Unavailable, 0),
+    };
 }
 
 #[cfg(test)]

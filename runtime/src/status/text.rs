@@ -176,7 +176,9 @@ fn render_server(status: &ClusterStatus, view: &ServerView, width: usize, text: 
     let round = about.protocol.quorum().round_name();
     let protocol = match about.protocol.quorum() {
         Quorum::Majority => format!("leader changed {}×", view.leader_changes),
-        Quorum::Members | Quorum::Byzantine => format!("protocol {}", about.protocol.name()),
+        Quorum::Members | Quorum::Byzantine | Quorum::Overlapping => {
+            format!("protocol {}", about.protocol.name())
+        }
     };
     let _ = writeln!(
         text,
@@ -266,8 +268,9 @@ fn role(view: &ServerView, host: HostId, replica: &ReplicaStatus) -> &'static st
         Quorum::Majority | Quorum::Byzantine if replica.votes => "follows",
         Quorum::Majority | Quorum::Byzantine => "no vote",
         Quorum::Members if replica.outdated => "waits",
-        Quorum::Members if view.is_member(replica) => "member",
+        Quorum::Members | Quorum::Overlapping if view.is_member(replica) => "member",
         Quorum::Members => "spare",
+        Quorum::Overlapping => "joins",
     }
 }
 

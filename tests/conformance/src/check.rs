@@ -2,12 +2,14 @@
 
 mod once;
 mod order;
+mod register;
 mod sequential;
 #[cfg(test)]
 mod tests;
 mod time;
 
 pub(crate) use order::linearizable;
+pub(crate) use register::cells_are_linearizable;
 pub(crate) use sequential::sequentially_consistent;
 
 use crate::clients::{JOURNAL, RELAY};

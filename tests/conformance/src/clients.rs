@@ -14,7 +14,7 @@ use cmsl_runtime::object::Start;
 use cmsl_runtime::random::Random;
 use cmsl_runtime::sim::Cluster;
 use process::Process;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -70,6 +70,10 @@ pub(crate) struct Board {
     pub workload: Workload,
     /// The `reads` property of the servers.
     pub reads: Reads,
+    /// Whether the servers other than the relays are boards.
+    pub has_cells: bool,
+    /// The keys that have been removed. Each is removed only once, to keep the values unique.
+    removed: BTreeSet<i64>,
     /// The names of the durable servers that the clients call. [`JOURNAL`] comes first.
     pub durable: Vec<String>,
     /// The name of the current volatile server.

@@ -5,7 +5,14 @@ use std::fmt;
 use std::ops::Range;
 use std::time::Duration;
 
-/// A method of the class `journal`.
+/// The number of cells of the class `board`.
+pub(crate) const KEYS: u64 = 8;
+/// The value of a cell before its first write.
+pub(crate) const INITIAL: i64 = -1;
+/// The value of a cell that has been removed.
+pub(crate) const REMOVED: i64 = 0;
+
+/// A method of the class `journal` or `board`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Call {
     /// Appends this id, which no other call appends to the same server.
@@ -18,6 +25,10 @@ pub(crate) enum Call {
     Stamp,
     /// Returns `now ()` in a read-only method.
     ReadClock,
+    /// Writes the second number to the cell with this key. No other call writes it to that cell.
+    Put(i64, i64),
+    /// Reads the cell with this key.
+    Get(i64),
 }
 
 /// The outcome of a call, as its client sees it.
@@ -62,7 +73,7 @@ impl Operation {
         match (self.call, &self.outcome) {
             (Call::Append(id), _) => Vec::from_iter(self.value().map(|position| (position, id))),
             (Call::Contents, Outcome::Answered(ids)) => (1..).zip(ids.iter().copied()).collect(),
-            (Call::Contents | Call::Size | Call::Stamp | Call::ReadClock, _) => Vec::new(),
+            _ => Vec::new(),
         }
     }
 

@@ -1,15 +1,18 @@
 //! The protocols under test, with the properties in which the manual lets them differ.
 
-use crate::check::{Check, linearizable, sequentially_consistent};
+use crate::check::{Check, cells_are_linearizable, linearizable, sequentially_consistent};
 use cmsl_runtime::identity::{Reads, Replication};
 use std::time::Duration;
 
 /// A replication protocol, and what the suite expects of it.
 #[derive(Clone, Copy, Debug)]
 pub struct Protocol {
-    /// The name in `server` expressions, followed by `-any` for `reads any`.
+    /// The name in `server` expressions, followed by `-any` for `reads any`, or by the protocol of the
+    /// relays if it is neither the same nor the default.
     pub name: &'static str,
     pub(crate) replication: Replication,
+    /// The protocol of the servers that call others.
+    pub(crate) of_relays: Replication,
     pub(crate) reads: Reads,
     /// Checks the replies of one server against the protocol's consistency model.
     pub(crate) consistency: Check,
@@ -35,13 +38,29 @@ impl Protocol {
     pub fn is_byzantine(&self) -> bool {
         self.takeover == Takeover::Configuration
     }
+
+    /// Whether the protocol can only read and overwrite cells. Boards then replace the journals.
+    #[must_use]
+    pub fn has_cells(&self) -> bool {
+        self.replication == Replication::Register
+    }
+
+    /// Returns the class and the protocol of the servers that play the part of this class.
+    pub(crate) fn casting<'a>(&self, class: &'a str) -> (&'a str, Replication) {
+        match class {
+            "relay" => (class, self.of_relays),
+            _ if self.has_cells() => ("board", self.replication),
+            _ => (class, self.replication),
+        }
+    }
 }
 
 /// Every protocol. Add a new one here.
-pub const PROTOCOLS: [Protocol; 5] = [
+pub const PROTOCOLS: [Protocol; 7] = [
     Protocol {
         name: "executive",
         replication: Replication::Executive,
+        of_relays: Replication::Executive,
         reads: Reads::Latest,
         consistency: linearizable,
         time_margin: Duration::from_secs(1),
@@ -50,6 +69,7 @@ pub const PROTOCOLS: [Protocol; 5] = [
     Protocol {
         name: "logical",
         replication: Replication::Logical,
+        of_relays: Replication::Logical,
         reads: Reads::Latest,
         consistency: linearizable,
         time_margin: Duration::from_millis(250),
@@ -58,6 +78,7 @@ pub const PROTOCOLS: [Protocol; 5] = [
     Protocol {
         name: "bft",
         replication: Replication::Bft,
+        of_relays: Replication::Bft,
         reads: Reads::Latest,
         consistency: linearizable,
         time_margin: Duration::from_secs(1),
@@ -66,6 +87,7 @@ pub const PROTOCOLS: [Protocol; 5] = [
     Protocol {
         name: "executive-any",
         replication: Replication::Executive,
+        of_relays: Replication::Executive,
         reads: Reads::Any,
         consistency: sequentially_consistent,
         time_margin: Duration::ZERO,
@@ -74,9 +96,28 @@ pub const PROTOCOLS: [Protocol; 5] = [
     Protocol {
         name: "logical-any",
         replication: Replication::Logical,
+        of_relays: Replication::Logical,
         reads: Reads::Any,
         consistency: sequentially_consistent,
         time_margin: Duration::ZERO,
+        takeover: Takeover::LastMember,
+    },
+    Protocol {
+        name: "register",
+        replication: Replication::Register,
+        of_relays: Replication::Executive,
+        reads: Reads::Latest,
+        consistency: cells_are_linearizable,
+        time_margin: Duration::from_secs(1),
+        takeover: Takeover::Majority,
+    },
+    Protocol {
+        name: "register-logical",
+        replication: Replication::Register,
+        of_relays: Replication::Logical,
+        reads: Reads::Latest,
+        consistency: cells_are_linearizable,
+        time_margin: Duration::from_secs(1),
         takeover: Takeover::LastMember,
     },
 ];

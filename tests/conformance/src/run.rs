@@ -60,6 +60,7 @@ pub fn run_with(
     let settings = settings(seed);
     let (clients, diary) = (Clients::default(), SharedDiary::default());
     clients.board().reads = protocol.reads;
+    clients.board().has_cells = protocol.has_cells();
     let shared = (clients.clone(), diary.clone());
     let report = run_script(Version::First.program(), settings, move |cluster| {
         let (clients, diary) = shared;

@@ -1,5 +1,5 @@
 //! Tests of the fault schedules of `cmsl sim`, with a `main` that appends to a journal of each
-//! protocol for 15 seconds.
+//! protocol with a log for 15 seconds.
 
 use crate::protocols::PROTOCOLS;
 use crate::versions::Version;
@@ -31,7 +31,10 @@ fn append(client: &mut Client, durable: bool) -> Result<(), CallError> {
         calls.iter().find(|(known, _)| *known == name).unwrap().1
     };
     let mut servers = Vec::new();
-    for protocol in PROTOCOLS.iter().filter(|it| !it.is_byzantine()) {
+    for protocol in PROTOCOLS
+        .iter()
+        .filter(|it| !it.is_byzantine() && !it.has_cells())
+    {
         servers.extend(client.create(&ServerSpec {
             class: "journal".to_owned(),
             args: method("journal").to_le_bytes().to_vec(),

@@ -3,6 +3,7 @@
 
 use super::voted::Awaited;
 use super::{RecordedValue, STEP_BYTES, diverged, unknown};
+use crate::client::session::Continuation;
 use crate::client::{CallError, Client, Reply, Ticket};
 use std::time::Duration;
 
@@ -32,8 +33,40 @@ impl Client {
         Ok(nested.agree(own.clone())?.unwrap_or(own))
     }
 
-    /// Waits for the reply to a nested call.
+    /// Waits for the reply to a nested call, and makes the further calls that a register asks for.
     pub(in crate::client) fn nested_reply(&mut self, ticket: Ticket) -> Result<Reply, CallError> {
+        let first = self.recorded_reply(ticket)?;
+        let Some(mut next) = Continuation::in_reply(&first) else {
+            return Ok(first);
+        };
+        let (server, earlier) = unknown(unknown(self.nested.as_mut())?.open_before(ticket))?;
+        for earlier in earlier {
+            if let Err(error @ (CallError::Stopped | CallError::Diverged)) =
+                self.nested_reply(earlier)
+            {
+                return Err(error);
+            }
+        }
+        let outcome = loop {
+            let sent = self.nested_call(server, false, next.call);
+            let outcome = sent.and_then(|sent| self.recorded_reply(sent));
+            match (
+                outcome.as_ref().ok().and_then(Continuation::in_reply),
+                next.result,
+            ) {
+                (Some(continuation), _) => next = continuation,
+                (None, Some(result)) if outcome.as_ref().is_ok_and(|it| !it.raised) => {
+                    let (raised, body) = (false, result.into());
+                    break Ok(Reply { raised, body });
+                }
+                (None, _) => break outcome,
+            }
+        };
+        unknown(self.nested.as_mut())?.replied(ticket, &outcome);
+        outcome
+    }
+
+    fn recorded_reply(&mut self, ticket: Ticket) -> Result<Reply, CallError> {
         let (index, call) = unknown(unknown(self.nested.as_mut())?.call_of(ticket))?;
         if let Some(outcome) = &call.outcome {
             return outcome.clone();

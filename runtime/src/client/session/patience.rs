@@ -17,6 +17,7 @@ impl Session {
         let (name, seconds) = (name_of(server), waited.as_secs_f64());
         let mut why = format!("{name} did not respond within {seconds} s");
         self.give_up_local(server, &why, now);
+        self.fail_operations(server, &why);
         let numbers = Numbering::Own;
         let stream = self.streams.get_mut(&StreamKey { server, numbers });
         let Some(stream) = stream.filter(|stream| !stream.is_idle()) else {

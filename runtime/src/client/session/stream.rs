@@ -335,6 +335,12 @@ impl Stream {
         true
     }
 
+    /// Removes all requests, in program order, without a claim about their outcome.
+    pub(super) fn drain(self) -> impl Iterator<Item = (Ticket, Vec<u8>)> {
+        let requests = self.reads.into_values().chain(self.pending.into_values());
+        requests.map(|request| (request.ticket, request.call))
+    }
+
     /// Fails all requests. If any of them may have been executed, and the stream numbers its own
     /// requests, later requests use a new session of this generation.
     pub(super) fn fail_all(&mut self, generation: u64) -> Vec<GivenUp> {

@@ -123,7 +123,7 @@ pub(super) fn check(program: &Program, entry: &Entry, state: &Part) -> Result<()
     let (server, class) = (entry.id, &entry.class);
     let missing = || Failed::new(unknown_class(server, class));
     let known = program.class(class).ok_or_else(missing)?;
-    let mut service = (known.blank)();
+    let mut service = known.blank_for(state);
     let read = service.restore(state).and_then(|()| service.review());
     read.map_err(|why| Failed::new(format_args!("{server} ({class}): {why}")))
 }

@@ -9,7 +9,7 @@ use crate::kernel::fatal::Fatal;
 use crate::kernel::fatal::unknown_class;
 use crate::kernel::replica::{Class, Replica};
 use crate::kernel::replication::{ProtocolRecord, Start};
-use crate::object::{ServerClass, Service, UnknownClassService};
+use crate::object::{Cells, ServerClass, Service, UnknownClassService};
 use crate::protocol::{Input, Recovered, ReplicaId, Settings};
 use std::sync::Arc;
 
@@ -240,7 +240,10 @@ impl Host {
     ) -> Result<(Box<dyn Service>, Option<&'static ServerClass>), Fatal> {
         let mut classes = self.options.classes.iter();
         if let Some(class) = classes.find(|class| class.is_called(&entry.class)) {
-            let mut service = (class.blank)();
+            let mut service = match entry.protocol.policy().properties().has_log {
+                true => (class.blank)(),
+                false => Cells::boxed(class, !self.record.has_run()),
+            };
             service.set_legacy_classes(&self.options.first_classes);
             service.skip_surplus();
             return Ok((service, Some(class)));

@@ -84,6 +84,7 @@ impl Replica {
             return Ok(None);
         }
         let wanted = if number == 0 {
+            self.machine.begin_backup();
             status.committed.0
         } else {
             number

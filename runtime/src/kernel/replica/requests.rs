@@ -68,18 +68,10 @@ impl Requests {
     }
 }
 
-/// Returns the id of a server's constructor call, the only request that a server sends to itself.
-fn construction(server: ServerId) -> RequestId {
-    RequestId {
-        session: u128::from(server.0),
-        sequence: 1,
-    }
-}
-
 /// Returns the constructor call of a server.
 pub(in crate::kernel) fn constructor_of(entry: &Entry) -> Request {
     Request {
-        id: construction(entry.id),
+        id: RequestId::construction(entry.id),
         acknowledged: 0,
         call: Call::encode(&[], &[&entry.args]).into(),
     }
@@ -114,7 +106,8 @@ impl Replica {
         cx: &mut HostContext<'_>,
     ) -> Result<(), Fatal> {
         let id = request.id;
-        if id.is_read() && !self.only_reads(&request) {
+        let has_log = self.entry.protocol.policy().properties().has_log;
+        if id.is_read() && has_log && !self.only_reads(&request) {
             let message = self.refusal(id, protocol::Refusal::NeedsCommand);
             cx.effects.push(Effect::ToClient {
                 to: client,

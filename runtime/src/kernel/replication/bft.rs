@@ -34,6 +34,7 @@ const PROPERTIES: Properties = Properties {
                  If the copy is complete and the original will never run again, start this host \
                  once with --trust-copy",
     logs_votes: false,
+    has_log: true,
 };
 
 /// The directory's data for one server.

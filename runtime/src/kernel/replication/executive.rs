@@ -33,6 +33,7 @@ const PROPERTIES: Properties = Properties {
     after_copy: "it does not vote until it has caught up with all other replicas",
     after_data_loss: "it copies the state from the other replicas, and does not vote",
     logs_votes: true,
+    has_log: true,
 };
 
 /// The directory's data for one server.

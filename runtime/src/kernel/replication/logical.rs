@@ -39,6 +39,7 @@ const PROPERTIES: Properties = Properties {
     // A replica that regains its vote may not have the state yet, and the log line for each epoch
     // names the members anyway.
     logs_votes: false,
+    has_log: true,
 };
 
 const OTHER_BUILD_ADVICE: &str = "; this replica is waiting, because a different version of the \

@@ -6,7 +6,7 @@ use crate::client::LinkEvent;
 use crate::message::{ServerRequest, ToClient, ToKernel, ToPeer};
 use crate::protocol::RequestId;
 use crate::protocol::executive::{Answered, Message};
-use crate::protocol::{bft, multicast};
+use crate::protocol::{bft, multicast, register};
 use crate::wire::Wire;
 
 /// The category of a message, which determines its colour.
@@ -75,6 +75,18 @@ pub(in crate::sim) fn of_peer(message: &[u8], names: &Names) -> Option<Content> 
     }
     if let Ok(message) = bft::Message::from_bytes(message) {
         let (sort, text) = super::bft::describe(&message.payload)?;
+        return content(sort, format!("{}: {text}", names.server(server)));
+    }
+    if let Ok(message) = register::Message::from_bytes(message) {
+        let (sort, text) = match message {
+            register::Message::Pull(pull) if pull.seal > 0 => {
+                (Sort::Election, format!("seal epoch {}", pull.seal))
+            }
+            register::Message::Page(page) if !page.cells.is_empty() => {
+                (Sort::CatchUp, format!("{} cells", page.cells.len()))
+            }
+            _ => return None,
+        };
         return content(sort, format!("{}: {text}", names.server(server)));
     }
     let message = Message::from_bytes(message).ok()?;

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 pub(super) fn appends(operations: &[Operation]) -> BTreeMap<i64, &Operation> {
     let by_id = operations.iter().filter_map(|it| match it.call {
         Call::Append(id) => Some((id, it)),
-        Call::Size | Call::Contents | Call::Stamp | Call::ReadClock => None,
+        _ => None,
     });
     by_id.collect()
 }
@@ -69,7 +69,7 @@ pub(super) fn no_surplus(operations: &[Operation]) -> Result<(), Violation> {
         let most = invoked.partition_point(|at| *at <= witness.returned) as i64;
         let length = match witness.call {
             Call::Append(_) | Call::Size => witness.value(),
-            Call::Contents | Call::Stamp | Call::ReadClock => None,
+            _ => None,
         };
         if let Some(length) = length.filter(|length| *length > most) {
             let what = format!("exactly once: the list has {length} entries after {most} calls");

@@ -66,6 +66,6 @@ fn length_seen(read: &Operation) -> Option<i64> {
     match (read.call, &read.outcome) {
         (Call::Size, _) => read.value(),
         (Call::Contents, Outcome::Answered(ids)) => i64::try_from(ids.len()).ok(),
-        (Call::Contents | Call::Append(_) | Call::Stamp | Call::ReadClock, _) => None,
+        _ => None,
     }
 }

@@ -16,7 +16,7 @@ pub(crate) fn sequentially_consistent(operations: &[Operation]) -> Result<(), Vi
             invoked: Duration::ZERO,
             ..it.clone()
         },
-        Call::Append(_) | Call::Contents | Call::Stamp | Call::ReadClock => it.clone(),
+        _ => it.clone(),
     });
     linearizable(&Vec::from_iter(backdated))?;
     let entries = operations.iter().flat_map(Operation::entries);

@@ -1,7 +1,7 @@
 //! Each check accepts a correct history, and rejects the smallest wrong ones.
 
-use super::{check, sequentially_consistent};
-use crate::history::Call::{Append, Contents, ReadClock, Size, Stamp};
+use super::{cells_are_linearizable, check, sequentially_consistent};
+use crate::history::Call::{Append, Contents, Get, Put, ReadClock, Size, Stamp};
 use crate::history::{Call, History, Operation, Outcome};
 use crate::protocols::PROTOCOLS;
 use cmsl_runtime::sim::Cluster;
@@ -167,4 +167,23 @@ fn reads_any_lets_only_other_clients_see_an_old_state() {
     // A read has seen a change that was never committed.
     let undone = [of(2, answered(2, Size, &[3])), answered(3, Append(9), &[3])];
     assert!(!is_correct(&undone));
+}
+
+#[test]
+fn cell_is_linearizable_only_if_no_value_returns() {
+    let put = |second, value| answered(second, Put(3, value), &[]);
+    let get = |second, value| answered(second, Get(3), &[value]);
+    let in_doubt = || ended(1, Put(3, 7), Outcome::Unknown(String::new()));
+    let failed = ended(1, Put(3, 7), Outcome::Failed(String::new()));
+    let is_accepted = |operations: &[Operation]| cells_are_linearizable(operations).is_ok();
+
+    assert!(is_accepted(&[get(0, -1), put(1, 7), get(1, -1), get(2, 7)]));
+    assert!(is_accepted(&[in_doubt(), put(2, 8), get(3, 8), get(4, 7)]));
+    assert!(is_accepted(&[put(1, 7), answered(2, Get(4), &[-1])]));
+    assert!(!is_accepted(&[put(1, 7), get(2, -1)]));
+    assert!(!is_accepted(&[put(1, 7), put(2, 8), get(3, 7)]));
+    assert!(!is_accepted(&[in_doubt(), get(2, 7), get(3, -1)]));
+    assert!(!is_accepted(&[in_doubt(), get(2, 7), put(3, 8), get(4, 7)]));
+    assert!(!is_accepted(&[get(0, 7), put(1, 7)]));
+    assert!(!is_accepted(&[failed, get(2, 7)]));
 }

@@ -1,7 +1,7 @@
 //! One client program: chooses its calls, and records them in the history.
 
 use super::{Board, Clients, Habit, JOURNAL, RELAY, Request};
-use crate::history::{Call, Operation, Outcome};
+use crate::history::{Call, KEYS, Operation, Outcome, REMOVED};
 use cmsl_runtime::identity::Reads;
 use cmsl_runtime::random::Random;
 use cmsl_runtime::sim::Cluster;
@@ -70,12 +70,15 @@ impl Process {
         let clients = self.clients.clone();
         self.review(&mut clients.board());
         let most = clients.board().workload.thinking;
-        let reads = clients.board().reads;
+        let (reads, has_cells) = {
+            let board = clients.board();
+            (board.reads, board.has_cells)
+        };
         match clients.is_busy(self.number) {
             true => Duration::ZERO,
             // Replicas are behind a client only for a moment after its last call, so calls come in
             // bursts. Their average rate stays the same.
-            false if reads == Reads::Any => match self.random.one_in(2) {
+            false if reads == Reads::Any || has_cells => match self.random.one_in(2) {
                 true => Duration::ZERO,
                 false => self.random.between(Duration::ZERO, most * 2),
             },
@@ -90,10 +93,18 @@ impl Process {
         board.last_id += 1;
         let id = i64::from(board.last_id);
         let plan = self.plan(&board, Call::Append(id))?;
+        let on_board = board
+            .has_cells
+            .then(|| self.on_board(&plan, id, &mut board));
+        let call_of = |server: &str| {
+            on_board
+                .filter(|_| !server.starts_with(RELAY))
+                .unwrap_or(plan.call)
+        };
         let operation = |server: &str, through: Option<String>| Operation {
             client: self.number,
             server: server.to_owned(),
-            call: plan.call,
+            call: call_of(server),
             through,
             invoked: self.cluster.elapsed(),
             returned: Duration::MAX,
@@ -113,7 +124,15 @@ impl Process {
             }
             _ => String::new(),
         };
-        let method = match plan.call {
+        let (key, id) = match on_board {
+            Some(Call::Put(key, value)) => (key, value),
+            Some(Call::Get(key)) => (key, id),
+            _ => (0, id),
+        };
+        let method = match call_of(&plan.server) {
+            Call::Put(..) => "put",
+            Call::Get(_) => "get",
+            Call::Append(_) if plan.target.is_some() && board.has_cells => "post",
             Call::Append(_) if plan.target.is_some() => "forward",
             Call::Append(_) if !padding.is_empty() => "append_large",
             Call::Append(_) => "append",
@@ -135,10 +154,25 @@ impl Process {
                 target,
                 &pause,
                 &padding,
+                &key.to_string(),
             ]
             .map(str::to_owned)
             .into(),
         )
+    }
+
+    /// Returns the call that replaces a journal's on a board. Most calls use the same key, which changes
+    /// slowly. The others show whether a value lasts.
+    fn on_board(&mut self, plan: &Plan, id: i64, board: &mut Board) -> Call {
+        let busy = id / 150 % KEYS as i64;
+        let any = self.random.below(KEYS) as i64;
+        let key = if self.random.one_in(4) { any } else { busy };
+        let may_remove = !plan.server.starts_with(RELAY) && self.random.one_in(40);
+        match plan.call {
+            Call::Append(_) if may_remove && board.removed.insert(key) => Call::Put(key, REMOVED),
+            Call::Append(_) => Call::Put(key, id),
+            _ => Call::Get(key),
+        }
     }
 
     /// Completes the current request if its call was answered, or has failed too often.

@@ -53,6 +53,7 @@ impl Operator {
         (class, name): (&str, &str),
         storage: Storage,
     ) -> Step {
+        let (class, protocol) = self.protocol.casting(class);
         let known = self.version.program().class(class);
         let constructor = known.and_then(|it| it.calls.iter().find(|(name, _)| *name == class));
         let (_, constructor) = constructor.ok_or_else(|| format!("{class} has no constructor"))?;
@@ -72,7 +73,7 @@ impl Operator {
             } else {
                 Model::Crash
             },
-            protocol: self.protocol.replication,
+            protocol,
             reads: self.protocol.reads,
             hosts: machines.map(|machine| self.cluster.id(machine)).collect(),
             name: Some(name.to_owned()),
@@ -104,6 +105,7 @@ impl Operator {
 
     /// Deletes a server if it exists.
     pub(crate) fn delete(&self, class: &str, name: &str) -> Step {
+        let (class, _) = self.protocol.casting(class);
         self.cluster.compare_states();
         self.insist(&format!("deleting {name}"), || {
             self.command(|client| match client.find(&[class], name)? {
