@@ -64,7 +64,7 @@ mod warnings;
 
 pub use call::{Answer, Arguments, Call, Many, Parameters, answer};
 pub(crate) use call::{decode_reply, decode_reply_with, is_refusal, raised};
-pub(crate) use cells::Cells;
+pub(crate) use cells::{Arrival, Cells};
 pub use cells::{CellAccess, CellAttributes};
 pub use class::{Attribute, Class, ClassInfo, Field, Object};
 pub use context::{Code, Context, host, print, println, sleep};

@@ -9,8 +9,11 @@
 //!
 //! Every server class is analysed, because a Rust service chooses the protocol at run time.
 
+mod invokes;
 mod paths;
 mod uses;
+
+use std::collections::BTreeMap;
 
 use cmsl_parser::{Diagnostic, Span};
 
@@ -87,11 +90,13 @@ struct Analysis<'a> {
 
 /// Sets `cells` on every server class, and reports the classes that are wrongly created as registers.
 pub(super) fn check(checker: &mut Checker<'_>) {
+    let invoked = invokes::in_servers(checker);
     for class in (0..checker.program.classes.len()).map(ClassId::at) {
         if checker.program.class(class).kind != ClassKind::Server {
             continue;
         }
-        let analysis = Analysis::of(&checker.program, class);
+        let mut analysis = Analysis::of(&checker.program, class);
+        analysis.check_invokes(&invoked);
         let mut created = checker.replicated.iter().filter(|it| it.class == class);
         let protocol = created.find_map(|it| it.register);
         let diagnostics = protocol.map(|span| analysis.diagnostics(span));
@@ -136,6 +141,7 @@ impl<'a> Analysis<'a> {
         for owner in program.ancestry(class) {
             analysis.check_declarations(owner);
         }
+        analysis.check_names();
         analysis
     }
 
@@ -165,6 +171,42 @@ impl<'a> Analysis<'a> {
                 let problem = Problem::of_effects(method.effects, method.span);
                 self.add(format!("`{}`", method.name), problem);
             }
+        }
+    }
+
+    /// A cell is stored under the name of its attribute, so a base class must not use that name too.
+    fn check_names(&mut self) {
+        let (program, mut names) = (self.program, BTreeMap::new());
+        for id in program.stored_fields(program.class(self.class)) {
+            let (name, span) = (program.oldest_field_name(id), program.field(id).span);
+            let problem = names.insert(name, span).map(|first| {
+                let problem =
+                    Problem::new("names two attributes", span, "both would be the same cell");
+                problem
+                    .with(first, "the first one")
+                    .help("rename one of them")
+            });
+            self.add(format!("`{name}`"), problem);
+        }
+    }
+
+    fn check_invokes(&mut self, invoked: &[(MethodId, Span)]) {
+        let (program, class) = (self.program, self.class);
+        for &(id, span) in invoked {
+            let writes = |(method, cell): &(MethodId, Option<CellUse>)| {
+                let is_same = program.overrides(program.implementation(*method, class), id);
+                is_same && cell.is_some_and(|cell| cell.is_write)
+            };
+            let problem = self.methods.iter().any(writes).then(|| {
+                let what = format!("uses `invoke` for the write `{}`", program.method(id).name);
+                let problem = Problem::new(
+                    what,
+                    span,
+                    "this write would be lost if the caller's host failed",
+                );
+                problem.help("call the method without `invoke`")
+            });
+            self.add("a server".to_owned(), problem);
         }
     }
 

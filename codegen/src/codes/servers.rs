@@ -117,7 +117,8 @@ rules! {
     /// void add (int n) { total += n; }                   // error: depends on the old value
     /// ```
     ///
-    /// An invariant may use one attribute, which must not be a map. Counters, locks and anything else
+    /// An invariant may use one attribute, which must not be a map. A method of another server must call
+    /// a write directly, not with `invoke`. Counters, locks and anything else
     /// that depends on an old value need the default protocol.
     NOT_A_REGISTER = "E0519" Error "the class cannot be a register";
 

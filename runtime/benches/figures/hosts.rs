@@ -146,6 +146,13 @@ impl Hosts {
         Ok(start.elapsed().as_secs_f64() * 1e3)
     }
 
+    /// Suspends the kernel of the server's leader, or of its first member.
+    pub fn suspend(&mut self, server: ServerId) -> Result<(), String> {
+        let host = self.answering(server)?[0];
+        self.kernels[host].stop();
+        Ok(())
+    }
+
     /// Waits until the server is ready and all hosts use the chosen carrier. Returns indexes into
     /// `addresses`: that of the leader or, under `protocol logical`, those of all members.
     fn answering(&self, server: ServerId) -> Result<Vec<usize>, String> {

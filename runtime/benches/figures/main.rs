@@ -22,6 +22,7 @@ mod options;
 mod process;
 mod raw;
 mod reads_any;
+mod register;
 mod report;
 mod service;
 mod stores;
@@ -79,6 +80,9 @@ fn measure(options: &Options) -> Result<(), String> {
     }
     if options.wants("reads-any") {
         reads_any::measure(options, folder.path(), &mut report)?;
+    }
+    if options.wants("register") {
+        register::measure(options, folder.path(), &mut report)?;
     }
     if options.wants("failover") {
         compare::fail_over(folder.path(), &mut report)?;

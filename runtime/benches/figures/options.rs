@@ -16,7 +16,7 @@ pub struct Options {
     pub data: Option<PathBuf>,
 }
 
-const PARTS: [&str; 10] = [
+const PARTS: [&str; 11] = [
     "raw",
     "stores",
     "latency",
@@ -24,6 +24,7 @@ const PARTS: [&str; 10] = [
     "durable",
     "reads",
     "reads-any",
+    "register",
     "failover",
     "logical",
     "byzantine",

@@ -36,10 +36,10 @@ const FIGURES: [(&str, f64); 5] = [
 pub fn measure(options: &Options, folder: &Path, report: &mut Report) -> Result<(), String> {
     let mut rounds = Vec::new();
     for _ in 0..options.rounds {
-        let (three, _) = work(folder, (3, Reads::Any, SEARCH), options.load)?;
-        let (five, _) = work(folder, (5, Reads::Any, SEARCH), options.load)?;
-        let (_, any_time) = work(folder, (3, Reads::Any, GET), options.load)?;
-        let (_, latest_time) = work(folder, (3, Reads::Latest, GET), options.load)?;
+        let (three, _) = work_in_new_cluster(folder, (3, Reads::Any, SEARCH), options.load)?;
+        let (five, _) = work_in_new_cluster(folder, (5, Reads::Any, SEARCH), options.load)?;
+        let (_, any_time) = work_in_new_cluster(folder, (3, Reads::Any, GET), options.load)?;
+        let (_, latest_time) = work_in_new_cluster(folder, (3, Reads::Latest, GET), options.load)?;
         let (any, any_traffic) = distant(folder, Reads::Any, options.load)?;
         let (latest, latest_traffic) = distant(folder, Reads::Latest, options.load)?;
         report.line(&format!(
@@ -57,19 +57,23 @@ pub fn measure(options: &Options, folder: &Path, report: &mut Report) -> Result<
     Ok(())
 }
 
-/// Returns the busiest host's share of the hosts' processor time, and their total processor time for
-/// one read, in microseconds.
-fn work(
+fn work_in_new_cluster(
     folder: &Path,
     (replicas, reads, method): (u32, Reads, u64),
     time: Duration,
 ) -> Result<(f64, f64), String> {
     let mut hosts = Hosts::start(folder, replicas, Carrier::Tcp)?;
     let server = hosts.create_with(Replication::Executive, reads, replicas)?;
+    work(&hosts, (server, method), time)
+}
+
+/// Returns the busiest host's share of the hosts' processor time, and their total processor time for
+/// one call, in microseconds.
+pub fn work(hosts: &Hosts, call: (ServerId, u64), time: Duration) -> Result<(f64, f64), String> {
     let before = hosts.processor_seconds()?;
     let addresses = hosts.addresses();
     let count = thread::scope(|scope| {
-        let start = || scope.spawn(|| read(addresses, (server, method), time));
+        let start = || scope.spawn(|| latencies(addresses, call, time));
         let clients = [(); CLIENTS].map(|()| start());
         let latencies = clients.map(|it| it.join().map_err(|_| "a client panicked".to_owned()));
         let counts = latencies.into_iter().map(|it| Ok(it??.len()));
@@ -91,15 +95,15 @@ fn distant(folder: &Path, reads: Reads, time: Duration) -> Result<(f64, f64), St
     let mut hosts = Hosts::start_behind(folder, 3, Carrier::Tcp, Some(&delay))?;
     let server = hosts.create_with(Replication::Executive, reads, 3)?;
     let start = delay.bytes_between_hosts();
-    let latencies = read(hosts.addresses(), (server, GET), time)?;
+    let latencies = latencies(hosts.addresses(), (server, GET), time)?;
     let loaded = delay.bytes_between_hosts();
     thread::sleep(time);
     let idle = delay.bytes_between_hosts() - loaded;
     Ok((median(&latencies), (loaded - start) as f64 / idle as f64))
 }
 
-/// Makes one read after another, and returns their latencies in milliseconds.
-fn read(
+/// Makes one call after another, and returns their latencies in milliseconds.
+pub fn latencies(
     addresses: &[SocketAddr],
     (server, method): (ServerId, u64),
     time: Duration,

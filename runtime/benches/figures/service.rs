@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
 use cmsl_runtime::call::{method, read_only};
-use cmsl_runtime::object::{Damaged, Environment, Execution, Service, Verdict};
+use cmsl_runtime::object::{
+    CellAccess, CellAttributes, Damaged, Environment, Execution, Service, Verdict,
+};
 use cmsl_runtime::object::{Program, ServerClass, Start};
 use cmsl_runtime::wire::{Wire, Writer};
 
@@ -104,6 +106,18 @@ impl Service for Store {
             _ => self.undo.push_back(None),
         }
         execution
+    }
+
+    fn cell_attributes(&self) -> CellAttributes {
+        Ok(&["values"])
+    }
+
+    fn cell_of(&mut self, call: &[u8], _: &Environment) -> Result<CellAccess, Box<Execution>> {
+        let (method, key) = call
+            .get(..16)
+            .and_then(|it| <(u64, u64)>::from_bytes(it).ok())
+            .unwrap_or_default();
+        Ok(CellAccess::new("values", method == SET).key(&key))
     }
 
     fn apply(&mut self, delta: &[u8]) -> Result<(), Damaged> {

@@ -397,8 +397,21 @@ impl Client {
         }
     }
 
+    /// Drives the session until its calls to registers have finished, at most for `limit`. Returns the
+    /// time that it took.
+    pub(super) fn complete_operations(&mut self, limit: Duration) -> Duration {
+        if !self.session.has_operations() {
+            return Duration::ZERO;
+        }
+        let start = self.clock.now();
+        let is_done = |client: &mut Self| Ok((!client.session.has_operations()).then_some(()));
+        let _ = self.drive_until(Some(start + limit), is_done);
+        self.clock.now().since(start)
+    }
+
     /// Ends the session and deletes the unnamed servers that it created.
     pub fn end(&mut self) {
+        self.complete_operations(SHUTDOWN_TIMEOUT);
         let owned = std::mem::take(&mut self.owned);
         if owned.is_empty() {
             return;

@@ -307,6 +307,15 @@ impl Connector {
         }
     }
 
+    /// Completes the calls to registers, but waits at most for `limit`. Returns the time that it took.
+    pub(crate) fn complete_operations(&self, limit: Duration) -> Duration {
+        let mut shared = self.lock();
+        shared
+            .client
+            .as_mut()
+            .map_or(Duration::ZERO, |client| client.complete_operations(limit))
+    }
+
     /// Ends the session, if one is open, and deletes its unnamed servers.
     pub fn end(&self) {
         let client = self.lock().client.take();

@@ -429,13 +429,6 @@ impl Nested {
         Some((server, open.map(|(ticket, _)| ticket).collect()))
     }
 
-    /// Whether no other execution of the method regards this call as its own.
-    fn owns(&self, call: &Call) -> bool {
-        let is_new = || call.number.is_some_and(|number| !number.is_shared);
-        self.ordered
-            .map_or_else(is_new, |ordered| ordered.is_origin)
-    }
-
     fn call_of(&mut self, ticket: Ticket) -> Option<(u32, &mut Call)> {
         let index = ticket.0.checked_sub(FIRST_TICKET)?;
         let call = self.calls.get_mut(usize::try_from(index).ok()?)?;
@@ -553,18 +546,11 @@ impl Client {
     pub(super) fn end_execution(&mut self) -> Result<(), CallError> {
         let left = self.flush_calls();
         let left = left.and_then(|()| self.nested.as_mut().map_or(Ok(()), Nested::end));
-        let (mut out, now) = (Vec::new(), self.clock.now());
-        if let Some(nested) = &self.nested {
-            let unanswered = nested.calls.iter().filter(|call| call.outcome.is_none());
-            for (call, ticket) in unanswered.filter_map(|call| Some((call, call.sent?))) {
-                if left.is_ok() && nested.owns(call) {
-                    self.session
-                        .detach(ServerId(call.server), ticket, now, &mut out);
-                }
-                self.session.forget(ticket);
-            }
+        let calls = self.nested.iter().flat_map(|nested| &nested.calls);
+        let unanswered = calls.filter(|call| call.outcome.is_none());
+        for ticket in unanswered.filter_map(|call| call.sent).collect::<Vec<_>>() {
+            self.session.forget(ticket);
         }
-        self.send(&out);
         left
     }
 

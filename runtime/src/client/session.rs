@@ -104,8 +104,6 @@ struct TicketState {
     /// The position in the order of completion, and the result.
     outcome: Option<(u64, Result<Reply, CallError>)>,
     forgotten: bool,
-    /// Whether this nested call may go on without its journal. See [`Session::detach`].
-    is_detached: bool,
 }
 
 impl Session {
@@ -270,7 +268,6 @@ impl Session {
         let state = TicketState {
             outcome: None,
             forgotten: false,
-            is_detached: false,
         };
         self.tickets.insert(ticket, state);
         ticket
@@ -285,8 +282,7 @@ impl Session {
         out: &mut Vec<Outgoing>,
     ) {
         if self.registers.knows(key.server) && kind != Kind::Construction {
-            let is_first = number.is_none_or(|(number, settled)| number == settled + 1);
-            return self.push_operation((key, is_first), Queued { ticket, kind, call }, now, out);
+            return self.push_operation(key, number, (ticket, call), now, out);
         }
         let own = match self.generation {
             0 => self.id,

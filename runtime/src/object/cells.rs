@@ -42,19 +42,13 @@ impl Call<'_> {
     /// Declares that this call reads the attribute with this stored name.
     #[must_use]
     pub fn reads(&self, attribute: &str) -> CellAccess {
-        CellAccess {
-            name: attribute.to_owned(),
-            is_write: false,
-        }
+        CellAccess::new(attribute, false)
     }
 
     /// Declares that this call overwrites the attribute with this stored name.
     #[must_use]
     pub fn writes(&self, attribute: &str) -> CellAccess {
-        CellAccess {
-            is_write: true,
-            ..self.reads(attribute)
-        }
+        CellAccess::new(attribute, true)
     }
 
     #[must_use]
@@ -64,6 +58,12 @@ impl Call<'_> {
 }
 
 impl CellAccess {
+    #[must_use]
+    pub fn new(attribute: &str, is_write: bool) -> Self {
+        let name = attribute.to_owned();
+        Self { name, is_write }
+    }
+
     /// Narrows the access to one key. The name holds the key's text, which stays the same if a later
     /// program widens the key's type or reorders its enumerators.
     #[must_use]
@@ -82,35 +82,68 @@ pub struct Cells {
     cells: OrdMap<Arc<str>, Cell>,
     /// For each undo record, the cell that it stores once it is committed.
     uncommitted: VecDeque<Option<Cell>>,
-    /// Whether a state is rejected unless this program can read all of it. Otherwise attributes of a
-    /// later version are skipped. That loses nothing, because a read writes nothing back.
-    is_strict: bool,
+    arrival: Arrival,
+    warnings: Vec<String>,
+}
+
+/// The relation between a program and the data that it loads. It decides what happens to *surplus*:
+/// stored attributes that the program lacks. Skipping them loses nothing, because a read writes nothing
+/// back, but they may also show that a `was` is missing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Arrival {
+    /// The program has run on this data before, so it skips surplus without a check.
+    Known,
+    /// The program replaces another, and is rejected if there is surplus.
+    Upgrade,
+    /// The data is restored or new to the host. Surplus may remain from an upgrade that was rolled back,
+    /// so it only causes a warning.
+    First,
 }
 
 impl Cells {
-    /// Returns a service without state. `is_new_program` is whether the program has never run on the
-    /// data that the service will load.
+    /// Returns a service without state.
     #[must_use]
-    pub fn boxed(class: &ServerClass, is_new_program: bool) -> Box<dyn Service> {
+    pub fn boxed(class: &ServerClass, arrival: Arrival) -> Box<dyn Service> {
         Box::new(Self {
             blank: class.blank,
             object: (class.blank)(),
             base: None,
             cells: OrdMap::new(),
             uncommitted: VecDeque::new(),
-            is_strict: is_new_program,
+            arrival,
+            warnings: Vec::new(),
         })
     }
 
     /// Returns an object in this base state.
-    fn object_in(&self, base: &[u8]) -> Result<Box<dyn Service>, Damaged> {
+    fn object_in(&self, base: &[u8], skips_surplus: bool) -> Result<Box<dyn Service>, Damaged> {
         let mut object = (self.blank)();
-        if !self.is_strict {
+        if skips_surplus {
             object.ignore_surplus();
         }
         object.apply(base)?;
         object.discard_undo();
         object.review().map(|()| object)
+    }
+
+    /// Checks that this program can read a state.
+    fn check(&self, state: &State, skips_surplus: bool) -> Result<(), Damaged> {
+        let mut object = self.object_in(&state.base, skips_surplus)?;
+        let unfit = |why| Damaged::unfit(format!("the server has protocol register, but {why}"));
+        let attributes = object.cell_attributes().map_err(unfit)?;
+        for cell in &state.cells {
+            let attribute = cell.name.split('[').next().unwrap_or_default();
+            if !skips_surplus && !attributes.contains(&attribute) {
+                return Err(Damaged::unfit(format!(
+                    "the register has cells of the attribute `{attribute}`; keep that name as the last \
+                     one after `was`, or write `drop {attribute};`"
+                )));
+            }
+            object.apply(&cell.value)?;
+            object.review()?;
+            object.undo();
+        }
+        Ok(())
     }
 
     fn construct(&mut self, call: &[u8], environment: &Environment) -> Execution {
@@ -191,24 +224,6 @@ fn raising(kind: Predefined, why: &str) -> Execution {
     }
 }
 
-/// Checks that a program still has the attribute of a cell, and can read its value.
-fn check(object: &mut dyn Service, cell: &Cell) -> Result<(), Damaged> {
-    let attribute = cell.name.split('[').next().unwrap_or_default();
-    let attributes = object
-        .cell_attributes()
-        .map_err(|why| Damaged::unfit(format!("the server has protocol register, but {why}")))?;
-    if !attributes.contains(&attribute) {
-        return Err(Damaged::unfit(format!(
-            "the register has cells of the attribute `{attribute}`; if it was renamed, keep that name \
-             as the last one after `was`"
-        )));
-    }
-    object.apply(&cell.value)?;
-    let reviewed = object.review();
-    object.undo();
-    reviewed
-}
-
 impl Service for Cells {
     /// Returns an [`Evaluation`] in place of the delta, unless the call has not reached a cell. Before
     /// the base is known, runs the call as a constructor.
@@ -246,7 +261,13 @@ impl Service for Cells {
     }
 
     fn take_warnings(&mut self) -> Vec<String> {
-        self.object.take_warnings()
+        self.warnings.append(&mut self.object.take_warnings());
+        std::mem::take(&mut self.warnings)
+    }
+
+    /// No program is the last to have written, so each waits until most hosts run it.
+    fn has_same_classes(&self) -> bool {
+        false
     }
 
     fn snapshot(&self) -> Vec<u8> {
@@ -259,14 +280,15 @@ impl Service for Cells {
     }
 
     fn restore(&mut self, snapshot: &[u8]) -> Result<(), Damaged> {
-        let State { base, cells } = State::decode(snapshot)?;
-        let mut object = self.object_in(&base)?;
-        if self.is_strict {
-            cells
-                .iter()
-                .try_for_each(|cell| check(object.as_mut(), cell))?;
+        let state = State::decode(snapshot)?;
+        if self.arrival != Arrival::Known
+            && let Err(why) = self.check(&state, false)
+        {
+            self.check(&state, self.arrival == Arrival::First)?;
+            self.warnings.push(format!("stored data is ignored: {why}"));
         }
-        object.ignore_surplus();
+        let State { base, cells } = state;
+        let object = self.object_in(&base, true)?;
         let cells = cells.into_iter().map(|cell| (Arc::clone(&cell.name), cell));
         (self.object, self.base, self.cells) = (object, Some(base.into()), cells.collect());
         self.uncommitted.clear();
@@ -292,7 +314,7 @@ impl Service for Cells {
     fn describe(&self) -> String {
         let mut text = format!("{} written cells", self.cells.len());
         for cell in self.cells.values().take(DESCRIBED_MAX) {
-            let object = self.object_in(self.base.as_deref().unwrap_or_default());
+            let object = self.object_in(self.base.as_deref().unwrap_or_default(), true);
             let state = object.and_then(|mut object| {
                 object.apply(&cell.value)?;
                 object.discard_undo();
@@ -314,7 +336,7 @@ impl ServerClass {
     #[must_use]
     pub fn blank_for(&self, snapshot: &[u8]) -> Box<dyn Service> {
         match snapshot.starts_with(&State::PREFIX) {
-            true => Cells::boxed(self, true),
+            true => Cells::boxed(self, Arrival::First),
             false => (self.blank)(),
         }
     }

@@ -286,7 +286,10 @@ pub fn sleep(seconds: f64, cx: &mut Context) {
     if let Some(connector) = &cx.connector {
         connector.flush_calls();
     }
-    if let Ok(duration) = Duration::try_from_secs_f64(seconds) {
+    if let Ok(mut duration) = Duration::try_from_secs_f64(seconds) {
+        if let Some(connector) = cx.connector.as_ref().filter(|_| !cx.is_in_method()) {
+            duration = duration.saturating_sub(connector.complete_operations(duration));
+        }
         crate::thread::waits();
         match world::here() {
             Some(world) => world.sleep(duration),

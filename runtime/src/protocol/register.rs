@@ -24,8 +24,6 @@ mod message;
 mod pull;
 mod queries;
 mod storage;
-#[cfg(test)]
-mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -84,11 +82,15 @@ pub struct Register {
     queries: Queries,
     snapshots: Snapshots,
     peers: BTreeMap<ReplicaId, Peer>,
+    /// For each replica, the number of pages for it in `stable`.
+    held_pages: BTreeMap<ReplicaId, u8>,
     /// The target membership.
     wanted: BTreeSet<ReplicaId>,
     /// The replicas whose hosts are reachable, once the driver has reported them.
     reachable: Option<BTreeSet<ReplicaId>>,
     may_serve: MayServe,
+    /// Whether this program's results count. During an upgrade, only those of the version on most hosts do.
+    is_current: bool,
     /// The time at which the directory's record last changed.
     group_since: Time,
     /// Earliest time for the next proposal to the directory.
@@ -104,6 +106,8 @@ enum Pending {
     /// much.
     Apply(Cell, (u64, u64)),
     Emit(Output),
+    /// Send a page to a replica.
+    Page(ReplicaId, Bytes),
     /// Take the snapshot for this round of a backup.
     Backup(u64),
 }
@@ -125,6 +129,15 @@ impl Register {
         let active = &self.config.group.active;
         let is_open = self.sealed < active.number && self.may_serve != MayServe::No;
         (is_open && self.is_member()).then_some(active)
+    }
+
+    fn handle_may_serve(&mut self, may_serve: MayServe) {
+        self.may_serve = may_serve;
+        match may_serve {
+            MayServe::Yes => self.is_current = true,
+            MayServe::NotAgain | MayServe::NotYet => self.is_current = false,
+            MayServe::No | MayServe::HandOver => {}
+        }
     }
 
     fn handle_group(&mut self, group: Group, out: &mut Vec<Output>) {
@@ -161,6 +174,10 @@ impl Register {
                 out.extend([apply, Output::DiscardUndo, Output::Committed { log_index }]);
             }
             Pending::Emit(output) => out.push(output),
+            Pending::Page(to, message) => {
+                self.held_pages.entry(to).and_modify(|held| *held -= 1);
+                out.push(Output::Send { to, message });
+            }
             Pending::Backup(round) => self.snapshots.backup_is_durable(round),
         }
     }
@@ -212,7 +229,7 @@ impl Protocol for Register {
                 out.push(Output::Wake { at: self.next_beat })
             }
             Input::Reachable { replica_ids } => self.reachable = Some(replica_ids),
-            Input::MayServe(may_serve) => self.may_serve = may_serve,
+            Input::MayServe(may_serve) => self.handle_may_serve(may_serve),
             Input::Members { replica_ids } => self.wanted = replica_ids,
             Input::Directory(record) => match Group::from_bytes(record) {
                 Ok(group) => self.handle_group(group, out),

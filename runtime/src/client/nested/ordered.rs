@@ -18,18 +18,13 @@ pub(super) struct Ordered {
     taken: usize,
     /// Whether the method is waiting for other servers to produce the next value.
     waits: bool,
-    /// Whether this replica has received the call from its client, and executes it for the first time.
-    pub is_origin: bool,
 }
 
 impl Nested {
     /// Marks the method as one that all replicas execute.
     #[must_use]
-    pub fn at_all_replicas(self, is_origin: bool) -> Nested {
-        let ordered = Some(Ordered {
-            is_origin,
-            ..Ordered::default()
-        });
+    pub fn at_all_replicas(self) -> Nested {
+        let ordered = Some(Ordered::default());
         Nested { ordered, ..self }
     }
 
@@ -56,7 +51,10 @@ impl Nested {
             return Err(diverged());
         }
         self.numbers.renew(&calls);
-        self.ordered.iter_mut().for_each(|it| it.taken += 1);
+        self.ordered = Some(Ordered {
+            taken: index + 1,
+            waits: false,
+        });
         self.fresh.clear();
         self.fresh_bytes = 0;
         self.recorded_bytes += bytes.len();

@@ -235,7 +235,7 @@ fn legacy_session_is_renewed_between_methods_after_its_lifetime() {
 
 #[test]
 fn logical_call_over_journal_limit_is_never_sent() {
-    let mut nested = begin(None).at_all_replicas(false);
+    let mut nested = begin(None).at_all_replicas();
     nested.recorded_bytes = RECORDED_BYTES_MAX + 1;
     assert!(matches!(
         nested.call(2, false, Vec::new()),

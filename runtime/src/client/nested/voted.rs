@@ -37,7 +37,7 @@ impl Nested {
     pub fn with_voting(self) -> Nested {
         Nested {
             is_voted: true,
-            ..self.at_all_replicas(false)
+            ..self.at_all_replicas()
         }
     }
 

@@ -16,9 +16,9 @@ mod operation;
 mod tests;
 
 use super::failure::{name_of, outcome_of, refused};
-use super::local_reads::Queued;
 use super::stream::{Numbering, RETRY_MAX, RETRY_MIN, StreamKey};
-use super::{Kind, Outgoing, PROBE, Session, TIMEOUT, find};
+use super::{Outgoing, PROBE, Session, TIMEOUT, find};
+use crate::call::{self, is_read_only};
 use crate::client::{CallError, Reply, Ticket, UnknownCall};
 use crate::clock::Time;
 use crate::identity::{HostId, RequestId, ServerId};
@@ -47,6 +47,21 @@ struct Register {
     members: Vec<HostId>,
     /// The unfinished calls, in program order.
     calls: VecDeque<Call>,
+    /// The sequence number of the last nested call that may be a write.
+    last_write: u64,
+}
+
+impl Register {
+    /// Whether a nested call must wait until the journal has the replies to the earlier ones. Only reads
+    /// may overlap.
+    fn must_defer(&mut self, call: &[u8], (sequence, recorded): (u64, u64)) -> bool {
+        let is_first = sequence == recorded + 1;
+        let is_read = call::Call::decode(call).is_ok_and(|it| is_read_only(it.method()));
+        if is_first || !is_read {
+            self.last_write = if is_read { 0 } else { sequence };
+        }
+        !is_first && self.last_write > recorded
+    }
 }
 
 /// An operation, and the requests of its current phase.
@@ -57,9 +72,11 @@ struct Call {
     sequence: Option<u64>,
     /// The hosts to ask, each with the time at which to ask it next.
     targets: BTreeMap<HostId, Time>,
+    /// The hosts that have the request. They are probed instead of being sent it again.
+    sent: BTreeSet<HostId>,
     /// The delay before a host that refuses is asked again.
     pause: Duration,
-    /// The time at which the first request was sent.
+    /// The time at which the first request was sent, or at which a member last worked on it.
     began: Option<Time>,
     /// The time at which all other hosts are asked too, because the members may have changed.
     widens_at: Time,
@@ -100,6 +117,7 @@ impl Registers {
     /// Makes the calls ask `host` again, because its connection is new.
     pub(super) fn connected(&mut self, host: HostId, now: Time) {
         for call in self.servers.values_mut().flat_map(|it| &mut it.calls) {
+            call.sent.remove(&host);
             call.targets.entry(host).and_modify(|at| *at = now);
         }
     }
@@ -113,36 +131,37 @@ impl Session {
         ServerRequest { server, id }
     }
 
-    /// Starts a call to a register. `is_first` is whether a method with a journal has seen the outcomes
-    /// of all its earlier calls to the server.
+    /// Starts a call to a register. If its caller has a journal, `number` is its sequence number, and the
+    /// one up to which the journal has all replies.
     pub(super) fn push_operation(
         &mut self,
-        (StreamKey { server, numbers }, is_first): (StreamKey, bool),
-        Queued { ticket, call, .. }: Queued,
+        StreamKey { server, numbers }: StreamKey,
+        number: Option<(u64, u64)>,
+        (ticket, call): (Ticket, Vec<u8>),
         now: Time,
         out: &mut Vec<Outgoing>,
     ) {
-        let is_detached = self.tickets.get(&ticket).is_some_and(|it| it.is_detached);
-        let has_journal = matches!(numbers, Numbering::Journal(_)) && !is_detached;
-        let (call, is_continued) = Continuation::unmarked(call);
         if let Numbering::Of(_) = numbers {
             let why = "a register cannot tell whether a write has taken effect".to_owned();
             return self.answer(ticket, Err(CallError::ServerFailed(why)));
-        } else if has_journal && !is_first && !is_continued {
+        }
+        let (call, is_continued) = Continuation::unmarked(call);
+        let register = self.registers.servers.entry(server).or_default();
+        if !is_continued && number.is_some_and(|number| register.must_defer(&call, number)) {
             return self.answer(ticket, Ok(Continuation::reply(call, None)));
         }
         self.registers.numbered += 1;
         let writer = Writer {
             session: self.id,
             write: self.registers.numbered,
-            has_journal,
+            has_journal: number.is_some(),
         };
-        let register = self.registers.servers.entry(server).or_default();
         register.calls.push_back(Call {
             ticket,
             operation: Operation::new(call, writer),
             sequence: None,
             targets: BTreeMap::new(),
+            sent: BTreeSet::new(),
             pause: RETRY_MIN,
             began: None,
             widens_at: now,
@@ -152,27 +171,9 @@ impl Session {
         }
     }
 
-    /// Lets a nested call whose method has ended without its reply go on without the journal. At most
-    /// one execution of the method may do so.
-    pub(in crate::client) fn detach(
-        &mut self,
-        server: ServerId,
-        ticket: Ticket,
-        now: Time,
-        out: &mut Vec<Outgoing>,
-    ) {
-        let Some(state) = self.tickets.get_mut(&ticket) else {
-            return;
-        };
-        state.is_detached = true;
-        let reply = state.outcome.as_ref().and_then(|(_, it)| it.as_ref().ok());
-        if let Some(Continuation { call, .. }) = reply.and_then(Continuation::in_reply) {
-            let ticket = self.invoke(server, Kind::Change, call, now, out);
-            self.forget(ticket);
-        } else if let Some(register) = self.registers.servers.get_mut(&server) {
-            let calls = register.calls.iter_mut().filter(|it| it.ticket == ticket);
-            calls.for_each(|call| call.operation.writer.has_journal = false);
-        }
+    /// Whether calls to registers are unfinished. They advance only while the session is driven.
+    pub(in crate::client) fn has_operations(&self) -> bool {
+        self.registers.in_flight().next().is_some()
     }
 
     /// Fails the operations of a server that no longer exists.
@@ -222,9 +223,8 @@ impl Session {
         };
         let register = self.registers.servers.entry(key.server).or_default();
         register.members = members_of(response).collect();
-        for (ticket, call) in stream.drain() {
-            let kind = Kind::Change;
-            self.push_operation((key, false), Queued { ticket, kind, call }, now, out);
+        for (number, request) in stream.drain() {
+            self.push_operation(key, number, request, now, out);
         }
     }
 
@@ -254,6 +254,11 @@ impl Session {
             }
             (None, ToClient::Reply { reply, .. }) => {
                 outcome_of(reply).unwrap_or(Err(CallError::Never))
+            }
+            (None, ToClient::Working { .. }) => return call.began = Some(now),
+            // The probe has crossed the reply.
+            (None, ToClient::Unknown { .. }) if call.targets.get(&from) == Some(&Time::NEVER) => {
+                return;
             }
             (None, ToClient::TooLarge { why, .. }) => Err(CallError::Invalid(why)),
             // After a restore, the id may belong to an ordinary server.
@@ -333,7 +338,7 @@ impl Session {
         }
         let template = self.register_request(server, 0);
         let Registers { servers, numbered } = &mut self.registers;
-        let Some(Register { members, calls }) = servers.get_mut(&server) else {
+        let Some(Register { members, calls, .. }) = servers.get_mut(&server) else {
             return;
         };
         for call in calls.iter_mut().take(IN_FLIGHT_MAX) {
@@ -341,6 +346,7 @@ impl Session {
                 *numbered += 1;
                 (call.sequence, call.widens_at) = (Some(RequestId::READS + *numbered), now + PROBE);
                 call.targets = members.iter().map(|host| (*host, now)).collect();
+                call.sent.clear();
                 call.began.get_or_insert(now);
             } else if call.widens_at <= now {
                 call.widens_at = now + PROBE;
@@ -357,7 +363,7 @@ impl Session {
         server: ServerId,
         now: Time,
     ) -> Option<(usize, Reply, Option<Store>)> {
-        let Register { members, calls } = self.registers.servers.get_mut(&server)?;
+        let Register { members, calls, .. } = self.registers.servers.get_mut(&server)?;
         let (mut busy, mut is_any_unknown) = (BTreeSet::new(), false);
         for (position, call) in calls.iter_mut().take(IN_FLIGHT_MAX).enumerate() {
             let cell = call.operation.cell();
@@ -409,12 +415,12 @@ impl Call {
     }
 
     fn retry_soon(&mut self, host: HostId, now: Time) {
+        self.sent.remove(&host);
         self.targets.insert(host, now + self.pause);
         self.pause = (self.pause * 2).min(RETRY_MAX);
     }
 
-    /// Sends the requests that are due. Connections are reliable, so a silent host is asked again only
-    /// rarely.
+    /// Sends the requests and probes that are due.
     fn send(
         &mut self,
         mut request: ServerRequest,
@@ -425,8 +431,10 @@ impl Call {
         request.id.sequence = self.sequence.unwrap_or_default();
         for (host, at) in self.targets.iter_mut().filter(|(_, at)| **at <= now) {
             *at = now + PROBE + TIMEOUT;
-            if connected.contains(host) {
-                out.push((*host, message(request, self.operation.request())));
+            match connected.contains(host).then(|| self.sent.insert(*host)) {
+                Some(true) => out.push((*host, message(request, self.operation.request()))),
+                Some(false) => out.push((*host, ToKernel::Probe { request })),
+                None => {}
             }
         }
     }

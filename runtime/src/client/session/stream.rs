@@ -86,6 +86,9 @@ impl Pending {
     }
 }
 
+/// A request's number and the highest one to acknowledge, if the caller numbers it, and its ticket and call.
+type Drained = (Option<(u64, u64)>, (Ticket, Vec<u8>));
+
 /// A request that the client has given up on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct GivenUp {
@@ -335,10 +338,12 @@ impl Stream {
         true
     }
 
-    /// Removes all requests, in program order, without a claim about their outcome.
-    pub(super) fn drain(self) -> impl Iterator<Item = (Ticket, Vec<u8>)> {
-        let requests = self.reads.into_values().chain(self.pending.into_values());
-        requests.map(|request| (request.ticket, request.call))
+    /// Removes all requests, in program order.
+    pub(super) fn drain(self) -> impl Iterator<Item = Drained> {
+        let first = self.pending.keys().next().map(|first| first - 1);
+        let settled = self.settled.min(first);
+        let requests = self.reads.into_iter().chain(self.pending);
+        requests.map(move |(number, it)| (Some(number).zip(settled), (it.ticket, it.call)))
     }
 
     /// Fails all requests. If any of them may have been executed, and the stream numbers its own

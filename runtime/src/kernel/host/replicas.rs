@@ -9,7 +9,7 @@ use crate::kernel::fatal::Fatal;
 use crate::kernel::fatal::unknown_class;
 use crate::kernel::replica::{Class, Replica};
 use crate::kernel::replication::{ProtocolRecord, Start};
-use crate::object::{Cells, ServerClass, Service, UnknownClassService};
+use crate::object::{Arrival, Cells, ServerClass, Service, UnknownClassService};
 use crate::protocol::{Input, Recovered, ReplicaId, Settings};
 use std::sync::Arc;
 
@@ -242,7 +242,9 @@ impl Host {
         if let Some(class) = classes.find(|class| class.is_called(&entry.class)) {
             let mut service = match entry.protocol.policy().properties().has_log {
                 true => (class.blank)(),
-                false => Cells::boxed(class, !self.record.has_run()),
+                false if self.record.has_run() => Cells::boxed(class, Arrival::Known),
+                false if self.options.programs.is_empty() => Cells::boxed(class, Arrival::First),
+                false => Cells::boxed(class, Arrival::Upgrade),
             };
             service.set_legacy_classes(&self.options.first_classes);
             service.skip_surplus();

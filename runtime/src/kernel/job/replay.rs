@@ -11,7 +11,7 @@ use super::{Job, Journal, Outcome};
 use crate::call::{Call, read_only, with_names};
 use crate::client::{CallError, Connector, Nested};
 use crate::identity::{Caller, HostId};
-use crate::object::{self, Environment, Execution, Executors};
+use crate::object::{self, Environment, Execution};
 use crate::wire::{Reader, Wire, WireError, Writer};
 
 /// The first recorded value of a method under `protocol executive`.
@@ -104,8 +104,7 @@ impl Job {
             return Ok(connector.for_execution(nested.with_voting()));
         }
         if journal.is_stamped {
-            let is_origin = self.environment.timing.executors == Executors::All { is_origin: true };
-            return Ok(connector.for_execution(nested.at_all_replicas(is_origin)));
+            return Ok(connector.for_execution(nested.at_all_replicas()));
         }
         let (_, has_names) = with_names(call.method());
         let connector = connector.for_execution(nested.of_first_release(!has_names));

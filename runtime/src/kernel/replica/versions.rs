@@ -123,7 +123,9 @@ impl Replica {
     /// whether it did. A lagging replica may detect this only after it has become leader.
     pub(super) fn yields(&mut self, inner: &mut VecDeque<InternalInput>) -> bool {
         let is_excluded = self.versions.fit.excludes() && !self.entry.all_execute();
-        let yields = self.versions.awaits_majority() || is_excluded;
+        // A register runs the method anyway, to find its cell, and marks the result as unusable.
+        let has_log = self.entry.protocol.policy().properties().has_log;
+        let yields = (self.versions.awaits_majority() && has_log) || is_excluded;
         if yields {
             self.versions.told = MayServe::No;
             inner.push_back(InternalInput::MayServe(MayServe::No));

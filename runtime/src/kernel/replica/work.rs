@@ -126,6 +126,10 @@ impl Replica {
                     service.undo();
                 }
                 Work::DiscardUndo => {
+                    // Without a log, the state can change while the index stays the same.
+                    if !self.entry.protocol.policy().properties().has_log {
+                        self.hashes.forget();
+                    }
                     self.hashes.changed_after = Some(self.state.committed);
                     service.discard_undo();
                 }

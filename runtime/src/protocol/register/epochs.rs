@@ -69,7 +69,12 @@ impl Register {
             return;
         }
         let proposal = match &self.config.group.base {
-            None => self.queries.own_base.clone().map(Proposal::Base),
+            None => self
+                .queries
+                .own_base
+                .clone()
+                .filter(|_| self.is_current)
+                .map(Proposal::Base),
             Some(_) => self
                 .merged()
                 .or_else(|| self.successor().map(Proposal::Next)),

@@ -16,6 +16,8 @@ use crate::wire::Wire;
 
 /// Size at which a page is closed, in bytes.
 const PAGE_BYTES: usize = 256 << 10;
+/// Maximum number of pages for one replica that wait for a slow or full disk.
+const HELD_PAGES_MAX: u8 = 4;
 /// Interval between the pulls that nothing waits for, and time after which a pull is sent again.
 const PULL_INTERVAL: Duration = Duration::from_secs(1);
 /// Time after which a pull is sent again if clients may be waiting for it.
@@ -113,8 +115,10 @@ impl Register {
         };
         let since = peer.cursor;
         let pull = Pull { since, seal, round };
-        let is_urgent = (peer.last_page.as_ref())
-            .is_none_or(|page| page.sealed < seal || page.pull.round < round);
+        let is_urgent = peer.last_page.as_ref().is_none_or(|page| {
+            let counts = page.pull.round == round && page.sender.serves == peer.hello.serves;
+            page.sealed < seal || (self.snapshots.is_pulling() && !counts)
+        });
         let is_due = match peer.pulled {
             Some((last, at)) if is_urgent => last != pull || self.now.since(at) >= URGENT_RETRY,
             Some((_, at)) => since != peer.hello.latest && self.now.since(at) >= PULL_INTERVAL,
@@ -137,6 +141,11 @@ impl Register {
 
     pub(super) fn handle_pull(&mut self, to: ReplicaId, pull: Pull) {
         self.seal(pull.seal);
+        let held = self.held_pages.entry(to).or_default();
+        if *held >= HELD_PAGES_MAX {
+            return;
+        }
+        *held += 1;
         let sender = self.hello();
         let since = Some(pull.since).filter(|since| since.run == self.run);
         let mut until = Cursor {
@@ -159,8 +168,7 @@ impl Register {
             sealed: self.sealed,
         };
         let message = Message::Page(page).to_bytes().into();
-        self.stable
-            .hold(Pending::Emit(Output::Send { to, message }));
+        self.stable.hold(Pending::Page(to, message));
     }
 
     pub(super) fn handle_page(&mut self, from: ReplicaId, mut page: Page, out: &mut Vec<Output>) {

@@ -3,12 +3,12 @@
 use std::collections::VecDeque;
 
 use super::cell::Cell;
-use super::group::{Base, Proposal};
+use super::group::Base;
 use super::message::{Answer, Evaluation, Response, Store};
 use super::storage::Record;
 use super::{Pending, Register};
 use crate::clock::Time;
-use crate::protocol::{Execution, MayServe, Output, Refusal, Request, RequestId, Ticket};
+use crate::protocol::{Execution, Output, Refusal, Request, RequestId, Ticket};
 use crate::wire::Wire;
 
 /// The requests that wait for the service.
@@ -18,6 +18,8 @@ pub(super) struct Queries {
     /// Total size of the calls in `waiting`.
     bytes: usize,
     running: Option<RequestId>,
+    /// The epoch in which the running query began. Its result says nothing about a later one.
+    epoch: u64,
     tickets: u64,
     /// Whether the constructor call has arrived, and has not been answered.
     is_constructing: bool,
@@ -139,6 +141,7 @@ impl Register {
             && let Some(Request { id, call, .. }) = queries.waiting.pop_front()
         {
             queries.bytes -= call.len();
+            queries.epoch = self.config.group.active.number;
             (queries.running, queries.tickets) = (Some(id), queries.tickets + 1);
             let execute = Output::Execute {
                 ticket: Ticket(queries.tickets),
@@ -170,19 +173,16 @@ impl Register {
             self.queries.is_constructing &= !reply.is_empty();
             self.queries.own_base =
                 (is_wanted && !reply.is_empty()).then_some(Base { delta, reply });
-            return out.extend(
-                self.queries
-                    .own_base
-                    .clone()
-                    .map(Proposal::Base)
-                    .map(Output::from),
-            );
+            self.next_proposal = self.now;
+            return;
         }
-        // During an upgrade, the version on most hosts runs the methods.
-        let is_current = !matches!(self.may_serve, MayServe::NotAgain | MayServe::NotYet);
+        let is_current = self.is_current;
         out.push(match Evaluation::from_bytes(&delta) {
             _ if delta.len() + reply.len() > self.config.settings.answer_bytes_max() => {
                 refused(id, Refusal::TooLarge)
+            }
+            _ if self.queries.epoch != self.config.group.active.number => {
+                refused(id, self.refusal())
             }
             Ok(mut evaluation) => {
                 evaluation.is_usable &= is_current;

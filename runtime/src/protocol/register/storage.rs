@@ -63,6 +63,11 @@ impl Snapshots {
         self.is_wanted |= self.taking.is_none() && self.pulled_round == self.durable_round;
     }
 
+    /// Whether a backup waits for the cells of other replicas.
+    pub fn is_pulling(&self) -> bool {
+        self.pulled_round < self.round
+    }
+
     pub fn skip(&mut self) {
         self.taking = None;
     }
@@ -190,9 +195,11 @@ impl Register {
             },
             table,
             peers: BTreeMap::new(),
+            held_pages: BTreeMap::new(),
             wanted: config.group.active.replica_ids().collect(),
             reachable: None,
             may_serve: MayServe::Yes,
+            is_current: true,
             group_since: now,
             next_proposal: now,
             next_beat: now,
@@ -228,10 +235,7 @@ impl Register {
     /// Completes the round of a backup once a read quorum of the active epoch has been pulled.
     pub(super) fn advance_backup(&mut self) {
         let round = self.snapshots.round;
-        let Some(epoch) = self
-            .serving()
-            .filter(|_| self.snapshots.pulled_round < round)
-        else {
+        let Some(epoch) = self.serving().filter(|_| self.snapshots.is_pulling()) else {
             return;
         };
         let pages = self.peers.values().filter_map(|it| it.last_page.as_ref());

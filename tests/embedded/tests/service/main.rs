@@ -6,6 +6,7 @@ mod calls;
 mod hosts;
 mod observed;
 mod reads_any;
+mod register;
 mod simulated;
 mod types;
 
