@@ -27,11 +27,12 @@ pub struct Target {
 }
 
 /// All fuzz targets.
-pub const TARGETS: [Target; 11] = [
+pub const TARGETS: [Target; 12] = [
     Target::new("frames", targets::frames, 3_000),
     Target::new("peers", targets::peers, 3_000),
     Target::new("carriers", targets::carriers, 3_000),
     Target::new("logical", targets::logical, 3_000),
+    Target::new("register", targets::register, 3_000),
     Target::new("clients", targets::clients, 3_000),
     Target::new("directory", targets::directory, 3_000),
     Target::new("log", targets::log, 300),

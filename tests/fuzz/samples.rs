@@ -2,6 +2,7 @@
 
 mod carriers;
 mod logical;
+mod register;
 mod status;
 
 use std::sync::Arc;
@@ -32,6 +33,7 @@ use super::service::{blank, execute};
 use super::targets::OWNER;
 use carriers::carriers;
 use logical::logical;
+use register::register;
 use status::status;
 
 /// Returns the file name and contents of each seed of a target.
@@ -46,6 +48,7 @@ pub fn samples(target: &str) -> Vec<(String, Vec<u8>)> {
         "peers" => numbered(peers()).collect(),
         "carriers" => numbered(carriers()).collect(),
         "logical" => numbered(logical()).collect(),
+        "register" => numbered(register()).collect(),
         "clients" => numbered([clients(), status::about_space().into()].concat()).collect(),
         "directory" => numbered(directory()).collect(),
         "log" => numbered(vec![log()]).collect(),

@@ -14,7 +14,7 @@ use cmsl_runtime::message::{ToClient, ToKernel, ToPeer};
 use cmsl_runtime::protocol::executive::{
     Config, Configuration, Executive, Message, Record, Recovered,
 };
-use cmsl_runtime::protocol::{Bytes, ReplicaId, multicast};
+use cmsl_runtime::protocol::{Bytes, ReplicaId, multicast, register};
 use cmsl_runtime::storage::disk::{Disk, Simulated};
 use cmsl_runtime::storage::{Log, Owner, Store};
 use cmsl_runtime::transport::udp::{Notice, Sources as Senders};
@@ -98,6 +98,19 @@ pub(super) fn logical(bytes: &[u8]) {
     }
     assert_round_trip::<multicast::Record>(bytes);
     assert_round_trip::<multicast::Group>(bytes);
+}
+
+/// Decodes the messages and stored data of `protocol register`.
+pub(super) fn register(bytes: &[u8]) {
+    assert_round_trip::<register::Message>(bytes);
+    assert_round_trip::<register::Group>(bytes);
+    assert_round_trip::<register::Proposal>(bytes);
+    assert_round_trip::<register::Response>(bytes);
+    assert_round_trip::<register::Store>(bytes);
+    if let Ok(state) = register::State::decode(bytes) {
+        let again = register::State::encode(&state.base, state.cells.iter());
+        assert_eq!(register::State::decode(&again), Ok(state));
+    }
 }
 
 /// Decodes messages to and from clients.

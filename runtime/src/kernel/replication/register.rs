@@ -13,7 +13,7 @@ use crate::kernel::directory::{Catalogue, Entry};
 use crate::kernel::fatal::Fatal;
 use crate::object::ServerClass;
 use crate::protocol::register::{self, Config, Group, Member, Origin, Proposal, Register};
-use crate::protocol::{Output, Protocol, REPLICAS_MAX, ReplicaId, Status};
+use crate::protocol::{Output, Protocol, ReplicaId, Status};
 use crate::status::ReplicaStatus;
 use crate::storage::Kept;
 use crate::wire::{Part, Reader, Wire, WireError, Writer};
@@ -63,9 +63,6 @@ pub(super) fn requirements(
     let why = match (about.blank)().cell_attributes() {
         Err(why) => format!("protocol register cannot run this class: {why}"),
         Ok(_) if spec.reads == Reads::Any => "protocol register cannot have reads any".to_owned(),
-        Ok(_) if replicas as usize == REPLICAS_MAX => {
-            format!("protocol register has fewer than {REPLICAS_MAX} replicas")
-        }
         Ok(_) => {
             let needs_incarnations = !spec.durable;
             return Ok(Requirements {
