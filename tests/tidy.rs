@@ -436,6 +436,7 @@ fn only_the_modules_of_a_protocol_name_it() {
         "ProtocolRecord::Bft",
         "protocol::register",
         "Replication::Register",
+        "Replication::Timed",
         "ProtocolRecord::Register",
     ];
     let mut found = Vec::new();

@@ -50,6 +50,8 @@ pub enum Replication {
     Bft,
     /// There is no leader and no log. Each call reads or overwrites one cell at a quorum.
     Register,
+    /// Like `Logical`, but the times of changes are in order across servers.
+    Timed,
 }
 
 /// The replicas that answer calls of read-only methods, as set by the `reads` property.

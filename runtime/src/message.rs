@@ -7,16 +7,17 @@
 
 mod bookmark;
 mod client;
+mod clock;
 mod digest;
 mod piece;
 
 pub use bookmark::{Bookmark, Receipt};
+pub use clock::ClockReport;
 pub use digest::{Digest, StateMark};
 pub use piece::{BackupPiece, StatePiece};
 
 pub use crate::transport::{FROM_CLIENT, TO_CLIENT};
 
-use crate::clock::Time;
 use crate::identity::{HostId, HostInfo, JoinState, RequestId, ServerId, SignedConfiguration};
 use crate::protocol::Endorsement;
 use crate::status::{DiskSpace, HostStatus};
@@ -299,8 +300,7 @@ pub enum ToPeer<'a> {
         program: String,
         /// A hash of `program` and the code of the program's server classes.
         code: u64,
-        /// The sender's system time.
-        clock: Time,
+        clock: ClockReport,
         stop: Stop,
         /// The sender's disk space, if it is low.
         short_disk: Option<DiskSpace>,
@@ -347,7 +347,7 @@ impl<'a> ToPeer<'a> {
                 join_state.write(to);
                 to.str(&program);
                 to.u64(code);
-                to.i64(clock.nanos());
+                clock.write(to);
                 to.u8(stop as u8);
                 short_disk.write(to);
                 at.write(to);
@@ -400,7 +400,7 @@ impl<'a> ToPeer<'a> {
                 join_state: from.value()?,
                 program: from.value()?,
                 code: from.u64()?,
-                clock: Time::from_nanos(from.i64()?),
+                clock: from.value()?,
                 stop: match from.u8()? {
                     0 => Stop::Running,
                     1 => Stop::Draining,

@@ -217,9 +217,8 @@ pub struct HostStatus {
     pub version: String,
     /// The write latency of the host's disk.
     pub writes: WriteTimes,
-    /// Nanoseconds by which the host's system clock is ahead of the median of the reachable hosts'
-    /// clocks.
-    pub clock_difference: i64,
+    /// The host's cluster clock.
+    pub clock: ClockStatus,
     /// Disk space, or `None` if the host has no data folder.
     pub disk: Option<DiskSpace>,
     /// The hosts of the cluster, and whether each is reachable from `me`.
@@ -259,9 +258,8 @@ pub struct HostView {
     pub version: String,
     /// The write latency of the host's disk.
     pub writes: WriteTimes,
-    /// Nanoseconds by which the host's system clock is ahead of the median of the reachable hosts'
-    /// clocks.
-    pub clock_difference: i64,
+    /// The host's cluster clock.
+    pub clock: ClockStatus,
     /// Disk space, or `None` if the host has no data folder.
     pub disk: Option<DiskSpace>,
     /// The other hosts that answered and cannot reach this one.
@@ -269,6 +267,17 @@ pub struct HostView {
     /// The carrier (multicast, UDP or TCP) that the host uses for packets to each other host. Empty
     /// until a server needs one.
     pub carriers: Vec<(HostId, Carrier)>,
+}
+
+/// The state of a host's cluster clock, which supplies the time for methods.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ClockStatus {
+    /// Nanoseconds by which the host's system clock is ahead of it.
+    pub difference: i64,
+    /// An upper bound on its distance from the cluster clocks of the synchronised hosts.
+    pub skew: Duration,
+    /// Whether the cluster clocks of all reachable hosts are within 50 ms of it.
+    pub is_synchronised: bool,
 }
 
 /// Whether a server answers calls.

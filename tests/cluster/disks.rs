@@ -125,7 +125,7 @@ fn a_host_with_a_full_disk_does_not_block_others_and_catches_up_without_a_restar
         let server = client.create(&greedy(3, protocol)).unwrap()[0];
         let full = match protocol {
             Replication::Executive => cluster.leader(server),
-            Replication::Logical | Replication::Bft | Replication::Register => 0,
+            _ => 0,
         };
         fill(&cluster, full);
         for expected in 1..10 {

@@ -16,8 +16,8 @@ use cmsl_runtime::identity::{HostId, HostInfo, JoinState, PublicKey, Reads, Serv
 use cmsl_runtime::kernel::directory::{Catalogue, Change, Entry, Members, Moves, PendingMove};
 use cmsl_runtime::kernel::replication::ProtocolRecord;
 use cmsl_runtime::message::{
-    BackupPiece, Bookmark, Digest, Receipt, Refusal, ServerRequest, StateMark, StatePiece, Stop,
-    ToClient, ToKernel, ToPeer,
+    BackupPiece, Bookmark, ClockReport, Digest, Receipt, Refusal, ServerRequest, StateMark,
+    StatePiece, Stop, ToClient, ToKernel, ToPeer,
 };
 use cmsl_runtime::object::{Service, Verdict};
 use cmsl_runtime::protocol::executive::{
@@ -214,7 +214,13 @@ fn peers() -> Vec<Vec<u8>> {
         join_state: JoinState::Member(3),
         program: "96d98a9a12ee5c66".to_owned(),
         code: 5,
-        clock: Time::from_nanos(6),
+        clock: ClockReport {
+            sent: Time::from_nanos(6),
+            system: 1,
+            cluster: -1,
+            is_settled: true,
+            echoes: vec![(2, 3)],
+        },
         stop: Stop::Draining,
         short_disk: Some(cmsl_runtime::status::DiskSpace {
             free_bytes: 7,

@@ -67,7 +67,8 @@ impl Health {
 /// only when the last member has the new build, so the deployment must not wait for them.
 fn waits_for_upgrade(server: &Value) -> bool {
     let mut replicas = server["replicas"].as_array().into_iter().flatten();
-    server["protocol"] == "logical" && replicas.any(|replica| replica["outdated"] == true)
+    matches!(server["protocol"].as_str(), Some("logical" | "timed"))
+        && replicas.any(|replica| replica["outdated"] == true)
 }
 
 fn text<'a>(value: &'a Value, name: &str) -> &'a str {

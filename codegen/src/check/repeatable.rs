@@ -57,6 +57,10 @@ pub(super) fn check(checker: &mut Checker<'_>) {
             class,
             protocol,
             is_byzantine: byzantine.contains_key(&class),
+            is_timed: checker
+                .replicated
+                .iter()
+                .any(|it| it.is_timed && it.logical == Some(protocol)),
         };
         let calls = rust.and_then(|node| server.calls_rust(&reach, node));
         match server.holds_rust().or(calls) {
@@ -91,12 +95,15 @@ struct Server<'p> {
     /// The span of `protocol logical` or `model byzantine` in the source code.
     protocol: Span,
     is_byzantine: bool,
+    is_timed: bool,
 }
 
 impl Server<'_> {
     fn property(&self) -> &'static str {
         if self.is_byzantine {
             "model byzantine"
+        } else if self.is_timed {
+            "protocol timed"
         } else {
             "protocol logical"
         }
@@ -160,7 +167,9 @@ impl Server<'_> {
             |entry| !matches!(entry, CallTarget::Method(id) if program.method(*id).reads_only()),
         );
         let reach = graph.reach(self.class, commands);
-        let (mut said, mut warnings) = (Vec::new(), Vec::new());
+        // Reading the clock is the purpose of `protocol timed`.
+        let mut said = Vec::from_iter(self.is_timed.then_some(Nondeterminism::Now));
+        let mut warnings = Vec::new();
         for node in reach.nodes() {
             for &(varying, span) in graph.facts(node).iter().flat_map(|facts| &facts.varying) {
                 if said.contains(&varying) {

@@ -56,8 +56,9 @@ pub(crate) enum Nondeterminism {
 pub(crate) struct Replicated {
     pub class: ClassId,
     pub span: Span,
-    /// The span of `protocol logical`, if present.
+    /// The span of `protocol logical` or `protocol timed`, if present.
     pub logical: Option<Span>,
+    pub is_timed: bool,
     /// The span of `model byzantine`, if present.
     pub byzantine: Option<Span>,
     /// The span of `reads any`, if present.

@@ -80,6 +80,9 @@ impl BodyEmitter<'_> {
                     quote!(cmsl_runtime::embed::Replication::Logical),
                 );
             }
+            Some(Protocol::Timed) => {
+                option("protocol", quote!(cmsl_runtime::embed::Replication::Timed));
+            }
             Some(Protocol::Register) => {
                 option(
                     "protocol",

@@ -196,6 +196,22 @@ pub enum Protocol {
     Bft,
     /// Each call reads or overwrites one cell at a quorum of the replicas.
     Register,
+    /// Like `Logical`, with times that are in order across servers.
+    Timed,
+}
+
+impl Protocol {
+    /// Returns the name in source code.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Executive => "executive",
+            Self::Logical => "logical",
+            Self::Bft => "bft",
+            Self::Register => "register",
+            Self::Timed => "timed",
+        }
+    }
 }
 
 /// A `server` expression. The constructor arguments are evaluated first, then the size, then the

@@ -37,7 +37,10 @@ impl Budget<'_> {
     }
 
     fn is_logical(&self) -> bool {
-        self.creation.protocol == Some(Protocol::Logical)
+        matches!(
+            self.creation.protocol,
+            Some(Protocol::Logical | Protocol::Timed)
+        )
     }
 
     /// Returns the number of replicas that the tolerance requires, and the formula for diagnostics.
@@ -216,6 +219,7 @@ impl<'a> Lower<'_, 'a> {
                 span,
                 logical: protocol.filter(|_| budget.is_logical()),
                 byzantine: model.filter(|_| is_byzantine),
+                is_timed: creation.protocol == Some(Protocol::Timed),
                 reads_any,
                 register: protocol.filter(|_| is_register),
             });
@@ -275,11 +279,7 @@ impl<'a> Lower<'_, 'a> {
                 "assumes that no replica lies",
             ),
             (Some(protocol), FaultModel::Byzantine) => {
-                let name = match protocol {
-                    Protocol::Logical => "logical",
-                    Protocol::Register => "register",
-                    Protocol::Executive | Protocol::Bft => "executive",
-                };
+                let name = protocol.name();
                 (
                     format!("`protocol {name}` does not tolerate byzantine faults"),
                     "tolerates only crashes",
@@ -370,6 +370,7 @@ impl<'a> Lower<'_, 'a> {
             return;
         }
         let reason = match budget.creation.model {
+            _ if budget.creation.protocol == Some(Protocol::Timed) => "protocol timed",
             _ if budget.is_logical() => "protocol logical",
             FaultModel::Correct => "model correct",
             FaultModel::Crash => "model crash",

@@ -356,12 +356,13 @@ impl<'a> Lower<'_, 'a> {
     }
 
     fn protocol(&mut self, name: &ast::Name) -> Option<Protocol> {
-        const LATER: [&str; 3] = ["timed", "backoff", "vr"];
+        const LATER: [&str; 2] = ["backoff", "vr"];
         match name.as_str() {
             "executive" => return Some(Protocol::Executive),
             "logical" => return Some(Protocol::Logical),
             "bft" => return Some(Protocol::Bft),
             "register" => return Some(Protocol::Register),
+            "timed" => return Some(Protocol::Timed),
             "view" => {
                 self.report(
                     Diagnostic::new(unsupported::PROTOCOL, name.span, "`view` is not a protocol")
@@ -379,7 +380,8 @@ impl<'a> Lower<'_, 'a> {
             let message = format!("unknown protocol `{name}`");
             Diagnostic::new(names::UNKNOWN_NAME, name.span, message)
         };
-        let help = "write `executive`, `logical`, `register` or `bft`, or remove the property";
+        let help =
+            "write `executive`, `logical`, `timed`, `register` or `bft`, or remove the property";
         self.report(diagnostic.help(help));
         None
     }

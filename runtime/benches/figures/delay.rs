@@ -22,6 +22,8 @@ impl Delay {
     pub fn before(&self, host: SocketAddr) -> io::Result<SocketAddr> {
         let listener = TcpListener::bind("127.0.0.1:0")?;
         let (address, delay) = (listener.local_addr()?, self.clone());
+        #[cfg(target_os = "linux")]
+        occupy_local_socket(address)?;
         thread::spawn(move || {
             for dialer in listener.incoming().flatten() {
                 let delay = delay.clone();
@@ -52,6 +54,18 @@ impl Delay {
         };
         forward(dialer, host, Arc::clone(count))
     }
+}
+
+/// Takes the name of the local socket that belongs to an address, and closes its connections. A client on
+/// this machine would otherwise reach the kernel through that socket, and bypass the proxy.
+#[cfg(target_os = "linux")]
+fn occupy_local_socket(address: SocketAddr) -> io::Result<()> {
+    use std::os::linux::net::SocketAddrExt as _;
+    use std::os::unix::net::{SocketAddr, UnixListener};
+    let name = SocketAddr::from_abstract_name(format!("cmsl-kernel-{address}"))?;
+    let listener = UnixListener::bind_addr(&name)?;
+    thread::spawn(move || listener.incoming().for_each(drop));
+    Ok(())
 }
 
 /// Copies one direction of a connection, and adds its bytes to `count`.

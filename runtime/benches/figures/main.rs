@@ -26,6 +26,7 @@ mod register;
 mod report;
 mod service;
 mod stores;
+mod timed;
 
 use std::process::ExitCode;
 
@@ -83,6 +84,9 @@ fn measure(options: &Options) -> Result<(), String> {
     }
     if options.wants("register") {
         register::measure(options, folder.path(), &mut report)?;
+    }
+    if options.wants("timed") {
+        timed::measure(options, folder.path(), &mut report)?;
     }
     if options.wants("failover") {
         compare::fail_over(folder.path(), &mut report)?;

@@ -16,7 +16,7 @@ pub struct Options {
     pub data: Option<PathBuf>,
 }
 
-const PARTS: [&str; 11] = [
+const PARTS: [&str; 12] = [
     "raw",
     "stores",
     "latency",
@@ -25,6 +25,7 @@ const PARTS: [&str; 11] = [
     "reads",
     "reads-any",
     "register",
+    "timed",
     "failover",
     "logical",
     "byzantine",

@@ -1,120 +1,216 @@
-//! Chooses the time that methods on this host see, by comparing the system clocks of all hosts.
+//! The *cluster clock*, which supplies the time for methods and is nearly the same on all hosts.
 //!
-//! Each heartbeat carries the system clock of its sender. Clocks are stored as offsets from this
-//! host's monotonic time. A server's time never goes back, so a single call on a host whose clock
-//! is far ahead would freeze the server's time until real time caught up. Such a host therefore
-//! uses the median of all clocks instead of its own.
+//! Each host keeps it as an offset from its own monotonic time. Heartbeats carry that offset and the one
+//! of the host's system clock, and `peer` relates the monotonic clocks to each other.
 //!
-//! In a Byzantine cluster, replicas reject a log entry whose time is far from their own. There every
-//! host uses the median, once it knows so many clocks that liars cannot control it.
+//! - Once per period, a host moves its clock by the mean of its differences to all hosts. A difference
+//!   beyond a cutoff counts as 0. This is the Interactive Convergence of Lamport and Melliar-Smith.
+//! - Convergence alone would drift from UTC, and would not reunite distant clocks. A host therefore also
+//!   slews towards a *reference*, and steps to it if it is far away. The reference is the median of the
+//!   cluster clocks, limited to the range that a majority of the system clocks allows.
+//!
+//! A difference within the error of its reading counts as 0. Hosts on one machine therefore use exactly
+//! its system clock, as `main` does.
+//!
+//! All offsets and differences are in nanoseconds.
+
+mod peer;
+#[cfg(test)]
+mod tests;
 
 use crate::clock::Time;
 use crate::identity::HostId;
+use crate::message::ClockReport;
+use crate::status::ClockStatus;
+use peer::{Peer, Reading};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// A clock that is more than this far ahead of the median is not used. In nanoseconds.
-const AHEAD_MAX: i64 = 5_000_000_000;
-/// In a Byzantine cluster, the same limit in both directions.
-const APART_MAX: u64 = 250_000_000;
-/// Changes of an offset up to this size are ignored as measurement noise. In nanoseconds.
+const MILLISECOND: i64 = 1_000_000;
+/// Clocks that are further apart do not converge, and are not synchronised.
+const CUTOFF: i64 = 50 * MILLISECOND;
+/// A clock that is further from the reference steps to it.
+const STEP_MIN: i64 = CUTOFF / 2;
+/// Interval between corrections, and the time over which each is spread.
+const PERIOD: Duration = Duration::from_secs(1);
+/// Maximum movement towards the reference in one period.
+const SLEW_MAX: i64 = MILLISECOND / 5;
+/// The skew never counts as larger, because calls wait for it.
+const SKEW_MAX: i64 = 250 * MILLISECOND;
+/// Changes of the system clock's offset up to this size are ignored as measurement noise.
 const NOISE: u64 = 1_000_000;
-/// Time for which the clock of an unreachable host is still taken into account.
-const MEMORY: Duration = Duration::from_secs(60);
-/// A heartbeat that was delayed, as by a partition, makes its sender's clock seem to have gone back.
-/// A clock that goes back by more than this is believed only after it has stayed back for as long.
-const DELAY_MAX: Duration = Duration::from_secs(1);
+/// A time that is further ahead of the cluster clock cannot have come from a correct host.
+const AHEAD_MAX: Duration = Duration::from_secs(6);
 /// Maximum time that a starting host waits for the clocks of the other hosts.
 const START: Duration = Duration::from_millis(500);
+/// Time after its start at which the clock of a host outweighs those of hosts that are starting.
+const SETTLED_AFTER: Duration = Duration::from_secs(2);
+/// Maximum number of hosts whose readings one heartbeat returns.
+const ECHOES_MAX: usize = 8;
 
-/// The clock of another host.
-#[derive(Clone, Copy, Debug)]
-struct Reading {
-    offset: i64,
-    /// The time of the host's last heartbeat.
-    heard: Time,
-    /// The time since which all heartbeats have shown a much earlier clock than `offset`.
-    behind_since: Option<Time>,
-}
-
-/// The clock offsets, in nanoseconds.
+/// The cluster clock of one host.
 #[derive(Debug, Default)]
 pub struct Clocks {
-    own: i64,
-    others: BTreeMap<HostId, Reading>,
-    /// The offset that methods use.
-    used: i64,
-    are_known: bool,
+    /// The incarnation of this host. Its monotonic time is valid only within one.
+    incarnation: u64,
+    /// The offset of the system clock.
+    system: i64,
+    /// The offset of the cluster clock.
+    offset: i64,
+    /// The part of the current correction that has not been applied, and the time until which it is spread.
+    slew: (i64, Option<Time>),
+    /// The time of the last tick.
+    ticked: Option<Time>,
+    peers: BTreeMap<HostId, Peer>,
+    /// Number of hosts in the cluster.
+    hosts: usize,
     /// Number of hosts that may lie about their clocks.
     liars: usize,
+    /// Number of ticks, by which the echoes take turns.
+    ticks: usize,
+    are_known: bool,
+    is_settled: bool,
+    skew: i64,
+    is_synchronised: bool,
+}
+
+/// Returns the median. Of two middle values it picks the earlier clock, because a server's time never
+/// goes back, so only a clock that is ahead does lasting harm.
+fn median(mut offsets: Vec<i64>) -> Option<i64> {
+    offsets.sort_unstable();
+    offsets.get(offsets.len().checked_sub(1)? / 2).copied()
+}
+
+fn shifted(now: Time, offset: i64) -> Time {
+    Time::from_nanos(now.nanos().saturating_add(offset))
 }
 
 impl Clocks {
-    /// Sets the number of hosts that may lie about their clocks.
-    pub fn expect_liars(&mut self, count: u16) {
-        self.liars = count.into();
+    /// `liars` is the number of hosts that may lie about their clocks.
+    #[must_use]
+    pub fn new(incarnation: u64, liars: u16) -> Self {
+        Self {
+            incarnation,
+            liars: liars.into(),
+            ..Self::default()
+        }
     }
 
-    /// Records that the system clock reads `system` at the monotonic time `now`. Returns whether
-    /// the offset for methods has changed.
-    pub fn set_own(&mut self, system: Time, now: Time) -> bool {
+    /// Records that the system clock reads `system` at the monotonic time `now`.
+    pub fn set_own(&mut self, system: Time, now: Time) {
         let offset = system.nanos().saturating_sub(now.nanos());
-        if offset.abs_diff(self.own) <= NOISE {
-            return false;
+        if offset.abs_diff(self.system) > NOISE {
+            self.system = offset;
+            self.review(now);
         }
-        self.own = offset;
-        self.choose()
     }
 
-    /// Records the clock of another host. Returns whether the offset for methods has changed.
-    pub fn heard(&mut self, host: HostId, clock: Time, now: Time) -> bool {
-        let offset = clock.nanos().saturating_sub(now.nanos());
-        let fresh = Reading {
-            offset,
-            heard: now,
-            behind_since: None,
+    /// Returns this host's part of a heartbeat.
+    #[must_use]
+    pub fn report(&self, now: Time) -> ClockReport {
+        let first = self.ticks.wrapping_mul(ECHOES_MAX) % self.peers.len().max(1);
+        let peers = self.peers.values().cycle().skip(first);
+        let peers = peers.take(ECHOES_MAX.min(self.peers.len()));
+        ClockReport {
+            sent: now,
+            system: self.system,
+            cluster: self.offset,
+            is_settled: self.is_settled,
+            echoes: peers.map(|peer| peer.echo(now)).collect(),
+        }
+    }
+
+    /// Records the heartbeat of another host in the given incarnation.
+    pub fn heard(&mut self, (host, incarnation): (HostId, u64), report: &ClockReport, now: Time) {
+        let known = self.peers.remove(&host);
+        let peer = Peer::after(known, (incarnation, self.incarnation), report, now);
+        self.peers.insert(host, peer);
+        self.are_known |= 2 * (self.peers.len() + 1) > self.hosts;
+        self.review(now);
+    }
+
+    /// Applies a part of the current correction, and computes the next one when it is due. Call this at
+    /// every heartbeat, with the number of hosts in the cluster and the uptime of this one.
+    pub fn tick(&mut self, hosts: usize, uptime: Duration, now: Time) {
+        (self.hosts, self.ticks) = (hosts, self.ticks.wrapping_add(1));
+        self.peers.retain(|_, peer| !peer.is_forgotten(now));
+        self.are_known |= uptime >= START || hosts <= 1;
+        self.is_settled |= uptime >= SETTLED_AFTER && 2 * (self.readings(now).count() + 1) > hosts;
+        let ticked = self.ticked.replace(now).unwrap_or(now);
+        match self.slew {
+            (left, Some(until)) if now < until => {
+                let share = now.since(ticked).div_duration_f64(until.since(ticked));
+                let part = (left as f64 * share) as i64;
+                (self.offset, self.slew.0) = (self.offset.saturating_add(part), left - part);
+            }
+            (left, _) => {
+                self.offset = self.offset.saturating_add(left);
+                self.slew = (self.next_correction(now), Some(now + PERIOD));
+            }
+        }
+        self.review(now);
+    }
+
+    /// Returns the readings of the reachable hosts.
+    fn readings(&self, now: Time) -> impl Iterator<Item = Reading> + '_ {
+        self.peers
+            .values()
+            .filter_map(move |peer| peer.reading(now))
+    }
+
+    fn next_correction(&self, now: Time) -> i64 {
+        let near = self.readings(now).filter(|it| it.is_near(self.offset));
+        let sum: i64 = near
+            .map(|it| it.judged(it.cluster, self.offset) - self.offset)
+            .sum();
+        let mean = sum / self.hosts.max(self.peers.len() + 1) as i64;
+        let distance = self.reference(now).saturating_sub(self.offset);
+        mean + distance.clamp(-SLEW_MAX, SLEW_MAX)
+    }
+
+    /// Returns the offset that the cluster clock should have.
+    fn reference(&self, now: Time) -> i64 {
+        let readings: Vec<Reading> = self.readings(now).collect();
+        if self.hosts <= 1 || (!self.is_settled && readings.is_empty()) {
+            return self.system;
+        } else if readings.len() < 2 * self.liars {
+            return self.offset;
+        }
+        let clocks = |is_settled: bool| {
+            let others = readings.iter().filter(|it| it.is_settled >= is_settled);
+            let others = others.map(|it| it.judged(it.cluster, self.offset));
+            let own = (self.is_settled >= is_settled).then_some(self.offset);
+            Some(Vec::from_iter(others.chain(own))).filter(|it| it.len() > 2 * self.liars)
         };
-        let known = self.others.entry(host).or_insert(fresh);
-        let expected = Time::from_nanos(now.nanos().saturating_add(known.offset));
-        let since = known.behind_since.unwrap_or(now);
-        if expected.since(clock) > DELAY_MAX && now.since(since) < DELAY_MAX {
-            (known.heard, known.behind_since) = (now, Some(since));
-        } else {
-            *known = fresh;
+        let common = clocks(true).or_else(|| clocks(false)).and_then(median);
+        let common = common.unwrap_or(self.offset);
+        let is_right = self.system.abs_diff(self.offset) <= CUTOFF.unsigned_abs();
+        let expected = if is_right { self.system } else { self.offset };
+        let others = readings.iter().map(|it| it.judged(it.system, expected));
+        let mut systems = Vec::from_iter(others.chain([self.system]));
+        systems.sort_unstable();
+        // A majority of the system clocks is at or after `earliest`, and one at or before `latest`.
+        let others = self.hosts.max(systems.len()) / 2;
+        match (systems.iter().nth_back(others), systems.get(others)) {
+            (Some(earliest), Some(latest)) => common.clamp(*earliest, *latest),
+            _ => common,
         }
-        self.choose()
     }
 
-    /// Expires old clocks, and updates `are_known` from the cluster size and this host's uptime.
-    /// Returns whether the offset for methods has changed.
-    pub fn tick(&mut self, hosts: usize, uptime: Duration, now: Time) -> bool {
-        self.others
-            .retain(|_, other| now.since(other.heard) < MEMORY);
-        self.are_known |= uptime >= START || 2 * (self.others.len() + 1) > hosts;
-        self.choose()
-    }
-
-    /// Returns the median of all offsets. Of two middle values it picks the earlier clock, because
-    /// only a clock that is ahead does lasting harm.
-    fn median(&self) -> i64 {
-        let others = self.others.values().map(|other| other.offset);
-        let mut all: Vec<i64> = others.chain([self.own]).collect();
-        all.sort_unstable();
-        all.get((all.len() - 1) / 2).copied().unwrap_or(self.own)
-    }
-
-    fn choose(&mut self) -> bool {
-        let median = self.median();
-        let uses_median = match self.liars {
-            0 => self.own.saturating_sub(median) > AHEAD_MAX,
-            liars => self.others.len() >= 2 * liars && self.own.abs_diff(median) > APART_MAX,
-        };
-        let chosen = if uses_median { median } else { self.own };
-        let has_changed = chosen.abs_diff(self.used) > if uses_median { NOISE } else { 0 };
-        if has_changed {
-            self.used = chosen;
+    /// Steps the clock if it is far from the reference, and measures the skew.
+    fn review(&mut self, now: Time) {
+        let reference = self.reference(now);
+        if reference.abs_diff(self.offset) > STEP_MIN.unsigned_abs() || self.peers.is_empty() {
+            (self.offset, self.slew.0) = (reference, 0);
         }
-        has_changed
+        let near = self.readings(now).filter(|it| it.is_near(self.offset));
+        let distances = near.map(|it| (it.cluster - self.offset).abs() + it.error);
+        self.skew = distances
+            .max()
+            .map_or(0, |it| it + SLEW_MAX / 4)
+            .min(SKEW_MAX);
+        let is_synchronised = self.readings(now).all(|it| it.is_near(self.offset));
+        self.is_synchronised = is_synchronised;
     }
 
     /// Whether the clocks of a majority of the hosts have been known at some point since startup,
@@ -124,92 +220,42 @@ impl Clocks {
         self.are_known
     }
 
-    /// The offset of the time that methods use.
+    /// The offset of the cluster clock from the monotonic time.
     #[must_use]
     pub fn offset(&self) -> i64 {
-        self.used
+        self.offset
     }
 
-    /// The time for methods at the monotonic time `now`.
+    /// An upper bound on the distance to the cluster clock of any synchronised host.
+    #[must_use]
+    pub fn skew(&self) -> Duration {
+        Duration::from_nanos(self.skew.unsigned_abs())
+    }
+
+    /// The cluster clock at the monotonic time `now`.
     #[must_use]
     pub fn time(&self, now: Time) -> Time {
-        Time::from_nanos(now.nanos().saturating_add(self.used))
+        shifted(now, self.offset)
     }
 
     /// The latest time that a method on any host should see at the monotonic time `now`.
     #[must_use]
     pub fn latest_plausible(&self, now: Time) -> Time {
-        let ahead = self.used.max(self.median()).saturating_add(AHEAD_MAX);
-        Time::from_nanos(now.nanos().saturating_add(ahead)) + DELAY_MAX
+        self.time(now) + AHEAD_MAX
     }
 
-    /// The system clock at the monotonic time `now`.
-    #[must_use]
-    pub fn system_time(&self, now: Time) -> Time {
-        Time::from_nanos(now.nanos().saturating_add(self.own))
-    }
-
-    /// The nanoseconds to add to the system clock to get the time for methods. It is 0 unless the
-    /// host uses the median.
+    /// The nanoseconds to add to the system clock to get the cluster clock.
     #[must_use]
     pub fn correction(&self) -> i64 {
-        self.used.saturating_sub(self.own)
+        self.offset.saturating_sub(self.system)
     }
 
-    /// The distance by which the system clock is ahead of the median of all clocks.
     #[must_use]
-    pub fn difference(&self) -> i64 {
-        self.own.saturating_sub(self.median())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn at(seconds: i64) -> Time {
-        Time::from_nanos(seconds * 1_000_000_000)
-    }
-
-    /// Returns the time that methods use on the host that has the first of these clocks.
-    fn used(seconds: &[i64]) -> Time {
-        let mut clocks = Clocks::default();
-        clocks.set_own(at(seconds[0]), at(0));
-        for (host, clock) in (1..).zip(&seconds[1..]) {
-            clocks.heard(HostId(host), at(*clock), at(0));
+    pub fn status(&self) -> ClockStatus {
+        ClockStatus {
+            difference: self.correction().saturating_neg(),
+            skew: self.skew(),
+            is_synchronised: self.is_synchronised,
         }
-        clocks.time(at(0))
-    }
-
-    #[test]
-    fn only_a_clock_far_ahead_of_most_is_replaced() {
-        assert_eq!(used(&[105, 100, 100]), at(105));
-        assert_eq!(used(&[106, 100, 99]), at(100));
-        assert_eq!(used(&[106, 100]), at(100));
-        assert_eq!(used(&[106, 104, 7]), at(106));
-        assert_eq!(used(&[7, 100, 100]), at(7));
-    }
-
-    #[test]
-    fn delayed_heartbeats_do_not_set_the_time_back() {
-        let mut clocks = Clocks::default();
-        clocks.heard(HostId(1), at(0), at(0));
-        // A partition ends, and the heartbeats of ten seconds arrive at once.
-        for sent in 1..=10 {
-            clocks.heard(HostId(1), at(sent), at(10));
-            assert_eq!(clocks.time(at(10)), at(10));
-        }
-        // The other clock is really set back.
-        clocks.heard(HostId(1), at(2), at(11));
-        clocks.heard(HostId(1), at(3), at(12));
-        assert_eq!(clocks.time(at(12)), at(3));
-    }
-
-    #[test]
-    fn system_clock_step_takes_effect_immediately() {
-        let mut clocks = Clocks::default();
-        assert!(clocks.set_own(at(3600), at(1)));
-        assert!(!clocks.set_own(at(3601), at(2)));
-        assert_eq!(clocks.time(at(2)), at(3601));
     }
 }

@@ -187,7 +187,7 @@ impl Driver {
         let core = &mut *core;
         let now = self.clock.now();
         let mut effects = std::mem::take(&mut core.effects);
-        core.host.set_system_time(system_time(), now, &mut effects);
+        core.host.set_system_time(system_time(), now);
         events(&mut core.host, now, &mut effects);
         self.perform(core, &mut effects);
         core.effects = effects;

@@ -141,6 +141,8 @@ pub struct Host {
     /// A hash of the program's fingerprint and of the code of its server classes.
     program: u64,
     clocks: Clocks,
+    /// Whether the log has said that the system clock is far from the cluster clock.
+    has_wrong_clock: bool,
     record: Record,
     stopping: Stopping,
     space: Space,
@@ -163,10 +165,11 @@ impl Host {
                 code: program,
             },
         );
-        let mut clocks = Clocks::default();
-        if let Some(byzantine) = &options.byzantine {
-            clocks.expect_liars(byzantine.joined.configuration.tolerance);
-        }
+        let liars = options
+            .byzantine
+            .as_ref()
+            .map(|it| it.joined.configuration.tolerance);
+        let mut clocks = Clocks::new(options.incarnation, liars.unwrap_or(0));
         clocks.tick(options.peers.len(), Duration::ZERO, now);
         let peers = options.peers.clone();
         let membership = FailureDetector::new(options.me, peers.keys().copied(), incarnation, now);
@@ -199,6 +202,7 @@ impl Host {
             seen: Observations::default(),
             program,
             clocks,
+            has_wrong_clock: false,
             stopping: Stopping::default(),
             space: Space::default(),
             disks: Disks::default(),
@@ -388,7 +392,7 @@ impl Host {
             } => {
                 self.stopping.heard(from, stop);
                 self.disks.heard(from, short_disk);
-                self.peer_clock(from, clock, now, effects)?;
+                self.clocks.heard((from, incarnation), &clock, now);
                 let at = at.filter(|_| !is_byzantine);
                 changed |= at.is_some_and(|at| self.record_peer_address(from, &at, effects));
                 self.on_peer_join_state(from, join_state);

@@ -16,8 +16,7 @@ pub struct Metrics {
     pub counters: Counters,
     /// Latency of disk writes.
     pub writes: WriteTimes,
-    /// Nanoseconds by which the system clock is ahead of the median of the hosts' clocks.
-    pub clock_difference: i64,
+    pub clock: crate::status::ClockStatus,
     /// The name of each other host, and whether it is reachable.
     pub hosts: Vec<(String, bool)>,
     /// Number of connected clients.
@@ -200,13 +199,26 @@ impl Metrics {
                 escaped(name)
             );
         }
-        let help = "Amount by which the system clock is ahead of the median of all hosts.";
-        head(&mut text, "cmsl_clock_difference_seconds", "gauge", help);
-        let _ = writeln!(
-            text,
-            "cmsl_clock_difference_seconds {}",
-            self.clock_difference as f64 / 1e9
-        );
+        for (name, help, value) in [
+            (
+                "cmsl_clock_difference_seconds",
+                "Amount by which the system clock is ahead of the cluster clock.",
+                self.clock.difference as f64 / 1e9,
+            ),
+            (
+                "cmsl_clock_skew_seconds",
+                "Upper bound on the distance to the cluster clocks of the other hosts.",
+                self.clock.skew.as_secs_f64(),
+            ),
+            (
+                "cmsl_clock_synchronised",
+                "Whether the cluster clocks of all reachable hosts are within 50 ms.",
+                f64::from(u8::from(self.clock.is_synchronised)),
+            ),
+        ] {
+            head(&mut text, name, "gauge", help);
+            let _ = writeln!(text, "{name} {value}");
+        }
         head(&mut text, "cmsl_clients", "gauge", "Connected clients.");
         let _ = writeln!(text, "cmsl_clients {}", self.clients);
         if let Some(bytes) = data_bytes {
@@ -341,7 +353,7 @@ mod tests {
             program: "96d9",
             counters,
             writes: WriteTimes::default(),
-            clock_difference: 0,
+            clock: crate::status::ClockStatus::default(),
             hosts: vec![("h2".to_owned(), false)],
             clients: 2,
             replicas: vec![listed(3, true), listed(4, false)],

@@ -120,6 +120,8 @@ pub struct Replica {
     space: Space,
     /// The time until which `now ()` is frozen because it is ahead of the clock, if it is.
     frozen_until: Option<Time>,
+    /// The offset and the skew of the cluster clock, as the state machine knows them.
+    told_clock: Option<(i64, std::time::Duration)>,
 }
 
 impl Replica {
@@ -150,6 +152,7 @@ impl Replica {
             watched: Watched::default(),
             space: Space::default(),
             frozen_until: None,
+            told_clock: None,
         }
     }
 
@@ -190,7 +193,7 @@ impl Replica {
         if let Input::Journal { step, .. } = &input {
             self.watched.calls(step);
         }
-        self.step_machine(input, cx.now);
+        self.step_machine(input, cx);
         self.distribute(cx, &mut inner);
         self.perform(cx, &mut inner)?;
         if self.must_construct() {
@@ -217,14 +220,20 @@ impl Replica {
                 InternalInput::MayServe(may_serve) => Input::MayServe(may_serve),
                 InternalInput::Construct => Input::Request(self.construct()),
             };
-            self.step_machine(input, cx.now);
+            self.step_machine(input, cx);
             self.distribute(cx, &mut inner);
             self.perform(cx, &mut inner)?;
         }
         Ok(())
     }
 
-    fn step_machine(&mut self, input: Input<'_>, now: Time) {
+    fn step_machine(&mut self, input: Input<'_>, cx: &HostContext<'_>) {
+        let (now, clock @ (offset, skew)) = (cx.now, (cx.clocks.offset(), cx.clocks.skew()));
+        // Only protocols that put the time into their log need the clock.
+        if self.entry.all_execute() && self.told_clock.replace(clock) != Some(clock) {
+            self.machine
+                .step(Input::Clock { offset, skew }, now, &mut self.outputs);
+        }
         self.local_reads.commit_point = None;
         self.machine.step(input, now, &mut self.outputs);
     }

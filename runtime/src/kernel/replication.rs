@@ -54,7 +54,8 @@ impl ProtocolRecord {
     pub fn first(spec: &ServerSpec, hosts: &[(HostId, u64)]) -> Self {
         match spec.protocol {
             Replication::Executive => Self::Executive(executive::Record::first(spec, hosts)),
-            Replication::Logical => Self::Logical(logical::Record::first(hosts)),
+            Replication::Logical => Self::Logical(logical::Record::first(hosts, false)),
+            Replication::Timed => Self::Logical(logical::Record::first(hosts, true)),
             Replication::Bft => Self::byzantine(0),
             Replication::Register => Self::Register(register::Record::first(spec, hosts)),
         }
@@ -64,6 +65,7 @@ impl ProtocolRecord {
     pub fn kind(&self) -> Replication {
         match self {
             Self::Executive(_) => Replication::Executive,
+            Self::Logical(record) if record.is_timed => Replication::Timed,
             Self::Logical(_) => Replication::Logical,
             Self::Bft(_) => Replication::Bft,
             Self::Register(_) => Replication::Register,
@@ -98,7 +100,8 @@ impl ProtocolRecord {
     pub(super) fn read(kind: Replication, from: &mut Reader<'_>) -> Result<Self, WireError> {
         Ok(match kind {
             Replication::Executive => Self::Executive(executive::Record::read(from)?),
-            Replication::Logical => Self::Logical(logical::Record::read(from)?),
+            Replication::Logical => Self::Logical(logical::Record::read(from, false)?),
+            Replication::Timed => Self::Logical(logical::Record::read(from, true)?),
             Replication::Bft => Self::Bft(bft::Record::read(from)?),
             Replication::Register => Self::Register(register::Record::read(from)?),
         })
@@ -122,7 +125,7 @@ pub(super) fn requirements(
         _ if spec.model == Model::Byzantine => Err(bft::needs_byzantine_cluster(spec)),
         Replication::Bft => Err(bft::needs_byzantine_cluster(spec)),
         Replication::Executive => Ok(executive::requirements(spec)),
-        Replication::Logical => logical::requirements(spec, class, hosts),
+        Replication::Logical | Replication::Timed => logical::requirements(spec, class, hosts),
         Replication::Register => register::requirements(spec, class),
     }
 }
@@ -132,7 +135,9 @@ pub(super) fn kept_in_rollback(view: &ServerView) -> Vec<&ReplicaStatus> {
     let replicas = view.replicas.iter().map(|(_, replica)| replica);
     match view.about.protocol {
         Replication::Executive | Replication::Bft | Replication::Register => replicas.collect(),
-        Replication::Logical => Vec::from_iter(logical::donor_of_rollback(replicas)),
+        Replication::Logical | Replication::Timed => {
+            Vec::from_iter(logical::donor_of_rollback(replicas))
+        }
     }
 }
 

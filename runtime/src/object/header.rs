@@ -31,8 +31,7 @@ pub struct Timing {
     /// The bound to use if the state has none: the time of the last command stored by release 0.2.0
     /// or 0.1.0.
     pub inherited_bound: i64,
-    /// Nanoseconds to add to the system clock. Negative if that clock is far ahead of the clocks of
-    /// most hosts, and otherwise 0.
+    /// Nanoseconds to add to the system clock to get the cluster clock.
     pub correction: i64,
     /// The time by which a read-only call sets the bound ahead of the clock, so that further
     /// read-only calls within this time need no command.

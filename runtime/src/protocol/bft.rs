@@ -434,7 +434,7 @@ impl Protocol for Bft {
                 }
             }
             Input::Reachable { replica_ids } => self.reachable = Some(replica_ids),
-            Input::Clock(offset) => self.clock_offset = offset,
+            Input::Clock { offset, .. } => self.clock_offset = offset,
             Input::MayServe(may_serve) => {
                 self.stops = may_serve == MayServe::HandOver;
                 self.can_read = may_serve != MayServe::No;

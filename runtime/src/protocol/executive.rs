@@ -528,7 +528,7 @@ impl Protocol for Executive {
             Input::Signed { .. }
             | Input::Authority(_)
             | Input::Directory(_)
-            | Input::Clock(_)
+            | Input::Clock { .. }
             | Input::Abandon(_)
             | Input::Contradicted(_) => {}
         }

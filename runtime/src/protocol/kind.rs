@@ -77,6 +77,7 @@ impl Replication {
             Self::Logical => "logical",
             Self::Bft => "bft",
             Self::Register => "register",
+            Self::Timed => "timed",
         }
     }
 
@@ -85,7 +86,7 @@ impl Replication {
     pub fn quorum(self) -> Quorum {
         match self {
             Self::Executive => Quorum::Majority,
-            Self::Logical => Quorum::Members,
+            Self::Logical | Self::Timed => Quorum::Members,
             Self::Bft => Quorum::Byzantine,
             Self::Register => Quorum::Overlapping,
         }
@@ -98,8 +99,13 @@ impl Replication {
     pub const fn all_execute(self) -> bool {
         match self {
             Self::Executive | Self::Register => false,
-            Self::Logical | Self::Bft => true,
+            Self::Logical | Self::Timed | Self::Bft => true,
         }
+    }
+
+    /// Whether a change waits until the clocks of all hosts have passed its time.
+    pub(crate) fn waits_for_skew(self) -> bool {
+        self == Self::Timed
     }
 
     /// Returns the number that stands for this protocol in messages and stored calls. It is below
@@ -110,12 +116,19 @@ impl Replication {
             Self::Logical => 1,
             Self::Bft => 2,
             Self::Register => 3,
+            Self::Timed => 4,
         }
     }
 
     pub(crate) fn from_tag(tag: u8) -> Option<Self> {
-        [Self::Executive, Self::Logical, Self::Bft, Self::Register]
-            .into_iter()
-            .find(|protocol| protocol.tag() == tag)
+        [
+            Self::Executive,
+            Self::Logical,
+            Self::Bft,
+            Self::Register,
+            Self::Timed,
+        ]
+        .into_iter()
+        .find(|protocol| protocol.tag() == tag)
     }
 }

@@ -19,6 +19,9 @@
 //! | `epoch` | the membership and, with `group`, the authoritative history | `install`, `watch` |
 //! | `executor` | one execution per request, the same recorded values everywhere | `snapshot`, `learner` |
 //!
+//! `protocol timed` is an option of this protocol. Its stamps follow the cluster clock, and `ageing` delays
+//! each batch.
+//!
 //! Invariant: the commands that any replica has ever delivered are a prefix of a single history.
 //!
 //! The *source* of a batch is the member that stamped it. A replica *holds* a batch once it has
@@ -29,6 +32,7 @@
 //! protocol's I/O and runs methods.
 
 mod abandon;
+mod ageing;
 mod batch;
 mod config;
 mod epoch;
@@ -64,6 +68,7 @@ pub use order::Ack;
 pub use snapshot::Snapshot;
 pub use store::Record;
 
+use self::ageing::Ageing;
 use self::epoch::Epochs;
 use self::executor::Executor;
 use self::install::Donation;
@@ -94,8 +99,7 @@ pub struct Logical {
     me: Member,
     random: Random,
     now: Time,
-    /// Offset of the system clock from `now`, in nanoseconds.
-    clock_offset: i64,
+    ageing: Ageing,
     store: Store,
     stable: Stable<Pending>,
     /// Serial number of the last record written.
@@ -164,7 +168,7 @@ impl Logical {
             me: config.me,
             random: Random::new(seed),
             now,
-            clock_offset: 0,
+            ageing: Ageing::default(),
             store: Store::new(),
             stable: Stable::default(),
             serial: LogIndex(0),
@@ -297,6 +301,7 @@ impl Logical {
     /// Finishes a step by doing all work that the input has unblocked.
     fn end_step(&mut self, out: &mut Vec<Output>) {
         self.redirect(out);
+        self.ageing.advance(self.now);
         loop {
             while let Some(pending) = self.stable.release() {
                 self.release(pending, out);
@@ -308,8 +313,8 @@ impl Logical {
         }
         self.confirm_reads();
         self.plan_snapshot();
-        self.executor.run(out);
-        let mut due = self.beat;
+        self.executor.run(|stamp| self.ageing.has_aged(stamp), out);
+        let mut due = self.beat.min(self.ageing.due());
         if let Some(member) = &mut self.member {
             member.flush(self.executor.executed.mark, self.now, out);
             due = due.min(member.due());
@@ -382,7 +387,10 @@ impl Protocol for Logical {
                 self.send_heartbeat(out);
             }
             Input::Signed { .. } | Input::Authority(_) => {}
-            Input::Clock(offset) => self.clock_offset = offset,
+            Input::Clock { offset, skew } => {
+                self.ageing.offset = offset;
+                self.ageing.skew = skew * u32::from(self.config.is_timed);
+            }
             Input::Abandon(id) => self.handle_abandon(id, out),
             Input::Contradicted(ticket) => self.executor.contradicted(ticket, out),
             Input::Members { replica_ids } => self.epochs.wanted = replica_ids,

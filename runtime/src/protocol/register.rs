@@ -238,7 +238,7 @@ impl Protocol for Register {
             Input::Tick
             | Input::Signed { .. }
             | Input::Authority(_)
-            | Input::Clock(_)
+            | Input::Clock { .. }
             | Input::Abandon(_)
             | Input::Contradicted(_) => {}
         }

@@ -42,7 +42,9 @@ impl ClusterStatus {
             ])
         };
         let disk = answer.and_then(|answer| answer.disk);
-        let clock = answer.map(|answer| Json::fixed(answer.clock_difference as f64 / 1e9, 3));
+        let clock = answer.map(|answer| answer.clock);
+        let difference = clock.map(|clock| Json::fixed(clock.difference as f64 / 1e9, 3));
+        let skew = clock.map(|clock| Json::fixed(clock.skew.as_secs_f64(), 6));
         Json::object([
             ("name", host.name.as_str().into()),
             ("address", host.address.to_string().into()),
@@ -54,7 +56,12 @@ impl ClusterStatus {
             ("writes", writes.into()),
             ("carriers", Json::array(carriers.iter().map(carrier))),
             ("disk", disk.map(disk_json).into()),
-            ("clock_difference_seconds", clock.into()),
+            ("clock_difference_seconds", difference.into()),
+            ("clock_skew_seconds", skew.into()),
+            (
+                "clock_synchronised",
+                clock.map(|clock| clock.is_synchronised).into(),
+            ),
         ])
     }
 

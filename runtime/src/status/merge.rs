@@ -51,7 +51,7 @@ impl ClusterStatus {
             let view = HostView {
                 version: report.version.clone(),
                 writes: report.writes,
-                clock_difference: report.clock_difference,
+                clock: report.clock,
                 disk: report.disk,
                 unheard_by: unheard_by(*id, reports),
                 carriers: report.carriers.clone(),

@@ -118,7 +118,7 @@ fn up(status: &ClusterStatus, answer: &HostView) -> String {
             slowest.as_secs_f64()
         );
     }
-    let seconds = answer.clock_difference as f64 / 1e9;
+    let seconds = answer.clock.difference as f64 / 1e9;
     if seconds.abs() >= CLOCK_DIFFERENCE_MIN {
         let side = if seconds > 0.0 { "ahead of" } else { "behind" };
         let _ = write!(text, ", clock {:.1} s {side} most hosts", seconds.abs());
@@ -208,6 +208,9 @@ fn render_server(status: &ClusterStatus, view: &ServerView, width: usize, text: 
         );
     }
     text.push_str(&unreadable(view));
+    if about.protocol.waits_for_skew() {
+        text.push_str(&clocks(status));
+    }
     for (host, finding) in view.verdict.iter().flat_map(|verdict| &verdict.findings) {
         let (name, index) = (status.host_name(*host), finding.log_index);
         let since = match finding.is_repaired {
@@ -240,6 +243,24 @@ fn render_server(status: &ClusterStatus, view: &ServerView, width: usize, text: 
             work(view, replica),
         );
     }
+}
+
+/// Returns the line that says whether the times of a server are in order with those of other servers.
+fn clocks(status: &ClusterStatus) -> String {
+    let clocks = || status.answered.iter().map(|(id, host)| (*id, host.clock));
+    let apart = clocks().filter(|(_, clock)| !clock.is_synchronised);
+    let apart = status.names(&Vec::from_iter(apart.map(|(id, _)| id)));
+    if !apart.is_empty() {
+        return format!("    the clocks of {apart} are not synchronised with all other hosts\n");
+    }
+    let skew = clocks()
+        .map(|(_, clock)| clock.skew)
+        .max()
+        .unwrap_or_default();
+    format!(
+        "    the clocks are synchronised within {:.2} ms\n",
+        skew.as_secs_f64() * 1e3
+    )
 }
 
 /// Returns the line for a server that is unavailable because its hosts run a different program from
@@ -336,7 +357,7 @@ mod tests {
             me,
             program: ["former", "later"][usize::from(me.0)].to_owned(),
             version: "0.1.0".to_owned(),
-            clock_difference: 0,
+            clock: crate::status::ClockStatus::default(),
             writes: WriteTimes {
                 slowest: Duration::from_millis(2500) * u32::from(me.0),
                 ..WriteTimes::default()

@@ -193,7 +193,9 @@ impl Wire for HostStatus {
         to.str(&self.program);
         to.str(&self.version);
         self.writes.write(to);
-        to.i64(self.clock_difference);
+        to.i64(self.clock.difference);
+        write_duration(self.clock.skew, to);
+        self.clock.is_synchronised.write(to);
         self.disk.write(to);
         self.hosts.write(to);
         self.servers.write(to);
@@ -208,7 +210,11 @@ impl Wire for HostStatus {
             program: from.value()?,
             version: from.value()?,
             writes: from.value()?,
-            clock_difference: from.i64()?,
+            clock: super::ClockStatus {
+                difference: from.i64()?,
+                skew: read_duration(from)?,
+                is_synchronised: from.value()?,
+            },
             disk: from.value()?,
             hosts: from.value()?,
             servers: from.value()?,

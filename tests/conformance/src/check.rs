@@ -47,6 +47,9 @@ impl From<String> for Violation {
 /// Returns the first violation in a history.
 pub(crate) fn check(history: &History, protocol: &Protocol) -> Result<(), Violation> {
     servers_are_found(history)?;
+    if protocol.orders_times() {
+        time::is_ordered_across_servers(history)?;
+    }
     once::restore_keeps_positions(history)?;
     history.by_server().iter().try_for_each(|operations| {
         once::exactly_once(operations)?;

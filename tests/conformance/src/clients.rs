@@ -30,6 +30,7 @@ pub(crate) enum Request {
     /// Calls this relay, which appends to [`JOURNAL`].
     Forward(String),
     Contents(String),
+    Stamp(String),
 }
 
 /// The workload of a client while it has no requests.

@@ -55,11 +55,14 @@ fn runs_first_version(operator: &Operator) -> bool {
 
 /// Returns the episodes for a protocol's kind of cluster.
 pub(crate) fn episodes(protocol: &Protocol) -> impl Iterator<Item = &'static Episode> + use<> {
-    COMMON.iter().chain(if protocol.is_byzantine() {
-        BYZANTINE
-    } else {
-        ORDINARY
-    })
+    COMMON
+        .iter()
+        .chain(if protocol.is_byzantine() {
+            BYZANTINE
+        } else {
+            ORDINARY
+        })
+        .chain(if protocol.orders_times() { TIMED } else { &[] })
 }
 
 const COMMON: &[Episode] = &[
@@ -74,6 +77,12 @@ const COMMON: &[Episode] = &[
     episode("one wrong clock", always, clocks::one_wrong),
     episode("all clocks ahead", always, clocks::all_ahead),
 ];
+
+const TIMED: &[Episode] = &[episode(
+    "clocks slightly apart",
+    always,
+    clocks::slightly_apart,
+)];
 
 const BYZANTINE: &[Episode] = &[
     episode("host replaced", always, byzantine::replace),

@@ -128,6 +128,8 @@ pub(crate) struct History {
     pub clock_errors: Vec<ClockErrors>,
     /// The periods in which `kernel reset-clock` ran.
     pub clock_resets: Vec<Range<Duration>>,
+    /// Periods without faults in which all hosts reported synchronised clocks.
+    pub synchronised: Vec<Range<Duration>>,
     /// The period from the start of a backup until the cluster was restored from it.
     pub restored: Option<Range<Duration>>,
 }

@@ -45,6 +45,11 @@ impl Protocol {
         self.replication == Replication::Register
     }
 
+    /// Whether the times of changes are in order across servers.
+    pub(crate) fn orders_times(&self) -> bool {
+        self.replication == Replication::Timed
+    }
+
     /// Returns the class and the protocol of the servers that play the part of this class.
     pub(crate) fn casting<'a>(&self, class: &'a str) -> (&'a str, Replication) {
         match class {
@@ -56,7 +61,7 @@ impl Protocol {
 }
 
 /// Every protocol. Add a new one here.
-pub const PROTOCOLS: [Protocol; 7] = [
+pub const PROTOCOLS: [Protocol; 8] = [
     Protocol {
         name: "executive",
         replication: Replication::Executive,
@@ -118,6 +123,15 @@ pub const PROTOCOLS: [Protocol; 7] = [
         reads: Reads::Latest,
         consistency: cells_are_linearizable,
         time_margin: Duration::from_secs(1),
+        takeover: Takeover::LastMember,
+    },
+    Protocol {
+        name: "timed",
+        replication: Replication::Timed,
+        of_relays: Replication::Timed,
+        reads: Reads::Latest,
+        consistency: linearizable,
+        time_margin: Duration::ZERO,
         takeover: Takeover::LastMember,
     },
 ];

@@ -54,3 +54,16 @@ fn seed_determines_the_run() {
         assert_eq!((one.trace, one.log), (other.trace, other.log));
     }
 }
+
+#[test]
+#[ignore = "takes long"]
+fn times_are_in_order_while_clocks_converge() {
+    let timed = PROTOCOLS.into_iter().find(|it| it.name == "timed").unwrap();
+    for seed in 0..20 {
+        let run =
+            run_episode(timed, seed, "clocks slightly apart").expect("threads can be started");
+        if let Some(failure) = run.failure {
+            panic!("{failure}");
+        }
+    }
+}

@@ -17,7 +17,11 @@ pub(super) fn status() -> HostStatus {
         byzantine: None,
         program: "96d98a9a12ee5c66".to_owned(),
         version: "0.1.0".to_owned(),
-        clock_difference: -7,
+        clock: cmsl_runtime::status::ClockStatus {
+            difference: -7,
+            skew: Duration::from_micros(8),
+            is_synchronised: true,
+        },
         writes: WriteTimes {
             usual: Duration::from_millis(1),
             slowest: Duration::from_secs(2),

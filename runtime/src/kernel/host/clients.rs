@@ -317,7 +317,7 @@ impl Host {
             absence: self.absence(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             writes: self.write_times(),
-            clock_difference: self.clocks.difference(),
+            clock: self.clocks.status(),
             hosts: self.hosts(),
             servers,
             // The driver fills in these two fields.
@@ -367,7 +367,7 @@ impl Host {
             program: self.options.fingerprint,
             counters: self.seen.counters.clone(),
             writes: self.write_times(),
-            clock_difference: self.clocks.difference(),
+            clock: self.clocks.status(),
             hosts: others.map(|host| (host.name, host.alive)).collect(),
             clients: self.clients.len(),
             replicas: self.list_replicas(),

@@ -144,7 +144,7 @@ impl Host {
             join_state: self.bootstrap.join_state(),
             program: self.options.fingerprint.to_owned(),
             code: self.program,
-            clock: self.clocks.system_time(self.seen.now),
+            clock: self.clocks.report(self.seen.now),
             stop: self.stopping.own,
             short_disk: self.disks.own(),
             at: self.announced_address(),

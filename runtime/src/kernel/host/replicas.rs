@@ -10,7 +10,7 @@ use crate::kernel::fatal::unknown_class;
 use crate::kernel::replica::{Class, Replica};
 use crate::kernel::replication::{ProtocolRecord, Start};
 use crate::object::{Arrival, Cells, ServerClass, Service, UnknownClassService};
-use crate::protocol::{Input, Recovered, ReplicaId, Settings};
+use crate::protocol::{Recovered, ReplicaId, Settings};
 use std::sync::Arc;
 
 impl Host {
@@ -212,8 +212,7 @@ impl Host {
         let replica = Replica::new(entry, class, machine, service, volatile, self.connector());
         self.replicas.insert(server, replica);
         self.with_replica(server, now, effects, |replica, cx| {
-            replica.begin(outputs, cx)?;
-            replica.step(Input::Clock(cx.clocks.offset()), cx)
+            replica.begin(outputs, cx)
         })?;
         self.tell_group(server, now, effects)?;
         self.tell_reachable(server, now, effects)

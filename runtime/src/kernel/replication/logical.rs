@@ -1,4 +1,4 @@
-//! The kernel's side of `protocol logical`.
+//! The kernel's side of `protocol logical` and `protocol timed`.
 //!
 //! The directory stores each server's *group*, which is the record of its epochs and their members.
 //! The `hosts` of the entry are the *target hosts*, on which the members should eventually run.
@@ -42,6 +42,12 @@ const PROPERTIES: Properties = Properties {
     has_log: true,
 };
 
+/// A change would jump to a bound ahead of the clock, and no wait covers that time.
+const TIMED: Properties = Properties {
+    clock_lead: Duration::ZERO,
+    ..PROPERTIES
+};
+
 const OTHER_BUILD_ADVICE: &str = "; this replica is waiting, because a different version of the \
                                   program stored calls that only that version can execute. If no \
                                   host runs that version any more, start it once and stop it with \
@@ -51,22 +57,27 @@ const OTHER_BUILD_ADVICE: &str = "; this replica is waiting, because a different
 
 /// The directory's data for one server.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Record(Group);
+pub struct Record {
+    group: Group,
+    /// Whether the protocol is `timed`. It is stored as the name of the protocol.
+    pub(super) is_timed: bool,
+}
 
 impl Record {
-    pub(super) fn first(hosts: &[(HostId, u64)]) -> Self {
+    pub(super) fn first(hosts: &[(HostId, u64)], is_timed: bool) -> Self {
         let member = |&(host, incarnation): &(HostId, u64)| Member {
             replica_id: ReplicaId(host.0),
             incarnation,
         };
-        Self(Group::new(hosts.iter().map(member).collect()))
+        let group = Group::new(hosts.iter().map(member).collect());
+        Self { group, is_timed }
     }
 
-    pub(super) fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
+    pub(super) fn read(from: &mut Reader<'_>, is_timed: bool) -> Result<Self, WireError> {
         if !from.value::<Vec<u64>>()?.is_empty() {
             return Err(WireError::BadValue("the incarnations of a server"));
         }
-        from.value().map(Self)
+        from.value().map(|group| Self { group, is_timed })
     }
 }
 
@@ -76,9 +87,10 @@ pub(super) fn requirements(
     hosts: usize,
 ) -> Result<Requirements, DirectoryReply> {
     let (class, tolerance) = (&spec.class, spec.tolerance);
+    let protocol = spec.protocol.name();
     if about.calls_rust || about.unreplicable {
         return Err(DirectoryReply::Invalid(format!(
-            "server {class}: protocol logical runs methods at every replica, so they cannot call `extern` code"
+            "server {class}: protocol {protocol} runs methods at every replica, so they cannot call `extern` code"
         )));
     }
     // A new epoch needs a majority of the directory.
@@ -92,7 +104,7 @@ pub(super) fn requirements(
     // Stay below the maximum, because a move temporarily adds one member.
     if (REPLICAS_MAX..=hosts).contains(&(replicas as usize)) {
         return Err(DirectoryReply::Invalid(format!(
-            "server {class}: protocol logical has fewer than {REPLICAS_MAX} replicas"
+            "server {class}: protocol {protocol} has fewer than {REPLICAS_MAX} replicas"
         )));
     }
     Ok(Requirements {
@@ -114,13 +126,13 @@ pub(super) fn donor_of_rollback<'a>(
 
 impl Policy for Record {
     fn properties(&self) -> &'static Properties {
-        &PROPERTIES
+        if self.is_timed { &TIMED } else { &PROPERTIES }
     }
 
     fn write(&self, to: &mut Writer) {
         // The stored format has an empty list of incarnations here.
         Vec::<u64>::new().write(to);
-        self.0.write(to);
+        self.group.write(to);
     }
 
     fn start(&self, start: Start, out: &mut Vec<Output>) -> Result<Box<dyn Protocol>, Fatal> {
@@ -129,7 +141,7 @@ impl Policy for Record {
                 replica_id: start.me,
                 incarnation: start.incarnation,
             },
-            group: self.0.clone(),
+            group: self.group.clone(),
             build: start.build,
             storage: match start.kept {
                 _ if start.is_volatile => Storage::Volatile,
@@ -137,6 +149,7 @@ impl Policy for Record {
                 Kept::Copy => Storage::Copied,
                 Kept::Lost => Storage::Lost,
             },
+            is_timed: self.is_timed,
             receive_packets: start.receive_packets,
             settings: start.settings,
         };
@@ -147,7 +160,7 @@ impl Policy for Record {
     }
 
     fn members(&self) -> Vec<HostId> {
-        hosts_of(self.0.replica_ids())
+        hosts_of(self.group.replica_ids())
     }
 
     fn has_replica(&self, entry: &Entry, host: HostId, _incarnation: u64) -> bool {
@@ -160,7 +173,7 @@ impl Policy for Record {
     }
 
     fn is_outdated(&self, status: &Status) -> bool {
-        status.round > self.0.active.number
+        status.round > self.group.active.number
     }
 
     fn next_move(&self, entry: &Entry, cluster: &ClusterView<'_>) -> Option<DirectoryCall> {
@@ -189,12 +202,12 @@ impl Policy for Record {
     }
 
     fn decision(&self) -> Option<Vec<u8>> {
-        Some(self.0.to_bytes())
+        Some(self.group.to_bytes())
     }
 
     fn after(&self, proposal: &[u8]) -> Option<ProtocolRecord> {
-        let group = self.0.after(&Proposal::from_bytes(proposal).ok()?)?;
-        Some(ProtocolRecord::Logical(Self(group)))
+        let group = self.group.after(&Proposal::from_bytes(proposal).ok()?)?;
+        Some(ProtocolRecord::Logical(Self { group, ..*self }))
     }
 
     fn blocking_disk(&self, entry: &Entry, disks: &Disks<'_>) -> Option<ShortDisk> {
@@ -221,7 +234,7 @@ impl Policy for Record {
     }
 
     fn alone(&self, host: HostId) -> ProtocolRecord {
-        ProtocolRecord::Logical(Self::first(&[(host, 0)]))
+        ProtocolRecord::Logical(Self::first(&[(host, 0)], self.is_timed))
     }
 
     fn restore(&self, backup: &Part, _: HostId, generation: u64) -> Result<Vec<Part>, WireError> {

@@ -82,9 +82,13 @@ pub enum Input<'a> {
         /// May include this replica, and hosts that are not members.
         replica_ids: BTreeSet<ReplicaId>,
     },
-    /// The number of nanoseconds by which the system clock is ahead of the `now` of events.
-    /// Initially 0.
-    Clock(i64),
+    /// The state of the cluster clock, in which both values are initially 0.
+    Clock {
+        /// The number of nanoseconds by which it is ahead of the `now` of events.
+        offset: i64,
+        /// An upper bound on its distance from the clocks of the other hosts.
+        skew: std::time::Duration,
+    },
     /// An operator abandons the method that is running for this request. Applies only when all
     /// replicas execute.
     Abandon(RequestId),

@@ -44,7 +44,7 @@ pub struct Batch {
     /// fingerprint may execute the requests.
     pub build: u64,
     pub rules: Rules,
-    /// The system clock of the source, used for `now()`.
+    /// The cluster clock of the source, used for `now()`.
     pub now: Time,
     /// Seed for `random()`.
     pub seed: u64,

@@ -27,6 +27,8 @@ pub struct Config {
     pub build: u64,
     /// Condition of stable storage at startup.
     pub storage: Storage,
+    /// Whether the protocol is `timed`.
+    pub is_timed: bool,
     /// Capacity of a host's receive buffer, in packets.
     pub receive_packets: usize,
     pub settings: Settings,

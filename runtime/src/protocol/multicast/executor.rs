@@ -257,7 +257,7 @@ impl Executor {
     }
 
     /// Processes reads and commands until a method is running or nothing more can be executed.
-    pub(super) fn run(&mut self, out: &mut Vec<Output>) {
+    pub(super) fn run(&mut self, has_aged: impl Fn(Stamp) -> bool, out: &mut Vec<Output>) {
         while self.running.is_none() && !self.is_suspended {
             let log_index = self.log_index();
             // No snapshot is taken while legacy requests are being replayed, because the replay may
@@ -279,7 +279,7 @@ impl Executor {
             let Some(batch) = self
                 .commands
                 .front()
-                .filter(|batch| self.accepts(batch))
+                .filter(|batch| self.accepts(batch) && has_aged(batch.stamp))
                 .cloned()
             else {
                 return;

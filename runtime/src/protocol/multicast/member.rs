@@ -226,6 +226,7 @@ impl Logical {
             return self.withdraw();
         };
         let epoch = member.epoch.number;
+        self.ageing.begin(&batch, self.now);
         self.write(Record::Held(batch));
         self.stable.hold(Pending::Holds {
             epoch,
@@ -244,10 +245,14 @@ impl Logical {
 
     /// Delivers all messages that are ready, and passes the new commands to the execution layer.
     pub(super) fn deliver(&mut self, out: &mut Vec<Output>) {
-        let member = self.member.as_mut();
-        if let Some(last) =
-            member.and_then(|member| std::iter::from_fn(|| member.order.deliver()).last())
-        {
+        let next = || {
+            let order = &mut self.member.as_mut()?.order;
+            self.ageing
+                .has_aged(order.next_stamp()?)
+                .then(|| order.deliver())?
+        };
+        if let Some(last) = std::iter::from_fn(next).last() {
+            self.ageing.last_aged = Some(last);
             self.write(Record::Delivered(last));
             assert_eq!(
                 self.store.last, last,
@@ -255,6 +260,10 @@ impl Logical {
             );
         }
         for batch in self.store.after(self.executor.delivered()) {
+            // A batch from a cut, or one that a client has proved to be delivered, ages before it runs.
+            if Some(batch.stamp) > self.ageing.last_aged {
+                self.ageing.begin(batch, self.now);
+            }
             self.request_queue.delivered(batch.stamp);
             self.executor.deliver(batch, out);
         }

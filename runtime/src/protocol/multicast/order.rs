@@ -96,6 +96,16 @@ impl Order {
             .expect("own index is in the member list")
     }
 
+    /// Makes the next stamp at least `time`.
+    pub(super) fn advance_to(&mut self, time: u64) {
+        self.clock = self.clock.max(time.saturating_sub(1));
+    }
+
+    /// Returns the stamp of the next message in the order, whether or not it is ready.
+    pub(super) fn next_stamp(&self) -> Option<Stamp> {
+        self.first().map(|(stamp, ..)| stamp)
+    }
+
     /// Returns the stamp for this member's next message. The caller must then pass it to
     /// [`Order::receive`], like the stamp of any other message.
     pub(super) fn stamp(&mut self) -> Stamp {

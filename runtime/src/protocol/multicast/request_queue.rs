@@ -15,7 +15,6 @@ use std::sync::Arc;
 
 use super::Logical;
 use super::batch::{Batch, RecordedValue, Rules, Stamp};
-use crate::clock::Time;
 use crate::protocol::Settings;
 use crate::protocol::{LogIndex, Output, Refusal, Request};
 
@@ -207,11 +206,15 @@ impl Logical {
         if requests.is_empty() && recorded_value.is_none() {
             return false;
         }
+        let now = self.ageing.clock(self.now);
+        if self.config.is_timed {
+            member.order.advance_to(now.nanos().try_into().unwrap_or(0));
+        }
         let batch = Arc::new(Batch {
             stamp: member.order.stamp(),
             build: self.config.build,
             rules: Rules::Current,
-            now: Time::from_nanos(self.now.nanos().saturating_add(self.clock_offset)),
+            now,
             seed: self.random.bits(),
             requests,
             recorded_value,

@@ -28,7 +28,7 @@ impl SimulatedHost {
             let inner = shared.inner();
             inner.skew(inner.place(self.machine)).local(now)
         };
-        core.set_system_time(system, clock, effects);
+        core.set_system_time(system, clock);
         let mut tell = |core: &mut Host, event| core.handle(event, clock, effects);
         match what {
             // Network events.

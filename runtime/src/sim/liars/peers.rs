@@ -113,7 +113,7 @@ impl Forger<'_> {
         } = &mut message
         {
             (*incarnation, *code) = (self.random.bits(), self.random.bits());
-            (*clock, *stop) = (*clock + HOUR, Stop::Drained);
+            (clock.sent, *stop) = (clock.sent + HOUR, Stop::Drained);
             *at = Some("10.9.9.9:7400".to_owned());
             owners.clear();
         }

@@ -24,7 +24,7 @@ pub(in crate::status) fn report(me: u16, hears: &[u16], leads: bool) -> HostStat
         version: String::new(),
         writes: super::super::WriteTimes::default(),
         disk: None,
-        clock_difference: 0,
+        clock: crate::status::ClockStatus::default(),
         hosts: hosts.collect(),
         carriers: Vec::new(),
         servers: vec![ServerStatus {

@@ -187,3 +187,18 @@ fn cell_is_linearizable_only_if_no_value_returns() {
     assert!(!is_accepted(&[get(0, 7), put(1, 7)]));
     assert!(!is_accepted(&[failed, get(2, 7)]));
 }
+
+#[test]
+fn times_of_different_servers_are_in_order_only_while_clocks_are_synchronised() {
+    let other = Operation {
+        server: "relay".to_owned(),
+        ..answered(2, Stamp, &time(900))
+    };
+    let mut history = History {
+        operations: vec![answered(1, Stamp, &time(1_000)), other],
+        ..History::default()
+    };
+    assert!(super::time::is_ordered_across_servers(&history).is_ok());
+    history.synchronised.push(SECOND..SECOND * 3);
+    assert!(super::time::is_ordered_across_servers(&history).is_err());
+}

@@ -67,3 +67,26 @@ fn errors_during(operation: &Operation, history: &History) -> (i64, i64) {
     let most = periods.map(|it| it.range.end).max();
     (least.unwrap_or(0), most.unwrap_or(0))
 }
+
+/// Checks that, while the clocks are synchronised, a change that begins after another was answered gets a
+/// later time at any server.
+pub(super) fn is_ordered_across_servers(history: &History) -> Result<(), Violation> {
+    for period in &history.synchronised {
+        let is_within =
+            |it: &&Operation| period.contains(&it.invoked) && period.contains(&it.returned);
+        let stamps = history
+            .operations
+            .iter()
+            .filter(is_within)
+            .filter(|it| it.call == Call::Stamp);
+        let stamps = Vec::from_iter(stamps.filter(|it| it.value().is_some()));
+        for later in &stamps {
+            let mut before = stamps.iter().filter(|it| it.returned <= later.invoked);
+            if let Some(earlier) = before.find(|it| it.value() >= later.value()) {
+                let what = "timed: a later change got an earlier time";
+                return Err(Violation::new(what, [*earlier, *later]));
+            }
+        }
+    }
+    Ok(())
+}

@@ -206,6 +206,7 @@ impl Process {
             let (server, call, target) = match request.clone() {
                 Request::Append(server) => (server, append, None),
                 Request::Forward(relay) => (relay, append, Some(JOURNAL)),
+                Request::Stamp(server) => (server, Call::Stamp, None),
                 Request::Contents(server) => (server, Call::Contents, None),
             };
             return Some(Plan {

@@ -1,5 +1,6 @@
 //! Episodes with wrong clocks, and the small errors that clocks always have.
 
+use crate::clients::{JOURNAL, RELAY, Request};
 use crate::history::ClockErrors;
 use crate::operator::{MACHINES, Operator, SECOND, Step};
 use cmsl_runtime::identity::HostId;
@@ -99,5 +100,34 @@ pub(super) fn all_ahead(operator: &mut Operator) -> Step {
     operator.clients.board().history.clock_resets.push(period);
     expect_errors(operator, 0, 0);
     world::sleep(SECOND * 2);
+    Ok(())
+}
+
+/// All hosts restart with clocks that are synchronised, but further apart than a call takes. While they
+/// converge, a client asks two servers for the time in turn.
+pub(super) fn slightly_apart(operator: &mut Operator) -> Step {
+    let members = operator.shuffled();
+    members.iter().for_each(|machine| operator.kill(*machine));
+    world::sleep(SECOND);
+    for machine in members {
+        let ahead = operator.random.below(24 * MILLISECOND as u64) as i64;
+        operator.cluster.set_clock(machine, ahead, 0);
+        operator.start(machine, operator.version);
+    }
+    operator.insist("synchronising the clocks", || {
+        let answered = operator.status().answered;
+        let ready = answered
+            .iter()
+            .filter(|(_, it)| it.clock.is_synchronised && it.unheard_by.is_empty());
+        (ready.count() == operator.members.len())
+            .then_some(())
+            .ok_or_else(String::new)
+    })?;
+    let begun = operator.cluster.elapsed();
+    let stamps = [JOURNAL, RELAY].into_iter().cycle().take(40);
+    let client = operator.visit(stamps.map(|it| Request::Stamp(it.to_owned())).collect());
+    operator.await_client(client, "a client that asks for the time")?;
+    let period = begun..operator.cluster.elapsed();
+    operator.clients.board().history.synchronised.push(period);
     Ok(())
 }

@@ -17,6 +17,7 @@ pub(super) fn config(replica_id: u16) -> Config {
         group: Group::new(vec![member(0), member(1)]),
         build: 7,
         storage: Storage::Whole,
+        is_timed: false,
         receive_packets: 100,
         settings: Settings::default(),
     }
