@@ -219,7 +219,7 @@ fn peers() -> Vec<Vec<u8>> {
             system: 1,
             cluster: -1,
             is_settled: true,
-            echoes: vec![(2, 3)],
+            echoes: vec![((HostId(1), 2), 3)],
         },
         stop: Stop::Draining,
         short_disk: Some(cmsl_runtime::status::DiskSpace {

@@ -366,7 +366,9 @@ impl<'a> Lower<'_, 'a> {
             "view" => {
                 self.report(
                     Diagnostic::new(unsupported::PROTOCOL, name.span, "`view` is not a protocol")
-                        .note("reading at any replica works with `executive` and `logical`")
+                        .note(
+                            "reading at any replica works with `executive`, `logical` and `timed`",
+                        )
                         .help("replace `protocol view` with `reads any`"),
                 );
                 return None;

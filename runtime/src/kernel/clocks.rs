@@ -74,11 +74,11 @@ pub struct Clocks {
     is_synchronised: bool,
 }
 
-/// Returns the median. Of two middle values it picks the earlier clock, because a server's time never
-/// goes back, so only a clock that is ahead does lasting harm.
-fn median(mut offsets: Vec<i64>) -> Option<i64> {
+/// Returns the median. `picks_later` chooses between two middle values.
+fn median(mut offsets: Vec<i64>, picks_later: bool) -> Option<i64> {
     offsets.sort_unstable();
-    offsets.get(offsets.len().checked_sub(1)? / 2).copied()
+    let last = offsets.len().checked_sub(1)?;
+    offsets.get((last + usize::from(picks_later)) / 2).copied()
 }
 
 fn shifted(now: Time, offset: i64) -> Time {
@@ -109,21 +109,27 @@ impl Clocks {
     #[must_use]
     pub fn report(&self, now: Time) -> ClockReport {
         let first = self.ticks.wrapping_mul(ECHOES_MAX) % self.peers.len().max(1);
-        let peers = self.peers.values().cycle().skip(first);
+        let peers = self.peers.iter().cycle().skip(first);
         let peers = peers.take(ECHOES_MAX.min(self.peers.len()));
         ClockReport {
             sent: now,
             system: self.system,
             cluster: self.offset,
             is_settled: self.is_settled,
-            echoes: peers.map(|peer| peer.echo(now)).collect(),
+            echoes: peers.map(|(host, peer)| peer.echo(*host, now)).collect(),
         }
     }
 
-    /// Records the heartbeat of another host in the given incarnation.
-    pub fn heard(&mut self, (host, incarnation): (HostId, u64), report: &ClockReport, now: Time) {
+    /// Records the heartbeat that another host, in the given incarnation, has sent to the host `me`.
+    pub fn heard(
+        &mut self,
+        (host, incarnation): (HostId, u64),
+        me: HostId,
+        report: &ClockReport,
+        now: Time,
+    ) {
         let known = self.peers.remove(&host);
-        let peer = Peer::after(known, (incarnation, self.incarnation), report, now);
+        let peer = Peer::after(known, incarnation, (me, self.incarnation), report, now);
         self.peers.insert(host, peer);
         self.are_known |= 2 * (self.peers.len() + 1) > self.hosts;
         self.review(now);
@@ -176,19 +182,28 @@ impl Clocks {
         } else if readings.len() < 2 * self.liars {
             return self.offset;
         }
+        // A settled clock can fall behind while its machine is paused, but gets ahead only with a majority.
+        // Of two starting clocks the earlier is safer, because a server's time never goes back.
         let clocks = |is_settled: bool| {
             let others = readings.iter().filter(|it| it.is_settled >= is_settled);
             let others = others.map(|it| it.judged(it.cluster, self.offset));
             let own = (self.is_settled >= is_settled).then_some(self.offset);
-            Some(Vec::from_iter(others.chain(own))).filter(|it| it.len() > 2 * self.liars)
+            let all = Vec::from_iter(others.chain(own));
+            (all.len() > 2 * self.liars).then(|| median(all, is_settled))?
         };
-        let common = clocks(true).or_else(|| clocks(false)).and_then(median);
-        let common = common.unwrap_or(self.offset);
+        let common = clocks(true)
+            .or_else(|| clocks(false))
+            .unwrap_or(self.offset);
         let is_right = self.system.abs_diff(self.offset) <= CUTOFF.unsigned_abs();
         let expected = if is_right { self.system } else { self.offset };
         let others = readings.iter().map(|it| it.judged(it.system, expected));
         let mut systems = Vec::from_iter(others.chain([self.system]));
         systems.sort_unstable();
+        // Liars must not move the clock beyond all honest system clocks.
+        let common = match (systems.get(self.liars), systems.iter().nth_back(self.liars)) {
+            (Some(earliest), Some(latest)) if self.liars > 0 => common.clamp(*earliest, *latest),
+            _ => common,
+        };
         // A majority of the system clocks is at or after `earliest`, and one at or before `latest`.
         let others = self.hosts.max(systems.len()) / 2;
         match (systems.iter().nth_back(others), systems.get(others)) {
@@ -210,7 +225,7 @@ impl Clocks {
             .map_or(0, |it| it + SLEW_MAX / 4)
             .min(SKEW_MAX);
         let is_synchronised = self.readings(now).all(|it| it.is_near(self.offset));
-        self.is_synchronised = is_synchronised;
+        self.is_synchronised = is_synchronised && self.skew < SKEW_MAX;
     }
 
     /// Whether the clocks of a majority of the hosts have been known at some point since startup,

@@ -392,7 +392,8 @@ impl Host {
             } => {
                 self.stopping.heard(from, stop);
                 self.disks.heard(from, short_disk);
-                self.clocks.heard((from, incarnation), &clock, now);
+                self.clocks
+                    .heard((from, incarnation), self.options.me, &clock, now);
                 let at = at.filter(|_| !is_byzantine);
                 changed |= at.is_some_and(|at| self.record_peer_address(from, &at, effects));
                 self.on_peer_join_state(from, join_state);

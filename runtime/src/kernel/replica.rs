@@ -228,7 +228,10 @@ impl Replica {
     }
 
     fn step_machine(&mut self, input: Input<'_>, cx: &HostContext<'_>) {
-        let (now, clock @ (offset, skew)) = (cx.now, (cx.clocks.offset(), cx.clocks.skew()));
+        // Under `reads any`, a change can take its time from a read at a host whose clock is ahead.
+        let waits = 1 + u32::from(self.reads_any());
+        let (now, clock @ (offset, skew)) =
+            (cx.now, (cx.clocks.offset(), cx.clocks.skew() * waits));
         // Only protocols that put the time into their log need the clock.
         if self.entry.all_execute() && self.told_clock.replace(clock) != Some(clock) {
             self.machine

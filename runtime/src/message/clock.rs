@@ -1,6 +1,7 @@
 //! The part of a heartbeat from which the hosts compute the cluster clock.
 
 use crate::clock::Time;
+use crate::identity::HostId;
 use crate::wire::{Reader, Wire, WireError, Writer};
 
 /// A host's clocks. Offsets are from its monotonic time, in nanoseconds.
@@ -14,9 +15,9 @@ pub struct ClockReport {
     pub cluster: i64,
     /// Whether it has run for a while, and has compared its clock with those of a majority.
     pub is_settled: bool,
-    /// For some other hosts, each named by its incarnation, a lower bound on the lead of its monotonic
+    /// For some other hosts, each with its incarnation, a lower bound on the lead of its monotonic
     /// time over the sender's.
-    pub echoes: Vec<(u64, i64)>,
+    pub echoes: Vec<((HostId, u64), i64)>,
 }
 
 impl Wire for ClockReport {

@@ -15,10 +15,12 @@ use super::value::{List, Text, Timestamp};
 use super::{Environment, Host};
 use crate::client::Connector;
 use crate::identity::{HostId, ServerId};
+use crate::wall::WallClock;
 use crate::world::{self, Observation};
 use std::cell::Cell;
 use std::panic::Location;
 use std::sync::Arc;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 /// The tables that the compiler generates for the runtime.
@@ -50,8 +52,8 @@ pub struct Context {
     now: Option<i64>,
     /// Lower bound for `now ()`.
     time_floor: i64,
-    /// Nanoseconds to add to the system clock.
-    time_correction: i64,
+    /// If `now ()` reads the cluster clock each time, its offset from the monotonic clock.
+    clock_offset: Option<i64>,
     /// The last time that `now ()` returned in this call.
     latest_time: Cell<Option<i64>>,
     host: Option<HostId>,
@@ -94,7 +96,7 @@ impl Context {
             connector: None,
             now: None,
             time_floor: i64::MIN,
-            time_correction: 0,
+            clock_offset: None,
             latest_time: Cell::new(None),
             host: None,
             random: 0,
@@ -106,7 +108,12 @@ impl Context {
     }
 
     pub(crate) fn enter(&mut self, environment: &Environment, time_floor: i64) {
-        (self.time_floor, self.time_correction) = (time_floor, environment.timing.correction);
+        let clock = environment
+            .timing
+            .clock
+            .filter(|_| environment.connector.is_some());
+        self.clock_offset = clock.map(|clock| clock.saturating_sub(monotonic_time()));
+        self.time_floor = time_floor;
         self.connector.clone_from(&environment.connector);
         // A method that calls other servers can block, so its clock must advance.
         self.now = environment.connector.is_none().then_some(environment.now);
@@ -203,13 +210,12 @@ impl Context {
             now
         };
         let live = || {
-            let clock = world::here().map_or_else(crate::wall::system_time, |world| world.now());
-            observed(
-                clock
-                    .nanos()
-                    .saturating_add(self.time_correction)
-                    .max(floor),
-            )
+            let system =
+                || world::here().map_or_else(crate::wall::system_time, |world| world.now());
+            let cluster = self
+                .clock_offset
+                .map(|offset| monotonic_time().saturating_add(offset));
+            observed(cluster.unwrap_or_else(|| system().nanos()).max(floor))
         };
         let drawn = || {
             let connector = self.connector.as_ref()?;
@@ -277,6 +283,14 @@ impl Context {
         let known = self.hosts()?.into_iter().find(|host| host.id == id);
         Ok(known.unwrap_or_else(|| Host::with_id(id)))
     }
+}
+
+/// Returns the nanoseconds on a clock that ignores steps of the system clock.
+fn monotonic_time() -> i64 {
+    static CLOCK: LazyLock<WallClock> = LazyLock::new(WallClock::new);
+    world::here()
+        .map_or_else(|| CLOCK.now(), |world| world.now())
+        .nanos()
 }
 
 /// `sleep (seconds)`: returns immediately for a negative value or NaN.

@@ -31,8 +31,9 @@ pub struct Timing {
     /// The bound to use if the state has none: the time of the last command stored by release 0.2.0
     /// or 0.1.0.
     pub inherited_bound: i64,
-    /// Nanoseconds to add to the system clock to get the cluster clock.
-    pub correction: i64,
+    /// This host's cluster clock at the start of the execution. A method that calls servers continues
+    /// from it on the monotonic clock.
+    pub clock: Option<i64>,
     /// The time by which a read-only call sets the bound ahead of the clock, so that further
     /// read-only calls within this time need no command.
     pub lead: Duration,

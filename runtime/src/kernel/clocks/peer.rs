@@ -7,6 +7,7 @@
 
 use super::{CUTOFF, MILLISECOND};
 use crate::clock::Time;
+use crate::identity::HostId;
 use crate::message::ClockReport;
 use std::time::Duration;
 
@@ -56,15 +57,21 @@ fn drift(time: Duration) -> i64 {
 }
 
 impl Peer {
-    /// Returns the state after a heartbeat. `incarnations` are those of its sender and of this host.
+    /// Returns the state after a heartbeat. `incarnation` is that of its sender, and `own` names this host.
     pub fn after(
         known: Option<Self>,
-        (incarnation, own): (u64, u64),
+        incarnation: u64,
+        own: (HostId, u64),
         report: &ClockReport,
         now: Time,
     ) -> Self {
         let one_way = limited(report.sent.nanos().saturating_sub(now.nanos()));
-        let known = known.filter(|it| it.incarnation == incarnation);
+        // A machine that was suspended looks as if its system clock had stepped and its heartbeat were
+        // late, both by the same time. The old bound would then put its system clock in the future.
+        let has_resumed = |it: &Self| {
+            limited(report.system) - it.system > CUTOFF && it.lead_min - one_way > CUTOFF
+        };
+        let known = known.filter(|it| it.incarnation == incarnation && !has_resumed(it));
         let (earlier_min, earlier_max) = known.map_or((one_way, None), |it| it.bounds(now));
         let lead_min = earlier_min.max(one_way);
         // The echo has aged for as long as the heartbeat was delayed.
@@ -95,9 +102,9 @@ impl Peer {
         (self.lead_min - drift, self.lead_max.map(|max| max + drift))
     }
 
-    /// Returns the host's incarnation, and the lower bound of its lead.
-    pub fn echo(&self, now: Time) -> (u64, i64) {
-        (self.incarnation, self.bounds(now).0)
+    /// Returns the host with its incarnation, and the lower bound of its lead.
+    pub fn echo(&self, host: HostId, now: Time) -> ((HostId, u64), i64) {
+        ((host, self.incarnation), self.bounds(now).0)
     }
 
     pub fn is_forgotten(&self, now: Time) -> bool {
@@ -129,7 +136,9 @@ impl Reading {
     /// Returns the value of `read` that is closest to `own` within the error. If the two are far apart
     /// anyway, returns `read` itself.
     pub fn judged(&self, read: i64, own: i64) -> i64 {
-        match read.abs_diff(own) > (CUTOFF + self.error).unsigned_abs() {
+        // The middle between loose bounds could be far ahead of the truth, unlike a first reading.
+        let is_usable = self.error <= CUTOFF || self.error == FIRST_ERROR;
+        match is_usable && read.abs_diff(own) > (CUTOFF + self.error).unsigned_abs() {
             true => read,
             false => own.clamp(read - self.error, read + self.error),
         }

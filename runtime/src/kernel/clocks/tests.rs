@@ -20,6 +20,8 @@ struct Machine {
     is_cut_off: bool,
     /// The amount by which it shifts its reports: forwards for odd hosts, and backwards for even ones.
     lie: i64,
+    /// The amounts that it adds to its system clock and its cluster clock in all reports.
+    boast: (i64, i64),
 }
 
 impl Machine {
@@ -62,6 +64,7 @@ impl Cluster {
             started: 0,
             is_cut_off: false,
             lie: 0,
+            boast: (0, 0),
         };
         Self {
             machines: clocks.iter().map(machine).collect(),
@@ -80,7 +83,9 @@ impl Cluster {
             while let Some(next) = self.sent.first_entry().filter(|it| it.key().0 <= self.time) {
                 let ((at, to), (sender, report)) = next.remove_entry();
                 let now = self.machines[to].wake(at);
-                self.machines[to].clocks.heard(sender, &report, now);
+                self.machines[to]
+                    .clocks
+                    .heard(sender, HostId(to as u16), &report, now);
             }
             let machine = &mut self.machines[from];
             let (now, uptime) = (machine.wake(self.time), self.time - machine.started);
@@ -98,6 +103,8 @@ impl Cluster {
                     -machine.lie
                 };
                 (report.system, report.cluster) = (report.system + lie, report.cluster + lie);
+                report.system += machine.boast.0;
+                report.cluster += machine.boast.1;
                 let at = self.time + self.random.below(self.delay_max as u64) as i64;
                 let sender = (HostId(from as u16), machine.clocks.incarnation);
                 self.sent.insert((at, to), (sender, report));
@@ -278,11 +285,56 @@ fn extreme_reports_are_harmless() {
             system: any(),
             cluster: any(),
             is_settled: true,
-            echoes: vec![(1, any())],
+            echoes: vec![((HostId(2), 1), any())],
         };
         let now = Time::from_nanos(second * SECOND / 2);
-        clocks.heard((HostId(second as u16 % 2), 2), &report, now);
+        clocks.heard((HostId(second as u16 % 2), 2), HostId(2), &report, now);
         clocks.tick(3, Duration::MAX, now);
         assert!(clocks.skew <= SKEW_MAX);
     }
+}
+
+#[test]
+fn paused_machine_does_not_set_the_other_back() {
+    let mut cluster = Cluster::new(7, &[(0, 0); 2]);
+    cluster.run(5);
+    let paused = &mut cluster.machines[0];
+    (paused.lead, paused.error) = (paused.lead - 4 * SECOND, -4 * SECOND);
+    for _ in 0..60 {
+        cluster.beat();
+        assert!(cluster.machines[1].ahead(cluster.time) >= -STEP_MIN);
+    }
+    cluster.assert_near(0);
+}
+
+#[test]
+fn majority_that_resumes_from_suspend_sets_no_clock_ahead() {
+    let mut cluster = Cluster::new(8, &[(0, 0); 3]);
+    cluster.run(5);
+    cluster.machines[..2]
+        .iter_mut()
+        .for_each(|it| it.is_cut_off = true);
+    cluster.run(3);
+    for machine in &mut cluster.machines[..2] {
+        (machine.lead, machine.is_cut_off) = (machine.lead - 300 * SECOND, false);
+    }
+    for _ in 0..60 {
+        cluster.beat();
+        assert!(cluster.range().1 <= STEP_MIN, "{:?}", cluster.range());
+    }
+    cluster.assert_near(0);
+}
+
+#[test]
+fn liar_cannot_drag_the_time_while_another_host_is_down() {
+    let mut cluster = Cluster::new(9, &[(0, 0); 4]);
+    cluster
+        .machines
+        .iter_mut()
+        .for_each(|it| it.clocks.liars = 1);
+    cluster.run(3);
+    cluster.machines[0].is_cut_off = true;
+    cluster.machines[3].boast = (HOUR, 40 * MILLISECOND);
+    cluster.run(60);
+    assert!(cluster.machines[1].ahead(cluster.time) <= CUTOFF);
 }

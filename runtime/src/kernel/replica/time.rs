@@ -52,7 +52,7 @@ impl Replica {
             not_before: not_before.map(Time::nanos),
             executors,
             inherited_bound: inherited.nanos(),
-            correction: cx.clocks.correction(),
+            clock: Some(cx.clocks.time(cx.now).nanos()),
             lead,
         };
         (now, timing)

@@ -21,7 +21,7 @@ const TIME_PER_FAULT: Duration = Duration::from_secs(1);
 const FAULTS_MIN: u64 = 6;
 const FAULTS_MAX: u64 = 4_000;
 const OUTAGES_MAX: u64 = 3;
-/// The runtime itself corrects a clock that is further ahead than this.
+/// The greatest steps of the clocks.
 const AHEAD_MAX: Duration = Duration::from_secs(5);
 const BEHIND_MAX: Duration = Duration::from_secs(90);
 const STALL: (Duration, Duration) = (Duration::from_millis(5), Duration::from_millis(300));
@@ -193,12 +193,14 @@ impl Schedule {
                     _ => (Direction::Behind, BEHIND_MAX),
                 };
                 let by = Fault::quiet((most / 25, most), &mut self.random);
-                vec![Injection::ClockStep {
+                // The cluster clock would hide the step of a single host.
+                let step = |host| Injection::ClockStep {
                     since,
-                    host: fault.host,
+                    host,
                     direction,
                     by,
-                }]
+                };
+                hosts.map(step).collect()
             }
             Episode::Transient | Episode::ClockStep => tolerated(fault),
             Episode::Stall => {
