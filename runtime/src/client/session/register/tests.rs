@@ -6,7 +6,9 @@ mod host;
 use super::operation::{Next, Operation, Writer};
 use crate::clock::Time;
 use crate::identity::HostId;
-use crate::protocol::register::{Base, Group, Member, Proposal, Response, State, Store, Tag};
+use crate::protocol::register::{
+    Base, Group, Member, Proposal, Quorums, Response, State, Store, Tag,
+};
 use crate::protocol::{Bytes, Input, Output, Protocol, ReplicaId, Request, RequestId};
 use crate::random::Random;
 use crate::wire::Wire;
@@ -66,7 +68,9 @@ struct World {
     /// The links that currently deliver nothing. That of a host to itself is its disk.
     stalled: BTreeSet<(u16, u16)>,
     history: Vec<Event>,
-    /// The highest tag of a finished write.
+    /// The tag of each value.
+    tags: BTreeMap<u64, Tag>,
+    /// The highest tag that a finished call has written or read.
     acknowledged: Tag,
     /// The host that is taking a backup, and the tag that the backup must have.
     backup: Option<(u16, Tag)>,
@@ -94,12 +98,13 @@ impl World {
             packets: Vec::new(),
             stalled: BTreeSet::new(),
             history: Vec::new(),
+            tags: BTreeMap::new(),
             acknowledged: Tag::default(),
             backup: None,
             backups: 0,
         };
         for id in 0..HOSTS {
-            world.hosts.push(Host::new(id));
+            world.hosts.push(Host::new(id, world.group.clone()));
             world.restart(id);
         }
         world
@@ -116,7 +121,7 @@ impl World {
     fn restart(&mut self, id: u16) {
         self.backup.take_if(|(host, _)| *host == id);
         let (seed, now) = (self.random.bits(), self.now());
-        let outputs = self.hosts[usize::from(id)].restart(&self.group, seed, now);
+        let outputs = self.hosts[usize::from(id)].restart(seed, now);
         self.send(id, outputs);
         self.packets.push((DIRECTORY, id, Packet::News));
     }
@@ -145,6 +150,10 @@ impl World {
 
     /// Sends a client's request to most of the members, and perhaps to other hosts.
     fn request(&mut self, client: u16, sequence: u64, call: Vec<u8>) {
+        if let Some(Store { cell, .. }) = Store::in_call(&call) {
+            self.tags
+                .extend(u64::from_bytes(&cell.value).map(|value| (value, cell.tag)));
+        }
         let request = Request {
             id: RequestId {
                 session: client.into(),
@@ -165,7 +174,7 @@ impl World {
     fn prompt(&mut self, client: u16) {
         let (step, index) = (self.step, self.history.len());
         if !self.calls.contains_key(&client) {
-            let value = self.random.one_in(3).then_some(step);
+            let value = self.random.one_in(2).then_some(step);
             let writer = Writer {
                 session: client.into(),
                 write: step,
@@ -196,7 +205,6 @@ impl World {
             return;
         };
         call.operation.record(HostId(host), response);
-        let store = Store::in_call(&call.operation.request());
         match call.operation.next(&mut Vec::new()) {
             Next::Wait => {}
             Next::Send => {
@@ -210,9 +218,8 @@ impl World {
                     .get_or_insert_with(|| u64::from_bytes(&reply.body).unwrap_or(0));
                 event.returned = self.step;
                 self.calls.remove(&client);
-                self.acknowledged = store
-                    .map_or(Tag::default(), |it| it.cell.tag)
-                    .max(self.acknowledged);
+                let tag = event.value.and_then(|value| self.tags.get(&value));
+                self.acknowledged = self.acknowledged.max(tag.copied().unwrap_or_default());
                 if let Some(complete) = complete {
                     self.request(client, u64::MAX, complete.to_call());
                 }
@@ -242,6 +249,7 @@ impl World {
                 }
             }
             (_, to, Packet::News) => {
+                self.hosts[usize::from(to)].group = self.group.clone();
                 let replica_ids = self.wanted.clone();
                 self.input(to, Input::Members { replica_ids });
                 self.input(to, Input::Directory(&self.group.to_bytes()));
@@ -269,7 +277,7 @@ impl World {
         let (host, client) = (self.any(HOSTS), DIRECTORY + 1 + self.any(CLIENTS));
         match self.random.below(400) {
             0..4 => self.restart(host),
-            4 if self.random.one_in(2) => {
+            4 if self.random.one_in(4) => {
                 self.hosts[usize::from(host)].lose_storage();
                 self.restart(host);
             }
@@ -325,6 +333,26 @@ impl World {
         }
     }
 
+    /// Checks that no read quorum could miss a finished call, even if all hosts lost power now. Few
+    /// schedules go on to make the read that would show it.
+    fn check_quorums(&self) -> Result<(), String> {
+        let answers = self
+            .hosts
+            .iter()
+            .filter_map(|it| it.answer_after_power_loss(self.now()));
+        let stale = Vec::from_iter(answers.filter(|(_, tag)| *tag < self.acknowledged));
+        for (epoch, _) in &stale {
+            let count = stale.iter().filter(|(other, _)| other == epoch).count();
+            if count >= Quorums::of(epoch.members.len(), self.group.tolerance).read {
+                return Err(format!(
+                    "a read in {epoch:?} can miss {:?}",
+                    self.acknowledged
+                ));
+            }
+        }
+        Ok(())
+    }
+
     /// Checks that no two values each have a call that returned before a call of the other was invoked.
     fn check_history(&self) -> Result<(), String> {
         let mut values = BTreeMap::from([(0, (0, 0))]);
@@ -346,11 +374,17 @@ impl World {
     fn run(&mut self) -> Result<(), String> {
         while self.step < STEPS {
             self.step += 1;
+            let before = (self.acknowledged, self.group.active.number);
             match self.random.one_in(4 + self.packets.len() as u64 / 8) {
                 true => self.disturb(),
                 false => self.deliver(),
             }
             self.check_backup()?;
+            if before != (self.acknowledged, self.group.active.number)
+                || self.step.is_multiple_of(40)
+            {
+                self.check_quorums()?;
+            }
         }
         self.check_history()
     }
@@ -381,7 +415,7 @@ fn cell_is_linearizable_on_a_few_schedules() {
 #[test]
 #[ignore = "takes long"]
 fn cell_is_linearizable_on_many_schedules() {
-    assert_linearizable(0..1_000);
+    assert_linearizable(0..2_000);
 }
 
 #[test]

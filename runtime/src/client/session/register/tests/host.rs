@@ -2,7 +2,9 @@
 
 use crate::clock::Time;
 use crate::identity::ServerId;
-use crate::protocol::register::{Cell, Config, Evaluation, Group, Origin, Register, State, Tag};
+use crate::protocol::register::{
+    Cell, Config, Epoch, Evaluation, Group, Origin, Register, State, Tag,
+};
 use crate::protocol::{
     Execution, Input, Output, Protocol, Recovered, ReplicaId, RequestId, Settings, Ticket, Verdict,
     WriteSequence,
@@ -13,9 +15,12 @@ use std::collections::VecDeque;
 /// The call that reads the cell. Any other number is written to it.
 pub const READ: u64 = 0;
 
+#[derive(Clone)]
 pub struct Host {
     id: ReplicaId,
     machine: Option<Register>,
+    /// The directory's record, as far as the host has learnt it.
+    pub group: Group,
     origin: Origin,
     stored: Recovered,
     /// The writes that are not durable yet.
@@ -26,10 +31,11 @@ pub struct Host {
 }
 
 impl Host {
-    pub fn new(id: u16) -> Self {
+    pub fn new(id: u16, group: Group) -> Self {
         Self {
             id: ReplicaId(id),
             machine: None,
+            group,
             origin: Origin::Whole,
             stored: Recovered::default(),
             writes: VecDeque::new(),
@@ -46,10 +52,10 @@ impl Host {
         (self.origin, self.stored) = (Origin::Lost, Recovered::default());
     }
 
-    pub fn restart(&mut self, group: &Group, seed: u64, now: Time) -> Vec<Output> {
+    pub fn restart(&mut self, seed: u64, now: Time) -> Vec<Output> {
         let config = Config {
             me: self.id,
-            group: group.clone(),
+            group: self.group.clone(),
             origin: self.origin,
             host_incarnation: seed,
             construction: RequestId::construction(ServerId(1)),
@@ -65,6 +71,15 @@ impl Host {
         let mut outputs = Vec::new();
         self.machine().step(input, now, &mut outputs);
         self.perform(outputs, now)
+    }
+
+    /// Returns the epoch and the tag with which the host would answer a read if it lost power now.
+    pub fn answer_after_power_loss(&self, now: Time) -> Option<(Epoch, Tag)> {
+        let mut host = self.clone();
+        host.restart(u64::MAX, now);
+        let status = host.machine().status();
+        let tag = host.cell.map_or(Tag::default(), |cell| cell.tag);
+        status.serves.then_some((host.group.active, tag))
     }
 
     /// Makes the oldest write durable, and returns its number if it has one.
