@@ -276,7 +276,7 @@ pub struct ClockStatus {
     pub difference: i64,
     /// An upper bound on its distance from the cluster clocks of the synchronised hosts.
     pub skew: Duration,
-    /// Whether the cluster clocks of all reachable hosts are within 50 ms of it.
+    /// Whether the host reaches a majority, and the cluster clocks of all reachable hosts are within 50 ms.
     pub is_synchronised: bool,
 }
 

@@ -24,6 +24,7 @@ mod nested;
 mod private;
 mod prometheus;
 mod reads;
+mod register;
 mod rollback;
 mod rude;
 mod seeing;

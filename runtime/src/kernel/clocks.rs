@@ -225,7 +225,8 @@ impl Clocks {
             .map_or(0, |it| it + SLEW_MAX / 4)
             .min(SKEW_MAX);
         let is_synchronised = self.readings(now).all(|it| it.is_near(self.offset));
-        self.is_synchronised = is_synchronised && self.skew < SKEW_MAX;
+        let has_majority = 2 * (self.readings(now).count() + 1) > self.hosts;
+        self.is_synchronised = is_synchronised && has_majority && self.skew < SKEW_MAX;
     }
 
     /// Whether the clocks of a majority of the hosts have been known at some point since startup,

@@ -212,7 +212,7 @@ impl Metrics {
             ),
             (
                 "cmsl_clock_synchronised",
-                "Whether the cluster clocks of all reachable hosts are within 50 ms.",
+                "Whether the host is synchronised with a majority and all reachable hosts.",
                 f64::from(u8::from(self.clock.is_synchronised)),
             ),
         ] {

@@ -26,7 +26,8 @@ const BASE_BYTES_MAX: usize = 64 << 10;
 /// Maximum number of cells in a description.
 const DESCRIBED_MAX: usize = 20;
 
-pub(super) const NOT_ANALYSED: &str = "its methods do not each read or overwrite a single cell";
+pub(super) const NOT_ANALYSED: &str = "the class is no longer a valid register; `cmsl check` gives the reason if the program creates it \
+     with `protocol register`";
 
 /// The cell that a call uses. Generated code determines it from the arguments.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -84,6 +85,7 @@ pub struct Cells {
     uncommitted: VecDeque<Option<Cell>>,
     arrival: Arrival,
     warnings: Vec<String>,
+    has_met_unreadable: bool,
 }
 
 /// The relation between a program and the data that it loads. It decides what happens to *surplus*:
@@ -112,6 +114,7 @@ impl Cells {
             uncommitted: VecDeque::new(),
             arrival,
             warnings: Vec::new(),
+            has_met_unreadable: false,
         })
     }
 
@@ -159,6 +162,19 @@ impl Cells {
         raising(Predefined::ResourceExhausted, &why)
     }
 
+    /// Returns the exception for a cell that another version of the program has written. Logs the first.
+    fn unreadable(&mut self, cell: &Cell, why: &Damaged) -> Execution {
+        let why = format!(
+            "the program on the hosts cannot read the cell `{}`; overwrite it, or start the version that \
+             wrote it ({why})",
+            cell.name
+        );
+        if !std::mem::replace(&mut self.has_met_unreadable, true) {
+            self.warnings.push(why.clone());
+        }
+        raising(Predefined::ServerFailed, &why)
+    }
+
     fn evaluate(&mut self, call: &[u8], environment: &Environment) -> Execution {
         let access = match self.object.cell_of(call, environment) {
             Ok(access) => access,
@@ -189,17 +205,7 @@ impl Cells {
                 self.object.undo();
                 execution
             }
-            Err(why) => {
-                let mut unreadable = raising(Predefined::ServerFailed, &why.what);
-                let (is_write, is_usable) = (false, false);
-                unreadable.delta = Evaluation {
-                    cell,
-                    is_write,
-                    is_usable,
-                }
-                .to_bytes();
-                return unreadable;
-            }
+            Err(why) => self.unreadable(&cell, &why),
         };
         let is_write = access.is_write && execution.verdict == Verdict::Completed;
         if is_write {

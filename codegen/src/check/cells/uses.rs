@@ -313,12 +313,7 @@ impl<'a> Uses<'a> {
             (Some(key), _) => self.parameter(key).map(Some).ok_or_else(|| {
                 let what = format!("uses a key of `{name}` that is not an unchanged parameter");
                 let help = "let the caller compute the key, and pass it as an argument";
-                Problem::new(
-                    what,
-                    key.span,
-                    "the cell must be known before the method runs",
-                )
-                .help(help)
+                Problem::new(what, key.span, "the arguments alone must name the cell").help(help)
             }),
         }
     }

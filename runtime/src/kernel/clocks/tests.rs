@@ -257,6 +257,7 @@ fn suspended_and_cut_off_hosts_rejoin() {
     (cluster.machines[1].is_cut_off, cluster.machines[1].error) = (true, HOUR);
     cluster.run(30);
     cluster.assert_near(0);
+    assert!(!cluster.machines[1].clocks.is_synchronised);
     cluster.machines[1].is_cut_off = false;
     cluster.run(8);
     assert!(cluster.skew_during(5) <= 2 * MILLISECOND);

@@ -139,7 +139,7 @@ impl Operation {
             count if count < needed => {
                 format!("{needed} members must answer, and only {count} did")
             }
-            _ => "the program on the members that answer cannot read the cell".to_owned(),
+            _ => "no version of the program runs on most of the members that answer".to_owned(),
         }
     }
 
