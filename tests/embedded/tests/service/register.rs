@@ -89,3 +89,20 @@ async fn unsuitable_class_and_reads_any_are_refused() {
     let why = vault.reads(Reads::Any).await.unwrap_err().to_string();
     assert!(why.contains("cannot have reads any"), "{why}");
 }
+
+#[tokio::test]
+async fn removed_key_does_not_return_from_a_member_that_missed_the_removal() {
+    let (cluster, vault) = start().await;
+    vault.put("a", b"old").await.unwrap();
+    cluster.advance(SECOND).await;
+    cluster.kill("host3");
+    vault.remove("a").await.unwrap();
+    cluster.kill("host2");
+    cluster.cut_between("host1", "host3");
+    cluster.restart("host3");
+    let read = vault.get("a").await;
+    assert!(
+        matches!(&read, Err(why) if why.to_string().contains("no_such_element")),
+        "{read:?}"
+    );
+}

@@ -67,6 +67,8 @@ struct World {
     packets: Vec<(u16, u16, Packet)>,
     /// The links that currently deliver nothing. That of a host to itself is its disk.
     stalled: BTreeSet<(u16, u16)>,
+    /// All proposals so far. A late copy of each can arrive at any time.
+    proposals: BTreeSet<Bytes>,
     history: Vec<Event>,
     /// The tag of each value.
     tags: BTreeMap<u64, Tag>,
@@ -97,6 +99,7 @@ impl World {
             calls: BTreeMap::new(),
             packets: Vec::new(),
             stalled: BTreeSet::new(),
+            proposals: BTreeSet::new(),
             history: Vec::new(),
             tags: BTreeMap::new(),
             acknowledged: Tag::default(),
@@ -243,6 +246,7 @@ impl World {
                 self.handle_reply((from, to), phase, response)
             }
             (_, _, Packet::Proposal(proposal)) => {
+                self.proposals.insert(Bytes::clone(&proposal));
                 if let Some(group) = self.group.after(Proposal::from_bytes(&proposal).unwrap()) {
                     self.group = group;
                     self.announce();
@@ -312,7 +316,12 @@ impl World {
                     (busy, SERVICE),
                 ]);
             }
-            32..200 => self.input(host, Input::Tick),
+            32..40 => {
+                let copies = self.proposals.iter().cloned().map(Packet::Proposal);
+                self.packets
+                    .extend(copies.take(12).map(|it| (host, DIRECTORY, it)));
+            }
+            40..200 => self.input(host, Input::Tick),
             _ if !self.calls.contains_key(&client) || self.random.one_in(5) => self.prompt(client),
             _ => {}
         }
