@@ -120,6 +120,8 @@ pub struct Replica {
     space: Space,
     /// The time until which `now ()` is frozen because it is ahead of the clock, if it is.
     frozen_until: Option<Time>,
+    /// The latest bound on `now ()`. A busy service is away with a job at almost every heartbeat.
+    time_bound: Option<i64>,
     /// The offset and the skew of the cluster clock, as the state machine knows them.
     told_clock: Option<(i64, std::time::Duration)>,
 }
@@ -152,6 +154,7 @@ impl Replica {
             watched: Watched::default(),
             space: Space::default(),
             frozen_until: None,
+            time_bound: None,
             told_clock: None,
         }
     }

@@ -60,11 +60,11 @@ impl Replica {
 
     /// Checks whether `now ()` is frozen, and logs each transition.
     pub(in crate::kernel) fn watch_time(&mut self, cx: &mut HostContext<'_>) {
-        let Some(service) = &self.state.service else {
-            return;
-        };
+        if let Some(service) = &self.state.service {
+            self.time_bound = service.time_bound();
+        }
         let clock = cx.clocks.time(cx.now);
-        let bound = service.time_bound().map(Time::from_nanos);
+        let bound = self.time_bound.map(Time::from_nanos);
         let margin = if self.frozen_until.is_some() {
             RESUMES_WITHIN
         } else {

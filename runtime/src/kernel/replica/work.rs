@@ -147,6 +147,7 @@ impl Replica {
                 }
             }
             self.note_surplus(service.as_ref(), cx, inner);
+            self.time_bound = service.time_bound();
             self.state.service = Some(service);
         }
         if let Some(service) = self.state.service.take() {
