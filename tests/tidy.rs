@@ -437,6 +437,7 @@ fn only_the_modules_of_a_protocol_name_it() {
         "protocol::register",
         "Replication::Register",
         "Replication::Timed",
+        "Replication::Backoff",
         "ProtocolRecord::Register",
     ];
     let mut found = Vec::new();

@@ -87,9 +87,7 @@ pub fn host_count(asked: Option<u16>, usual: u16, byzantine: Option<u16>) -> Res
 
 fn other_kind_of_cluster(origin: &Origin, creation: &Creation) -> Result<(), Failure> {
     let (place, class) = (origin.place(creation.span), &creation.class);
-    let tolerance = creation
-        .hosts
-        .map_or(1, |hosts| (hosts.saturating_sub(1) / 3).max(1));
+    let tolerance = creation.tolerance.unwrap_or(1).max(1);
     let (why, help) = match creation.is_byzantine {
         true => (
             "has `model byzantine`, which needs a Byzantine cluster",
@@ -152,7 +150,7 @@ fn too_few_hosts(origin: &Origin, creation: &Creation, hosts: usize) -> Result<(
     let help = if creation.is_byzantine {
         format!(
             "pass `--byzantine {}` with at least {needed} hosts",
-            (needed.saturating_sub(1) / 3).max(1)
+            creation.tolerance.unwrap_or(1).max(1)
         )
     } else if needed <= u32::from(HOSTS_MAX) {
         format!("pass `--hosts {needed}`, or set `hosts = {needed}` in {MANIFEST}")

@@ -4,6 +4,7 @@
 //! then check the rules that depend on effects: `const` methods, shared variables, replay and
 //! deadlocks.
 
+mod backoff;
 mod cells;
 mod construction;
 mod consts;
@@ -36,6 +37,7 @@ pub(crate) fn run(checker: &mut Checker<'_>) {
     sharing::warn(checker, &rejected);
     reads::check(checker);
     cells::check(checker);
+    backoff::check(checker);
     deadlock::check(checker);
     recursion::mark(checker);
 }

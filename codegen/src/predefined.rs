@@ -3,6 +3,7 @@
 //! Name resolution, lowering and the language server all read these tables.
 
 mod documentation;
+pub(crate) mod turns;
 
 use crate::ir::{Builtin, Type, Types};
 

@@ -47,6 +47,21 @@ const NOT_BEFORE: u64 = READ_ONLY - 6;
 /// Reserved method number: a read without a method, which needs a quorum even under `reads any`.
 pub const REFRESH: u64 = read_only(READ_ONLY - 7);
 
+/// The number of `turns::contend`, which the client runs itself. No method of a program has this
+/// signature.
+pub const CONTEND: u64 = method("void turns::contend()");
+
+/// The number of the constructor of `turns` that takes a delay.
+pub(crate) const TURNS_WITH_DELAY: u64 = method("turns(double, double)");
+
+/// First byte of the reply to a call that was never executed, because its client cancelled it first
+/// by sending the no-op `SETTLE` under the same sequence number. In other replies the first byte is
+/// 1 if the method raised an exception, and 0 if not.
+pub(crate) const NEVER: u8 = 2;
+
+/// The tag of an encoded result, which follows that byte.
+pub(crate) const RESULT: u8 = 2;
+
 /// Whether `number` is one of the reserved method numbers from `SETTLE` to `REFUSE`.
 pub(crate) fn is_reserved_method(number: u64) -> bool {
     (REFUSE..=SETTLE).contains(&number)

@@ -17,6 +17,7 @@ mod calls;
 mod connector;
 mod link;
 mod look;
+mod methods;
 mod nested;
 mod route;
 mod session;
@@ -24,6 +25,7 @@ mod task;
 mod unknown;
 mod voting;
 
+use crate::call::RESULT;
 use crate::clock::Time;
 use crate::identity::{Caller, HostId, HostInfo, ServerId};
 use crate::message::{ToClient, session_name};
@@ -42,6 +44,7 @@ pub use crate::call::directory::{Model, ServerSpec};
 pub use crate::world::{LinkEvent, LinkId, Links};
 pub(crate) use bookmarks::Bookmarks;
 pub use connector::{Connector, Reached};
+pub(crate) use methods::{Batch, Executed, Methods, offer_methods};
 pub use nested::{Gate, Nested};
 pub(crate) use task::Progress;
 pub use unknown::{Settled, UnknownCall};
@@ -61,6 +64,16 @@ pub struct Reply {
     pub raised: bool,
     /// The encoded result or exception.
     pub body: Arc<[u8]>,
+}
+
+impl Reply {
+    /// Returns the reply of a `void` method.
+    fn of_nothing() -> Self {
+        Self {
+            raised: false,
+            body: [RESULT].as_slice().into(),
+        }
+    }
 }
 
 /// The committed state of one replica, for `inspect`.

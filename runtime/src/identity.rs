@@ -52,6 +52,8 @@ pub enum Replication {
     Register,
     /// Like `Logical`, but the times of changes are in order across servers.
     Timed,
+    /// The callers take turns to execute the calls and store the state, and replicas may lie.
+    Backoff,
 }
 
 /// The replicas that answer calls of read-only methods, as set by the `reads` property.

@@ -85,6 +85,14 @@ pub enum ToKernel {
         /// Whether the host only checks the configuration.
         is_trial: bool,
     },
+    /// A question to this host's replica alone. The response is [`ToClient::Answer`], unless the
+    /// host has no replica or the replica is not ready.
+    Ask {
+        /// Identifies the question. The sequence number is that of a read.
+        request: ServerRequest,
+        /// The question.
+        question: Question,
+    },
     /// Asks whether a request is still in progress.
     Probe {
         request: ServerRequest,
@@ -113,6 +121,17 @@ pub enum ToKernel {
     Abandon {
         request: ServerRequest,
     },
+}
+
+/// The content of a [`ToKernel::Ask`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Question {
+    /// Asks for the replicas that grant turns.
+    Locate,
+    /// Asks for a turn.
+    Contend,
+    /// An encoded question in a round of `protocol backoff`.
+    Round(Vec<u8>),
 }
 
 impl ToKernel {
@@ -152,6 +171,14 @@ pub enum ToClient {
         reply: Vec<u8>,
         /// `None` unless the server has `reads any`.
         receipt: Option<Box<Receipt>>,
+    },
+    /// The response to [`ToKernel::Ask`]. As a response to a call, it says that the client must order
+    /// the call itself, and holds the name of the server's class.
+    Answer {
+        /// Identifies the question or the call.
+        request: ServerRequest,
+        /// In the encoding of the protocol.
+        answer: Vec<u8>,
     },
     /// This host cannot serve the request. The client should try the leader.
     Redirect {
@@ -221,6 +248,7 @@ impl ToClient {
     pub fn request(&self) -> Option<ServerRequest> {
         match self {
             Self::Reply { request, .. }
+            | Self::Answer { request, .. }
             | Self::Redirect { request, .. }
             | Self::Expired { request, .. }
             | Self::Refused { request, .. }

@@ -63,7 +63,7 @@ pub mod value;
 mod warnings;
 
 pub use call::{Answer, Arguments, Call, Many, Parameters, answer};
-pub(crate) use call::{decode_reply, decode_reply_with, is_refusal, raised};
+pub(crate) use call::{decode_reply, decode_reply_with, exhausted, is_refusal, raised};
 pub(crate) use cells::{Arrival, Cells};
 pub use cells::{CellAccess, CellAttributes};
 pub use class::{Attribute, Class, ClassInfo, Field, Object};
@@ -270,6 +270,13 @@ pub trait Service: Send {
     fn repeated(&self, request_id: u128, call: u64) -> Option<Execution> {
         let _ = (request_id, call);
         None
+    }
+
+    /// Commits all executions on a client's copy of the state, and drops the oldest replies to request
+    /// ids beyond `replies_bytes_max`. Returns the snapshot, and its size without those replies.
+    fn commit_copy(&mut self, replies_bytes_max: usize) -> (Vec<u8>, usize) {
+        let _ = replies_bytes_max;
+        (Vec::new(), 0)
     }
 
     /// Applies the delta of another replica's execution.

@@ -45,6 +45,8 @@ mod finding;
 mod kind;
 
 #[cfg(feature = "host")]
+pub mod backoff;
+#[cfg(feature = "host")]
 pub mod bft;
 #[cfg(feature = "host")]
 pub mod executive;
@@ -64,6 +66,8 @@ pub mod register;
 mod sessions;
 #[cfg(feature = "host")]
 mod stable;
+#[cfg(feature = "host")]
+pub mod turns;
 
 pub use finding::Finding;
 #[cfg(feature = "host")]

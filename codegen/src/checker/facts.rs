@@ -65,6 +65,8 @@ pub(crate) struct Replicated {
     pub reads_any: Option<Span>,
     /// The span of `protocol register`, if present.
     pub register: Option<Span>,
+    /// The span of `protocol backoff`, if present.
+    pub backoff: Option<Span>,
 }
 
 /// Code that belongs to a class but is outside any body.

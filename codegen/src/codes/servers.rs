@@ -122,6 +122,15 @@ rules! {
     /// that depends on an old value need the default protocol.
     NOT_A_REGISTER = "E0519" Error "the class cannot be a register";
 
+    /// Under `protocol backoff`, the calling programs run the methods, each on its own copy of the
+    /// state. If two of them run the same call, only one result is committed. A call to another
+    /// server could not be undone in the other copy, so the methods must not call, create, find or
+    /// delete servers.
+    ///
+    /// Remove `protocol backoff`, so that the server uses `protocol bft`, or call the other servers
+    /// from the program.
+    BACKOFF_CALLS_SERVERS = "E0520" Error "a class with protocol backoff uses other servers";
+
     /// `invoke` returns a future, which is the only way to find out whether the call succeeded.
     /// Assign the future and pass it to `accept`, or omit `invoke` to wait for the call.
     UNUSED_INVOKE = "W0501" Warning "the future of an invoke is not used";

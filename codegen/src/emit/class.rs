@@ -191,6 +191,9 @@ impl Emitter<'_> {
     pub(super) fn method_signature(&self, id: MethodId) -> (String, bool) {
         let declared = std::iter::successors(Some(id), |&id| self.program.method(id).overrides);
         let first = self.program.method(declared.last().unwrap_or(id));
+        if self.program.class(first.class).is_turns && first.name == "contend" {
+            return ("void turns::contend()".to_owned(), false);
+        }
         let result = self.program.called_type(first.result);
         let parameters = self.parameter_types(&first.body);
         let signature = format!("{result} {}({parameters})", first.name);

@@ -66,7 +66,7 @@ impl Emitter<'_> {
             /// cluster on loopback addresses that stops with this process. Set options on the
             /// result before `.await`.
             pub fn cluster() -> Connect {
-                Connect::new(&#root CODE)
+                Connect::new(&#root PROGRAM, &#root CODE)
             }
         });
         for id in self.server_classes() {

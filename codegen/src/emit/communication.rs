@@ -83,6 +83,12 @@ impl BodyEmitter<'_> {
             Some(Protocol::Timed) => {
                 option("protocol", quote!(cmsl_runtime::embed::Replication::Timed));
             }
+            Some(Protocol::Backoff) => {
+                option(
+                    "protocol",
+                    quote!(cmsl_runtime::embed::Replication::Backoff),
+                );
+            }
             Some(Protocol::Register) => {
                 option(
                     "protocol",

@@ -126,7 +126,7 @@ fn entries() -> TokenStream {
         /// Connects to hosts in other processes, at the addresses given by `.at(…)` or
         /// `CMSL_CLUSTER`.
         pub fn cluster() -> embed::Connect {
-            embed::Connect::new(program::client::CODE)
+            embed::Connect::new(program::client::PROGRAM, program::client::CODE)
         }
 
         /// Runs the host command if this process was started as `BIN kernel …`, for example for a

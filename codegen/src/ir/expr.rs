@@ -198,6 +198,8 @@ pub enum Protocol {
     Register,
     /// Like `Logical`, with times that are in order across servers.
     Timed,
+    /// The callers take turns to execute the calls, and replicas may lie.
+    Backoff,
 }
 
 impl Protocol {
@@ -210,6 +212,7 @@ impl Protocol {
             Self::Bft => "bft",
             Self::Register => "register",
             Self::Timed => "timed",
+            Self::Backoff => "backoff",
         }
     }
 }
@@ -232,6 +235,8 @@ pub struct ServerCreation {
     pub replicas_known: Option<u32>,
     /// The minimum number of hosts in the cluster, if it is known at compile time.
     pub hosts_needed: Option<u32>,
+    /// The value of `tolerance`, if it is present and known at compile time.
+    pub tolerance_known: Option<u32>,
     pub model: FaultModel,
     /// Expressions of type `list<host>`, in order of preference.
     pub hosts: Vec<Expr>,

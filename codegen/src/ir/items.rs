@@ -162,6 +162,8 @@ pub struct Class {
     pub may_be_server: bool,
     /// Whether some `server` expression in the program instantiates this class.
     pub is_created_as_server: bool,
+    /// Whether this is the predefined class `turns`, whose method `contend` the runtime implements.
+    pub is_turns: bool,
     /// Whether any of its methods may call, create, find or delete servers.
     pub calls_servers: bool,
     /// Whether a server of this class may run the Rust code behind an `extern` declaration. Rust

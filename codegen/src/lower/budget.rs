@@ -27,6 +27,7 @@ struct Budget<'c> {
     tolerance: Option<i128>,
     /// The number of servers that the expression creates: `n` for `server C [n]`, otherwise 1.
     size: Option<i128>,
+    is_turns: bool,
     span: Span,
 }
 
@@ -34,6 +35,10 @@ impl Budget<'_> {
     /// Returns the tolerance, or 0 if it is unknown.
     fn faults(&self) -> i128 {
         self.tolerance.unwrap_or(0)
+    }
+
+    fn is_backoff(&self) -> bool {
+        self.creation.protocol == Some(Protocol::Backoff)
     }
 
     fn is_logical(&self) -> bool {
@@ -48,6 +53,8 @@ impl Budget<'_> {
         let (factor, rule) = match self.creation.model {
             FaultModel::Correct | FaultModel::Crash if self.is_logical() => (1, "t + 1"),
             FaultModel::Correct | FaultModel::Crash => (2, "2t + 1"),
+            FaultModel::Byzantine if self.is_backoff() => (6, "6t + 1"),
+            FaultModel::Byzantine if self.is_turns => (5, "5t + 1"),
             FaultModel::Byzantine => (3, "3t + 1"),
         };
         let needed = self.faults().saturating_mul(factor).saturating_add(1);
@@ -194,6 +201,7 @@ impl<'a> Lower<'_, 'a> {
                 None => Some(1),
                 size => self.property_constant(size.as_ref()),
             },
+            is_turns: self.checker.program.class(creation.class).is_turns,
             span,
         };
         let possible = self.check_property_ranges(&budget);
@@ -222,6 +230,7 @@ impl<'a> Lower<'_, 'a> {
                 is_timed: creation.protocol == Some(Protocol::Timed),
                 reads_any,
                 register: protocol.filter(|_| is_register),
+                backoff: protocol.filter(|_| budget.is_backoff()),
             });
         }
         let hosts = u32::try_from(budget.hosts()).ok();
@@ -271,9 +280,17 @@ impl<'a> Lower<'_, 'a> {
     fn protocol_and_model(&mut self, budget: &Budget<'_>, properties: &[ast::Property]) -> bool {
         let creation = budget.creation;
         let (message, note, help, allows) = match (creation.protocol, creation.model) {
-            (Some(Protocol::Bft), FaultModel::Byzantine) | (None, _) => return true,
-            (Some(Protocol::Bft), _) => (
-                "`protocol bft` needs `model byzantine`".to_owned(),
+            (Some(protocol), _) if budget.is_turns => (
+                format!("`turns` cannot have `protocol {}`", protocol.name()),
+                "`turns` has a protocol of its own",
+                "remove `protocol`",
+                "selects its variant",
+            ),
+            (Some(Protocol::Bft | Protocol::Backoff), FaultModel::Byzantine) | (None, _) => {
+                return true;
+            }
+            (Some(protocol @ (Protocol::Bft | Protocol::Backoff)), _) => (
+                format!("`protocol {}` needs `model byzantine`", protocol.name()),
                 "runs only in a Byzantine cluster",
                 "remove `protocol`, or write `model byzantine`",
                 "assumes that no replica lies",
@@ -372,6 +389,7 @@ impl<'a> Lower<'_, 'a> {
         let reason = match budget.creation.model {
             _ if budget.creation.protocol == Some(Protocol::Timed) => "protocol timed",
             _ if budget.is_logical() => "protocol logical",
+            _ if budget.is_backoff() => "protocol backoff",
             FaultModel::Correct => "model correct",
             FaultModel::Crash => "model crash",
             FaultModel::Byzantine => "model byzantine",
@@ -432,7 +450,7 @@ impl<'a> Lower<'_, 'a> {
         }
     }
 
-    fn property_constant(&mut self, value: Option<&Expr>) -> Option<i128> {
+    pub fn property_constant(&mut self, value: Option<&Expr>) -> Option<i128> {
         match self.checker.evaluate(value?) {
             Ok(Some(Literal::Integer(number))) => Some(number),
             _ => None,

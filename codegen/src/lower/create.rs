@@ -22,6 +22,7 @@ fn without_properties() -> ServerCreation {
         tolerance: None,
         replicas_known: None,
         hosts_needed: None,
+        tolerance_known: None,
         model: FaultModel::Correct,
         hosts: Vec::new(),
         disjoint: false,
@@ -286,6 +287,8 @@ impl<'a> Lower<'_, 'a> {
         }
         (creation.replicas_known, creation.hosts_needed) =
             self.fault_budget(&creation, properties, span).unzip();
+        let tolerance = self.property_constant(creation.tolerance.as_ref());
+        creation.tolerance_known = tolerance.and_then(|it| it.try_into().ok());
         Some(creation)
     }
 
@@ -356,11 +359,11 @@ impl<'a> Lower<'_, 'a> {
     }
 
     fn protocol(&mut self, name: &ast::Name) -> Option<Protocol> {
-        const LATER: [&str; 2] = ["backoff", "vr"];
         match name.as_str() {
             "executive" => return Some(Protocol::Executive),
             "logical" => return Some(Protocol::Logical),
             "bft" => return Some(Protocol::Bft),
+            "backoff" => return Some(Protocol::Backoff),
             "register" => return Some(Protocol::Register),
             "timed" => return Some(Protocol::Timed),
             "view" => {
@@ -375,15 +378,14 @@ impl<'a> Lower<'_, 'a> {
             }
             _ => {}
         }
-        let diagnostic = if LATER.contains(&name.as_str()) {
+        let diagnostic = if name.as_str() == "vr" {
             let message = format!("protocol `{name}` is not supported yet");
             Diagnostic::new(unsupported::PROTOCOL, name.span, message)
         } else {
             let message = format!("unknown protocol `{name}`");
             Diagnostic::new(names::UNKNOWN_NAME, name.span, message)
         };
-        let help =
-            "write `executive`, `logical`, `timed`, `register` or `bft`, or remove the property";
+        let help = "write `executive`, `logical`, `timed`, `register`, `bft` or `backoff`, or remove the property";
         self.report(diagnostic.help(help));
         None
     }

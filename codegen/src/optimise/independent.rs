@@ -219,6 +219,10 @@ fn callee(
         return Err(obstacle(span, message));
     }
     let owner = program.method(method).class;
+    if program.class(owner).is_turns {
+        let message = "each iteration must run within its own turn";
+        return Err(obstacle(span, message));
+    }
     let related =
         |class: ClassId| program.derives_from(class, owner) || program.derives_from(owner, class);
     if this.is_some_and(related) && effects.writes_state() {

@@ -21,6 +21,8 @@ pub struct Creation {
     pub hosts: Option<u32>,
     /// Whether the server has `model byzantine`.
     pub is_byzantine: bool,
+    /// The tolerance, if known at compile time.
+    pub tolerance: Option<u32>,
     /// True if the expression is in `main` itself, and every run is known to evaluate it unless an
     /// exception comes first. False means unknown.
     pub is_certain: bool,
@@ -45,6 +47,7 @@ pub fn creations(program: &Program) -> Vec<Creation> {
             replicas: creation.replicas_known,
             hosts: creation.hosts_needed,
             is_byzantine: creation.model == FaultModel::Byzantine,
+            tolerance: creation.tolerance_known,
             is_certain: certain.contains(&expr.span),
         });
     });

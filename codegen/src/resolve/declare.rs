@@ -15,6 +15,7 @@ use crate::ir::{
     Body, Class, ClassId, ClassKind, Effects, EnumId, Enumeration, Function, FunctionId, Global,
     GlobalId, ModuleId, Program, Type, Typedef, Variant,
 };
+use crate::predefined::turns;
 
 impl<'a> Checker<'a> {
     /// Declares the predefined classes and the items of all files.
@@ -121,6 +122,7 @@ impl<'a> Checker<'a> {
         );
         if let Some(class) = self.program.classes.get_mut(id.index()) {
             class.documentation = documentation(doc);
+            class.is_turns = self.sources.source(scope.file).name() == turns::FILE;
         }
         self.bind(&class.name, scope, Symbol::Class(id));
     }
@@ -150,6 +152,7 @@ impl<'a> Checker<'a> {
             derived: Vec::new(),
             may_be_server: kind == ClassKind::Server,
             is_created_as_server: false,
+            is_turns: false,
             calls_servers: false,
             calls_rust: false,
             cells: None,

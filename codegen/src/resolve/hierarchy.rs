@@ -93,6 +93,9 @@ impl Checker<'_> {
         if external(base) || external(id) {
             return Some("extern classes cannot have base classes or subclasses");
         }
+        if self.program.class(base).is_turns {
+            return Some("the predefined class `turns` cannot have subclasses");
+        }
         if self.program.ancestry(base).nth(BASES_MAX - 1).is_some() {
             return Some("a class can have at most 256 direct and indirect base classes");
         }

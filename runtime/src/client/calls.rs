@@ -4,7 +4,7 @@ use super::nested::is_nested;
 use super::session::Kind;
 use super::{CallError, Client, Reply, ServerSpec, Ticket};
 use crate::call::directory::{Admission, DirectoryCall, DirectoryReply};
-use crate::call::{Call, REFRESH, is_read_only};
+use crate::call::{CONTEND, Call, REFRESH, is_read_only};
 use crate::clock::Time;
 use crate::identity::{HostId, PublicKey, ServerId};
 use crate::wire::{FRAME_BYTES_MAX, Wire};
@@ -129,6 +129,9 @@ impl Client {
         if self.chain.contains(&server) {
             return Err(CallError::Reentrant(server));
         }
+        if method == CONTEND {
+            return self.contend(server);
+        }
         let call = Call::encode(&self.chain, &[&method.to_le_bytes(), args]);
         // A Byzantine cluster orders reads like writes.
         let kind = if !is_read_only(method) || self.voting.is_some() {
@@ -139,6 +142,19 @@ impl Client {
             Kind::Read
         };
         self.submit(server, kind, call)
+    }
+
+    /// Starts to contend for a turn.
+    fn contend(&mut self, server: ServerId) -> Result<Ticket, CallError> {
+        if !self.chain.is_empty() {
+            let why = "only programs can call `turns::contend`, not the methods of servers";
+            return Err(CallError::Invalid(why.to_owned()));
+        }
+        let (now, mut out) = (self.clock.now(), Vec::new());
+        self.session.resume(now);
+        let ticket = self.session.contend(server, now, &mut out);
+        self.send(&out);
+        Ok(ticket)
     }
 
     /// Advances the bookmarks of servers with `reads any` to their latest committed state.
@@ -397,7 +413,7 @@ impl Client {
         }
     }
 
-    /// Drives the session until its calls to registers have finished, at most for `limit`. Returns the
+    /// Drives the session until the calls that it coordinates itself have finished, at most for `limit`. Returns the
     /// time that it took.
     pub(super) fn complete_operations(&mut self, limit: Duration) -> Duration {
         if !self.session.has_operations() {

@@ -15,6 +15,7 @@
 //! from that server's journal. To *settle* a call with an unknown outcome, the client sends a no-op
 //! under the call's number. A *probe* asks a host whether it is still working on a request.
 
+mod backoff;
 mod failure;
 mod local_reads;
 mod patience;
@@ -22,27 +23,28 @@ mod register;
 mod stream;
 #[cfg(test)]
 mod tests;
+mod turns;
 mod voting;
 
 use crate::client::{Bookmarks, CallError, Reply, Ticket};
 use crate::clock::Time;
-use crate::identity::{Caller, HostId, HostInfo, ServerId, random_bits_of};
+use crate::identity::{Caller, Configuration, HostId, HostInfo, ServerId, random_bits_of};
 use crate::message::{Refusal, ServerRequest, ToClient, ToKernel};
+use backoff::Orderings;
 use failure::{failed, name_of, outcome_of};
 use local_reads::{LocalReads, Queued};
 pub(super) use register::Continuation;
 use register::Registers;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 use stream::{Numbering, Origin, Stream, StreamKey};
+use turns::Turns;
 
 /// Time without a response after which the client probes its target.
 const PROBE: Duration = Duration::from_millis(200);
 /// Time without a response to a probe after which the client tries another host.
 const TIMEOUT: Duration = Duration::from_millis(400);
-/// If the gap between two ticks is longer than this, the program was busy with other work instead
-/// of waiting for replies. Such a gap does not count toward timeouts.
-const IDLE_GAP: Duration = Duration::from_millis(500);
 
 /// The kind of a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,6 +82,10 @@ pub(super) struct Session {
     streams: BTreeMap<StreamKey, Stream>,
     local: LocalReads,
     registers: Registers,
+    turns: Turns,
+    orderings: Orderings,
+    /// `None` unless the cluster is Byzantine.
+    pub(super) configuration: Option<Arc<Configuration>>,
     pub(super) bookmarks: Bookmarks,
     tickets: BTreeMap<Ticket, TicketState>,
     next_ticket: u64,
@@ -114,6 +120,9 @@ impl Session {
             streams: BTreeMap::new(),
             local: LocalReads::default(),
             registers: Registers::default(),
+            turns: Turns::default(),
+            orderings: Orderings::default(),
+            configuration: None,
             bookmarks: Bookmarks::default(),
             tickets: BTreeMap::new(),
             next_ticket: 1,
@@ -311,6 +320,11 @@ impl Session {
             // The bookmark stays, because other sessions of the program may still read the server.
             self.fail_local(*server, &format!("{server} was deleted"));
             self.forget_register(*server);
+            self.fail_turns(
+                *server,
+                &CallError::ServerFailed(format!("{server} was deleted")),
+            );
+            self.orderings.forget(*server);
             let first = StreamKey {
                 server: *server,
                 numbers: Numbering::Own,
@@ -346,6 +360,7 @@ impl Session {
         busy.map(|stream| stream.target())
             .chain(local)
             .chain(self.registers.targets())
+            .chain(self.turns.targets(&self.hosts))
             .filter(|target| !self.connected.contains(target))
             .collect()
     }
@@ -390,7 +405,8 @@ impl Session {
             self.bookmarks
                 .note(request.server, receipt.as_deref(), random);
         }
-        let message = self.handle_local(from, message, now, out);
+        let message = self.handle_turn(from, message, now);
+        let message = message.and_then(|it| self.handle_local(from, it, now, out));
         let Some(message) = message.and_then(|it| self.handle_register(from, it, now, out)) else {
             return;
         };
@@ -444,6 +460,7 @@ impl Session {
                 }
             }
             ToClient::Hosts { .. }
+            | ToClient::Answer { .. }
             | ToClient::Configuration(_)
             | ToClient::Configured(_)
             | ToClient::Status(_)
@@ -499,6 +516,7 @@ impl Session {
             return;
         };
         self.answer(ticket, outcome);
+        self.orderings.served(request.server);
         self.send_held(key, now, out);
     }
 
@@ -532,21 +550,15 @@ impl Session {
 
     /// Handles expired timers: retries, probes, switches hosts or fails requests.
     pub(super) fn tick(&mut self, now: Time, out: &mut Vec<Outgoing>) {
-        let pause = now.since(self.driven);
-        self.driven = now;
-        if pause > IDLE_GAP {
-            self.local.extend_timeouts(pause, now);
-            self.registers.extend_timeouts(pause, now);
-        }
+        self.resume(now);
         self.tick_local(now, out);
         self.tick_registers(now, out);
+        self.tick_turns(now, out);
+        self.tick_orderings(now, out);
         let mut given_up = Vec::new();
         for (key, stream) in &mut self.streams {
             if stream.is_idle() {
                 continue;
-            }
-            if pause > IDLE_GAP {
-                stream.extend_timeouts(pause, now);
             }
             let is_overdue = now.since(stream.alive) > self.unavailable_after;
             if is_overdue && !stream.try_another(&self.hosts, now) {
@@ -578,19 +590,6 @@ impl Session {
         }
     }
 
-    /// Extends the timeouts by the time during which the program did not drive the session.
-    pub(super) fn resume(&mut self, now: Time) {
-        let pause = now.since(self.driven);
-        self.driven = now;
-        if pause > IDLE_GAP {
-            self.local.extend_timeouts(pause, now);
-            self.registers.extend_timeouts(pause, now);
-            for stream in self.streams.values_mut() {
-                stream.extend_timeouts(pause, now);
-            }
-        }
-    }
-
     /// Returns the time of the next [`Session::tick`], or `None` if no request is in flight.
     pub(super) fn due(&self) -> Option<Time> {
         self.streams
@@ -599,6 +598,8 @@ impl Session {
             .map(Stream::due)
             .chain(self.local.due())
             .chain(self.registers.due())
+            .chain(self.turns.due())
+            .chain(self.rounds_due())
             .min()
     }
 

@@ -2,7 +2,7 @@
 
 use super::session::Kind;
 use super::{CallError, Client, Reply, Ticket};
-use crate::call::{Call, WITH_REQUEST_ID, is_read_only};
+use crate::call::{CONTEND, Call, WITH_REQUEST_ID, is_read_only};
 use crate::identity::ServerId;
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -25,7 +25,7 @@ impl Client {
         self.session.resume(self.clock.now());
         self.session
             .set_timeout(timeout.map_or(self.unavailable_after, |_| Duration::MAX));
-        let Some(id) = request_id.filter(|_| !is_read_only(method)) else {
+        let Some(id) = request_id.filter(|_| !is_read_only(method) && method != CONTEND) else {
             return self.invoke(server, method, args);
         };
         let parts: [&[u8]; 4] = [

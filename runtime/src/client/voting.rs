@@ -168,6 +168,7 @@ impl Client {
             self.by_link.insert(link, new.id);
         }
         self.home = latest.hosts.first().map_or(self.home, |host| host.id);
+        self.session.configuration = Some(Arc::clone(&latest));
         voting.ballots.configuration = latest;
         self.list_hosts();
     }
@@ -223,7 +224,8 @@ impl Client {
                 }
             }
             LinkEvent::Message(message) => {
-                if let Some(accepted) = voting.ballots.count(host, message, now) {
+                let message = self.session.handle_direct(host, message, now, out);
+                if let Some(accepted) = message.and_then(|it| voting.ballots.count(host, it, now)) {
                     observe_reply(&accepted.message);
                     self.links.observe_accepted(&accepted.message);
                     accepted

@@ -8,7 +8,7 @@ use super::sessions::{Route, Sessions, fixed};
 use crate::client;
 use crate::clock::Time;
 use crate::contact::{CLUSTER_VARIABLE, Contact};
-use crate::object::{Code, Context, Outcome, decode_reply, settle};
+use crate::object::{Code, Context, Outcome, Program, decode_reply, settle};
 use crate::program::Local;
 use crate::thread;
 use crate::wall::WallClock;
@@ -35,7 +35,8 @@ pub struct Connect {
 impl Connect {
     /// Called by generated code.
     #[doc(hidden)]
-    pub fn new(code: &'static Code) -> Self {
+    pub fn new(program: &'static Program, code: &'static Code) -> Self {
+        crate::client::offer_methods(program);
         Self {
             code,
             hosts: 1,

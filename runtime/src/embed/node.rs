@@ -83,6 +83,7 @@ impl HostBuilder {
     /// Creates a builder for a program. Only generated code calls this.
     #[doc(hidden)]
     pub fn new(program: &'static Program, code: &'static Code, name: String) -> Self {
+        crate::client::offer_methods(program);
         Self {
             program,
             code,

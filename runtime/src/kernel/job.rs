@@ -5,13 +5,14 @@
 //! keeps handling messages. The method's past running times decide whether the job runs on the
 //! thread that received the request or on a separate thread.
 
+mod caller;
 mod gate;
 mod replay;
 
 pub use gate::StepGate;
 
 use super::replica::ClientId;
-use crate::call::{Call, REFRESH, REFUSE, SETTLE};
+use crate::call::{Call, NEVER, REFRESH, REFUSE, SETTLE};
 
 use crate::identity::ServerId;
 use crate::limits::{CallLimits, Interrupt};
@@ -45,6 +46,8 @@ pub struct Job {
     pub(super) calls_rust: bool,
     /// Whether the replicas vote on the result and on the recorded values.
     pub(super) is_voted: bool,
+    /// Whether the state must fit in the messages of `protocol backoff`.
+    pub(super) is_small: bool,
     /// The journal that makes the execution repeatable. `None` if the method calls no servers, or
     /// if no state would survive a crash.
     pub(super) journal: Option<Journal>,
@@ -84,11 +87,6 @@ pub(super) struct Journal {
     /// time, random seed and host id, so the journal need not record these.
     pub(super) is_stamped: bool,
 }
-
-/// First byte of the reply to a call that was never executed, because its client cancelled it first
-/// by sending the no-op `SETTLE` under the same sequence number. In other replies the first byte is
-/// 1 if the method raised an exception, and 0 if not.
-const NEVER: u8 = 2;
 
 /// Distinguishes a replica from an earlier replica of the same server on this host, whose work may
 /// still be in progress.
@@ -242,6 +240,11 @@ impl Job {
     /// Replaces an execution that is too large for a command with an exception. A method that has
     /// called other servers must always get a command, so the protocol must not reject it.
     fn enforce_command_size(&mut self, call: &[u8], execution: Execution) -> Execution {
+        let excess = caller::excess(0, (0, execution.delta.len()));
+        if let Some(why) = excess.filter(|_| self.is_small) {
+            self.service.undo();
+            return self.instead(object::exhausted(&why));
+        }
         let bytes = execution.delta.len() + execution.reply.len();
         if bytes <= EFFECT_BYTES_MAX {
             return execution;

@@ -144,6 +144,22 @@ const GAUGES: [Gauge; 10] = [
     ),
 ];
 
+/// The metrics of `turns`, and of servers with `protocol backoff`.
+const TURNS: [Gauge; 2] = [
+    (
+        "cmsl_turns_free_total",
+        "counter",
+        "Attempts to win a turn that this replica has answered with FREE.",
+        |listed| Some(listed.turns?.free),
+    ),
+    (
+        "cmsl_turns_locked_total",
+        "counter",
+        "Attempts to win a turn that this replica has answered with LOCKED.",
+        |listed| Some(listed.turns?.locked),
+    ),
+];
+
 /// The metrics of servers with `reads any`.
 const READS: [Gauge; 2] = [
     (
@@ -254,6 +270,11 @@ impl Metrics {
                 self.servers(&mut text, gauge);
             }
         }
+        if self.replicas.iter().any(|it| it.turns.is_some()) {
+            for gauge in &TURNS {
+                self.servers(&mut text, gauge);
+            }
+        }
         if self.replicas.iter().any(|it| it.replica.audit.is_some()) {
             self.audit(&mut text);
         }
@@ -348,6 +369,7 @@ mod tests {
                 ..ReplicaStatus::default()
             },
             reads: None,
+            turns: None,
         };
         let figures = Metrics {
             program: "96d9",

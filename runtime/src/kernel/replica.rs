@@ -15,6 +15,7 @@ mod local_reads;
 mod monitor;
 mod outputs;
 mod oversized;
+mod questions;
 mod requests;
 mod show;
 mod space;
@@ -35,6 +36,7 @@ use local_reads::LocalReads;
 pub use local_reads::ReadCounts;
 use monitor::Watched;
 pub(super) use outputs::ForHost;
+use questions::Questions;
 use requests::Requests;
 pub(super) use requests::constructor_of;
 use show::Inspections;
@@ -104,6 +106,8 @@ pub struct Replica {
     incarnation: Incarnation,
     /// Whether nothing is written to disk.
     volatile: bool,
+    /// Whether the replica has started without stored data, and has not lost any.
+    is_new: bool,
     machine: Box<dyn Protocol>,
     /// The outputs of `machine` that have not been handled yet.
     outputs: Vec<Output>,
@@ -111,6 +115,8 @@ pub struct Replica {
     state: State,
     requests: Requests,
     local_reads: LocalReads,
+    /// `None` unless clients contend at this replica.
+    questions: Option<Questions>,
     executions: Executions,
     inspections: Inspections,
     backups: Backups,
@@ -132,10 +138,12 @@ impl Replica {
         class: Class,
         machine: Box<dyn Protocol>,
         service: Box<dyn Service>,
-        volatile: bool,
+        (volatile, is_new): (bool, bool),
         connector: Connector,
     ) -> Self {
         Self {
+            questions: Questions::of(&entry, &class, is_new),
+            is_new,
             entry,
             class,
             incarnation: Incarnation::default(),
@@ -242,6 +250,7 @@ impl Replica {
         }
         self.local_reads.commit_point = None;
         self.machine.step(input, now, &mut self.outputs);
+        self.follow_membership(cx);
     }
 
     /// Forgets a disconnected client and its pending replies.

@@ -12,7 +12,7 @@ mod register;
 #[cfg(test)]
 mod tests;
 
-pub(super) use bft::{CertifiedBackup, is_byzantine_protocol};
+pub(super) use bft::{CertifiedBackup, byzantine_obstacle, is_byzantine_protocol};
 pub(super) use executive::{DirectoryBackup, directory_voters};
 
 use super::directory::{Catalogue, Entry};
@@ -36,7 +36,7 @@ use std::time::Duration;
 pub enum ProtocolRecord {
     Executive(executive::Record),
     Logical(logical::Record),
-    /// `protocol bft`.
+    /// `protocol bft`, and `protocol backoff`, which builds on it.
     Bft(bft::Record),
     Register(register::Record),
 }
@@ -56,7 +56,7 @@ impl ProtocolRecord {
             Replication::Executive => Self::Executive(executive::Record::first(spec, hosts)),
             Replication::Logical => Self::Logical(logical::Record::first(hosts, false)),
             Replication::Timed => Self::Logical(logical::Record::first(hosts, true)),
-            Replication::Bft => Self::byzantine(0),
+            Replication::Bft | Replication::Backoff => Self::byzantine(spec.protocol, 0),
             Replication::Register => Self::Register(register::Record::first(spec, hosts)),
         }
     }
@@ -67,6 +67,7 @@ impl ProtocolRecord {
             Self::Executive(_) => Replication::Executive,
             Self::Logical(record) if record.is_timed => Replication::Timed,
             Self::Logical(_) => Replication::Logical,
+            Self::Bft(record) if record.has_terms => Replication::Backoff,
             Self::Bft(_) => Replication::Bft,
             Self::Register(_) => Replication::Register,
         }
@@ -102,11 +103,14 @@ impl ProtocolRecord {
             Replication::Executive => Self::Executive(executive::Record::read(from)?),
             Replication::Logical => Self::Logical(logical::Record::read(from, false)?),
             Replication::Timed => Self::Logical(logical::Record::read(from, true)?),
-            Replication::Bft => Self::Bft(bft::Record::read(from)?),
+            Replication::Bft | Replication::Backoff => Self::byzantine(kind, from.varint()?),
             Replication::Register => Self::Register(register::Record::read(from)?),
         })
     }
 }
+
+const TURNS_PROTOCOL: &str =
+    "server turns: it has a protocol of its own, so it takes no `protocol`";
 
 /// The requirements of a new server on its hosts.
 pub(super) struct Requirements {
@@ -123,8 +127,9 @@ pub(super) fn requirements(
 ) -> Result<Requirements, DirectoryReply> {
     match spec.protocol {
         _ if spec.model == Model::Byzantine => Err(bft::needs_byzantine_cluster(spec)),
-        Replication::Bft => Err(bft::needs_byzantine_cluster(spec)),
+        Replication::Bft | Replication::Backoff => Err(bft::needs_byzantine_cluster(spec)),
         Replication::Executive => Ok(executive::requirements(spec)),
+        _ if class.is_turns() => Err(DirectoryReply::Invalid(TURNS_PROTOCOL.to_owned())),
         Replication::Logical | Replication::Timed => logical::requirements(spec, class, hosts),
         Replication::Register => register::requirements(spec, class),
     }
@@ -134,7 +139,10 @@ pub(super) fn requirements(
 pub(super) fn kept_in_rollback(view: &ServerView) -> Vec<&ReplicaStatus> {
     let replicas = view.replicas.iter().map(|(_, replica)| replica);
     match view.about.protocol {
-        Replication::Executive | Replication::Bft | Replication::Register => replicas.collect(),
+        Replication::Executive
+        | Replication::Bft
+        | Replication::Backoff
+        | Replication::Register => replicas.collect(),
         Replication::Logical | Replication::Timed => {
             Vec::from_iter(logical::donor_of_rollback(replicas))
         }

@@ -1,6 +1,6 @@
 //! The encoding of the messages between a client and a kernel.
 
-use super::{Refusal, ToClient, ToKernel};
+use super::{Question, Refusal, ToClient, ToKernel};
 use crate::identity::ServerId;
 use crate::status::HostStatus;
 use crate::wire::{Reader, Wire, WireError, Writer};
@@ -32,6 +32,25 @@ impl Wire for Refusal {
             7 => Ok(Self::NotAllowed),
             8 => Ok(Self::Unreadable),
             _ => Err(WireError::BadTag("refusal")),
+        }
+    }
+}
+
+impl Wire for Question {
+    const BYTES_MIN: usize = 1;
+    fn write(&self, to: &mut Writer) {
+        match self {
+            Self::Locate => to.u8(0),
+            Self::Contend => to.u8(1),
+            Self::Round(question) => tagged(to, 2, question),
+        }
+    }
+    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
+        match from.u8()? {
+            0 => Ok(Self::Locate),
+            1 => Ok(Self::Contend),
+            2 => from.value().map(Self::Round),
+            _ => Err(WireError::BadTag("question")),
         }
     }
 }
@@ -81,6 +100,10 @@ impl Wire for ToKernel {
                 to.u64(*offset);
             }
             Self::Compact => to.u8(5),
+            Self::Ask { request, question } => {
+                tagged(to, 9, request);
+                question.write(to);
+            }
             Self::Configure {
                 configuration,
                 is_trial,
@@ -124,6 +147,10 @@ impl Wire for ToKernel {
                 offset: from.u64()?,
             }),
             5 => Ok(Self::Compact),
+            9 => Ok(Self::Ask {
+                request: from.value()?,
+                question: from.value()?,
+            }),
             7 => Ok(Self::Configure {
                 configuration: from.value()?,
                 is_trial: from.bool()?,
@@ -191,6 +218,10 @@ impl Wire for ToClient {
             Self::Refused { request, why } => {
                 tagged(to, 3, request);
                 why.write(to);
+            }
+            Self::Answer { request, answer } => {
+                tagged(to, 14, request);
+                to.bytes(answer);
             }
             Self::Configuration(signed) => tagged(to, 12, signed),
             Self::Configured(refusal) => tagged(to, 13, refusal),
@@ -278,6 +309,10 @@ impl Wire for ToClient {
             }),
             12 => Ok(Self::Configuration(from.value()?)),
             13 => Ok(Self::Configured(from.value()?)),
+            14 => Ok(Self::Answer {
+                request: from.value()?,
+                answer: from.value()?,
+            }),
             _ => Err(WireError::BadTag("kernel message")),
         }
     }

@@ -10,7 +10,7 @@ use super::context::Context;
 use super::exception::{Cause, Outcome, Position, Predefined, Raised};
 use super::graph::{Decoder, Encoder};
 use super::value::Value;
-use crate::call::{read_only, with_names};
+use crate::call::{RESULT, read_only, with_names};
 use std::cell::Cell;
 
 /// The arguments of a call: a tuple of values, or [`Many`].
@@ -182,7 +182,6 @@ pub struct Answer(pub(crate) Vec<u8>);
 /// The result and exception tags of release 0.1.0, whose replies carry no class definitions or
 /// enumerator names.
 const LEGACY_TAGS: [u8; 2] = [0, 1];
-const RESULT: u8 = 2;
 const EXCEPTION: u8 = 3;
 
 /// Encodes the result of a method.
@@ -246,6 +245,11 @@ pub(crate) fn encode_raised(raised: &Raised, cx: &Context) -> Vec<u8> {
 /// Encodes a reply that raises `server_failed`, for a method that could not run.
 pub(crate) fn raised(why: &str) -> Vec<u8> {
     described(Predefined::ServerFailed, why)
+}
+
+/// Encodes a reply that raises `resource_exhausted`.
+pub(crate) fn exhausted(why: &str) -> Vec<u8> {
+    described(Predefined::ResourceExhausted, why)
 }
 
 /// Encodes a reply that raises a predefined exception.

@@ -1,6 +1,7 @@
 //! The description of a compiled program: its name, server classes and `main`.
 
 use super::Service;
+use crate::call::CONTEND;
 use crate::client::Connector;
 use std::fmt;
 
@@ -52,6 +53,11 @@ impl ServerClass {
     /// Returns the former names, followed by the current one.
     pub fn names(&self) -> impl Iterator<Item = &'static str> + use<> {
         self.was.iter().copied().chain([self.name])
+    }
+
+    /// Whether this is the predefined class `turns`.
+    pub(crate) fn is_turns(&self) -> bool {
+        self.calls.iter().any(|(_, number)| *number == CONTEND)
     }
 
     /// Whether `name` is the current name or a former one.

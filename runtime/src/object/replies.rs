@@ -155,6 +155,23 @@ impl Replies {
         }
     }
 
+    pub(super) fn has_uncommitted(&self) -> bool {
+        !self.uncommitted.is_empty()
+    }
+
+    /// Evicts the oldest replies, but not the newest, until the committed ones take at most about
+    /// `bytes_max`. Returns their exact size in a snapshot.
+    pub(super) fn trim(&mut self, bytes_max: usize) -> usize {
+        while self.committed_bytes + self.committed.0.len() * Reply::BYTES_MIN > bytes_max
+            && self.committed.0.len() > 1
+            && let Some(oldest) = self.committed.0.pop_front()
+        {
+            self.committed_bytes -= oldest.body.len();
+            self.forget(&oldest);
+        }
+        self.committed.append_to(Writer::new()).as_slice().len()
+    }
+
     /// Removes `reply` from the index, unless a newer reply has the same id. That happens if the
     /// leader, which commits earlier, has already evicted the id and accepted it again.
     fn forget(&mut self, reply: &Arc<Reply>) {

@@ -327,6 +327,18 @@ impl<T: Served> Service for ServerObject<T> {
         self.replies.repeated(request_id, || call)
     }
 
+    fn commit_copy(&mut self, replies_bytes_max: usize) -> (Vec<u8>, usize) {
+        // The round may still be aborted, so an observer must not learn of a commit.
+        self.executions = Executions::default();
+        while self.replies.has_uncommitted() {
+            self.discard_undo();
+        }
+        let replies = self.replies.trim(replies_bytes_max);
+        let snapshot = self.snapshot();
+        let objects = snapshot.len().saturating_sub(replies);
+        (snapshot, objects)
+    }
+
     fn time_bound(&self) -> Option<i64> {
         self.headers.live().time_bound
     }

@@ -2,7 +2,7 @@
 
 use super::inspect::{self, Inspection};
 use super::{Local, help, lifeline};
-use crate::client::{Connector, Reached};
+use crate::client::{Connector, Reached, offer_methods};
 use crate::contact::{CLUSTER_VARIABLE, Contact};
 use crate::identity::{HostId, Secret};
 use crate::kernel::commands::CommandError;
@@ -36,6 +36,7 @@ pub fn run(program: &'static Program) -> ! {
         .skip(1)
         .map(|argument| argument.to_string_lossy().into_owned())
         .collect();
+    offer_methods(program);
     let status = dispatch(program, arguments);
     // This flushes standard output unless another thread is blocked on it.
     std::process::exit(status)

@@ -14,6 +14,7 @@
 //! | `checkpoint`, `snapshot` | certified snapshots, wrong replicas, and the end of an epoch |
 //! | `catch_up`, `peers` | lagging replicas and lost messages |
 //! | `storage` | the records on disk |
+//! | `terms`, `rounds` | a server with `protocol backoff`, whose calls are not in the log |
 //!
 //! Invariant: the entries that correct replicas commit are prefixes of a single chain. It does not
 //! depend on clocks or on timing. No message, however it was made, may fail an assertion.
@@ -30,9 +31,11 @@ mod message;
 mod order;
 mod peers;
 mod pool;
+mod rounds;
 mod signing;
 mod snapshot;
 mod storage;
+mod terms;
 mod view;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -46,6 +49,7 @@ pub use message::{
 pub use signing::{Notary, Subject};
 pub use snapshot::Snapshot;
 pub use storage::{Record, Voting};
+pub use terms::{Handover, Report};
 
 use self::admission::Statement;
 use self::catch_up::CatchUp;
@@ -55,13 +59,14 @@ use self::executor::Executor;
 use self::expiry::Expiries;
 use self::peers::{IDLE_HEARTBEATS, Peer};
 use self::pool::Pool;
+use self::rounds::Rounds;
 use self::snapshot::Executed;
 use self::storage::Save;
 use self::view::{Round, Watch};
 use super::stable::Stable;
 use super::{
     Audit, Authority, Bytes, Damaged, Footprint, Input, Leadership, LogIndex, MayServe, Output,
-    Privilege, Protocol, Recovered, ReplicaId, Request, Settings, Status,
+    Privilege, Protocol, Recovered, ReplicaId, Request, RequestId, Settings, Status,
 };
 use crate::clock::Time;
 use crate::identity::{Caller, Configuration, HostId, ServerId, Signature, Signer};
@@ -89,6 +94,8 @@ pub struct Config {
     pub privilege: fn(ServerId, &[u8]) -> Privilege,
     /// Whether stable storage still holds every promise that the replica has made.
     pub votes: bool,
+    /// Whether the server has `protocol backoff`.
+    pub has_terms: bool,
     /// Must be the same on all replicas, because the limits affect the replicated state.
     pub settings: Settings,
 }
@@ -119,6 +126,7 @@ pub struct Bft {
     executor: Executor,
     checkpoints: Checkpoints,
     catch_up: CatchUp,
+    rounds: Rounds,
     peers: BTreeMap<ReplicaId, Peer>,
     /// The replicas whose hosts are connected to this one, once the driver has said so.
     reachable: Option<BTreeSet<ReplicaId>>,
@@ -142,13 +150,16 @@ pub struct Bft {
 }
 
 /// An action that waits until all earlier writes are durable. The number is its epoch.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 enum Deferred {
     Vote(u64, Rank),
     Lock(u64, Rank),
     Enter(u64, View),
     Epoch(u64),
     Abandon(Attempt),
+    /// The number is a term.
+    Report(u64),
+    Answer(RequestId, Bytes),
 }
 
 impl Bft {
@@ -165,7 +176,7 @@ impl Bft {
     ) -> Result<Self, Damaged> {
         let newest = &config.authority.newest;
         let configuration = Arc::clone(config.first.as_ref().unwrap_or(newest));
-        let executed = Executed::initial(config.server, Arc::clone(&configuration));
+        let executed = Executed::initial(&config, Arc::clone(&configuration));
         let mut chain = Chain::default();
         chain.skip_to(executed.position);
         let mut replica = Self {
@@ -186,6 +197,7 @@ impl Bft {
             executor: Executor::new(executed, None),
             checkpoints: Checkpoints::default(),
             catch_up: CatchUp::default(),
+            rounds: Rounds::default(),
             peers: BTreeMap::new(),
             reachable: None,
             closing: None,
@@ -243,9 +255,16 @@ impl Bft {
     }
 
     /// Returns the configuration that is to end the current epoch, once the directory has it.
-    fn next_configuration(&self) -> Option<Arc<Configuration>> {
+    fn announced_configuration(&self) -> Option<Arc<Configuration>> {
         let mut known = self.config.authority.configurations.iter().rev();
         known.find(|it| it.epoch == self.voting.epoch + 1).cloned()
+    }
+
+    /// Returns that configuration if the epoch may end.
+    fn next_configuration(&self) -> Option<Arc<Configuration>> {
+        let term = self.executor.executed.term;
+        self.announced_configuration()
+            .filter(|_| term.is_none_or(|term| term.is_closed()))
     }
 
     fn clock(&self) -> Time {
@@ -306,6 +325,9 @@ impl Bft {
             }
             Payload::Forward(items) => self.handle_forward(items),
             Payload::Statements(statements) => self.handle_statements(from, statements),
+            Payload::Holdings(term, report, states) => {
+                self.handle_holdings(from, (term, report), states)
+            }
         }
     }
 
@@ -320,6 +342,8 @@ impl Bft {
             Deferred::Enter(of, entered) if (of, entered) == (epoch, view) => self.send_report(out),
             Deferred::Abandon(attempt) => self.state(Content::Abandon(attempt), out),
             Deferred::Epoch(of) => self.durable_epoch = of,
+            Deferred::Report(term) => self.send_holdings(term, out),
+            Deferred::Answer(id, reply) => out.push(Output::Reply { id, reply }),
             Deferred::Vote(..) | Deferred::Lock(..) | Deferred::Enter(..) => {}
         }
     }
@@ -332,6 +356,8 @@ impl Bft {
         if self.has_state() {
             self.commit(out);
             self.execute(out);
+            self.follow_rounds(out);
+            self.end_term(out);
             let since = self.closing.unwrap_or(self.now);
             self.closing = self.next_configuration().map(|_| since);
             self.skip_absent_leader(out);
@@ -366,6 +392,7 @@ impl Bft {
         let is_settled = self.pool.is_empty()
             && self.round.proposal.is_none()
             && self.closing.is_none()
+            && self.executor.executed.term.is_none_or(|it| it.is_open())
             && self.has_state()
             && !self.catch_up.is_active()
             && !self.checkpoints.is_unsettled()
@@ -448,6 +475,7 @@ impl Protocol for Bft {
                 self.config.authority = authority;
                 self.purge(out);
             }
+            Input::Request(request) if request.id.is_read() => self.handle_question(&request, out),
             // Every request needs a signature, and the operator decides the membership.
             Input::Request(_)
             | Input::LocalRead { .. }
@@ -497,7 +525,7 @@ impl Protocol for Bft {
             connected,
             votes: self.is_voter(),
             needs_other_build: self.config.build != self.configuration.build,
-            waiting: self.pool.size().0 + self.executor.backlog.0,
+            waiting: self.pool.size().0 + self.executor.backlog.0 + self.rounds.size().0,
             has_work: self.has_work(),
             garbage: self.garbage,
             audit: Some(Audit {
@@ -508,6 +536,8 @@ impl Protocol for Bft {
                 },
                 findings: findings.filter_map(|(id, it)| Some((id, it?))).collect(),
                 verifications: self.notary.verifications(),
+                is_closing: self.announced_configuration().is_some(),
+                rounds: self.committed_rounds(),
             }),
         }
     }
@@ -517,17 +547,21 @@ impl Protocol for Bft {
             state_bytes: self.checkpoints.state_bytes(),
             log_bytes: self.executor.last.bytes,
             history_bytes: self.chain.bytes(),
-            waiting_bytes: self.pool.size().1 + self.executor.backlog.1,
+            waiting_bytes: self.pool.size().1 + self.executor.backlog.1 + self.rounds.size().1,
         }
     }
 
     fn next_generation(&self, caller: Caller) -> u64 {
-        self.executor.executed.sessions.next_generation(caller)
+        self.sessions().next_generation(caller)
     }
 
     fn snapshot(&self) -> Option<(LogIndex, Vec<Part>)> {
         let stable = self.checkpoints.stable.as_ref()?;
         Some((stable.index(), stable.body.with(&stable.checkpoint)))
+    }
+
+    fn begin_backup(&mut self) {
+        self.want_handover();
     }
 
     fn sessions_seen(&self) -> BTreeMap<u128, u64> {
@@ -537,9 +571,14 @@ impl Protocol for Bft {
             .chain
             .after(self.executor.index())
             .chain(self.chain.held());
-        for request in entries.flat_map(Entry::requests) {
-            let highest = seen.entry(request.id.session).or_default();
-            *highest = request.id.sequence.max(*highest);
+        let requests = entries.flat_map(Entry::requests);
+        let states = self.rounds.acceptor.states();
+        let in_states = states.iter().flat_map(|it| it.sessions().all_executed());
+        for (session, sequence) in
+            in_states.chain(requests.map(|it| (it.id.session, it.id.sequence)))
+        {
+            let highest = seen.entry(session).or_default();
+            *highest = sequence.max(*highest);
         }
         seen
     }

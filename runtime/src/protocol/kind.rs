@@ -78,6 +78,7 @@ impl Replication {
             Self::Bft => "bft",
             Self::Register => "register",
             Self::Timed => "timed",
+            Self::Backoff => "backoff",
         }
     }
 
@@ -87,7 +88,7 @@ impl Replication {
         match self {
             Self::Executive => Quorum::Majority,
             Self::Logical | Self::Timed => Quorum::Members,
-            Self::Bft => Quorum::Byzantine,
+            Self::Bft | Self::Backoff => Quorum::Byzantine,
             Self::Register => Quorum::Overlapping,
         }
     }
@@ -99,13 +100,18 @@ impl Replication {
     pub const fn all_execute(self) -> bool {
         match self {
             Self::Executive | Self::Register => false,
-            Self::Logical | Self::Timed | Self::Bft => true,
+            Self::Logical | Self::Timed | Self::Bft | Self::Backoff => true,
         }
     }
 
     /// Whether a change waits until the clocks of all hosts have passed its time.
     pub(crate) fn waits_for_skew(self) -> bool {
         self == Self::Timed
+    }
+
+    /// Whether the callers execute the calls, and the replicas only store the resulting states.
+    pub(crate) fn callers_execute(self) -> bool {
+        self == Self::Backoff
     }
 
     /// Returns the number that stands for this protocol in messages and stored calls. It is below
@@ -117,6 +123,7 @@ impl Replication {
             Self::Bft => 2,
             Self::Register => 3,
             Self::Timed => 4,
+            Self::Backoff => 5,
         }
     }
 
@@ -127,6 +134,7 @@ impl Replication {
             Self::Bft,
             Self::Register,
             Self::Timed,
+            Self::Backoff,
         ]
         .into_iter()
         .find(|protocol| protocol.tag() == tag)

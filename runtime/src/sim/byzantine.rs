@@ -129,7 +129,7 @@ impl Shared {
     pub(super) fn configure(
         &self,
         replacement: Option<&Introduced>,
-        program: Option<&Program>,
+        program: Option<&'static Program>,
     ) -> Result<(), String> {
         self.operate(|operator, save| operator.change(replacement, program.map(build), save))
     }
@@ -153,7 +153,9 @@ impl Shared {
     }
 }
 
-fn build(program: &Program) -> u64 {
+/// Returns the id of a program's build, and lets the simulated clients execute its methods.
+fn build(program: &'static Program) -> u64 {
+    crate::client::offer_methods(program);
     build_of(program.fingerprint, program.classes)
 }
 

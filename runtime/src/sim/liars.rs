@@ -5,6 +5,7 @@
 //! proposals and forgotten votes. Twins never compute wrongly, so a filter that holds their key also
 //! alters, replays and withholds their messages. All liars of a run collude.
 
+mod answers;
 mod clients;
 mod peers;
 mod twins;

@@ -12,7 +12,7 @@ pub(crate) use order::linearizable;
 pub(crate) use register::cells_are_linearizable;
 pub(crate) use sequential::sequentially_consistent;
 
-use crate::clients::{JOURNAL, RELAY};
+use crate::clients::{JOURNAL, RELAY, TURN};
 use crate::history::{History, Operation, Outcome};
 use crate::protocols::Protocol;
 
@@ -47,6 +47,7 @@ impl From<String> for Violation {
 /// Returns the first violation in a history.
 pub(crate) fn check(history: &History, protocol: &Protocol) -> Result<(), Violation> {
     servers_are_found(history)?;
+    turns_do_not_overlap(history)?;
     if protocol.orders_times() {
         time::is_ordered_across_servers(history)?;
     }
@@ -67,5 +68,15 @@ fn servers_are_found(history: &History) -> Result<(), Violation> {
     });
     missed.map_or(Ok(()), |call| {
         Err(Violation::new("directory: a server was not found", [call]))
+    })
+}
+
+fn turns_do_not_overlap(history: &History) -> Result<(), Violation> {
+    let overlapping = history
+        .turns
+        .windows(2)
+        .find(|pair| pair[1] - pair[0] <= TURN);
+    overlapping.map_or(Ok(()), |pair| {
+        Err(format!("turns: two have begun at {pair:?}, but each lasts for {TURN:?}").into())
     })
 }

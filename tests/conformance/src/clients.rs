@@ -1,8 +1,10 @@
 //! The client programs of a run. Each is the `main` of `servers.cmsl` on a simulated thread, so its
 //! calls go through generated code and the production client.
 
+mod contenders;
 mod process;
 
+pub(crate) use contenders::{GATE, TURN};
 pub(crate) use process::with_process;
 
 use crate::history::{History, Operation};
@@ -73,6 +75,8 @@ pub(crate) struct Board {
     pub reads: Reads,
     /// Whether the servers other than the relays are boards.
     pub has_cells: bool,
+    /// Whether the relays forward calls. Otherwise they are plain journals.
+    pub has_relays: bool,
     /// The keys that have been removed. Each is removed only once, to keep the values unique.
     removed: BTreeSet<i64>,
     /// The names of the durable servers that the clients call. [`JOURNAL`] comes first.
@@ -126,13 +130,9 @@ impl Clients {
             number
         };
         let mut random = Random::new(cmsl_runtime::world::random_bits());
-        let mut addresses: Vec<_> = (0..MACHINES).map(HostId).map(Cluster::address).collect();
-        addresses.rotate_left(random.below(MACHINES.into()) as usize);
         let start = Start {
             arguments: Vec::new(),
-            connector: cluster
-                .client_contact()
-                .map_or_else(|| Connector::new(addresses), |it| it.connector()),
+            connector: self.connector(cluster, &mut random),
             seed: random.bits(),
         };
         let process = Process::new(number, habit, random, self.clone(), cluster.clone());
@@ -145,6 +145,14 @@ impl Clients {
             board.failed_with = board.failed_with.or(Some(status).filter(|it| *it != 0));
         });
         number
+    }
+
+    /// Returns a connector that tries a random host first.
+    fn connector(&self, cluster: &Cluster, random: &mut Random) -> Connector {
+        let mut addresses: Vec<_> = (0..MACHINES).map(HostId).map(Cluster::address).collect();
+        addresses.rotate_left(random.below(MACHINES.into()) as usize);
+        let contact = cluster.client_contact();
+        contact.map_or_else(|| Connector::new(addresses), |it| it.connector())
     }
 
     /// Whether a client is running and has requests left.

@@ -69,6 +69,9 @@ impl Coverage {
         for (name, (_, effective)) in effects(&report.injected) {
             count("fault", name, effective);
         }
+        if protocol.has_turns() {
+            count("call", "turn is won", history.turns.len());
+        }
         count("fault", "lie", report.lies as usize);
         for (name, part) in LOGGED {
             let lines = report.log.iter().filter(|line| line.text.contains(part));

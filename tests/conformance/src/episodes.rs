@@ -8,7 +8,7 @@ mod hosts;
 mod load;
 mod upgrades;
 
-use crate::clients::Habit;
+use crate::clients::{GATE, Habit};
 use crate::operator::{KIOSK, MACHINES, OFFICE, Operator, SECOND, Step, Storage};
 use crate::protocols::Protocol;
 use crate::versions::Version;
@@ -136,6 +136,10 @@ pub(crate) fn play(operator: &mut Operator, only: Option<&str>) -> Step {
     operator.create_servers(Storage::Durable)?;
     operator.renew_volatile()?;
     start_clients(operator);
+    if operator.protocol.has_turns() {
+        operator.create("turns", GATE, Storage::Durable)?;
+        operator.clients.start_contenders(&operator.cluster);
+    }
     operator.await_health()?;
     for _ in 0..EPISODES_PER_RUN {
         let possible: Vec<&Episode> = episodes(&operator.protocol)

@@ -125,6 +125,8 @@ pub(crate) struct ClockErrors {
 #[derive(Debug, Default)]
 pub(crate) struct History {
     pub operations: Vec<Operation>,
+    /// The times at which calls of `contend` have returned, in order.
+    pub turns: Vec<Duration>,
     pub clock_errors: Vec<ClockErrors>,
     /// The periods in which `kernel reset-clock` ran.
     pub clock_resets: Vec<Range<Duration>>,

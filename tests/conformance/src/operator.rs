@@ -21,12 +21,12 @@ use std::time::Duration;
 
 pub use servers::Storage;
 
-/// Number of machines that can run hosts.
+/// Number of machines that can run hosts, unless a protocol needs more.
 pub(crate) const MACHINES: u16 = 6;
 /// The machine of the operator's helpers, and of the clients that live for the whole run.
-pub const OFFICE: HostId = HostId(MACHINES);
+pub const OFFICE: HostId = HostId(8);
 /// The machine of short-lived clients, whose clock is often wrong.
-pub(crate) const KIOSK: HostId = HostId(MACHINES + 1);
+pub(crate) const KIOSK: HostId = HostId(9);
 pub(crate) const SECOND: Duration = Duration::from_secs(1);
 /// Time after which the operator stops waiting or retrying.
 const PATIENCE: Duration = Duration::from_secs(60);

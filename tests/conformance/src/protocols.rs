@@ -1,6 +1,7 @@
 //! The protocols under test, with the properties in which the manual lets them differ.
 
 use crate::check::{Check, cells_are_linearizable, linearizable, sequentially_consistent};
+use crate::operator::MACHINES;
 use cmsl_runtime::identity::{Reads, Replication};
 use std::time::Duration;
 
@@ -8,7 +9,8 @@ use std::time::Duration;
 #[derive(Clone, Copy, Debug)]
 pub struct Protocol {
     /// The name in `server` expressions, followed by `-any` for `reads any`, or by the protocol of the
-    /// relays if it is neither the same nor the default.
+    /// relays if it is neither the same nor the default. The runs of `turns` add that class to the
+    /// default protocol of their cluster.
     pub name: &'static str,
     pub(crate) replication: Replication,
     /// The protocol of the servers that call others.
@@ -45,6 +47,33 @@ impl Protocol {
         self.replication == Replication::Register
     }
 
+    /// Whether programs also contend for turns throughout a run.
+    pub(crate) fn has_turns(&self) -> bool {
+        self.name.starts_with("turns")
+    }
+
+    /// Whether servers can call a server with the protocol. Otherwise the relays are journals.
+    pub(crate) fn has_relays(&self) -> bool {
+        self.replication != Replication::Backoff
+    }
+
+    /// Returns the number of hosts that a Byzantine cluster needs to tolerate one.
+    pub(crate) fn byzantine_hosts_min(&self) -> u16 {
+        match self.replication {
+            Replication::Backoff => 7,
+            _ if self.has_turns() => 6,
+            _ => 4,
+        }
+    }
+
+    /// Returns the number of machines that can run hosts.
+    pub(crate) fn machines(&self) -> u16 {
+        match self.is_byzantine() {
+            true => MACHINES.max(self.byzantine_hosts_min() + 1),
+            false => MACHINES,
+        }
+    }
+
     /// Whether the times of changes are in order across servers.
     pub(crate) fn orders_times(&self) -> bool {
         self.replication == Replication::Timed
@@ -53,7 +82,8 @@ impl Protocol {
     /// Returns the class and the protocol of the servers that play the part of this class.
     pub(crate) fn casting<'a>(&self, class: &'a str) -> (&'a str, Replication) {
         match class {
-            "relay" => (class, self.of_relays),
+            "relay" if self.has_relays() => (class, self.of_relays),
+            "relay" => ("journal", self.replication),
             _ if self.has_cells() => ("board", self.replication),
             _ => (class, self.replication),
         }
@@ -61,7 +91,7 @@ impl Protocol {
 }
 
 /// Every protocol. Add a new one here.
-pub const PROTOCOLS: [Protocol; 8] = [
+pub const PROTOCOLS: [Protocol; 11] = [
     Protocol {
         name: "executive",
         replication: Replication::Executive,
@@ -133,5 +163,32 @@ pub const PROTOCOLS: [Protocol; 8] = [
         consistency: linearizable,
         time_margin: Duration::ZERO,
         takeover: Takeover::LastMember,
+    },
+    Protocol {
+        name: "turns",
+        replication: Replication::Executive,
+        of_relays: Replication::Executive,
+        reads: Reads::Latest,
+        consistency: linearizable,
+        time_margin: Duration::from_secs(1),
+        takeover: Takeover::Majority,
+    },
+    Protocol {
+        name: "turns-byzantine",
+        replication: Replication::Bft,
+        of_relays: Replication::Bft,
+        reads: Reads::Latest,
+        consistency: linearizable,
+        time_margin: Duration::from_secs(1),
+        takeover: Takeover::Configuration,
+    },
+    Protocol {
+        name: "backoff",
+        replication: Replication::Backoff,
+        of_relays: Replication::Backoff,
+        reads: Reads::Latest,
+        consistency: linearizable,
+        time_margin: Duration::from_secs(1),
+        takeover: Takeover::Configuration,
     },
 ];

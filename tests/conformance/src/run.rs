@@ -4,7 +4,7 @@ use crate::check::{Violation, check};
 use crate::clients::Clients;
 use crate::coverage::Coverage;
 use crate::episodes::play;
-use crate::operator::{MACHINES, Operator, SECOND, SharedDiary, Step};
+use crate::operator::{Operator, SECOND, SharedDiary, Step};
 use crate::protocols::Protocol;
 use crate::versions::Version;
 use cmsl_runtime::kernel::options::REPLACE_AFTER;
@@ -57,10 +57,11 @@ pub fn run_with(
     seed: u64,
     script: impl FnOnce(&mut Operator) -> Step + Send + 'static,
 ) -> Result<Run, String> {
-    let settings = settings(seed);
+    let settings = settings(seed, protocol.machines());
     let (clients, diary) = (Clients::default(), SharedDiary::default());
     clients.board().reads = protocol.reads;
     clients.board().has_cells = protocol.has_cells();
+    clients.board().has_relays = protocol.has_relays();
     let shared = (clients.clone(), diary.clone());
     let report = run_script(Version::First.program(), settings, move |cluster| {
         let (clients, diary) = shared;
@@ -100,11 +101,11 @@ pub fn run_with(
 }
 
 /// Chooses the limits of a run. Small limits make servers evict sessions and move replicas.
-fn settings(seed: u64) -> Settings {
+fn settings(seed: u64, machines: u16) -> Settings {
     let mut random = Random::new(!seed);
     Settings {
         seed,
-        machines: MACHINES,
+        machines,
         replace_after: if random.one_in(2) {
             SECOND * 4
         } else {

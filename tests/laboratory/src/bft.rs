@@ -113,6 +113,7 @@ impl World {
             newest: configuration.clone(),
         });
         let config = |id| Config {
+            has_terms: false,
             server: SERVER,
             me: ReplicaId(id),
             signer: signer(id),

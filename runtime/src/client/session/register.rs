@@ -171,11 +171,6 @@ impl Session {
         }
     }
 
-    /// Whether calls to registers are unfinished. They advance only while the session is driven.
-    pub(in crate::client) fn has_operations(&self) -> bool {
-        self.registers.in_flight().next().is_some()
-    }
-
     /// Fails the operations of a server that no longer exists.
     pub(super) fn forget_register(&mut self, server: ServerId) {
         self.fail_operations(server, &format!("{server} was deleted"));

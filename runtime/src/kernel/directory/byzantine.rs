@@ -11,7 +11,7 @@ use super::{Change, Directory, Entry};
 use crate::call::directory::{DirectoryCall, DirectoryReply, Model, ServerSpec};
 use crate::call::{Call, REFUSE, RESET_CLOCK, ROLL_BACK, SETTLE};
 use crate::identity::{Configuration, PublicKey, Reads, ServerId, SignedConfiguration};
-use crate::kernel::replication::{ProtocolRecord, is_byzantine_protocol};
+use crate::kernel::replication::{ProtocolRecord, byzantine_obstacle, is_byzantine_protocol};
 use crate::protocol::Privilege;
 use crate::wire::{Reader, Wire, WireError, Writer};
 
@@ -133,6 +133,8 @@ impl Directory {
                 spec.tolerance,
                 3 * u64::from(spec.tolerance) + 1
             )
+        } else if let Some(why) = byzantine_obstacle(spec.protocol, about, configuration) {
+            why
         } else if spec.replicas as usize > hosts {
             format!("{} hosts are needed, {hosts} available", spec.replicas)
         } else if about.calls_rust || about.unreplicable {
@@ -144,7 +146,7 @@ impl Directory {
             let entry = |id| {
                 Arc::new(Entry {
                     hosts: configuration.hosts.iter().map(|host| host.id).collect(),
-                    protocol: ProtocolRecord::byzantine(configuration.epoch),
+                    protocol: ProtocolRecord::byzantine(spec.protocol, configuration.epoch),
                     ..Arc::unwrap_or_clone(super::entry(ServerId(id), spec, owner, Vec::new(), &[]))
                 })
             };

@@ -12,6 +12,7 @@ use crate::kernel::metrics::Metrics;
 use crate::kernel::replica::{ClientId, ReadCounts, Replica};
 use crate::message::{Bookmark, Refusal, ServerRequest, ToClient, ToKernel};
 use crate::protocol::Request;
+use crate::protocol::turns::Counts;
 use crate::status::{HostStatus, ReplicaStatus, ServerStatus, WriteTimes};
 use crate::transport::Rights;
 use crate::wire::Wire;
@@ -125,6 +126,13 @@ impl Host {
                 self.with_replica(request.server, now, effects, |replica, cx| {
                     replica.probe(client, request.id, cx);
                     Ok(())
+                })
+            }
+            ToKernel::Ask { request, question } => {
+                let refusal = self.elsewhere(request, Asked::Request);
+                effects.extend(refusal.map(|message| to(client, message)));
+                self.with_replica(request.server, now, effects, |replica, cx| {
+                    replica.ask((client, request.id), question, cx)
                 })
             }
             ToKernel::Abandon { request } => {
@@ -391,6 +399,7 @@ impl Host {
             tolerance: replica.entry.tolerance,
             protocol: replica.entry.protocol.kind(),
             reads: replica.read_counts(),
+            turns: replica.turn_counts(),
             hosts: replica.entry.hosts.len(),
             behind: replica.protocol_status().behind,
             replica: replica.cheap_status(self.seen.now),
@@ -410,6 +419,8 @@ pub struct ListedReplica {
     pub protocol: Replication,
     /// `None` unless the server has `reads any`.
     pub reads: Option<ReadCounts>,
+    /// `None` unless clients contend for turns at the server.
+    pub turns: Option<Counts>,
     /// Number of replicas of the server.
     pub hosts: usize,
     /// Number of commands that are known to be committed but are missing at this replica.

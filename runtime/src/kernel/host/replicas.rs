@@ -3,7 +3,7 @@
 use super::{Effect, Host, Kept, Stored};
 
 use crate::clock::Time;
-use crate::identity::{HostId, Reads, ServerId};
+use crate::identity::{HostId, Reads, Replication, ServerId};
 use crate::kernel::directory::{Directory, Entry};
 use crate::kernel::fatal::Fatal;
 use crate::kernel::fatal::unknown_class;
@@ -184,6 +184,7 @@ impl Host {
         let volatile = self.is_volatile(&entry);
         let (first, contacts) = self.initial_group(&entry);
         let replica_ids = |hosts: Vec<HostId>| hosts.iter().map(|host| ReplicaId(host.0)).collect();
+        let is_new = kept == Kept::All && stored.snapshot.is_none() && stored.records.is_empty();
         let start = Start {
             server,
             me: ReplicaId(self.options.me.0),
@@ -209,7 +210,14 @@ impl Host {
         let class = class.map_or_else(Class::default, |class| {
             Class::of(class, service.as_ref(), first_classes)
         });
-        let replica = Replica::new(entry, class, machine, service, volatile, self.connector());
+        let replica = Replica::new(
+            entry,
+            class,
+            machine,
+            service,
+            (volatile, is_new),
+            self.connector(),
+        );
         self.replicas.insert(server, replica);
         self.with_replica(server, now, effects, |replica, cx| {
             replica.begin(outputs, cx)
@@ -263,7 +271,7 @@ impl Host {
         let (tolerance, protocol) = match &self.byzantine {
             Some(it) => (
                 it.newest.configuration.tolerance.into(),
-                ProtocolRecord::byzantine(it.first_epoch()),
+                ProtocolRecord::byzantine(Replication::default(), it.first_epoch()),
             ),
             None => (hosts.len().saturating_sub(1) / 2, ProtocolRecord::default()),
         };

@@ -11,6 +11,8 @@ pub(in crate::kernel) struct Class {
     pub(super) may_block: bool,
     /// Whether methods may block in `extern` Rust code.
     pub(super) calls_rust: bool,
+    /// Whether it is the predefined class `turns`.
+    pub(super) is_turns: bool,
     /// Hash of the code of the methods.
     pub(super) code: u64,
     /// The names of the constructors and methods, with their method ids.
@@ -37,6 +39,7 @@ impl Class {
         Self {
             may_block: class.calls_servers || class.unreplicable,
             calls_rust: class.calls_rust,
+            is_turns: class.is_turns(),
             code: class.code,
             calls: class.calls,
             first_calls,

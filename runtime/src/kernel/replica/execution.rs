@@ -204,6 +204,7 @@ impl Replica {
             journal: None,
             calls_rust: self.class.calls_rust,
             is_voted: self.entry.is_voted(),
+            is_small: self.entry.protocol.kind().callers_execute(),
             code: self.class.code,
             outcome,
             assumes_unchanged: cx.assumes_unchanged,

@@ -24,7 +24,7 @@ pub(super) struct Watched {
     /// Total size of `writes`, in bytes.
     write_bytes: usize,
     /// Number of durability notifications received from the store.
-    syncs: u64,
+    pub syncs: u64,
 }
 
 impl Watched {
@@ -77,6 +77,7 @@ impl Replica {
     /// Returns the replica's current status. It includes the state hash only if that is cached.
     pub(in crate::kernel) fn cheap_status(&self, now: Time) -> ReplicaStatus {
         let status = self.machine.status();
+        let rounds = status.audit.as_ref().and_then(|audit| audit.rounds);
         ReplicaStatus {
             server: self.entry.id,
             leads: status.serves,
@@ -92,7 +93,7 @@ impl Replica {
                 }
             }),
             ballot: status.round,
-            issued: self.state.committed,
+            issued: rounds.unwrap_or(self.state.committed),
             leader_changes: status.leadership.map_or(0, |leadership| leadership.changes),
             syncs: self.watched.syncs,
             state_hash: self.known_hash(),

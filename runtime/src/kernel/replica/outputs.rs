@@ -91,6 +91,7 @@ impl Replica {
                         .for_each(StepGate::open);
                 }
                 Output::Cancel { ticket } => self.cancel(ticket),
+                Output::Reply { id, reply } if self.answer_question(id, &reply, cx) => {}
                 Output::Reply { id, reply } => {
                     let request = ServerRequest { server, id };
                     let message = ToClient::Reply {

@@ -10,6 +10,7 @@ use crate::object::{
     ARGUMENT_BYTES_MAX, EFFECT_BYTES_MAX, arguments_too_large, effects_too_large, method_name,
 };
 use crate::protocol::Execution;
+use crate::protocol::backoff::BYTES_MAX;
 
 /// A call that does not fit into a command.
 #[derive(Clone, Copy, Debug)]
@@ -47,6 +48,10 @@ impl Replica {
             Some(Oversized::Effects { method, bytes }) => {
                 format!("{class}: {}", effects_too_large(name(method), bytes))
             }
+            None if self.entry.protocol.kind().callers_execute() => format!(
+                "{class}: the arguments of a call exceed {} KiB, the limit of protocol backoff",
+                BYTES_MAX >> 10
+            ),
             None => {
                 let why = Refusal::TooLarge;
                 return ToClient::Refused { request, why };

@@ -157,7 +157,9 @@ impl Replica {
         cx: &mut HostContext<'_>,
     ) -> Result<(), Fatal> {
         let id = request.id;
-        if self.intercept_request(client, &request, cx)? {
+        if self.intercept_request(client, &request, cx)?
+            || self.involve_caller(client, &request, cx)
+        {
             return Ok(());
         }
         self.log_call(id, cx, |server| format!("received for {server}"));

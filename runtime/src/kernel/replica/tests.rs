@@ -159,7 +159,7 @@ impl Bench {
             Class::default(),
             machine,
             service,
-            true,
+            (true, true),
             Connector::new(Vec::new()),
         );
         let mut bench = Self {

@@ -1,5 +1,5 @@
 //! The kernel's side of `protocol bft`, which every server of a Byzantine cluster uses, including
-//! the directory.
+//! the directory. Under `protocol backoff` it orders only the constructor and the ends of terms.
 //!
 //! Each server has a replica on every host of the current configuration. Nothing moves unless the
 //! operator signs a new configuration, so this policy makes no decisions about placement.
@@ -12,10 +12,11 @@ use crate::call::directory::{DirectoryCall, DirectoryReply, ServerSpec};
 use crate::identity::{Configuration, HostId, Replication};
 use crate::kernel::directory::{Catalogue, Entry};
 use crate::kernel::fatal::Fatal;
+use crate::object::ServerClass;
 use crate::protocol::bft::{Bft, Config};
 use crate::protocol::{Output, Protocol, Status};
 use crate::storage::Kept;
-use crate::wire::{Part, Reader, WireError, Writer};
+use crate::wire::{Part, WireError, Writer};
 
 /// A server's part of a backup of a Byzantine cluster.
 pub(in crate::kernel) type CertifiedBackup = crate::protocol::bft::Snapshot;
@@ -43,16 +44,8 @@ const PROPERTIES: Properties = Properties {
 pub struct Record {
     /// The epoch in which the server was created, or 0 if it was restored from a backup.
     epoch: u64,
-}
-
-impl Record {
-    pub(super) fn first(epoch: u64) -> Self {
-        Self { epoch }
-    }
-
-    pub(super) fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        from.varint().map(Self::first)
-    }
+    /// Whether the server has `protocol backoff`.
+    pub(super) has_terms: bool,
 }
 
 /// Returns the refusal of an ordinary cluster to create a Byzantine server.
@@ -67,7 +60,37 @@ pub(super) fn needs_byzantine_cluster(spec: &ServerSpec) -> DirectoryReply {
 /// Whether a Byzantine cluster can run a server with this `protocol` property.
 pub(in crate::kernel) fn is_byzantine_protocol(protocol: Replication) -> bool {
     // The default cannot be told from a missing property.
-    matches!(protocol, Replication::Bft | Replication::Executive)
+    matches!(
+        protocol,
+        Replication::Bft | Replication::Backoff | Replication::Executive
+    )
+}
+
+/// Returns the reason why `turns` or `protocol backoff` cannot run under this configuration.
+pub(in crate::kernel) fn byzantine_obstacle(
+    protocol: Replication,
+    class: &ServerClass,
+    configuration: &Configuration,
+) -> Option<String> {
+    let (what, factor) = match (protocol == Replication::Backoff, class.is_turns()) {
+        (false, false) => return None,
+        (true, true) => {
+            return Some("it has a protocol of its own, so it takes no `protocol`".to_owned());
+        }
+        (true, false) if class.calls_servers => {
+            return Some("under protocol backoff, methods cannot use other servers".to_owned());
+        }
+        (true, false) => ("protocol backoff", 6),
+        (false, true) => ("model byzantine", 5),
+    };
+    let (tolerance, hosts) = (configuration.tolerance, configuration.hosts.len());
+    let needed = factor * usize::from(tolerance) + 1;
+    (hosts < needed).then(|| {
+        format!(
+            "{what} needs {factor}t + 1 = {needed} hosts in a cluster that was started with \
+             --byzantine {tolerance}, but there are {hosts}"
+        )
+    })
 }
 
 impl Policy for Record {
@@ -96,6 +119,7 @@ impl Policy for Record {
             authority: credentials.authority,
             privilege: crate::kernel::directory::privilege,
             votes: start.kept == Kept::All || is_trusted_copy,
+            has_terms: self.has_terms,
             settings: start.settings,
         };
         match Bft::recover(config, start.now, &start.stored, out) {
@@ -158,7 +182,7 @@ impl Policy for Record {
     }
 
     fn alone(&self, _host: HostId) -> ProtocolRecord {
-        ProtocolRecord::Bft(Self::first(0))
+        ProtocolRecord::Bft(Self { epoch: 0, ..*self })
     }
 
     fn restore(&self, _backup: &Part, _: HostId, _generation: u64) -> Result<Vec<Part>, WireError> {
@@ -170,7 +194,8 @@ impl Policy for Record {
 
 impl ProtocolRecord {
     /// Returns the record of a server that a Byzantine cluster creates in this epoch.
-    pub(in crate::kernel) fn byzantine(epoch: u64) -> Self {
-        Self::Bft(Record::first(epoch))
+    pub(in crate::kernel) fn byzantine(protocol: Replication, epoch: u64) -> Self {
+        let has_terms = protocol == Replication::Backoff;
+        Self::Bft(Record { epoch, has_terms })
     }
 }

@@ -10,12 +10,12 @@ use std::time::Duration;
 
 use super::Bft;
 use super::entry::{Content, Entry, Hash, Item, Proof, Witness};
-use super::executor::answer;
+use super::executor::{answer, outcome_in};
 use super::message::Payload;
 use super::pool::{Key, Pending};
 use super::signing::Subject;
 use crate::clock::Time;
-use crate::identity::{Caller, Signature};
+use crate::identity::{Caller, PublicKey, Signature};
 use crate::protocol::{Endorsement, Output, Privilege, Refusal, ReplicaId, Request, RequestId};
 
 /// Time after which a request is dropped if its predecessor or its other copies have not arrived.
@@ -44,7 +44,10 @@ pub(super) struct Statement {
 impl Statement {
     /// Whether a method is blocked until the statement is ordered.
     pub fn is_urgent(&self) -> bool {
-        !matches!(self.content, Content::Checkpoint(_))
+        !matches!(
+            self.content,
+            Content::Checkpoint(_) | Content::Seal(_, false)
+        )
     }
 }
 
@@ -59,7 +62,7 @@ impl Bft {
         out: &mut Vec<Output>,
     ) {
         let id = request.id;
-        if let Some(outcome) = self.executor.outcome(&request) {
+        if let Some(outcome) = outcome_in(self.sessions(), &request) {
             return out.push(answer(id, outcome));
         }
         let constructor = self.config.constructor.as_ref();
@@ -67,7 +70,11 @@ impl Bft {
         if is_ordered || constructor.is_some_and(|constructor| constructor.id == id) {
             return;
         }
-        let refusal = if request.call.len() > self.config.settings.command_bytes_max {
+        let refusal = if self.config.has_terms {
+            // Nobody is shown the request, so only the connection's key needs to be right.
+            let is_permitted = is_direct && self.may_call(endorsement.key, &request);
+            self.add_pending(request, is_permitted)
+        } else if request.call.len() > self.config.settings.command_bytes_max {
             Err(Refusal::TooLarge)
         } else if !self.has_room_for(id) || !self.has_state() {
             Err(Refusal::Busy)
@@ -91,7 +98,7 @@ impl Bft {
     }
 
     /// Adds an item to the pool if it is authentic.
-    fn admit(&mut self, item: Item, is_direct: bool) -> Result<(), Refusal> {
+    pub(super) fn admit(&mut self, item: Item, is_direct: bool) -> Result<(), Refusal> {
         let acknowledged = |item: &Item| item.content.request().map(|it| it.acknowledged);
         let known = self.pool.get(Key::of(&item.content));
         if known.is_some_and(|known| acknowledged(&known.item) >= acknowledged(&item)) {
@@ -202,24 +209,39 @@ impl Bft {
         let Some(request) = item.content.request() else {
             return matches!(item.proof, Proof::Hosts(_));
         };
-        let is_valid = (1..=RequestId::READS).contains(&request.id.sequence)
-            && Caller::of(request.id.session) != Caller::Legacy
-            && request.call.len() <= self.config.settings.command_bytes_max;
-        let is_ordinary =
-            || (self.config.privilege)(self.config.server, &request.call) == Privilege::Ordinary;
-        let authority = &self.config.authority;
         match &item.proof {
             Proof::Constructor => self.config.is_constructor(request),
-            Proof::Client(by) if by.key == authority.operator => is_valid,
-            Proof::Client(by) => is_valid && authority.clients.contains(&by.key) && is_ordinary(),
-            Proof::Hosts(_) => is_valid && is_ordinary(),
+            _ if self.config.has_terms => false,
+            Proof::Client(by) => self.may_call(by.key, request),
+            Proof::Hosts(_) => self.is_well_formed(request) && self.is_ordinary(request),
         }
+    }
+
+    /// Whether the operator or the client program with this key may send the request.
+    fn may_call(&self, key: PublicKey, request: &Request) -> bool {
+        let authority = &self.config.authority;
+        self.is_well_formed(request)
+            && (key == authority.operator
+                || (authority.clients.contains(&key) && self.is_ordinary(request)))
+    }
+
+    fn is_well_formed(&self, request: &Request) -> bool {
+        (1..=RequestId::READS).contains(&request.id.sequence)
+            && Caller::of(request.id.session) != Caller::Legacy
+            && request.call.len() <= self.config.settings.command_bytes_max
+    }
+
+    fn is_ordinary(&self, request: &Request) -> bool {
+        (self.config.privilege)(self.config.server, &request.call) == Privilege::Ordinary
     }
 
     /// Verifies the signatures of an item.
     fn is_signed(&self, item: &Item) -> bool {
         let (configuration, content) = (&self.configuration, &item.content);
         let signer = |witness: &Witness| (witness.replica_id, witness.signature);
+        if let Content::Handover(handover) = content {
+            return self.is_valid_handover(handover);
+        }
         match (content.request(), &item.proof) {
             (request, Proof::Constructor) => request.is_some(),
             (None, Proof::Client(_)) => false,

@@ -354,6 +354,7 @@ impl Bft {
         self.lacks_state = false;
         self.chain.skip_to(position);
         self.executor.skip_to(snapshot, out);
+        self.reload_rounds();
         for entry in self.chain.after(position.index) {
             self.executor.deliver(entry, &self.config, out);
         }

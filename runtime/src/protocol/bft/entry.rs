@@ -6,6 +6,7 @@
 use std::fmt;
 use std::sync::Arc;
 
+use super::terms::Handover;
 use crate::clock::Time;
 use crate::identity::{Configuration, Signature};
 use crate::protocol::{Endorsement, LogIndex, ReplicaId, Request, Step};
@@ -43,6 +44,10 @@ pub enum Content {
     Resume(Attempt),
     /// Asks for a checkpoint, unless there has been one since the given log index.
     Checkpoint(LogIndex),
+    /// Stops the rounds of a term under `protocol backoff`. The flag is whether the epoch is ending.
+    Seal(u64, bool),
+    /// Ends a sealed term.
+    Handover(Arc<Handover>),
 }
 
 /// The evidence that an item is authentic.
@@ -116,14 +121,18 @@ impl Content {
     pub fn request(&self) -> Option<&Request> {
         match self {
             Self::Request(request) => Some(request),
-            Self::Value(..) | Self::Abandon(_) | Self::Resume(_) | Self::Checkpoint(_) => None,
+            _ => None,
         }
     }
 
     /// Returns the hash under which hosts sign a statement.
     #[must_use]
     pub fn hash(&self) -> Hash {
-        Hash::of(&self.to_bytes())
+        match self {
+            // A replica needs only one of the many valid handovers of a term.
+            Self::Handover(handover) => Hash::of(&(6_u8, handover.term).to_bytes()),
+            _ => Hash::of(&self.to_bytes()),
+        }
     }
 
     /// Returns the approximate encoded size with a proof, in bytes.
@@ -131,7 +140,8 @@ impl Content {
         128 + match self {
             Self::Request(request) => request.call.len(),
             Self::Value(_, step) => step.recorded_values.len() + 16 * step.calls.len(),
-            Self::Abandon(_) | Self::Resume(_) | Self::Checkpoint(_) => 0,
+            Self::Handover(handover) => handover.to_bytes().len(),
+            Self::Abandon(_) | Self::Resume(_) | Self::Checkpoint(_) | Self::Seal(..) => 0,
         }
     }
 }
@@ -215,6 +225,8 @@ impl Wire for Content {
             Self::Abandon(attempt) => tagged!(to, 2, attempt),
             Self::Resume(attempt) => tagged!(to, 4, attempt),
             Self::Checkpoint(after) => tagged!(to, 3, after),
+            Self::Seal(term, is_final) => tagged!(to, 5, term, is_final),
+            Self::Handover(handover) => tagged!(to, 6, handover),
         }
     }
 
@@ -232,6 +244,8 @@ impl Wire for Content {
             2 => Self::Abandon(from.value()?),
             3 => Self::Checkpoint(from.value()?),
             4 => Self::Resume(from.value()?),
+            5 => Self::Seal(from.value()?, from.value()?),
+            6 => Self::Handover(from.value()?),
             _ => return Err(WireError::BadTag("item")),
         })
     }

@@ -11,8 +11,9 @@ use super::Config;
 use super::entry::{Attempt, Content, Entry, ExecutionId};
 use super::message::Mark;
 use super::snapshot::{Executed, Snapshot};
+use super::terms::Handover;
 use crate::clock::Time;
-use crate::protocol::sessions::{Answer, Eviction, Known};
+use crate::protocol::sessions::{Answer, Eviction, Known, Sessions};
 use crate::protocol::{
     Bytes, Execution, LogIndex, Mode, Output, Privilege, Refusal, ReplicaId, Request, RequestId,
     Stamped, Step, Ticket,
@@ -71,6 +72,8 @@ pub(super) struct LastCheckpoint {
     /// Size of the entries and state changes since then.
     pub bytes: usize,
     has_changed: bool,
+    /// Whether a term has ended.
+    has_new_term: bool,
     /// The highest log index after which a committed entry asks for a checkpoint.
     requested: Option<LogIndex>,
 }
@@ -197,13 +200,13 @@ impl Executor {
 
     /// Returns the outcome of a request that will not be executed again.
     pub fn outcome(&self, request: &Request) -> Option<Result<Bytes, Refusal>> {
-        let sessions = &self.executed.sessions;
-        match sessions.lookup(request.id, request.acknowledged) {
-            Known::Answered(reply) => Some(Ok(reply)),
-            Known::Trimmed => Some(Err(Refusal::Trimmed)),
-            Known::UnknownSession => Some(Err(Refusal::UnknownSession)),
-            Known::New { .. } => None,
-        }
+        outcome_in(&self.executed.sessions, request)
+    }
+
+    /// Returns the state of the service, if it is constructed and its snapshot is up to date.
+    pub fn constructed_state(&self) -> Option<Part> {
+        let is_current = self.executed.is_constructed && !self.last.has_changed;
+        self.last.state.clone().filter(|_| is_current)
     }
 
     /// Returns the highest sequence number of a session that is executed or committed.
@@ -238,6 +241,9 @@ impl Executor {
             Content::Checkpoint(after) => {
                 *after >= self.last.index && Some(*after) > self.last.requested
             }
+            Content::Seal(..) | Content::Handover(_) => {
+                self.executed.term.is_some_and(|it| it.awaits(statement))
+            }
         }
     }
 
@@ -267,6 +273,8 @@ impl Executor {
                     }
                 }
                 Content::Checkpoint(after) => self.last.requested = Some(*after),
+                // These take effect in the order of execution.
+                Content::Seal(..) | Content::Handover(_) => {}
             }
         }
     }
@@ -294,12 +302,43 @@ impl Executor {
                     }
                     self.begin(&entry, request, config, out);
                 }
-                Some(_) => self.place += 1,
+                // The snapshot that is being taken must not replace the state of the next term.
+                Some(Content::Handover(_)) if self.taking.is_some() => return,
+                Some(statement) => {
+                    self.change_term(statement, out);
+                    self.place += 1;
+                }
                 None => match self.is_checkpoint(&entry, config) {
                     Some(is_checkpoint) => self.end_entry(&entry, is_checkpoint, out),
                     None => return,
                 },
             }
+        }
+    }
+
+    /// Executes a statement that seals or ends a term.
+    fn change_term(&mut self, statement: &Content, out: &mut Vec<Output>) {
+        let (log_index, executed) = (self.index(), &mut self.executed);
+        let Some(term) = executed.term.as_mut().filter(|it| it.awaits(statement)) else {
+            return;
+        };
+        match statement {
+            Content::Seal(_, is_final) => (term.is_sealed, term.is_final) = (true, *is_final),
+            Content::Handover(handover) => {
+                (term.number, term.is_sealed) = (term.number + 1, false);
+                self.last.has_new_term = true;
+                if let Handover {
+                    state: Some(state), ..
+                } = &**handover
+                {
+                    term.earlier_rounds = state.rounds();
+                    executed.sessions = state.sessions().clone();
+                    let state = state.service().clone();
+                    (self.last.state, self.last.has_changed) = (Some(state.clone()), false);
+                    out.push(Output::Install { log_index, state });
+                }
+            }
+            _ => {}
         }
     }
 
@@ -400,8 +439,11 @@ impl Executor {
     fn is_checkpoint(&self, entry: &Entry, config: &Config) -> Option<bool> {
         let last = &self.last;
         let request = Content::Checkpoint(last.index);
-        let is_required =
-            entry.next.is_some() || entry.items.iter().any(|item| item.content == request);
+        // Version 0 of a term is the state of a checkpoint.
+        let begins_term = last.has_new_term || (config.has_terms && last.has_changed);
+        let is_required = begins_term
+            || entry.next.is_some()
+            || entry.items.iter().any(|item| item.content == request);
         let (bytes, age) = (last.bytes + entry.size(), entry.time.since(last.time));
         let is_large = bytes >= config.settings.snapshot_bytes;
         // The time of a server's first entry starts the count.
@@ -426,6 +468,7 @@ impl Executor {
         (executed.position, executed.time) = (position, entry.time);
         if let Some(next) = &entry.next {
             executed.configuration = next.clone();
+            executed.term.iter_mut().for_each(|it| it.is_final = false);
         }
         self.entries.pop_front();
         self.entry_bytes -= entry.size() + ENTRY_OVERHEAD;
@@ -469,6 +512,16 @@ impl Executor {
 
     pub fn snapshot_skipped(&mut self) {
         self.taking = None;
+    }
+}
+
+/// Like [`Executor::outcome`], for any session table.
+pub(super) fn outcome_in(sessions: &Sessions, request: &Request) -> Option<Result<Bytes, Refusal>> {
+    match sessions.lookup(request.id, request.acknowledged) {
+        Known::Answered(reply) => Some(Ok(reply)),
+        Known::Trimmed => Some(Err(Refusal::Trimmed)),
+        Known::UnknownSession => Some(Err(Refusal::UnknownSession)),
+        Known::New { .. } => None,
     }
 }
 

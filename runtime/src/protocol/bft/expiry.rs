@@ -16,6 +16,7 @@ pub(super) struct Expiries {
 
 impl Bft {
     pub(super) fn age_expiries(&mut self) {
+        let watermark = self.sessions().watermark(Caller::Program);
         let (expiries, now) = (&mut self.expiries, self.now);
         let aged = expiries
             .recent
@@ -23,7 +24,6 @@ impl Bft {
         if let Some((watermark, _)) = aged {
             expiries.aged = watermark;
         }
-        let watermark = self.executor.executed.sessions.watermark(Caller::Program);
         expiries.recent.get_or_insert((watermark, now));
     }
 

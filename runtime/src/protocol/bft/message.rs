@@ -4,7 +4,9 @@
 //! replica must be able to pass the message on as evidence.
 
 use super::entry::{Entry, Hash, Item, Position};
+use super::terms::Report;
 use crate::identity::Signature;
+use crate::protocol::backoff::State;
 use crate::protocol::{Bytes, LogIndex, ReplicaId};
 use crate::wire::{Reader, Wire, WireError, Writer};
 
@@ -153,6 +155,8 @@ pub enum Payload {
     WantPiece(LogIndex, u64),
     /// A piece of the snapshot that the receiver asked for.
     Piece(Bytes),
+    /// The sender's report for a sealed term, with the states that it names.
+    Holdings(u64, Report, Vec<State>),
 }
 
 impl View {
@@ -233,6 +237,7 @@ impl Wire for Message {
             Payload::WantManifest => to.u8(0xaa),
             Payload::Manifest(checkpoint, manifest) => tagged!(to, 0xab, checkpoint, manifest),
             Payload::WantPiece(index, number) => tagged!(to, 0xac, index, number),
+            Payload::Holdings(term, report, states) => tagged!(to, 0xae, term, report, states),
             Payload::Piece(bytes) => {
                 to.u8(0xad);
                 to.bytes(bytes);
@@ -257,6 +262,7 @@ impl Wire for Message {
             0xab => Payload::Manifest(from.value()?, from.value()?),
             0xac => Payload::WantPiece(from.value()?, from.value()?),
             0xad => Payload::Piece(from.bytes()?.into()),
+            0xae => Payload::Holdings(from.value()?, from.value()?, from.value()?),
             _ => return Err(WireError::BadTag("bft message")),
         };
         let epoch = from.varint()?;

@@ -241,11 +241,11 @@ impl Bft {
             return Some(true);
         };
         if entry.next.is_some() {
-            if entry.next != self.next_configuration() || entry.requests().next().is_some() {
+            if entry.next != self.announced_configuration() || entry.requests().next().is_some() {
                 return Some(false);
             }
             // A method that is still running may need entries that this epoch will not have.
-            if self.executor.index() < entry.parent.index {
+            if self.executor.index() < entry.parent.index || self.next_configuration().is_none() {
                 return None;
             }
         }

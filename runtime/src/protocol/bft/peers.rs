@@ -95,7 +95,7 @@ impl Bft {
             || !self.is_voter()
             || !self.can_read
             || (self.config.build != self.configuration.build
-                && self.next_configuration().is_none())
+                && self.announced_configuration().is_none())
     }
 
     pub(super) fn has_abdicated(&self, id: ReplicaId) -> bool {
@@ -163,6 +163,7 @@ impl Bft {
     /// Handles the heartbeat timer.
     pub(super) fn beat(&mut self, out: &mut Vec<Output>) {
         self.purge(out);
+        self.expire_pending(out);
         self.age_expiries();
         self.watch_leader(out);
         self.watch_suspension(out);

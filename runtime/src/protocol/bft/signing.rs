@@ -20,6 +20,8 @@ pub enum Subject {
     Statement(Hash),
     /// The state after a log entry.
     Checkpoint(Summary),
+    /// The hash of the states with which a replica has sealed a term.
+    Report(u64, Hash),
     /// A request: its id, the number that it acknowledges, and the hash of its call.
     Request(RequestId, u64, Hash),
 }
@@ -96,6 +98,7 @@ impl Notary {
             Subject::ViewChange(epoch, view, high) => tagged!(to, 1, &epoch, &view, &high),
             Subject::Statement(hash) => tagged!(to, 2, &hash),
             Subject::Checkpoint(summary) => tagged!(to, 3, &summary),
+            Subject::Report(term, holdings) => tagged!(to, 4, &term, &holdings),
             Subject::Request(id, acknowledged, call) => {
                 return request_text((self.cluster, self.server), id, acknowledged, call.0);
             }

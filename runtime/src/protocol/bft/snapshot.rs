@@ -6,9 +6,11 @@
 
 use std::sync::Arc;
 
+use super::Config;
 use super::entry::{Hash, Position};
 use super::message::{Checkpoint, Manifest, Summary};
 use super::signing::{Notary, Subject};
+use super::terms::Term;
 use crate::clock::Time;
 use crate::identity::{Caller, Configuration, ServerId};
 use crate::protocol::journal::Journal;
@@ -33,15 +35,18 @@ pub(super) struct Executed {
     pub is_constructed: bool,
     pub sessions: Sessions,
     pub journal: Journal,
+    /// `None` unless the server has `protocol backoff`.
+    pub term: Option<Term>,
 }
 
 fields!(Executed, 100, {
-    position, time, configuration, results, is_constructed, sessions, journal
+    position, time, configuration, results, is_constructed, sessions, journal, term
 });
 
 impl Executed {
     /// Returns the state before the first entry.
-    pub fn initial(server: ServerId, configuration: Arc<Configuration>) -> Self {
+    pub fn initial(config: &Config, configuration: Arc<Configuration>) -> Self {
+        let server = config.server;
         Self {
             position: origin(LogIndex(0), configuration.cluster, server),
             time: Time::ZERO,
@@ -50,6 +55,7 @@ impl Executed {
             is_constructed: server == ServerId::DIRECTORY,
             sessions: Sessions::default(),
             journal: Journal::default(),
+            term: config.has_terms.then(Term::default),
         }
     }
 }
@@ -204,6 +210,7 @@ impl Snapshot {
         let index = self.log_index();
         self.executed.sessions.end_all(generation);
         self.executed.journal.begin_session();
+        self.executed.term = self.executed.term.map(Term::restored);
         self.executed.position = origin(index, configuration.cluster, server);
         self.executed.configuration = configuration;
         let mut body = self.encode();

@@ -9,6 +9,7 @@ use super::checkpoint::Own;
 use super::entry::{Attempt, Entry, Position};
 use super::message::{Certificate, View};
 use super::snapshot::Encoded;
+use crate::protocol::backoff::Acceptor;
 use crate::protocol::{Damaged, Output, Recovered};
 use crate::wire::{Part, Reader, Wire, WireError, Writer};
 
@@ -38,6 +39,8 @@ pub enum Record {
     Voting(Voting),
     /// This entry and its ancestors are committed.
     Committed(Position),
+    /// Replaces the earlier promises under `protocol backoff`.
+    Acceptor(Acceptor),
 }
 
 /// The order of a snapshot and later writes.
@@ -87,6 +90,8 @@ impl Bft {
         let mut rest: Vec<Record> = entries.cloned().map(Record::Entry).collect();
         rest.push(Record::Voting(self.voting.clone()));
         rest.push(Record::Committed(self.chain.tip()));
+        let acceptor = || Record::Acceptor(self.rounds.acceptor.clone());
+        rest.extend(self.config.has_terms.then(acceptor));
         let mut snapshot = stable.body.with(&stable.checkpoint);
         snapshot.push(rest.to_bytes().into());
         let write_sequence = (save == Save::First).then(|| {
@@ -124,7 +129,10 @@ impl Bft {
             match record {
                 Record::Entry(entry) => drop(self.chain.hold(&entry)),
                 Record::Voting(voting) if voting.is_after(&self.voting) => self.voting = voting,
-                Record::Voting(_) => {}
+                Record::Acceptor(it) if it.is_after(&self.rounds.acceptor) => {
+                    self.rounds.acceptor = it
+                }
+                Record::Voting(_) | Record::Acceptor(_) => {}
                 Record::Committed(position) => committed = committed.max(position),
             }
         }
@@ -182,6 +190,7 @@ impl Wire for Record {
             Self::Entry(entry) => tagged!(to, 0xa0, entry),
             Self::Voting(voting) => tagged!(to, 0xa1, voting),
             Self::Committed(position) => tagged!(to, 0xa2, position),
+            Self::Acceptor(acceptor) => tagged!(to, 0xa3, acceptor),
         }
     }
 
@@ -190,6 +199,7 @@ impl Wire for Record {
             0xa0 => Self::Entry(from.value()?),
             0xa1 => Self::Voting(from.value()?),
             0xa2 => Self::Committed(from.value()?),
+            0xa3 => Self::Acceptor(from.value()?),
             _ => return Err(WireError::BadTag("bft record")),
         })
     }

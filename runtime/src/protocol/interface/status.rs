@@ -55,6 +55,10 @@ pub struct Audit {
     pub findings: Vec<(ReplicaId, Finding)>,
     /// Number of signatures verified since the replica started.
     pub verifications: u64,
+    /// Whether the replica knows a configuration that is to end its epoch.
+    pub is_closing: bool,
+    /// Under `protocol backoff`, the number of committed rounds. They are not in the log.
+    pub rounds: Option<u64>,
 }
 
 /// The leader of a group, as one replica sees it.

@@ -1,5 +1,6 @@
 //! The lies between a lying host and clients: false answers, and false calls on behalf of its servers.
 
+use super::answers::false_answer_to_question;
 use super::{Liars, altered, hash};
 use crate::clock::Time;
 use crate::identity::{Configuration, HostId, RequestId, Signer};
@@ -41,6 +42,10 @@ impl Liars {
             ToClient::Reply { request, .. }
             | ToClient::Working { request }
             | ToClient::Unknown { request } => false_answer(request, choice / 2, me),
+            ToClient::Answer { request, answer } => Some(ToClient::Answer {
+                request,
+                answer: false_answer_to_question(&answer, choice),
+            }),
             other => Some(false_report(other, me, &signer)),
         }
     }

@@ -7,9 +7,10 @@ use crate::call::directory::DirectoryCall;
 use crate::clock::Time;
 use crate::identity::{Configuration, HostId, RequestId, ServerId, SignedConfiguration, Signer};
 use crate::message::{Stop, ToPeer};
+use crate::protocol::backoff::State;
 use crate::protocol::bft::{
     Body, Certificate, Checkpoint, Content, Entry, Hash, Item, Message, Notary, Payload, Position,
-    Progress, Proof, Proposal, Rank, Signatures, Subject, Summary, View, Witness,
+    Progress, Proof, Proposal, Rank, Report, Signatures, Subject, Summary, View, Witness,
 };
 use crate::protocol::{Endorsement, LogIndex, ReplicaId, Request};
 use crate::random::Random;
@@ -201,6 +202,16 @@ impl Forger<'_> {
                     manifest,
                 )
             }
+            Payload::Holdings(term, mut report, states) => {
+                let forged = states
+                    .first()
+                    .map(|it| it.after(&[], Vec::new(), Default::default()));
+                let forged = forged.filter(|_| self.random.one_in(2));
+                let stamp = forged.as_ref().map(State::stamp).unwrap_or_default();
+                (report.holdings.committed, report.holdings.proposed) = (stamp, stamp);
+                report.signature = sign(Report::subject(term, report.holdings));
+                Payload::Holdings(term, report, Vec::from_iter(forged))
+            }
             Payload::Piece(piece) => Payload::Piece(altered(&piece).into()),
             Payload::WantEntries(..) | Payload::WantManifest | Payload::WantPiece(..) => {
                 return None;
@@ -282,6 +293,15 @@ impl Forger<'_> {
             Content::Value(_, step) => {
                 step.recorded_values = altered(&step.recorded_values).into();
                 Subject::Statement(item.content.hash())
+            }
+            Content::Seal(_, is_final) => {
+                *is_final = !*is_final;
+                Subject::Statement(item.content.hash())
+            }
+            Content::Handover(handover) => {
+                let handover = std::sync::Arc::make_mut(handover);
+                handover.state = None;
+                return handover.reports.truncate(self.random.below(8) as usize);
             }
             Content::Abandon(_) | Content::Resume(_) | Content::Checkpoint(_) => return,
         };

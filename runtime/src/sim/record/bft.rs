@@ -38,6 +38,7 @@ pub(super) fn describe(payload: &Payload) -> Option<(Sort, String)> {
         Payload::ViewChange(view, ..) => (Sort::Election, format!("entered view {}", view.0)),
         Payload::Forward(items) => (Sort::Call, format!("{} overdue requests", items.len())),
         Payload::Statements(all) => (Sort::Vote, format!("signed {} statements", all.len())),
+        Payload::Holdings(term, ..) => (Sort::Vote, format!("sealed term {term}")),
         Payload::WantEntries(_, after) => {
             (Sort::CatchUp, format!("request for entries after {after}"))
         }

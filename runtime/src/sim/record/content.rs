@@ -3,9 +3,10 @@
 use super::Names;
 use crate::call::Call;
 use crate::client::LinkEvent;
-use crate::message::{ServerRequest, ToClient, ToKernel, ToPeer};
+use crate::message::{Question, ServerRequest, ToClient, ToKernel, ToPeer};
 use crate::protocol::RequestId;
 use crate::protocol::executive::{Answered, Message};
+use crate::protocol::{backoff, turns};
 use crate::protocol::{bft, multicast, register};
 use crate::wire::Wire;
 
@@ -173,6 +174,18 @@ pub(in crate::sim) fn of_client(message: &ToKernel, names: &Names) -> Option<Con
                 request: Some((*request, method.to_owned())),
             })
         }
+        ToKernel::Ask { request, question } => {
+            let asked = match question {
+                Question::Locate => "locate",
+                Question::Contend => "contend",
+                Question::Round(question) => match Wire::from_bytes(question) {
+                    Ok(backoff::Question::Get(..)) | Err(_) => "get",
+                    Ok(backoff::Question::Propose(..)) => "propose",
+                    Ok(backoff::Question::Commit(..)) => "commit",
+                },
+            };
+            content(Sort::Vote, format!("{asked}: {}", told(request, names)))
+        }
         ToKernel::Probe { request } => {
             content(Sort::Call, format!("probe: {}", told(request, names)))
         }
@@ -211,6 +224,10 @@ fn of_kernel(message: &ToClient, names: &Names) -> Option<Content> {
         ToClient::Refused { request, .. }
         | ToClient::TooLarge { request, .. }
         | ToClient::Expired { request, .. } => said("refused", request),
+        ToClient::Answer { request, answer } => match turns::Verdict::from_bytes(answer) {
+            Ok(verdict) if verdict.is_free => said("free", request),
+            Ok(_) | Err(_) => said("answer", request),
+        },
         ToClient::Working { request } => said("in progress", request),
         ToClient::Unknown { request } => said("unknown", request),
         ToClient::Hosts { .. }

@@ -91,7 +91,7 @@ impl Cluster {
     pub fn configure(
         &self,
         replacement: Option<&Introduced>,
-        program: Option<&Program>,
+        program: Option<&'static Program>,
     ) -> Result<(), String> {
         self.shared.configure(replacement, program)
     }

@@ -92,7 +92,8 @@ impl Process {
         let mut board = clients.board();
         board.last_id += 1;
         let id = i64::from(board.last_id);
-        let plan = self.plan(&board, Call::Append(id))?;
+        let mut plan = self.plan(&board, Call::Append(id))?;
+        plan.target.take_if(|_| !board.has_relays);
         let on_board = board
             .has_cells
             .then(|| self.on_board(&plan, id, &mut board));

@@ -11,9 +11,9 @@ use cmsl_runtime::sim::Cluster;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Starts a cluster of four or five hosts that tolerates one.
+/// Starts a cluster that tolerates one host, with the fewest hosts possible or one more.
 pub(super) fn bootstrap(operator: &mut Operator, backup: Option<MemoryBackup>) -> Step {
-    let hosts = 4 + u16::from(operator.random.one_in(4));
+    let hosts = operator.protocol.byzantine_hosts_min() + u16::from(operator.random.one_in(4));
     operator.members.clear();
     for machine in (0..hosts).map(HostId) {
         let program = operator.version.program();

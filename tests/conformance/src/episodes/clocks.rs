@@ -2,7 +2,7 @@
 
 use crate::clients::{JOURNAL, RELAY, Request};
 use crate::history::ClockErrors;
-use crate::operator::{MACHINES, Operator, SECOND, Step};
+use crate::operator::{Operator, SECOND, Step};
 use cmsl_runtime::identity::HostId;
 use cmsl_runtime::kernel::remedies::reset_clock;
 use cmsl_runtime::random::Random;
@@ -36,7 +36,7 @@ pub(super) fn set_any(cluster: &Cluster, machine: HostId, random: &mut Random) {
 
 /// Sets the clocks of all hosts.
 pub(super) fn set_all(operator: &mut Operator, ahead: i64) {
-    for machine in (0..MACHINES).map(HostId) {
+    for machine in (0..operator.settings.machines).map(HostId) {
         set(&operator.cluster, machine, ahead, &mut operator.random);
     }
     if operator.clients.board().history.clock_errors.is_empty() {

@@ -129,6 +129,14 @@ impl Operator {
         let new = self.visit(requests);
         self.await_client(old, "an old client")?;
         self.await_client(new, "a new client")?;
+        let turns = || self.clients.board().history.turns.len();
+        let before = turns();
+        self.insist("waiting for a turn", || {
+            let is_granted = !self.protocol.has_turns() || turns() > before;
+            is_granted
+                .then_some(())
+                .ok_or_else(|| "nobody wins".to_owned())
+        })?;
         self.renew_volatile()?;
         self.await_health()
     }

@@ -1,7 +1,7 @@
 //! Creates, finds and deletes the suite's servers.
 
 use super::{Operator, Step};
-use crate::clients::{JOURNAL, RELAY};
+use crate::clients::{GATE, JOURNAL, RELAY, TURN};
 use cmsl_runtime::client::{CallError, Client, Model, ServerSpec};
 use cmsl_runtime::identity::HostId;
 use cmsl_runtime::status::{ClusterStatus, ServerView};
@@ -59,9 +59,13 @@ impl Operator {
         let (_, constructor) = constructor.ok_or_else(|| format!("{class} has no constructor"))?;
         let is_byzantine = self.protocol.is_byzantine();
         let machines = machines.into_iter().filter(|_| !is_byzantine);
+        let mut args = constructor.to_le_bytes().to_vec();
+        if name == GATE {
+            args.extend(TURN.as_secs_f64().to_le_bytes());
+        }
         let spec = ServerSpec {
             class: class.to_owned(),
-            args: constructor.to_le_bytes().to_vec(),
+            args,
             tolerance: if self.replicas == Some(1) {
                 0
             } else {

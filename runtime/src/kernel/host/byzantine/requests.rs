@@ -89,6 +89,7 @@ impl Byzantine {
                 (!is_ordinary && role != Role::Operator).then_some(request)?
             }
             ToKernel::Request { request, .. } => request,
+            ToKernel::Ask { request, .. } => (role == Role::Host).then_some(request)?,
             ToKernel::Abandon { request } => (role != Role::Operator).then_some(request)?,
             ToKernel::Probe { .. } | ToKernel::Status | ToKernel::Configure { .. } => return None,
             ToKernel::ReplicaState { .. } | ToKernel::Backup { .. } | ToKernel::Compact => {

@@ -1,0 +1,241 @@
+//! Random schedules of three clients and seven replicas, one of which lies. The clients take no turns,
+//! because safety must not depend on them.
+
+use super::*;
+use crate::clock::Time;
+use crate::protocol::sessions::Sessions;
+use crate::protocol::{ReplicaId, Request, RequestId};
+use crate::random::Random;
+use crate::wire::Wire;
+
+const SIZES: Sizes = Sizes {
+    replicas: 7,
+    liars: 1,
+};
+const LIAR: usize = 0;
+/// The byte that marks a state as invented by the liar.
+const FORGED: u8 = 0xff;
+
+fn first() -> State {
+    State::first(0, Sessions::default(), Vec::new().into())
+}
+
+/// Returns the next version of a state. The service is the list of the rounds that have produced it.
+fn extended(state: &State, round: &[u8]) -> State {
+    state.after(&[], Vec::new(), [state.service(), round].concat().into())
+}
+
+struct World {
+    random: Random,
+    acceptors: Vec<Acceptor>,
+    /// Each client, with the number of its current question.
+    clients: Vec<(Proposer, u64)>,
+    /// The questions in flight: client, number, replica and content.
+    network: Vec<(usize, u64, usize, Question)>,
+    /// The states that clients have produced.
+    seen: Vec<State>,
+    /// The latest state that a correct replica has committed.
+    longest: State,
+}
+
+impl World {
+    fn ask(&mut self, client: usize, question: &Question) {
+        self.clients[client].1 += 1;
+        for replica in 0..SIZES.replicas {
+            if !self.random.one_in(10) {
+                let number = self.clients[client].1;
+                self.network
+                    .push((client, number, replica, question.clone()));
+            }
+        }
+    }
+
+    fn begin(&mut self, client: usize) {
+        let question = self.clients[client].0.begin(0);
+        self.ask(client, &question);
+    }
+
+    fn lie(&mut self, question: &Question) -> Answer {
+        let mut state = || {
+            let back = self.random.below(4) as usize;
+            let state = &self.seen[self.seen.len().saturating_sub(back + 1)];
+            match self.random.one_in(5) {
+                true => extended(state, &[FORGED; 2]),
+                false => state.clone(),
+            }
+        };
+        let states = vec![state(), state()];
+        let number = [0, 1 << 20, u64::MAX][self.random.below(3) as usize];
+        let rank = Rank { number, client: 0 };
+        match question {
+            _ if self.random.one_in(8) => Answer::Outranked(rank),
+            Question::Get(..) => Answer::Got {
+                term: 0,
+                holdings: Holdings {
+                    committed: states[0].stamp(),
+                    proposed: states[1].stamp(),
+                    proposer: rank,
+                },
+                states,
+                pending: Vec::new(),
+                time: Time::NEVER,
+            },
+            Question::Propose(..) | Question::Commit(..) => Answer::Accepted,
+        }
+    }
+
+    fn answer(&mut self, replica: usize, question: Question) -> Answer {
+        let acceptor = &mut self.acceptors[replica];
+        let answer = acceptor.answer(question, (&first(), Time::ZERO), Vec::new);
+        if self.random.one_in(20) {
+            *acceptor = Acceptor::from_bytes(&acceptor.to_bytes()).unwrap();
+        }
+        if let Some(state) = acceptor.committed() {
+            let (old, new) = (self.longest.service(), state.service());
+            assert!(!new.contains(&FORGED), "a forged state is committed");
+            assert!(
+                old.starts_with(new) || new.starts_with(old),
+                "two committed states conflict"
+            );
+            if new.len() > old.len() {
+                self.longest = state.clone();
+            }
+        }
+        answer
+    }
+
+    fn step(&mut self) {
+        if self.network.is_empty() || self.random.one_in(50) {
+            let client = self.random.below(3) as usize;
+            return self.begin(client);
+        }
+        let count = self.network.len() as u64;
+        let among = if self.random.one_in(7) {
+            count
+        } else {
+            count.min(8)
+        };
+        let at = count - 1 - self.random.below(among);
+        let (client, number, replica, question) = self.network.remove(at as usize);
+        let answer = match replica {
+            LIAR => self.lie(&question),
+            _ => self.answer(replica, question),
+        };
+        let (proposer, current) = &mut self.clients[client];
+        if number != *current {
+            return;
+        }
+        match proposer.count(ReplicaId(replica as u16), answer, SIZES) {
+            Step::Wait | Step::Unavailable => {}
+            Step::Done | Step::Outranked => self.begin(client),
+            Step::Ask(question) => self.ask(client, &question),
+            Step::Execute(state, _, time) => {
+                assert_eq!(time, Time::ZERO, "the liar has chosen the time");
+                let round = self.seen.len();
+                let next = extended(&state, &[(round / 100) as u8, (round % 100) as u8]);
+                self.seen.push(next.clone());
+                let question = proposer.propose(next);
+                self.ask(client, &question);
+            }
+        }
+    }
+
+    /// Checks that any quorum of reports hands over a state that includes all committed ones.
+    fn check_handover(&mut self) {
+        let stamp = first().stamp();
+        let mut all = Vec::from_iter(self.acceptors.iter().map(|it| it.holdings(stamp)));
+        if let Answer::Got { holdings, .. } = self.lie(&Question::Get(0, Rank::default())) {
+            all[LIAR] = holdings;
+        }
+        while all.len() > SIZES.quorum() {
+            all.remove(1 + self.random.below(all.len() as u64 - 1) as usize);
+        }
+        let chosen = choose(&all, 0, SIZES)
+            .expect("a quorum determines a state")
+            .stamp;
+        let state = self.seen.iter().find(|it| it.stamp() == chosen);
+        let state = state.expect("a forged state is handed over");
+        assert!(
+            state.service().starts_with(self.longest.service()),
+            "a handover loses a state"
+        );
+    }
+}
+
+#[test]
+fn committed_states_form_one_sequence() {
+    let mut versions = 0;
+    for seed in 0..600 {
+        let mut world = World {
+            random: Random::new(seed),
+            acceptors: vec![Acceptor::default(); SIZES.replicas],
+            clients: (1..=3).map(|id| (Proposer::new(id), 0)).collect(),
+            network: Vec::new(),
+            seen: vec![first()],
+            longest: first(),
+        };
+        for step in 0..900 {
+            world.step();
+            if step % 10 == 0 {
+                world.check_handover();
+            }
+        }
+        versions += world.longest.stamp().version;
+    }
+    assert!(
+        versions > 600 * 5,
+        "only {versions} versions were committed"
+    );
+}
+
+fn request(session: u128, sequence: u64, call: u8) -> Request {
+    Request {
+        id: RequestId { session, sequence },
+        acknowledged: 0,
+        call: [call].into(),
+    }
+}
+
+#[test]
+fn only_calls_that_two_replicas_report_are_executed_and_in_order() {
+    let [a1, a2, a4, b1] = [(1, 1), (1, 2), (1, 4), (2, 1)].map(|(of, n)| request(of, n, 0));
+    let reports = [
+        vec![b1.clone(), b1, request(1, 1, FORGED), a2.clone()],
+        vec![a1.clone(), a4.clone()],
+        vec![a4, a2.clone(), a1.clone()],
+        Vec::new(),
+        Vec::new(),
+    ];
+    let (mut proposer, mut last) = (Proposer::new(1), Step::Wait);
+    let question = proposer.begin(0);
+    for (id, pending) in (0..).zip(reports) {
+        let answer =
+            Acceptor::default().answer(question.clone(), (&first(), Time::ZERO), || pending);
+        last = proposer.count(ReplicaId(id), answer, SIZES);
+    }
+    assert_eq!(last, Step::Execute(first(), vec![a1, a2], Time::ZERO));
+}
+
+#[test]
+fn liar_cannot_use_up_the_ranks() {
+    let mut proposer = Proposer::new(1);
+    proposer.begin(0);
+    let steps = [(0, u64::MAX), (1, 5)].map(|(id, number)| {
+        let answer = Answer::Outranked(Rank { number, client: 2 });
+        proposer.count(ReplicaId(id), answer, SIZES)
+    });
+    assert_eq!(steps, [Step::Wait, Step::Outranked]);
+    let (number, client) = (6, 1);
+    assert_eq!(proposer.begin(0), Question::Get(0, Rank { number, client }));
+}
+
+#[test]
+fn sealed_replica_accepts_nothing_even_after_a_restart() {
+    let mut acceptor = Acceptor::first(3);
+    acceptor.seal();
+    let mut restarted = Acceptor::from_bytes(&acceptor.to_bytes()).unwrap();
+    assert!(restarted.is_after(&Acceptor::first(3)));
+    let question = Question::Commit(3, Rank::default(), extended(&first(), &[1]));
+    let answer = restarted.answer(question, (&first(), Time::ZERO), Vec::new);
+    assert_eq!((answer, restarted.committed()), (Answer::Unavailable, None));
+}
