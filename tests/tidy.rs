@@ -113,6 +113,7 @@ const RESTRICTED: [(&str, &[&str]); 8] = [
             "clock",
             "wire",
             "thread",
+            "random",
             "wall",
             "identity",
             "transport",

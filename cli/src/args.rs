@@ -389,7 +389,7 @@ pub struct Replicate {
     /// The name of the server, by which `find` looks it up.
     #[arg(long, value_name = "NAME")]
     pub name: Option<String>,
-    /// The replication protocol: executive (2t + 1 replicas, the default), logical or timed (t + 1), or register.
+    /// The replication protocol: executive (2t + 1 replicas, the default), logical or timed (t + 1), register, or backoff (6t + 1).
     #[arg(long, value_name = "PROTOCOL")]
     pub protocol: Option<String>,
     /// The replicas that answer read-only methods: latest (the default) or any.

@@ -102,6 +102,14 @@ pub struct Work {
     pub checked: usize,
 }
 
+impl VersionFile {
+    /// Whether the compiler has supplied the file, so that an editor cannot show it.
+    #[must_use]
+    pub fn is_predefined(&self) -> bool {
+        self.path == Path::new(crate::predefined::turns::FILE)
+    }
+}
+
 impl Incremental {
     /// Analyses the program whose root file has the path `root` and the contents `bytes`. Imported
     /// files are read through `read`.

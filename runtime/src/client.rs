@@ -368,6 +368,8 @@ impl Client {
                 }
             }
         }
+        // Under `protocol backoff`, an answer may have made this client run methods.
+        let now = self.voting.as_ref().map_or(now, |_| self.clock.now());
         self.session.tick(now, &mut out);
         self.tick_voting(now, &mut out);
         for host in self.session.wanted() {

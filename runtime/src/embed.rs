@@ -88,8 +88,9 @@ use crate::program::run;
 
 /// Runs this process as the program's executable if its first argument is `kernel` (to run or
 /// manage a host) or `inspect` (to examine replicas), and never returns in that case. Otherwise
-/// does nothing.
+/// returns at once.
 pub fn host_if_asked(program: &'static Program) {
+    crate::client::offer_methods(program);
     let first = std::env::args_os().nth(1);
     if first.is_some_and(|first| first == "kernel" || first == "inspect") {
         run(program);

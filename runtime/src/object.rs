@@ -275,8 +275,9 @@ pub trait Service: Send {
     /// Commits all executions on a client's copy of the state, and drops the oldest replies to request
     /// ids beyond `replies_bytes_max`. Returns the snapshot, and its size without those replies.
     fn commit_copy(&mut self, replies_bytes_max: usize) -> (Vec<u8>, usize) {
-        let _ = replies_bytes_max;
-        (Vec::new(), 0)
+        let (snapshot, _) = (self.snapshot(), replies_bytes_max);
+        let size = snapshot.len();
+        (snapshot, size)
     }
 
     /// Applies the delta of another replica's execution.

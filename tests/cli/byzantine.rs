@@ -134,3 +134,23 @@ fn simulation_finds_a_forged_reply_only_with_too_many_liars() {
         "{found:?}"
     );
 }
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn callers_order_the_calls_under_backoff() {
+    let sim = |options: &[&str]| {
+        let program = repository().join("tests/cli/backoff.cmsl");
+        Cmsl::new(["sim"]).arg(program).args(options).run()
+    };
+    let refused = sim(&["--byzantine", "1", "--hosts", "6"]);
+    assert!(
+        refused
+            .stderr
+            .contains("pass `--byzantine 1` with at least 7 hosts"),
+        "{refused:?}"
+    );
+    let outcome = sim(&["--byzantine", "1", "--hosts", "7"]).expect_status(0);
+    let expected = "ran during the sleep: true\n1228800\n\
+                    worker: spin ran for more than 1 s, the limit of one call\n";
+    assert!(outcome.stdout.contains(expected), "{outcome:?}");
+}

@@ -134,3 +134,16 @@ fn the_pages_of_the_documentation_are_current() {
         assert_eq!(on_disk, text, "docs/diagnostics/{name}: {how}");
     }
 }
+
+#[test]
+fn turns_takes_no_subclass_and_no_protocol() {
+    let program = cmsl_tests::repository().join("tests/cli/turns.cmsl");
+    let outcome = Cmsl::new(["check"]).arg(program).run().expect_status(1);
+    for message in [
+        "the predefined class `turns` cannot have subclasses",
+        "`turns` cannot have `protocol logical`",
+        "needs 5t + 1 replicas for t = 1: write `replicas (6)`",
+    ] {
+        assert!(outcome.stderr.contains(message), "{}", outcome.stderr);
+    }
+}

@@ -253,7 +253,7 @@ fn cluster_survives_a_replacement_an_upgrade_and_a_restore() {
     let backup = hosts.client_key().with_file_name("backup");
     hosts.operate(&EDITED, &format!("backup {} --key", backup.display()));
     hosts.kill_all();
-    let restored = Hosts::restored_byzantine(&EDITED, &backup);
+    let restored = Hosts::restored_byzantine(4, &EDITED, &backup);
     assert_eq!(says(&restored, "forward 0"), "executed");
     assert_eq!(says(&restored, "get"), "11");
 }

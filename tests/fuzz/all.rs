@@ -27,11 +27,12 @@ pub struct Target {
 }
 
 /// All fuzz targets.
-pub const TARGETS: [Target; 12] = [
+pub const TARGETS: [Target; 13] = [
     Target::new("frames", targets::frames, 3_000),
     Target::new("peers", targets::peers, 3_000),
     Target::new("carriers", targets::carriers, 3_000),
     Target::new("logical", targets::logical, 3_000),
+    Target::new("backoff", targets::backoff, 3_000),
     Target::new("register", targets::register, 3_000),
     Target::new("clients", targets::clients, 3_000),
     Target::new("directory", targets::directory, 3_000),

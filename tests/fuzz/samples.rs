@@ -1,5 +1,6 @@
 //! Valid inputs for the fuzz targets. The files in `seeds` are generated from these.
 
+mod backoff;
 mod carriers;
 mod logical;
 mod register;
@@ -31,6 +32,7 @@ use cmsl_runtime::wire::{Wire, Writer, frame};
 
 use super::service::{blank, execute};
 use super::targets::OWNER;
+use backoff::backoff;
 use carriers::carriers;
 use logical::logical;
 use register::register;
@@ -48,6 +50,7 @@ pub fn samples(target: &str) -> Vec<(String, Vec<u8>)> {
         "peers" => numbered(peers()).collect(),
         "carriers" => numbered(carriers()).collect(),
         "logical" => numbered(logical()).collect(),
+        "backoff" => numbered(backoff()).collect(),
         "register" => numbered(register()).collect(),
         "clients" => numbered([clients(), status::about_space().into()].concat()).collect(),
         "directory" => numbered(directory()).collect(),

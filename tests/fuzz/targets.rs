@@ -14,7 +14,7 @@ use cmsl_runtime::message::{ToClient, ToKernel, ToPeer};
 use cmsl_runtime::protocol::executive::{
     Config, Configuration, Executive, Message, Record, Recovered,
 };
-use cmsl_runtime::protocol::{Bytes, ReplicaId, multicast, register};
+use cmsl_runtime::protocol::{Bytes, ReplicaId, backoff, multicast, register, turns};
 use cmsl_runtime::storage::disk::{Disk, Simulated};
 use cmsl_runtime::storage::{Log, Owner, Store};
 use cmsl_runtime::transport::udp::{Notice, Sources as Senders};
@@ -98,6 +98,14 @@ pub(super) fn logical(bytes: &[u8]) {
     }
     assert_round_trip::<multicast::Record>(bytes);
     assert_round_trip::<multicast::Group>(bytes);
+}
+
+/// Decodes the messages and stored data of `protocol backoff` and `turns`.
+pub(super) fn backoff(bytes: &[u8]) {
+    assert_round_trip::<backoff::Question>(bytes);
+    assert_round_trip::<backoff::Answer>(bytes);
+    assert_round_trip::<backoff::Acceptor>(bytes);
+    assert_round_trip::<turns::Verdict>(bytes);
 }
 
 /// Decodes the messages and stored data of `protocol register`.

@@ -237,7 +237,8 @@ fn analyse(
             diagnostics.extend(misfits(&analysis.program, &deployed));
         }
     }
-    let files = version.files.into_iter().map(|file| {
+    let files = version.files.into_iter().filter(|it| !it.is_predefined());
+    let files = files.map(|file| {
         let document = snapshot.documents.get(&file.path);
         let text = match document {
             Some(document) => Arc::clone(&document.text),

@@ -21,7 +21,14 @@ pub const PROPERTIES: [(&str, &str); 11] = [
 pub const MODELS: [&str; 3] = ["byzantine", "correct", "crash"];
 
 /// The values of `protocol`.
-pub const PROTOCOLS: [&str; 5] = ["bft", "executive", "logical", "register", "timed"];
+pub const PROTOCOLS: [&str; 6] = [
+    "backoff",
+    "bft",
+    "executive",
+    "logical",
+    "register",
+    "timed",
+];
 
 /// The values of `reads`.
 pub const READS: [&str; 2] = ["any", "latest"];

@@ -21,13 +21,25 @@ pub(crate) fn is_used_in(source: &[u8]) -> bool {
     let is_variable = |word: &str| {
         word.starts_with(is_word) && !is_keyword(word) && !["in", "was", "inverse"].contains(&word)
     };
-    let all: Vec<&str> = ["", ""].into_iter().chain(tokens(&source)).collect();
-    all.windows(4).any(|window| match *window {
-        [_, "server" | "new" | "typedef", NAME, _] => true,
-        ["find" | "list" | "set" | "bag", "<", NAME, ">"] => true,
+    let all: Vec<&str> = [""; 4].into_iter().chain(tokens(&source)).collect();
+    all.windows(6).any(|window| match *window {
         [
+            ..,
+            "server" | "new" | "typedef" | "attribute" | "relation",
+            NAME,
             _,
-            "" | ";" | "{" | "}" | "(" | "," | ":" | "const" | "relation",
+        ]
+        | [
+            ..,
+            "find" | "list" | "set" | "bag" | "future",
+            "<",
+            NAME,
+            ">",
+        ]
+        | ["map", "<", _, ",", NAME, ">"] => true,
+        [
+            ..,
+            "" | ";" | "{" | "}" | "(" | "," | ":" | "const",
             NAME,
             next,
         ] => is_variable(next),
@@ -108,6 +120,8 @@ mod tests {
             "void f () { find <turns> (\"gate\")->contend (); }",
             "list<turns> gates;",
             "typedef turns lock;",
+            "class c { relation map<string, turns> gates; }",
+            "class c { attribute turns gate; }",
         ];
         let others = [
             "// server turns\n/* turns gate; */",

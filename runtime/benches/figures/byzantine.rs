@@ -3,6 +3,8 @@
 
 use std::path::Path;
 
+use cmsl_runtime::identity::Replication;
+
 use crate::cluster::{Called, Cluster};
 use crate::load::WARM_UP;
 use crate::options::Options;
@@ -13,7 +15,7 @@ const FAIL_OVERS: usize = 9;
 
 /// Takes all measurements and reports the results.
 pub fn measure(options: &Options, folder: &Path, report: &mut Report) -> Result<(), String> {
-    let mut bft = Cluster::start_byzantine(&folder.join("bft"))?;
+    let mut bft = Cluster::start_byzantine(&folder.join("bft"), 4, Replication::Bft)?;
     let mut executive = Cluster::start_remote(&folder.join("executive"), true, true)?;
     let (mut verifications, mut throughput, mut latency) = (Vec::new(), Vec::new(), Vec::new());
     for _ in 0..options.rounds {

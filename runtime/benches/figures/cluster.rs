@@ -1,4 +1,4 @@
-//! A CMSL cluster of three or four kernels, and the clients that generate load on it.
+//! A CMSL cluster of kernels, and the clients that generate load on it.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use cmsl_runtime::client::{Client, Model, ServerSpec};
 use cmsl_runtime::contact::Contact;
-use cmsl_runtime::identity::{HostId, ServerId};
+use cmsl_runtime::identity::{HostId, Replication, ServerId};
 use cmsl_runtime::status::{ServerView, ask, ask_with};
 use cmsl_runtime::transport::Access;
 use cmsl_runtime::wire::Wire;
@@ -100,7 +100,10 @@ impl Cluster {
         for kernel in 0..NAMES.len() {
             cluster.start_kernel(kernel)?;
         }
-        cluster.create(matches!(keeping, StorageMode::Durable(_)))?;
+        cluster.create(
+            matches!(keeping, StorageMode::Durable(_)),
+            Replication::default(),
+        )?;
         Ok(cluster)
     }
 
@@ -156,12 +159,16 @@ impl Cluster {
             invite(&["--client", "load"], &file)?;
             cluster.beyond = Some(file);
         }
-        cluster.create(durable)?;
+        cluster.create(durable, Replication::default())?;
         Ok(cluster)
     }
 
-    /// Starts a Byzantine cluster of four kernels.
-    pub fn start_byzantine(folder: &Path) -> Result<Self, String> {
+    /// Starts a Byzantine cluster that tolerates one of its kernels.
+    pub fn start_byzantine(
+        folder: &Path,
+        count: usize,
+        protocol: Replication,
+    ) -> Result<Self, String> {
         fs::create_dir_all(folder).map_err(text)?;
         let at = |name: &str| folder.join(name).display().to_string();
         let (operator, client) = (at("operator.key"), at("load.key"));
@@ -173,7 +180,7 @@ impl Cluster {
             beyond: Some(client.clone()),
         };
         let mut hosts = Vec::new();
-        for name in ["a", "b", "c", "d"] {
+        for name in ["a", "b", "c", "d", "e", "f", "g"].into_iter().take(count) {
             let address = SocketAddr::from(([127, 0, 0, 1], free_port()?));
             let words = format!(
                 "kernel init --byzantine 1 --operator {} --name {name} --listen {address} --with-parent --data",
@@ -189,6 +196,8 @@ impl Cluster {
         output_of_this(&[
             "kernel",
             "configure",
+            "--byzantine",
+            "1",
             "--key",
             &operator,
             "--hosts",
@@ -196,7 +205,7 @@ impl Cluster {
         ])?;
         let key = output_of_this(&["kernel", "invite", "--client", "load", "--key", &operator])?;
         fs::write(client, key).map_err(text)?;
-        cluster.create(true)?;
+        cluster.create(true, protocol)?;
         Ok(cluster)
     }
 
@@ -210,25 +219,29 @@ impl Cluster {
             .access())
     }
 
-    fn create(&mut self, durable: bool) -> Result<(), String> {
-        let access = Arc::new(self.access()?);
-        let model = if access.is_byzantine() {
+    /// Returns a new client.
+    pub fn client(&self) -> Result<Client, String> {
+        Client::connect_with(&self.addresses, Arc::new(self.access()?)).map_err(text)
+    }
+
+    fn create(&mut self, durable: bool, protocol: Replication) -> Result<(), String> {
+        let model = if self.access()?.is_byzantine() {
             Model::Byzantine
         } else {
             Model::Crash
         };
-        let mut client = Client::connect_with(&self.addresses, access).map_err(text)?;
         let spec = ServerSpec {
             class: service::CLASS.to_owned(),
             args: service::CONSTRUCT.to_le_bytes().to_vec(),
             replicas: 3,
             tolerance: 1,
             model,
+            protocol,
             name: Some(SERVER.to_owned()),
             durable,
             ..ServerSpec::default()
         };
-        client.create(&spec).map_err(text)?;
+        self.client()?.create(&spec).map_err(text)?;
         self.wait_until_caught_up()
     }
 

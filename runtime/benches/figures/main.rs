@@ -9,6 +9,7 @@
 //! worst case. This program also serves as the kernel, the client and the load generator: it starts
 //! itself with different arguments.
 
+mod backoff;
 mod byzantine;
 mod cluster;
 mod compare;
@@ -34,10 +35,10 @@ use options::Options;
 use report::Report;
 
 fn main() -> ExitCode {
+    cmsl_runtime::embed::host_if_asked(&service::PROGRAM);
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let words: Vec<&str> = arguments.iter().map(String::as_str).collect();
     let outcome = match words[..] {
-        ["kernel", ..] => cmsl_runtime::program::run(&service::PROGRAM),
         ["raw-echo"] => raw::echo_server(),
         ["raw-trips", address] => raw::trips(address),
         ["logical", ref rest @ ..] => logical::main(rest),
@@ -93,6 +94,9 @@ fn measure(options: &Options) -> Result<(), String> {
     }
     if options.wants("logical") {
         logical::measure(options, folder.path(), &mut report)?;
+    }
+    if options.wants("backoff") {
+        backoff::measure(options, folder.path(), &mut report)?;
     }
     if options.wants("byzantine") {
         byzantine::measure(options, folder.path(), &mut report)?;

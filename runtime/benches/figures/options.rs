@@ -16,7 +16,7 @@ pub struct Options {
     pub data: Option<PathBuf>,
 }
 
-const PARTS: [&str; 12] = [
+const PARTS: [&str; 13] = [
     "raw",
     "stores",
     "latency",
@@ -29,6 +29,7 @@ const PARTS: [&str; 12] = [
     "failover",
     "logical",
     "byzantine",
+    "backoff",
 ];
 
 impl Options {

@@ -39,6 +39,12 @@ impl Report {
         self.figures.insert(name, value);
     }
 
+    /// Records and prints a result that has no target.
+    pub fn cost(&mut self, name: &'static str, value: f64) {
+        self.line(&format!("{name} = {value:.3}"));
+        self.figures.insert(name, value);
+    }
+
     /// Reports a measurement that could not be taken.
     pub fn warn(&mut self, text: &str) {
         eprintln!("warning: {text}");

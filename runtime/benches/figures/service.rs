@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
-use cmsl_runtime::call::{method, read_only};
+use cmsl_runtime::call::{CONTEND, method, read_only};
 use cmsl_runtime::object::{
     CellAccess, CellAttributes, Damaged, Environment, Execution, Service, Verdict,
 };
@@ -25,22 +25,34 @@ pub const GET: u64 = read_only(method("get"));
 /// The number of a read-only method that computes for about a millisecond.
 pub const SEARCH: u64 = read_only(method("search"));
 
+/// The name of a class whose replicas grant turns.
+pub const TURNS: &str = "turns";
+
+const STORE: ServerClass = ServerClass {
+    name: CLASS,
+    was: &[],
+    calls_servers: false,
+    calls_rust: false,
+    code: 0,
+    unreplicable: false,
+    blank: || Box::new(Store::default()),
+    queries: &[],
+    calls: &[],
+    first_calls: &[],
+};
+
 /// The program that the benchmark's kernels run.
 pub static PROGRAM: Program = Program {
     name: "figures",
     fingerprint: "figures",
-    classes: &[ServerClass {
-        name: CLASS,
-        was: &[],
-        calls_servers: false,
-        calls_rust: false,
-        code: 0,
-        unreplicable: false,
-        blank: || Box::new(Store::default()),
-        queries: &[],
-        calls: &[],
-        first_calls: &[],
-    }],
+    classes: &[
+        STORE,
+        ServerClass {
+            name: TURNS,
+            calls: &[("contend", CONTEND)],
+            ..STORE
+        },
+    ],
     main: |_: Start| 0,
 };
 
@@ -127,6 +139,13 @@ impl Service for Store {
             self.put(Entry::from_bytes(delta).map_err(|error| Damaged::new(error.to_string()))?);
         }
         Ok(())
+    }
+
+    fn commit_copy(&mut self, _: usize) -> (Vec<u8>, usize) {
+        self.undo.clear();
+        let snapshot = self.snapshot();
+        let size = snapshot.len();
+        (snapshot, size)
     }
 
     fn undo(&mut self) {

@@ -516,7 +516,9 @@ impl Session {
             return;
         };
         self.answer(ticket, outcome);
-        self.orderings.served(request.server);
+        if self.configuration.is_some() && key.numbers != Numbering::Construction {
+            self.orderings.served(request.server);
+        }
         self.send_held(key, now, out);
     }
 

@@ -159,6 +159,19 @@ impl Sessions {
         self.sessions.get(&session).map_or(0, |it| it.executed)
     }
 
+    /// Returns the total size of a session's replies above a sequence number.
+    pub fn bytes_after(&self, session: u128, sequence: u64) -> usize {
+        let replies = self
+            .sessions
+            .get(&session)
+            .into_iter()
+            .flat_map(|it| &it.replies);
+        replies
+            .filter(|(of, _)| *of > sequence)
+            .map(|(_, reply)| reply.len())
+            .sum()
+    }
+
     /// Returns each session with its highest sequence number executed.
     pub fn all_executed(&self) -> impl Iterator<Item = (u128, u64)> {
         self.sessions.iter().map(|(id, it)| (*id, it.executed))

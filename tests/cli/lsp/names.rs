@@ -72,6 +72,25 @@ fn definition_crosses_files_and_leads_from_declaration_to_body() {
 }
 
 #[test]
+fn predefined_class_has_documentation_but_no_place() {
+    const TEXT: &str = "void main () { turns gate = server turns (1.0); gate->contend (); }";
+    let (_folder, path) = folder();
+    let mut client = Client::start();
+    let uri = client.open(&path.join("gate.cmsl"), TEXT);
+    assert_eq!(client.diagnostics(&uri), [Value::Null; 0]);
+    let hover = client.at("textDocument/hover", &uri, "con|tend");
+    assert!(hover.to_string().contains("Waits for a turn"), "{hover}");
+    assert_eq!(
+        client.at("textDocument/definition", &uri, "con|tend"),
+        Value::Null
+    );
+    let place = position(TEXT, "con|tend");
+    let params = json!({ "textDocument": { "uri": uri }, "position": place, "newName": "enter" });
+    assert!(client.request("textDocument/rename", params).is_err());
+    client.shut_down();
+}
+
+#[test]
 fn references_are_resolved_by_scope() {
     let (_folder, path) = folder();
     let mut client = Client::start();

@@ -9,22 +9,28 @@ impl Hosts {
     /// Like `running`, for a Byzantine cluster that tolerates one of its four hosts.
     #[must_use]
     pub fn byzantine(program: &Path, variables: &[(&'static str, &str)]) -> Self {
-        let mut hosts = Self::new(4);
+        Self::byzantine_of(4, program, variables)
+    }
+
+    /// Like `byzantine`, with this number of hosts.
+    #[must_use]
+    pub fn byzantine_of(count: usize, program: &Path, variables: &[(&'static str, &str)]) -> Self {
+        let mut hosts = Self::new(count);
         for (name, value) in variables {
             hosts.set_variable(name, value);
         }
         hosts.operate(program, "keygen");
-        let introduced: Vec<String> = (0..4)
+        let introduced: Vec<String> = (0..count)
             .map(|host| hosts.init_byzantine(host, program))
             .collect();
         hosts.configure(program, &introduced.join(","));
         hosts
     }
 
-    /// Like `byzantine`, for a cluster that is restored from a backup.
+    /// Like `byzantine_of`, for a cluster that is restored from a backup.
     #[must_use]
-    pub fn restored_byzantine(program: &Path, backup: &Path) -> Self {
-        let mut hosts = Self::new(4);
+    pub fn restored_byzantine(count: usize, program: &Path, backup: &Path) -> Self {
+        let mut hosts = Self::new(count);
         hosts.operate(program, "keygen");
         let restore = |host| {
             let mut command = Command::new(program);
@@ -36,8 +42,8 @@ impl Hosts {
             assert!(output.status.success(), "{output:?}");
             String::from_utf8_lossy(&output.stdout).trim().to_owned()
         };
-        let introduced: Vec<String> = (0..4).map(restore).collect();
-        (0..4).for_each(|host| hosts.run(host, program));
+        let introduced: Vec<String> = (0..count).map(restore).collect();
+        (0..count).for_each(|host| hosts.run(host, program));
         hosts.configure(
             program,
             &format!("{} --backup {}", introduced.join(","), backup.display()),
@@ -46,7 +52,10 @@ impl Hosts {
     }
 
     fn configure(&self, program: &Path, hosts: &str) {
-        self.operate(program, &format!("configure --hosts {hosts} --key"));
+        self.operate(
+            program,
+            &format!("configure --byzantine 1 --hosts {hosts} --key"),
+        );
         let key = self.operate(program, "invite --client test --key");
         std::fs::write(self.client_key(), key).expect("cannot write the client's key");
     }

@@ -77,7 +77,8 @@ fn start_server<T: Class, A: Arguments>(
 
 fn make_logical(class: &str, options: &mut ServerOptions) {
     let class = PROGRAMS.iter().find_map(|(_, program)| program.class(class)).unwrap();
-    if class.calls_rust || class.unreplicable {
+    let is_turns = class.calls.iter().any(|(_, number)| *number == cmsl_runtime::call::CONTEND);
+    if class.calls_rust || class.unreplicable || is_turns {
         return;
     }
     options.protocol = Replication::Logical;

@@ -18,7 +18,7 @@ use crate::protocol::turns::{Contender, Rule};
 use crate::protocol::{ReplicaId, Request};
 use crate::random::Random;
 use crate::wire::Wire;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// Distinguishes the ids of questions in a round from the session's other requests.
@@ -36,6 +36,8 @@ pub(super) struct Orderings {
     servers: BTreeMap<ServerId, Ordering>,
     /// For the other servers, the hosts which say that they have this protocol, and the class.
     claims: BTreeMap<ServerId, BTreeMap<HostId, Vec<u8>>>,
+    /// The servers of a Byzantine cluster that have answered a call, so that their protocol is known.
+    answered: BTreeSet<ServerId>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -68,8 +70,9 @@ struct Ordering {
 }
 
 impl Orderings {
-    /// Notes that a call has been answered.
+    /// Notes that a call other than the constructor has been answered.
     pub(super) fn served(&mut self, server: ServerId) {
+        self.answered.insert(server);
         if let Some(ordering) = self.servers.get_mut(&server) {
             ordering.silent_since = None;
         }
@@ -78,6 +81,7 @@ impl Orderings {
     pub(super) fn forget(&mut self, server: ServerId) {
         self.servers.remove(&server);
         self.claims.remove(&server);
+        self.answered.remove(&server);
     }
 
     pub(super) fn extend_timeouts(&mut self, pause: Duration, now: Time) {
@@ -105,6 +109,15 @@ impl Session {
             Stage::Asking(deadline) => deadline.unwrap_or(Time::ZERO),
         };
         busy.map(due).min()
+    }
+
+    /// Whether a call is waiting that this client must order, or may have to.
+    pub(super) fn may_need_rounds(&self) -> bool {
+        let is_unknown = |(key, stream): (&StreamKey, &Stream)| {
+            !stream.is_idle() && !self.orderings.answered.contains(&key.server)
+        };
+        self.rounds_due().is_some()
+            || (self.configuration.is_some() && self.streams.iter().any(is_unknown))
     }
 
     fn sizes(&self) -> Sizes {
@@ -229,6 +242,16 @@ impl Session {
         (state, mut requests): (&State, Vec<Request>),
         now: Time,
     ) -> Result<Option<State>, String> {
+        let is_empty = |it: &Request| Call::decode(&it.call).is_ok_and(|it| it.method() == SETTLE);
+        // The replicas know only what a call acknowledged when it was sent.
+        for stream in self.busy_streams(server) {
+            let own = requests
+                .iter_mut()
+                .filter(|it| it.id.session == stream.session);
+            own.for_each(|it| it.acknowledged = it.acknowledged.max(stream.acknowledged()));
+        }
+        requests.retain(|it| state.has_room_for(it) || is_empty(it));
+        requests = state.executable(requests);
         let build = self.configuration.as_ref().map_or(0, |it| it.build);
         ordering.methods.take_if(|(known, _)| *known != build);
         let (_, methods) = *ordering
@@ -245,8 +268,6 @@ impl Session {
                 seed: ordering.seeds.bits(),
             })?,
             None => {
-                let is_empty =
-                    |it: &Request| Call::decode(&it.call).is_ok_and(|it| it.method() == SETTLE);
                 let is_own = |it: &Request| self.is_pending(ServerRequest { server, id: it.id });
                 if requests.iter().any(|it| is_own(it) && !is_empty(it)) {
                     return Err("this program is not the build that the hosts run".to_owned());
@@ -318,7 +339,7 @@ impl Session {
             let has_turn = |won: &Time| now.since(*won) < TIMING.length || ordering.was_outranked;
             if ordering.won.as_ref().is_some_and(has_turn) {
                 let epoch = self.configuration.as_ref().map_or(0, |it| it.epoch);
-                let question = ordering.proposer.begin(epoch);
+                let question = ordering.proposer.begin(epoch, self.sizes());
                 return self.ask_round((server, ordering), &question, out);
             }
             // An attempt while its own turn still locks the replicas would be lost.

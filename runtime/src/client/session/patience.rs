@@ -28,11 +28,7 @@ impl Session {
 
     /// Whether calls are unfinished that advance only while the session is driven.
     pub(in crate::client) fn has_operations(&self) -> bool {
-        self.registers
-            .due()
-            .or(self.turns.due())
-            .or(self.rounds_due())
-            .is_some()
+        self.registers.due().or(self.turns.due()).is_some() || self.may_need_rounds()
     }
 
     /// Sets the time after which a server counts as unavailable.

@@ -508,15 +508,20 @@ impl Stream {
         ServerRequest { server, id }
     }
 
+    /// Returns the sequence number up to which the server may discard the replies.
+    pub(super) fn acknowledged(&self) -> u64 {
+        let oldest = self.pending.keys().next().copied().unwrap_or(self.next);
+        self.settled.unwrap_or(u64::MAX).min(oldest - 1)
+    }
+
     /// Sends unsent requests, oldest first, until the window is full.
     pub(super) fn send_more(&mut self, server: ServerId, out: &mut Vec<Outgoing>) {
-        let oldest = self.pending.keys().next().copied().unwrap_or(self.next);
         while let Some((seq, request)) = self.next_unsent() {
             request.sent = request.sent.saturating_add(1);
             let call = request.call.clone();
             let message = ToKernel::Request {
                 request: self.request(server, seq),
-                acknowledged: self.settled.unwrap_or(u64::MAX).min(oldest - 1),
+                acknowledged: self.acknowledged(),
                 call,
                 bookmark: self.bookmarks.of(server),
             };

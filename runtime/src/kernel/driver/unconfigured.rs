@@ -184,7 +184,7 @@ fn check(
     if configuration.tolerance != trust.tolerance {
         let (own, offered) = (trust.tolerance, configuration.tolerance);
         return Err(format!(
-            "it was started with --byzantine {own}, not {offered}"
+            "it was started with --byzantine {own}, not {offered}; pass --byzantine {own} to this command"
         ));
     }
     match (backup, configuration.backup) {

@@ -4,16 +4,23 @@ use super::convert;
 use crate::call::{Call, NEVER, ROLL_BACK, SETTLE};
 use crate::client::{Batch, Executed, Methods};
 use crate::kernel::host::build_of;
+use crate::limits::CallLimits;
 use crate::object::{
     Environment, Execution, Executors, Program, ServerClass, Service, Timing, Verdict, exhausted,
     raised,
 };
 use crate::protocol::backoff::BYTES_MAX;
 use crate::random::Random;
+use crate::world::Clock;
 use crate::{thread, world};
+use std::time::Duration;
 
 /// Maximum total size of the replies that a server keeps for request ids.
 const REQUEST_IDS_BYTES_MAX: usize = 64 << 10;
+/// Maximum running time of a method. Every caller would otherwise hang in one that never ends.
+const METHOD_TIME_MAX: Duration = Duration::from_secs(1);
+/// Time after which a round leaves the remaining calls to the next one.
+const ROUND_TIME_MAX: Duration = Duration::from_millis(20);
 
 impl Methods for Program {
     fn build(&self) -> u64 {
@@ -33,7 +40,7 @@ impl Methods for Program {
     }
 }
 
-/// Executes the first calls of the batch, until their replies are large.
+/// Executes the first calls of the batch, until their replies are large or the time is up.
 fn execute(class: &'static ServerClass, batch: &Batch) -> Result<Executed, String> {
     let open = |state: &[u8]| {
         let mut service = (class.blank)();
@@ -50,8 +57,10 @@ fn execute(class: &'static ServerClass, batch: &Batch) -> Result<Executed, Strin
         None => service.commit_copy(REQUEST_IDS_BYTES_MAX).1,
     };
     let (mut replies, mut reply_bytes, mut seeds) = (Vec::new(), 0, Random::new(batch.seed));
+    let clock = Clock::here();
+    let deadline = clock.now() + ROUND_TIME_MAX;
     for call in &batch.calls {
-        if reply_bytes >= BYTES_MAX {
+        if reply_bytes >= BYTES_MAX || (!replies.is_empty() && clock.now() > deadline) {
             break;
         }
         let call = Call::decode(call).map_err(|why| why.to_string())?;
@@ -97,6 +106,10 @@ fn run(
             ..Timing::default()
         },
         server: batch.server,
+        limits: CallLimits {
+            time: Some(METHOD_TIME_MAX),
+            ..CallLimits::default()
+        },
         calls: class.calls,
         request_id: call.request_id,
         ..Environment::isolated(batch.now.nanos(), seed)

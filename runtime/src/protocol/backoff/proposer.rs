@@ -18,7 +18,7 @@ pub enum Step {
     Execute(State, Vec<Request>, Time),
     /// A quorum has committed the round's state.
     Done,
-    /// The round has ended, because t + 1 replicas have seen a higher rank. The next has a higher one.
+    /// The round has ended, because it can have no quorum, and t + 1 replicas have seen a higher rank.
     Outranked,
     /// The round has ended, because no quorum is in the same term.
     Unavailable,
@@ -58,7 +58,8 @@ impl Proposer {
     }
 
     /// Begins a round in this epoch, and abandons any other.
-    pub fn begin(&mut self, epoch: u64) -> Question {
+    pub fn begin(&mut self, epoch: u64, sizes: Sizes) -> Question {
+        self.catch_up(sizes);
         self.rank.number = self.rank.number.saturating_add(1);
         self.enter(Phase::Getting);
         Question::Get(epoch, self.rank)
@@ -81,16 +82,6 @@ impl Proposer {
             return Step::Wait;
         }
         self.answers.entry(from).or_insert(answer);
-        let ranks = self.answers.values().filter_map(|answer| match answer {
-            Answer::Outranked(rank) => Some(rank.number),
-            _ => None,
-        });
-        // The highest rank could be a lie that uses up all ranks.
-        if let Some(number) = sizes.vouched(ranks) {
-            self.rank.number = self.rank.number.max(number);
-            self.enter(Phase::Idle);
-            return Step::Outranked;
-        }
         let mut terms: BTreeMap<u64, usize> = BTreeMap::new();
         for answer in self.answers.values() {
             match (answer, self.phase == Phase::Getting) {
@@ -104,11 +95,29 @@ impl Proposer {
         if count >= sizes.quorum() {
             self.advance(term, sizes)
         } else if count + sizes.replicas < sizes.quorum() + self.answers.len() {
+            // More than 2t replicas have refused, so the liars cannot keep the next rank low.
+            let step = if self.catch_up(sizes) {
+                Step::Outranked
+            } else {
+                Step::Unavailable
+            };
             self.enter(Phase::Idle);
-            Step::Unavailable
+            step
         } else {
             Step::Wait
         }
+    }
+
+    /// Adopts a rank that t + 1 refusals have reached, and returns whether there is one. The highest
+    /// rank could be a lie that uses up all ranks.
+    fn catch_up(&mut self, sizes: Sizes) -> bool {
+        let ranks = self.answers.values().filter_map(|answer| match answer {
+            Answer::Outranked(rank) => Some(rank.number),
+            _ => None,
+        });
+        let vouched = sizes.vouched(ranks);
+        self.rank.number = self.rank.number.max(vouched.unwrap_or(0));
+        vouched.is_some()
     }
 
     /// Ends a phase for which a quorum of this term has answered.

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use super::BYTES_MAX;
 use crate::protocol::sessions::{Answer, Eviction, Known, Sessions};
 use crate::protocol::{Bytes, LogIndex, Request, SessionLimits};
 use crate::wire::{Part, Reader, Wire, WireError, Writer};
@@ -9,7 +10,7 @@ use crate::wire::{Part, Reader, Wire, WireError, Writer};
 /// The session table is part of the state, so it is much smaller than that of other protocols.
 const SESSIONS: SessionLimits = SessionLimits {
     count: 256,
-    bytes: 256 << 10,
+    bytes: 8 * BYTES_MAX,
 };
 
 /// Identifies a state within a term.
@@ -80,6 +81,14 @@ impl State {
     #[must_use]
     pub fn service(&self) -> &Part {
         &self.0.1.service
+    }
+
+    /// Whether the replies that the caller has yet to acknowledge leave room for another.
+    #[must_use]
+    pub fn has_room_for(&self, request: &Request) -> bool {
+        self.sessions()
+            .bytes_after(request.id.session, request.acknowledged)
+            <= BYTES_MAX
     }
 
     /// Returns the requests that can be executed next, in order.

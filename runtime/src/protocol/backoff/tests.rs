@@ -51,7 +51,7 @@ impl World {
     }
 
     fn begin(&mut self, client: usize) {
-        let question = self.clients[client].0.begin(0);
+        let question = self.clients[client].0.begin(0, SIZES);
         self.ask(client, &question);
     }
 
@@ -207,7 +207,7 @@ fn only_calls_that_two_replicas_report_are_executed_and_in_order() {
         Vec::new(),
     ];
     let (mut proposer, mut last) = (Proposer::new(1), Step::Wait);
-    let question = proposer.begin(0);
+    let question = proposer.begin(0, SIZES);
     for (id, pending) in (0..).zip(reports) {
         let answer =
             Acceptor::default().answer(question.clone(), (&first(), Time::ZERO), || pending);
@@ -216,17 +216,46 @@ fn only_calls_that_two_replicas_report_are_executed_and_in_order() {
     assert_eq!(last, Step::Execute(first(), vec![a1, a2], Time::ZERO));
 }
 
-#[test]
-fn liar_cannot_use_up_the_ranks() {
-    let mut proposer = Proposer::new(1);
-    proposer.begin(0);
-    let steps = [(0, u64::MAX), (1, 5)].map(|(id, number)| {
+/// Returns the number of the next rank after these refusals, and the last step.
+fn after_refusals(numbers: &[u64]) -> (u64, Step) {
+    let (mut proposer, mut last) = (Proposer::new(1), Step::Wait);
+    proposer.begin(0, SIZES);
+    for (id, number) in (0..).zip(numbers.iter().copied()) {
         let answer = Answer::Outranked(Rank { number, client: 2 });
-        proposer.count(ReplicaId(id), answer, SIZES)
-    });
-    assert_eq!(steps, [Step::Wait, Step::Outranked]);
-    let (number, client) = (6, 1);
-    assert_eq!(proposer.begin(0), Question::Get(0, Rank { number, client }));
+        last = proposer.count(ReplicaId(id), answer, SIZES);
+    }
+    let Question::Get(_, rank) = proposer.begin(0, SIZES) else {
+        panic!("a round begins with another question");
+    };
+    (rank.number, last)
+}
+
+#[test]
+fn liar_can_neither_use_up_the_ranks_nor_keep_them_low() {
+    assert_eq!(after_refusals(&[u64::MAX, 50, 50]), (51, Step::Outranked));
+    assert_eq!(after_refusals(&[0, 50, 50]), (51, Step::Outranked));
+    // The round times out if a third replica is silent.
+    assert_eq!(after_refusals(&[50, 50]), (51, Step::Wait));
+}
+
+#[test]
+fn calls_wait_while_their_session_has_large_unacknowledged_replies() {
+    let large = vec![vec![0; BYTES_MAX].into(); 2];
+    let state = first().after(
+        &[request(1, 1, 0), request(1, 2, 0)],
+        large,
+        Vec::new().into(),
+    );
+    let has_room = |session, acknowledged| {
+        state.has_room_for(&Request {
+            acknowledged,
+            ..request(session, 3, 0)
+        })
+    };
+    assert_eq!(
+        [has_room(1, 0), has_room(1, 1), has_room(2, 0)],
+        [false, true, true]
+    );
 }
 
 #[test]

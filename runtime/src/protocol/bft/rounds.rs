@@ -8,7 +8,7 @@ use super::storage::{Record, Save};
 use super::terms::Report;
 use super::{Bft, Deferred};
 use crate::clock::Time;
-use crate::protocol::backoff::{Acceptor, Answer, BYTES_MAX, Question, Stamp, State};
+use crate::protocol::backoff::{Acceptor, Answer, BYTES_MAX, Question, State};
 use crate::protocol::sessions::Sessions;
 use crate::protocol::{Bytes, Output, Refusal, ReplicaId, Request, RequestId};
 use crate::wire::Wire;
@@ -28,7 +28,7 @@ pub(super) struct Rounds {
     /// The pending calls, each with the time of its arrival.
     pending: BTreeMap<RequestId, (Request, Time)>,
     /// The committed state that the service holds. `None` if it holds the executor's.
-    installed: Option<Stamp>,
+    installed: Option<State>,
     /// Approximate size of the promises that were stored since the last snapshot.
     stored_bytes: usize,
     /// The term that a backup wants to end.
@@ -60,11 +60,12 @@ impl Bft {
         committed.map_or(&self.executor.executed.sessions, State::sessions)
     }
 
-    /// Returns the number of committed rounds, or `None` if the log orders the calls.
+    /// Returns the number of rounds that the service's state includes, with the constructor as the first.
+    /// Returns `None` if the log orders the calls.
     pub(super) fn committed_rounds(&self) -> Option<u64> {
-        let term = self.executor.executed.term?;
-        let committed = self.committed_in_term();
-        Some(committed.map_or(term.earlier_rounds, State::rounds))
+        let (executed, installed) = (&self.executor.executed, self.rounds.installed.as_ref());
+        let rounds = installed.map_or(executed.term?.earlier_rounds, State::rounds);
+        Some(rounds.saturating_add(executed.is_constructed.into()))
     }
 
     /// Keeps a call until a client has executed it. `is_permitted` is whether its sender may make it.
@@ -156,8 +157,9 @@ impl Bft {
         }
         let committed = self.committed_in_term().cloned();
         let committed = committed.filter(|_| self.rounds.first.is_some());
-        if let Some(state) = committed.filter(|it| Some(it.stamp()) != self.rounds.installed) {
-            self.rounds.installed = Some(state.stamp());
+        let installed = self.rounds.installed.as_ref().map(State::stamp);
+        if let Some(state) = committed.filter(|it| Some(it.stamp()) != installed) {
+            self.rounds.installed = Some(state.clone());
             out.push(Output::Install {
                 log_index: self.executor.index(),
                 state: state.service().clone(),

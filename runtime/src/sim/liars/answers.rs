@@ -18,6 +18,7 @@ pub(super) fn false_answer_to_question(answer: &[u8], choice: u8) -> Vec<u8> {
     };
     match (Answer::from_bytes(answer), choice % 4) {
         (Err(_), _) => return altered(answer),
+        (Ok(_), 0) if choice < 128 => Answer::Outranked(Rank::default()),
         (Ok(_), 0) => Answer::Outranked(highest),
         (
             Ok(Answer::Got {

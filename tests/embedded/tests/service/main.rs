@@ -1,6 +1,7 @@
 //! The module that a Rust service includes.
 #![expect(clippy::unwrap_used, reason = "it is a test")]
 
+mod backoff;
 mod byzantine;
 mod calls;
 mod hosts;
@@ -8,6 +9,7 @@ mod observed;
 mod reads_any;
 mod register;
 mod simulated;
+mod turns;
 mod types;
 
 use bank::{AccountClient, Cluster};

@@ -1,0 +1,75 @@
+//! `protocol backoff` and `turns` in a Byzantine cluster of real processes.
+
+use crate::compiled::{built, output_of};
+use crate::seeing::get;
+use cmsl_harness::{Hosts, Process, Signal, free_addresses, until};
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+const SOURCE: &str = include_str!("backoff.cmsl");
+const HOSTS: usize = 7;
+
+fn begin(hosts: &Hosts, program: &Path, word: &str) -> Process {
+    let mut client = Command::new(program);
+    client.arg(word).env("CMSL_CLUSTER", hosts.client_key());
+    Process::spawn(client.stdout(Stdio::piped()))
+}
+
+fn says(hosts: &Hosts, program: &Path, word: &str) -> String {
+    output_of(begin(hosts, program, word))
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn calls_count_once_through_a_restart_a_replacement_an_upgrade_and_a_restore() {
+    let first = built("backoff/first/tally.cmsl", SOURCE);
+    let edited = SOURCE.replace("total += 1;", "total += 10;");
+    let second = built("backoff/second/tally.cmsl", &edited);
+    let mut hosts = Hosts::byzantine_of(HOSTS, &first, &[]);
+    assert_eq!(says(&hosts, &first, "create"), "");
+    let together = [(); 3].map(|()| begin(&hosts, &first, "add"));
+    let mut totals = together.map(output_of);
+    totals.sort();
+    assert_eq!(totals, ["1", "2", "3"]);
+
+    hosts.kill_all();
+    let metrics = free_addresses(1)[0];
+    let mut command = hosts.run_command(0, &first);
+    hosts.spawn(0, command.args(["--metrics", &metrics.to_string()]));
+    (2..HOSTS).for_each(|host| hosts.run(host, &first));
+    assert_eq!(says(&hosts, &first, "add"), "4");
+    assert_eq!(says(&hosts, &first, "contend"), "won");
+    let metrics = get(metrics, "/metrics").unwrap();
+    let is_granted = |it: &&str| it.starts_with("cmsl_turns_free_total{") && !it.ends_with(" 0");
+    assert_eq!(metrics.lines().filter(is_granted).count(), 2, "{metrics}");
+
+    std::fs::remove_dir_all(hosts.data(1)).unwrap();
+    let new = hosts.init_byzantine(1, &first);
+    hosts.operate(&first, &format!("configure --replace {new} --key"));
+    hosts.kill(2);
+    assert_eq!(says(&hosts, &first, "add"), "5");
+    assert_eq!(says(&hosts, &first, "contend"), "won");
+    hosts.run(2, &first);
+    until("the protocol in the status", || {
+        let status = hosts.try_operate(&first, "status --key").ok()?;
+        status.contains("durable, protocol backoff").then_some(())
+    });
+
+    let upgrade = format!("configure --program {} --key", second.display());
+    hosts.operate(&first, &upgrade);
+    hosts.stop(&Vec::from_iter(0..HOSTS), Signal::TERM);
+    (0..HOSTS).for_each(|host| hosts.run(host, &second));
+    assert_eq!(says(&hosts, &second, "add"), "15");
+
+    let backup = hosts.client_key().with_file_name("backup");
+    hosts.operate(&first, &format!("backup {} --key", backup.display()));
+    let refusal = says(&hosts, &first, "add");
+    assert!(
+        refusal.contains("is not the build that the hosts run"),
+        "{refusal}"
+    );
+    hosts.kill_all();
+    let restored = Hosts::restored_byzantine(HOSTS, &second, &backup);
+    assert_eq!(says(&restored, &second, "add"), "25");
+    assert_eq!(says(&restored, &second, "contend"), "won");
+}
