@@ -58,7 +58,8 @@ impl Protocol {
     }
 
     /// Returns the number of hosts that a Byzantine cluster needs to tolerate one.
-    pub(crate) fn byzantine_hosts_min(&self) -> u16 {
+    #[must_use]
+    pub fn byzantine_hosts_min(&self) -> u16 {
         match self.replication {
             Replication::Backoff => 7,
             _ if self.has_turns() => 6,

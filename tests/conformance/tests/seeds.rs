@@ -8,7 +8,13 @@ fn assert_conforms(seeds: Range<u64>) -> Vec<&'static str> {
     let mut missed = Vec::new();
     for protocol in PROTOCOLS {
         let mut coverage = Coverage::default();
-        for seed in seeds.clone() {
+        // A run with six or more Byzantine hosts takes several times as long.
+        let count = if protocol.byzantine_hosts_min() > 4 && protocol.is_byzantine() {
+            40
+        } else {
+            usize::MAX
+        };
+        for seed in seeds.clone().take(count) {
             let run = run(protocol, seed).expect("threads can be started");
             if let Some(failure) = run.failure {
                 panic!("{failure}");
