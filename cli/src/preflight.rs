@@ -91,7 +91,12 @@ fn other_kind_of_cluster(origin: &Origin, creation: &Creation) -> Result<(), Fai
     let (why, help) = match creation.is_byzantine {
         true => (
             "has `model byzantine`, which needs a Byzantine cluster",
-            format!("pass `--byzantine {tolerance}`"),
+            match creation.hosts.filter(|hosts| *hosts > 3 * tolerance + 1) {
+                Some(hosts) => {
+                    format!("pass `--byzantine {tolerance}` with at least {hosts} hosts")
+                }
+                None => format!("pass `--byzantine {tolerance}`"),
+            },
         ),
         false => (
             "cannot run in a Byzantine cluster",

@@ -76,6 +76,7 @@ mod tests {
                 hosts: (0..hosts).map(HostId).collect(),
                 coming: Vec::new(),
                 reads: Reads::Latest,
+                is_turns: false,
             },
             leader: Some(HostId(1)),
             issued: 0,

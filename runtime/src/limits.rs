@@ -36,6 +36,8 @@ pub struct CallLimits {
     /// Whether `memory_bytes` limits all values that the call creates, including those already
     /// freed.
     pub is_counted: bool,
+    /// Whether a `sleep` that would exceed `time` aborts the call at once.
+    pub limits_sleep: bool,
 }
 
 impl CallLimits {
@@ -45,6 +47,7 @@ impl CallLimits {
         memory_bytes: 1 << 30,
         time: None,
         is_counted: true,
+        limits_sleep: false,
     };
 }
 
@@ -54,6 +57,7 @@ impl Default for CallLimits {
             memory_bytes: 256 << 20,
             time: None,
             is_counted: false,
+            limits_sleep: false,
         }
     }
 }
@@ -129,6 +133,8 @@ struct Meter {
     made_max: Cell<u64>,
     /// The call's deadline and its time limit.
     ends: Cell<Option<(Instant, Duration)>>,
+    /// The time for which the call may still sleep, and its time limit.
+    sleep_left: Cell<Option<(Duration, Duration)>>,
     rounds: Cell<u32>,
     /// Whether the last call was aborted for exceeding its memory limit.
     was_exhausted: Cell<bool>,
@@ -144,6 +150,7 @@ thread_local! {
             made: Cell::new(0),
             made_max: Cell::new(u64::MAX),
             ends: Cell::new(None),
+            sleep_left: Cell::new(None),
             rounds: Cell::new(0),
             was_exhausted: Cell::new(false),
         }
@@ -272,6 +279,16 @@ pub fn in_time() {
     }
 }
 
+/// Aborts the call if it may not sleep for this long.
+pub(crate) fn before_sleep(pause: Duration) {
+    if let Some((left, time)) = METER.with(|meter| meter.sleep_left.get()) {
+        let left = left
+            .checked_sub(pause)
+            .unwrap_or_else(|| end(Exceeded::Time(time)));
+        METER.with(|meter| meter.sleep_left.set(Some((left, time))));
+    }
+}
+
 /// Runs a call under `limits`. If it exceeds them, it is unwound and its values are dropped.
 pub(crate) fn within<R>(limits: CallLimits, run: impl FnOnce() -> R) -> Result<R, Exceeded> {
     METER.with(|meter| meter.begin(limits));
@@ -334,6 +351,8 @@ impl Meter {
         if let Some(time) = limits.time {
             WATCHERS.fetch_or(TIMED, Ordering::Relaxed);
             self.ends.set(Some((Instant::now() + time, time)));
+            self.sleep_left
+                .set(limits.limits_sleep.then_some((time, time)));
         }
     }
 
@@ -343,6 +362,7 @@ impl Meter {
         self.collect_above.set(usize::MAX);
         self.made_max.set(u64::MAX);
         self.ends.set(None);
+        self.sleep_left.set(None);
     }
 
     /// Schedules the next collection for when half of the remaining memory is used.

@@ -196,6 +196,8 @@ pub struct ServerStatus {
     pub protocol: Replication,
     /// The replicas that answer read-only methods.
     pub reads: Reads,
+    /// Whether the class is the predefined `turns`.
+    pub is_turns: bool,
     /// Whether the state survives restarts.
     pub durable: bool,
     /// The hosts that hold a replica.

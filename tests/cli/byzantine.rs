@@ -149,8 +149,25 @@ fn callers_order_the_calls_under_backoff() {
             .contains("pass `--byzantine 1` with at least 7 hosts"),
         "{refused:?}"
     );
+    let refused = sim(&[]);
+    assert!(
+        refused
+            .stderr
+            .contains("pass `--byzantine 1` with at least 7 hosts"),
+        "{refused:?}"
+    );
     let outcome = sim(&["--byzantine", "1", "--hosts", "7"]).expect_status(0);
     let expected = "ran during the sleep: true\n1228800\n\
+                    worker: nap ran for more than 1 s, the limit of one call\n\
                     worker: spin ran for more than 1 s, the limit of one call\n";
     assert!(outcome.stdout.contains(expected), "{outcome:?}");
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn faults_do_not_excuse_too_few_hosts() {
+    let program = repository().join("tests/cli/too_few_hosts.cmsl");
+    let options = ["--byzantine", "1", "--seeds", "1..4"];
+    let outcome = Cmsl::new(["sim"]).arg(program).args(options).run();
+    assert!(outcome.stdout.contains("0 passed, 4 failed"), "{outcome:?}");
 }

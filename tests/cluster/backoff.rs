@@ -49,7 +49,15 @@ fn calls_count_once_through_a_restart_a_replacement_an_upgrade_and_a_restore() {
     hosts.kill(2);
     assert_eq!(says(&hosts, &first, "add"), "5");
     assert_eq!(says(&hosts, &first, "contend"), "won");
-    hosts.run(2, &first);
+    hosts.kill(3);
+    assert_eq!(says(&hosts, &first, "add"), "6");
+    until("a status in which only the gate is unavailable", || {
+        let status = hosts.try_operate(&first, "status --key");
+        let status = status.unwrap_or_else(|why| why);
+        let unavailable = Vec::from_iter(status.lines().filter(|it| it.contains("unavailable")));
+        matches!(unavailable[..], [line] if line.contains("grants turns")).then_some(())
+    });
+    (2..4).for_each(|host| hosts.run(host, &first));
     until("the protocol in the status", || {
         let status = hosts.try_operate(&first, "status --key").ok()?;
         status.contains("durable, protocol backoff").then_some(())
@@ -59,7 +67,7 @@ fn calls_count_once_through_a_restart_a_replacement_an_upgrade_and_a_restore() {
     hosts.operate(&first, &upgrade);
     hosts.stop(&Vec::from_iter(0..HOSTS), Signal::TERM);
     (0..HOSTS).for_each(|host| hosts.run(host, &second));
-    assert_eq!(says(&hosts, &second, "add"), "15");
+    assert_eq!(says(&hosts, &second, "add"), "16");
 
     let backup = hosts.client_key().with_file_name("backup");
     hosts.operate(&first, &format!("backup {} --key", backup.display()));
@@ -70,6 +78,6 @@ fn calls_count_once_through_a_restart_a_replacement_an_upgrade_and_a_restore() {
     );
     hosts.kill_all();
     let restored = Hosts::restored_byzantine(HOSTS, &second, &backup);
-    assert_eq!(says(&restored, &second, "add"), "25");
+    assert_eq!(says(&restored, &second, "add"), "26");
     assert_eq!(says(&restored, &second, "contend"), "won");
 }

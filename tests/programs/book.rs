@@ -3,7 +3,8 @@
 //! A `cmsl` block followed by a `text` block is a program and its output. Any other `cmsl` block
 //! must compile on its own. A `rust` block is an excerpt of the code generated for the preceding
 //! `cmsl` block, and must occur in that code, ignoring whitespace. A line that contains only `// …`
-//! splits an excerpt into parts that are matched separately.
+//! splits an excerpt into parts that are matched separately. An HTML comment on the line before a
+//! block is an option of the program that readers need not see.
 
 use cmsl_tests::programs::{Case, compile};
 use cmsl_tests::repository;
@@ -132,6 +133,7 @@ fn blocks(page: &Path) -> Vec<Block> {
     let text = std::fs::read_to_string(page).unwrap();
     let mut blocks: Vec<Block> = Vec::new();
     let mut open: Option<Block> = None;
+    let mut option = String::new();
     for (line, content) in (1..).zip(text.lines()) {
         match (content.strip_prefix("```"), &mut open) {
             (Some(_), Some(_)) => blocks.extend(open.take()),
@@ -139,14 +141,19 @@ fn blocks(page: &Path) -> Vec<Block> {
                 open = Some(Block {
                     kind: kind.to_owned(),
                     line,
-                    text: String::new(),
+                    text: std::mem::take(&mut option),
                 });
             }
             (None, Some(block)) => {
                 block.text.push_str(content);
                 block.text.push('\n');
             }
-            (None, None) => {}
+            (None, None) => {
+                let comment = content
+                    .strip_prefix("<!-- ")
+                    .and_then(|it| it.strip_suffix(" -->"));
+                option = comment.map(|it| format!("// {it}\n")).unwrap_or_default();
+            }
         }
     }
     assert!(

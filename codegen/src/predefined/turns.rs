@@ -25,7 +25,7 @@ pub(crate) fn is_used_in(source: &[u8]) -> bool {
     all.windows(6).any(|window| match *window {
         [
             ..,
-            "server" | "new" | "typedef" | "attribute" | "relation",
+            "server" | "new" | "typedef" | "attribute" | "relation" | "public",
             NAME,
             _,
         ]

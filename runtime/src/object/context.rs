@@ -304,6 +304,7 @@ pub fn sleep(seconds: f64, cx: &mut Context) {
         if let Some(connector) = cx.connector.as_ref().filter(|_| !cx.is_in_method()) {
             duration = duration.saturating_sub(connector.complete_operations(duration));
         }
+        crate::limits::before_sleep(duration);
         crate::thread::waits();
         match world::here() {
             Some(world) => world.sleep(duration),

@@ -24,7 +24,9 @@ impl Quorum {
         match self {
             Self::Majority => replicas / 2 + 1,
             Self::Members => 1,
-            Self::Byzantine => replicas - replicas.saturating_sub(1) / 3,
+            Self::Byzantine => {
+                replicas - (replicas.saturating_sub(1) / 3).min(tolerance.max(1) as usize)
+            }
             Self::Overlapping => {
                 replicas - (replicas.saturating_sub(1) / 2).min(tolerance as usize)
             }
@@ -101,6 +103,16 @@ impl Replication {
         match self {
             Self::Executive | Self::Register => false,
             Self::Logical | Self::Timed | Self::Bft | Self::Backoff => true,
+        }
+    }
+
+    /// Returns the number of replicas, out of `replicas`, that must answer a caller of `turns` or of a
+    /// server with this protocol, if it is more than `bft` needs. `liars` of them may lie.
+    pub(crate) fn answers_min(self, is_turns: bool, replicas: usize, liars: usize) -> usize {
+        match self {
+            Self::Backoff => (replicas + 2 * liars + 1).div_ceil(2),
+            _ if is_turns => (replicas + 3 * liars + 1).div_ceil(2),
+            _ => 0,
         }
     }
 

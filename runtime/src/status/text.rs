@@ -170,6 +170,7 @@ fn render_server(status: &ClusterStatus, view: &ServerView, width: usize, text: 
     let about = &view.about;
     let durable = if about.durable { ", durable" } else { "" };
     let reads = match about.reads {
+        _ if about.is_turns => ", grants turns",
         Reads::Latest => "",
         Reads::Any => ", reads any",
     };
@@ -334,6 +335,7 @@ mod tests {
             tolerance: 1,
             protocol: Replication::Executive,
             reads: Reads::Latest,
+            is_turns: false,
             durable: true,
             hosts: hosts.to_vec(),
             coming: Vec::new(),

@@ -186,13 +186,17 @@ fn view(
         .copied()
         .filter(|host| !helps(host) || is_wrong(host))
         .collect();
+    let liars = configuration.tolerance.into();
+    let answers_min = about
+        .protocol
+        .answers_min(about.is_turns, hosts.len(), liars);
     let view = vouched(|it| it.ballot);
     let leader = configuration.leader(about.server, view);
     let leader = replicas.iter().find(|(id, it)| *id == leader && it.leads);
     ServerView {
         leader: leader.map(|(id, _)| *id),
         issued: vouched(|it| it.issued),
-        availability: match voters >= configuration.quorum() {
+        availability: match voters >= configuration.quorum().max(answers_min) {
             true => Availability::Available,
             false => Availability::Unavailable,
         },

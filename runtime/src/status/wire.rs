@@ -166,6 +166,7 @@ impl Wire for ServerStatus {
         to.u32(self.tolerance);
         to.u8(self.protocol.tag());
         to.u8(self.reads.flag(1));
+        to.bool(self.is_turns);
         to.bool(self.durable);
         self.hosts.write(to);
         self.coming.write(to);
@@ -178,6 +179,7 @@ impl Wire for ServerStatus {
             tolerance: from.u32()?,
             protocol: Replication::from_tag(from.u8()?).ok_or(WireError::BadTag("protocol"))?,
             reads: Reads::from_flag(from.u8()?),
+            is_turns: from.bool()?,
             durable: from.bool()?,
             hosts: from.value()?,
             coming: from.value()?,

@@ -47,6 +47,7 @@ pub(super) fn status() -> HostStatus {
             hosts: vec![HostId(0), HostId(1)],
             coming: vec![HostId(2)],
             reads: Reads::Latest,
+            is_turns: false,
         }],
         replicas: vec![ReplicaStatus {
             audit: None,

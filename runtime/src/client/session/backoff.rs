@@ -27,8 +27,6 @@ const FOR_ROUND: u128 = 4;
 const PATIENCE: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(4));
 /// The pause after a round that could not begin, or found nothing to do.
 const PAUSE: Duration = Duration::from_millis(10);
-/// The longest pause after a lost attempt is 2.2 s, so a client tries several times before it gives up.
-const DOUBLINGS_MAX: u32 = 5;
 
 /// The servers with `protocol backoff` that one session has called.
 #[derive(Default)]
@@ -349,8 +347,7 @@ impl Session {
         }
         if ordering.stage == Stage::Contending {
             ordering.contender.rule = Rule {
-                patience: Some(PATIENCE.0 * 2),
-                doublings_max: DOUBLINGS_MAX,
+                lenience: Some((PATIENCE.0 * 2, self.sizes().quorum())),
                 ..self.rule()
             };
             if let Some(question) = ordering.contender.tick(now) {

@@ -12,8 +12,6 @@ use crate::wire::Wire;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-/// The range of a pause doubles at most this often, which suffices for a thousand contenders.
-const DOUBLINGS_MAX: u32 = 10;
 /// Distinguishes the ids of questions for a turn from the session's other requests.
 pub(super) const FOR_TURN: u128 = 3;
 
@@ -99,8 +97,7 @@ impl Session {
                 (it.epoch, hosts.collect())
             }),
             liars: configuration.map_or(0, |it| it.tolerance.into()),
-            patience: None,
-            doublings_max: DOUBLINGS_MAX,
+            lenience: None,
         }
     }
 

@@ -309,6 +309,11 @@ impl Host {
                 tolerance: entry.tolerance,
                 protocol: entry.protocol.kind(),
                 reads: entry.reads,
+                is_turns: self
+                    .options
+                    .classes
+                    .iter()
+                    .any(|it| it.is_called(&entry.class) && it.is_turns()),
                 durable: entry.durable && !self.options.volatile,
                 // Every host of a Byzantine cluster has a replica, so `status` lists those.
                 hosts: if entry.is_voted() {

@@ -108,6 +108,7 @@ fn run(
         server: batch.server,
         limits: CallLimits {
             time: Some(METHOD_TIME_MAX),
+            limits_sleep: true,
             ..CallLimits::default()
         },
         calls: class.calls,

@@ -137,7 +137,8 @@ impl Replica {
             return None;
         }
         let service = self.state.service.as_ref()?;
-        let (committed, frozen) = (self.state.committed, service.freeze());
+        let rounds = self.machine.status().audit.and_then(|audit| audit.rounds);
+        let (committed, frozen) = (rounds.unwrap_or(self.state.committed), service.freeze());
         let summary = service.summary().ok_or_else(|| service.hash());
         Some(Box::new(move || Shown {
             committed,

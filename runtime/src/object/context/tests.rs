@@ -23,6 +23,7 @@ const LIMITS: CallLimits = CallLimits {
     memory_bytes: 4 << 20,
     time: None,
     is_counted: false,
+    limits_sleep: false,
 };
 
 /// Creates 1,000 objects of 10 kB in one call and keeps the first `kept`. Returns the number of

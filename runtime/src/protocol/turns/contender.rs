@@ -14,6 +14,9 @@ use crate::random::Random;
 
 /// Range of the interval at which the question for the group is repeated.
 const LOCATE_EVERY: (Duration, Duration) = (Duration::from_millis(5), Duration::from_millis(200));
+/// The range of the pause doubles at most this often. Losses count time rather than competitors, so
+/// with more doublings a client could pause for long after all others have left.
+const DOUBLINGS_MAX: u32 = 5;
 /// A client gives up only after this many attempts in a row whose answers were late.
 const LATE_MAX: u32 = 3;
 
@@ -33,10 +36,8 @@ pub struct Rule {
     pub trusted: Option<(u64, Vec<ReplicaId>)>,
     /// The number of replicas that may lie.
     pub liars: usize,
-    /// Replaces `2 × delay` as the limit for answers. Turns may then overlap.
-    pub patience: Option<Duration>,
-    /// The range of the pause doubles at most this often.
-    pub doublings_max: u32,
+    /// If set, turns may overlap: answers count for this long, and this number of them is a quorum.
+    pub lenience: Option<(Duration, usize)>,
 }
 
 impl Rule {
@@ -44,7 +45,8 @@ impl Rule {
     /// common, of which t may lie and t may be LOCKED for each client.
     #[must_use]
     pub fn quorum(&self, replicas: usize) -> usize {
-        (replicas + 3 * self.liars + 1).div_ceil(2)
+        let strict = (replicas + 3 * self.liars + 1).div_ceil(2);
+        self.lenience.map_or(strict, |(_, quorum)| quorum)
     }
 
     fn admits(&self, from: ReplicaId, group: &Group) -> bool {
@@ -140,7 +142,7 @@ impl Contender {
             }
             (Phase::Pausing, Some(group)) => {
                 let limit = group.timing.delay.saturating_mul(2);
-                let limit = self.rule.patience.unwrap_or(limit);
+                let limit = self.rule.lenience.map_or(limit, |(limit, _)| limit);
                 Some(self.ask(Attempt::Contend, Phase::Contending, now + limit))
             }
             (Phase::Contending, Some(group))
@@ -192,7 +194,7 @@ impl Contender {
                     return true;
                 }
                 let is_hopeless = replicas - (self.answers.len() - free) < needed;
-                if has_quorum && (is_hopeless || self.rule.patience.is_some()) {
+                if has_quorum && (is_hopeless || self.rule.lenience.is_some()) {
                     self.back_off(now);
                 }
             }
@@ -211,7 +213,7 @@ impl Contender {
     }
 
     fn pause(&mut self, group: &Group) -> Duration {
-        let doublings = self.failures.clamp(1, self.rule.doublings_max);
+        let doublings = self.failures.clamp(1, DOUBLINGS_MAX);
         let unit = group.timing.unit();
         self.random
             .between(unit, unit.saturating_mul(1 << doublings))

@@ -24,8 +24,7 @@ fn contender(replicas: u16, liars: usize, seed: u64) -> Contender {
     let rule = Rule {
         trusted: (liars > 0).then(|| (0, members(replicas))),
         liars,
-        patience: None,
-        doublings_max: 2,
+        lenience: None,
     };
     let mut contender = Contender::new(rule, seed);
     contender.begin(Time::ZERO);

@@ -47,6 +47,12 @@ impl Simulation {
             let is_wrong = matches!(problem, Some(Problem::Check(..) | Problem::Runtime(_)));
             return self.how_it_stopped().filter(|_| !is_wrong);
         }
+        // A Byzantine cluster places servers whether or not its hosts are reachable.
+        let is_refused =
+            matches!(problem, Some(Problem::Uncaught(it)) if it.class == "resource_exhausted");
+        if is_refused && self.options.byzantine.is_some() {
+            return None;
+        }
         excuse(problem?, self.shared.inner().record.story.as_ref()?)
     }
 }

@@ -37,6 +37,7 @@ pub(in crate::status) fn report(me: u16, hears: &[u16], leads: bool) -> HostStat
             hosts: (0..3).map(HostId).collect(),
             coming: Vec::new(),
             reads: crate::identity::Reads::Latest,
+            is_turns: false,
         }],
         replicas: vec![ReplicaStatus {
             server: SERVER,
