@@ -122,6 +122,7 @@ impl Replication {
     }
 
     /// Whether the callers execute the calls, and the replicas only store the resulting states.
+    #[cfg(feature = "host")]
     pub(crate) fn callers_execute(self) -> bool {
         self == Self::Backoff
     }
