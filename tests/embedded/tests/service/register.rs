@@ -100,7 +100,7 @@ async fn removed_key_does_not_return_from_a_member_that_missed_the_removal() {
     cluster.kill("host2");
     cluster.cut_between("host1", "host3");
     cluster.restart("host3");
-    let read = vault.get("a").await;
+    let read = vault.get("a").timeout(2 * SECOND).await;
     assert!(
         matches!(&read, Err(why) if why.to_string().contains("no_such_element")),
         "{read:?}"
