@@ -275,7 +275,8 @@ pub trait Service: Send {
     /// Commits all executions on a client's copy of the state, and drops the oldest replies to request
     /// ids beyond `replies_bytes_max`. Returns the snapshot, and its size without those replies.
     fn commit_copy(&mut self, replies_bytes_max: usize) -> (Vec<u8>, usize) {
-        let (snapshot, _) = (self.snapshot(), replies_bytes_max);
+        let _ = replies_bytes_max;
+        let snapshot = self.snapshot();
         let size = snapshot.len();
         (snapshot, size)
     }

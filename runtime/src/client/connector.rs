@@ -307,7 +307,8 @@ impl Connector {
         }
     }
 
-    /// Completes the calls to registers, but waits at most for `limit`. Returns the time that it took.
+    /// Completes the calls that the client coordinates itself, but waits at most for `limit`. Returns
+    /// the time that it took.
     pub(crate) fn complete_operations(&self, limit: Duration) -> Duration {
         let mut shared = self.lock();
         shared

@@ -27,6 +27,9 @@ const FOR_ROUND: u128 = 4;
 const PATIENCE: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(4));
 /// The pause after a round that could not begin, or found nothing to do.
 const PAUSE: Duration = Duration::from_millis(10);
+/// The end of the error message for a caller that cannot run the methods.
+const OTHER_BUILD: &str =
+    "this program is not the build that the hosts run; start it from the hosts' version";
 
 /// The servers with `protocol backoff` that one session has called.
 #[derive(Default)]
@@ -268,7 +271,7 @@ impl Session {
             None => {
                 let is_own = |it: &Request| self.is_pending(ServerRequest { server, id: it.id });
                 if requests.iter().any(|it| is_own(it) && !is_empty(it)) {
-                    return Err("this program is not the build that the hosts run".to_owned());
+                    return Err(OTHER_BUILD.to_owned());
                 }
                 requests.retain(is_empty);
                 requests = state.executable(requests);
