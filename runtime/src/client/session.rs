@@ -16,6 +16,7 @@
 //! under the call's number. A *probe* asks a host whether it is still working on a request.
 
 mod backoff;
+mod coordinator;
 mod failure;
 mod local_reads;
 mod patience;
@@ -31,6 +32,7 @@ use crate::clock::Time;
 use crate::identity::{Caller, Configuration, HostId, HostInfo, ServerId, random_bits_of};
 use crate::message::{Refusal, ServerRequest, ToClient, ToKernel};
 use backoff::Orderings;
+use coordinator::{Coordinator, Offered};
 use failure::{failed, name_of, outcome_of};
 use local_reads::{LocalReads, Queued};
 pub(super) use register::Continuation;
@@ -45,6 +47,14 @@ use turns::Turns;
 const PROBE: Duration = Duration::from_millis(200);
 /// Time without a response to a probe after which the client tries another host.
 const TIMEOUT: Duration = Duration::from_millis(400);
+
+/// The protocols whose steps the client performs itself.
+const COORDINATORS: [Coordinator; 4] = [
+    local_reads::COORDINATOR,
+    register::COORDINATOR,
+    turns::COORDINATOR,
+    backoff::COORDINATOR,
+];
 
 /// The kind of a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -286,13 +296,20 @@ impl Session {
         &mut self,
         (key, origin): (StreamKey, Origin),
         number: Option<(u64, u64)>,
-        Queued { ticket, kind, call }: Queued,
+        queued: Queued,
         now: Time,
         out: &mut Vec<Outgoing>,
     ) {
-        if self.registers.knows(key.server) && kind != Kind::Construction {
-            return self.push_operation(key, number, (ticket, call), now, out);
-        }
+        let offered = Offered {
+            key,
+            number,
+            queued,
+        };
+        let offer = |call, to: &Coordinator| (to.take)(self, call, now, out);
+        let Some(Offered { queued, .. }) = COORDINATORS.iter().try_fold(offered, offer) else {
+            return;
+        };
+        let Queued { ticket, kind, call } = queued;
         let own = match self.generation {
             0 => self.id,
             generation => Caller::Program.session(generation, random_bits_of(self.id)),
@@ -318,13 +335,9 @@ impl Session {
         for server in servers {
             self.deleted.insert(*server);
             // The bookmark stays, because other sessions of the program may still read the server.
-            self.fail_local(*server, &format!("{server} was deleted"));
-            self.forget_register(*server);
-            self.fail_turns(
-                *server,
-                &CallError::ServerFailed(format!("{server} was deleted")),
-            );
-            self.orderings.forget(*server);
+            for coordinator in &COORDINATORS {
+                (coordinator.deleted)(self, *server);
+            }
             let first = StreamKey {
                 server: *server,
                 numbers: Numbering::Own,
@@ -353,24 +366,21 @@ impl Session {
     /// reads.
     pub(super) fn wanted(&self) -> BTreeSet<HostId> {
         let busy = self.streams.values().filter(|stream| !stream.is_idle());
-        let mut local: BTreeSet<HostId> = self.local.targets().map(|(_, host)| host).collect();
-        for server in BTreeSet::from_iter(self.local.targets().map(|(server, _)| server)) {
-            local.extend(self.bookmarks.hosts(server));
+        let is_missing = |target: &HostId| !self.connected.contains(target);
+        let mut wanted: BTreeSet<HostId> = busy.map(Stream::target).filter(is_missing).collect();
+        for coordinator in &COORDINATORS {
+            (coordinator.targets)(self, &mut wanted);
         }
-        busy.map(|stream| stream.target())
-            .chain(local)
-            .chain(self.registers.targets())
-            .chain(self.turns.targets(&self.hosts))
-            .filter(|target| !self.connected.contains(target))
-            .collect()
+        wanted.retain(is_missing);
+        wanted
     }
 
     /// Handles a new connection by sending the requests that wait for it.
     pub(super) fn connected(&mut self, host: HostId, now: Time, out: &mut Vec<Outgoing>) {
         self.connected.insert(host);
-        self.local_connected(host, now, out);
-        self.registers.connected(host, now);
-        self.tick_registers(now, out);
+        for coordinator in &COORDINATORS {
+            (coordinator.connected)(self, host, now, out);
+        }
         for (key, stream) in &mut self.streams {
             if stream.target() == host {
                 stream.send_all(key.server, now, out);
@@ -381,7 +391,9 @@ impl Session {
     /// Handles a lost or failed connection by moving its streams to other hosts.
     pub(super) fn disconnected(&mut self, host: HostId, now: Time) {
         self.connected.remove(&host);
-        self.local_disconnected(host, now);
+        for coordinator in &COORDINATORS {
+            (coordinator.disconnected)(self, host, now);
+        }
         for stream in self.streams.values_mut() {
             if stream.target() == host && !stream.is_idle() {
                 stream.switch_host(&self.hosts, now);
@@ -405,9 +417,8 @@ impl Session {
             self.bookmarks
                 .note(request.server, receipt.as_deref(), random);
         }
-        let message = self.handle_turn(from, message, now);
-        let message = message.and_then(|it| self.handle_local(from, it, now, out));
-        let Some(message) = message.and_then(|it| self.handle_register(from, it, now, out)) else {
+        let offer = |message, to: &Coordinator| (to.handle)(self, from, message, now, out);
+        let Some(message) = COORDINATORS.iter().try_fold(message, offer) else {
             return;
         };
         match message {
@@ -516,8 +527,10 @@ impl Session {
             return;
         };
         self.answer(ticket, outcome);
-        if self.configuration.is_some() && key.numbers != Numbering::Construction {
-            self.orderings.served(request.server);
+        if key.numbers != Numbering::Construction {
+            for coordinator in &COORDINATORS {
+                (coordinator.answered)(self, request.server);
+            }
         }
         self.send_held(key, now, out);
     }
@@ -553,10 +566,9 @@ impl Session {
     /// Handles expired timers: retries, probes, switches hosts or fails requests.
     pub(super) fn tick(&mut self, now: Time, out: &mut Vec<Outgoing>) {
         self.resume(now);
-        self.tick_local(now, out);
-        self.tick_registers(now, out);
-        self.tick_turns(now, out);
-        self.tick_orderings(now, out);
+        for coordinator in &COORDINATORS {
+            (coordinator.tick)(self, now, out);
+        }
         let mut given_up = Vec::new();
         for (key, stream) in &mut self.streams {
             if stream.is_idle() {
@@ -598,10 +610,7 @@ impl Session {
             .values()
             .filter(|stream| !stream.is_idle())
             .map(Stream::due)
-            .chain(self.local.due())
-            .chain(self.registers.due())
-            .chain(self.turns.due())
-            .chain(self.rounds_due())
+            .chain(COORDINATORS.iter().filter_map(|it| (it.due)(self)))
             .min()
     }
 

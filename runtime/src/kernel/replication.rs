@@ -21,7 +21,7 @@ use super::membership::FailureDetector;
 use crate::call::directory::{DirectoryCall, DirectoryReply, Model, ServerSpec};
 use crate::clock::Time;
 use crate::identity::{Configuration, HostId, Replication, ServerId, Signer};
-use crate::object::ServerClass;
+use crate::object::{Arrival, ServerClass, Service};
 use crate::protocol::{
     Authority, Output, Protocol, Recovered, ReplicaId, Request, Settings, Status,
 };
@@ -231,6 +231,8 @@ pub(super) struct Properties {
     /// Whether calls that change the state are entered in a log. Otherwise the protocol gets every call
     /// as a read, because running it changes nothing.
     pub has_log: bool,
+    /// Creates the empty object that holds a replica's state and runs its methods.
+    pub service: fn(&ServerClass, Arrival) -> Box<dyn Service>,
 }
 
 /// [`ProtocolRecord::start`], or a simulation's replacement for it, which can change the settings and

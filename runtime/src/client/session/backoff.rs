@@ -4,6 +4,7 @@
 //! tells the client that nobody else will order it. While such a call is unanswered, the client
 //! contends for a turn and runs rounds, in which it also executes the calls of other clients.
 
+use super::coordinator::Coordinator;
 use super::failure::{failed, name_of};
 use super::stream::{Numbering, Stream, StreamKey};
 use super::turns::FOR_TURN;
@@ -30,6 +31,21 @@ const PAUSE: Duration = Duration::from_millis(10);
 /// The end of the error message for a caller that cannot run the methods.
 const OTHER_BUILD: &str =
     "this program is not the build that the hosts run; start it from the hosts' version";
+
+/// Its calls are in the streams. Its messages arrive through [`Session::handle_direct`].
+pub(super) const COORDINATOR: Coordinator = Coordinator {
+    answered: |session, server| {
+        if session.configuration.is_some() {
+            session.orderings.served(server);
+        }
+    },
+    due: Session::rounds_due,
+    tick: Session::tick_orderings,
+    extend_timeouts: |session, pause, now| session.orderings.extend_timeouts(pause, now),
+    has_unfinished: Session::may_need_rounds,
+    deleted: |session, server| session.orderings.forget(server),
+    ..Coordinator::PASSIVE
+};
 
 /// The servers with `protocol backoff` that one session has called.
 #[derive(Default)]
@@ -72,20 +88,20 @@ struct Ordering {
 
 impl Orderings {
     /// Notes that a call other than the constructor has been answered.
-    pub(super) fn served(&mut self, server: ServerId) {
+    fn served(&mut self, server: ServerId) {
         self.answered.insert(server);
         if let Some(ordering) = self.servers.get_mut(&server) {
             ordering.silent_since = None;
         }
     }
 
-    pub(super) fn forget(&mut self, server: ServerId) {
+    fn forget(&mut self, server: ServerId) {
         self.servers.remove(&server);
         self.claims.remove(&server);
         self.answered.remove(&server);
     }
 
-    pub(super) fn extend_timeouts(&mut self, pause: Duration, now: Time) {
+    fn extend_timeouts(&mut self, pause: Duration, now: Time) {
         for ordering in self.servers.values_mut() {
             ordering.silent_since = ordering.silent_since.map(|it| (it + pause).min(now));
         }
@@ -101,7 +117,7 @@ impl Session {
     }
 
     /// Returns the time at which a round needs attention, or `None` if no call is waiting for one.
-    pub(super) fn rounds_due(&self) -> Option<Time> {
+    fn rounds_due(&self) -> Option<Time> {
         let servers = self.orderings.servers.iter();
         let busy = servers.filter(|(server, _)| self.busy_streams(**server).next().is_some());
         let due = |(_, ordering): (_, &Ordering)| match ordering.stage {
@@ -113,7 +129,7 @@ impl Session {
     }
 
     /// Whether a call is waiting that this client must order, or may have to.
-    pub(super) fn may_need_rounds(&self) -> bool {
+    fn may_need_rounds(&self) -> bool {
         let is_unknown = |(key, stream): (&StreamKey, &Stream)| {
             !stream.is_idle() && !self.orderings.answered.contains(&key.server)
         };
@@ -127,7 +143,7 @@ impl Session {
     }
 
     /// Handles the answer of one host of a Byzantine cluster to a question or a call.
-    pub(super) fn handle_ordering(
+    fn handle_ordering(
         &mut self,
         (from, request): (HostId, ServerRequest),
         answer: Vec<u8>,
@@ -300,7 +316,7 @@ impl Session {
         self.orderings.served(server);
     }
 
-    pub(super) fn tick_orderings(&mut self, now: Time, out: &mut Vec<Outgoing>) {
+    fn tick_orderings(&mut self, now: Time, out: &mut Vec<Outgoing>) {
         let (mut servers, mut overdue) = (std::mem::take(&mut self.orderings.servers), Vec::new());
         for (server, ordering) in &mut servers {
             if self.busy_streams(*server).next().is_none() {

@@ -12,7 +12,9 @@
 #[cfg(test)]
 mod tests;
 
+use super::coordinator::Coordinator;
 use super::failure::{UNREADABLE, name_of, outcome_of, refused};
+use super::patience::no_response;
 use super::stream::{Numbering, RETRY_MAX, RETRY_MIN, StreamKey};
 use super::{Kind, Outgoing, PROBE, Session, TIMEOUT};
 use crate::client::{CallError, Reply, Ticket};
@@ -28,6 +30,24 @@ const IN_FLIGHT_MAX: usize = 256;
 const SILENT: &str = "no replica has responded";
 const REFUSED: &str = "the reachable replicas have no quorum, and none can answer alone; they may lack \
                        a change that this program has already seen";
+
+pub(super) const COORDINATOR: Coordinator = Coordinator {
+    handle: Session::handle_local,
+    targets: |session, hosts| {
+        hosts.extend(session.local.targets().map(|(_, host)| host));
+        for server in BTreeSet::from_iter(session.local.targets().map(|(server, _)| server)) {
+            hosts.extend(session.bookmarks.hosts(server));
+        }
+    },
+    connected: Session::local_connected,
+    disconnected: Session::local_disconnected,
+    due: |session| session.local.due(),
+    tick: Session::tick_local,
+    extend_timeouts: |session, pause, now| session.local.extend_timeouts(pause, now),
+    give_up: Session::give_up_local,
+    deleted: |session, server| session.fail_local(server, &format!("{server} was deleted")),
+    ..Coordinator::PASSIVE
+};
 
 /// The local reads of one session.
 #[derive(Default)]
@@ -75,18 +95,18 @@ enum Phase {
 }
 
 impl LocalReads {
-    pub(super) fn due(&self) -> Option<Time> {
+    fn due(&self) -> Option<Time> {
         self.reads.values().map(|read| read.due).min()
     }
 
     /// Returns the servers that have unanswered local reads, and the hosts that they are sent to.
-    pub(super) fn targets(&self) -> impl Iterator<Item = (ServerId, HostId)> + '_ {
+    fn targets(&self) -> impl Iterator<Item = (ServerId, HostId)> + '_ {
         let reads = self.reads.iter();
         reads.map(|((server, _), read)| (*server, read.target))
     }
 
     /// Excludes `pause` from the time that counts toward timeouts.
-    pub(super) fn extend_timeouts(&mut self, pause: Duration, now: Time) {
+    fn extend_timeouts(&mut self, pause: Duration, now: Time) {
         for read in self.reads.values_mut() {
             read.alive = (read.alive + pause).min(now);
             read.due = (read.due + pause).min(now + PROBE + TIMEOUT);
@@ -267,7 +287,7 @@ impl Session {
     }
 
     /// Handles a message if it concerns a local read, and otherwise returns it.
-    pub(super) fn handle_local(
+    fn handle_local(
         &mut self,
         from: HostId,
         message: ToClient,
@@ -341,7 +361,7 @@ impl Session {
     }
 
     /// Sends the reads that have waited for a connection to `host`.
-    pub(super) fn local_connected(&mut self, host: HostId, now: Time, out: &mut Vec<Outgoing>) {
+    fn local_connected(&mut self, host: HostId, now: Time, out: &mut Vec<Outgoing>) {
         self.local.suspected.remove(&host);
         let waits = |_, read: &Read| read.target == host && read.phase == Phase::Connecting;
         for key in self.local.keys(waits) {
@@ -350,7 +370,7 @@ impl Session {
     }
 
     /// Makes the reads that were sent to `host` move on at the next tick.
-    pub(super) fn local_disconnected(&mut self, host: HostId, now: Time) {
+    fn local_disconnected(&mut self, host: HostId, now: Time) {
         for read in self.local.reads.values_mut() {
             if read.target == host && read.phase != Phase::Paused {
                 (read.phase, read.due) = (Phase::Connecting, now);
@@ -359,7 +379,7 @@ impl Session {
     }
 
     /// Handles the expired timers of local reads.
-    pub(super) fn tick_local(&mut self, now: Time, out: &mut Vec<Outgoing>) {
+    fn tick_local(&mut self, now: Time, out: &mut Vec<Outgoing>) {
         let mut probed = BTreeSet::new();
         for key @ (server, _) in self.local.keys(|_, read| read.due <= now) {
             let Some(mut read) = self.local.reads.remove(&key) else {
@@ -386,7 +406,7 @@ impl Session {
     }
 
     /// Fails the local reads of a server, and the calls that wait for them.
-    pub(super) fn fail_local(&mut self, server: ServerId, why: &str) {
+    fn fail_local(&mut self, server: ServerId, why: &str) {
         let keys = self.local.keys(|of, _| of == server);
         let reads = keys.iter().filter_map(|key| self.local.reads.remove(key));
         let mut tickets: Vec<Ticket> = reads.map(|read| read.ticket).collect();
@@ -399,10 +419,10 @@ impl Session {
 
     /// Like `fail_local`, for a caller whose timeout has expired. Its timeout may be too short for a
     /// probe, so the session suspects the hosts that have not replied.
-    pub(super) fn give_up_local(&mut self, server: ServerId, why: &str, now: Time) {
+    fn give_up_local(&mut self, server: ServerId, waited: Duration, now: Time) {
         let targets = self.local.targets().filter(|(of, _)| *of == server);
         let targets: Vec<(HostId, Time)> = targets.map(|(_, host)| (host, now)).collect();
         self.local.suspected.extend(targets);
-        self.fail_local(server, why);
+        self.fail_local(server, &no_response(server, waited));
     }
 }

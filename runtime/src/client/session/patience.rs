@@ -1,8 +1,7 @@
 //! The time that counts toward timeouts, and support for callers that set their own.
 
 use super::stream::{Numbering, StreamKey};
-use super::{Session, failed, name_of};
-use crate::client::CallError;
+use super::{COORDINATORS, Session, failed, name_of};
 use crate::clock::Time;
 use crate::identity::ServerId;
 use std::time::Duration;
@@ -11,15 +10,20 @@ use std::time::Duration;
 /// of waiting for replies. Such a gap does not count toward timeouts.
 const IDLE_GAP: Duration = Duration::from_millis(500);
 
+/// Returns the error message for a caller whose timeout has expired.
+pub(super) fn no_response(server: ServerId, waited: Duration) -> String {
+    let (name, seconds) = (name_of(server), waited.as_secs_f64());
+    format!("{name} did not respond within {seconds} s")
+}
+
 impl Session {
     /// Extends the timeouts by the time during which the program did not drive the session.
     pub(in crate::client) fn resume(&mut self, now: Time) {
         let pause = now.since(std::mem::replace(&mut self.driven, now));
         if pause > IDLE_GAP {
-            self.local.extend_timeouts(pause, now);
-            self.registers.extend_timeouts(pause, now);
-            self.turns.extend_timeouts(pause, now);
-            self.orderings.extend_timeouts(pause, now);
+            for coordinator in &COORDINATORS {
+                (coordinator.extend_timeouts)(self, pause, now);
+            }
             for stream in self.streams.values_mut() {
                 stream.extend_timeouts(pause, now);
             }
@@ -28,7 +32,7 @@ impl Session {
 
     /// Whether calls are unfinished that advance only while the session is driven.
     pub(in crate::client) fn has_operations(&self) -> bool {
-        self.registers.due().or(self.turns.due()).is_some() || self.may_need_rounds()
+        COORDINATORS.iter().any(|it| (it.has_unfinished)(self))
     }
 
     /// Sets the time after which a server counts as unavailable.
@@ -38,12 +42,10 @@ impl Session {
 
     /// Fails all pending requests to a server. `waited` is the timeout to report in the error.
     pub(in crate::client) fn give_up(&mut self, server: ServerId, waited: Duration, now: Time) {
-        let (name, seconds) = (name_of(server), waited.as_secs_f64());
-        let mut why = format!("{name} did not respond within {seconds} s");
-        self.give_up_local(server, &why, now);
-        self.fail_operations(server, &why);
-        let no_turn = format!("{name} has not granted a turn within {seconds} s");
-        self.fail_turns(server, &CallError::ServerFailed(no_turn));
+        for coordinator in &COORDINATORS {
+            (coordinator.give_up)(self, server, waited, now);
+        }
+        let mut why = no_response(server, waited);
         let numbers = Numbering::Own;
         let stream = self.streams.get_mut(&StreamKey { server, numbers });
         let Some(stream) = stream.filter(|stream| !stream.is_idle()) else {

@@ -15,9 +15,11 @@ mod operation;
 #[cfg(test)]
 mod tests;
 
+use super::coordinator::{Coordinator, Offered};
 use super::failure::{name_of, outcome_of, refused};
+use super::patience::no_response;
 use super::stream::{Numbering, RETRY_MAX, RETRY_MIN, StreamKey};
-use super::{Outgoing, PROBE, Session, TIMEOUT, find};
+use super::{Kind, Outgoing, PROBE, Session, TIMEOUT, find};
 use crate::call::{self, is_read_only};
 use crate::client::{CallError, Reply, Ticket, UnknownCall};
 use crate::clock::Time;
@@ -32,6 +34,36 @@ pub(in crate::client) use continuation::Continuation;
 
 /// Maximum number of operations in flight to one server. Further ones wait.
 const IN_FLIGHT_MAX: usize = 64;
+
+pub(super) const COORDINATOR: Coordinator = Coordinator {
+    take: |session, call, now, out| {
+        if !session.registers.knows(call.key.server) || call.queued.kind == Kind::Construction {
+            return Some(call);
+        }
+        let Offered {
+            key,
+            number,
+            queued,
+        } = call;
+        session.push_operation(key, number, (queued.ticket, queued.call), now, out);
+        None
+    },
+    handle: Session::handle_register,
+    targets: |session, hosts| hosts.extend(session.registers.targets()),
+    connected: |session, host, now, out| {
+        session.registers.connected(host, now);
+        session.tick_registers(now, out);
+    },
+    due: |session| session.registers.due(),
+    tick: Session::tick_registers,
+    extend_timeouts: |session, pause, now| session.registers.extend_timeouts(pause, now),
+    has_unfinished: |session| session.registers.due().is_some(),
+    give_up: |session, server, waited, _| {
+        session.fail_operations(server, &no_response(server, waited))
+    },
+    deleted: Session::forget_register,
+    ..Coordinator::PASSIVE
+};
 
 /// The register servers that one session has called.
 #[derive(Default)]
@@ -83,7 +115,7 @@ struct Call {
 }
 
 impl Registers {
-    pub(super) fn knows(&self, server: ServerId) -> bool {
+    fn knows(&self, server: ServerId) -> bool {
         self.servers.contains_key(&server)
     }
 
@@ -92,7 +124,7 @@ impl Registers {
         servers.flat_map(|register| register.calls.iter().take(IN_FLIGHT_MAX))
     }
 
-    pub(super) fn due(&self) -> Option<Time> {
+    fn due(&self) -> Option<Time> {
         let due = |call: &Call| {
             call.targets
                 .values()
@@ -102,20 +134,20 @@ impl Registers {
         self.in_flight().map(due).min()
     }
 
-    pub(super) fn targets(&self) -> impl Iterator<Item = HostId> + '_ {
+    fn targets(&self) -> impl Iterator<Item = HostId> + '_ {
         self.in_flight()
             .flat_map(|call| call.targets.keys().copied())
     }
 
     /// Excludes `pause` from the time that counts toward timeouts.
-    pub(super) fn extend_timeouts(&mut self, pause: Duration, now: Time) {
+    fn extend_timeouts(&mut self, pause: Duration, now: Time) {
         for call in self.servers.values_mut().flat_map(|it| &mut it.calls) {
             call.began = call.began.map(|began| (began + pause).min(now));
         }
     }
 
     /// Makes the calls ask `host` again, because its connection is new.
-    pub(super) fn connected(&mut self, host: HostId, now: Time) {
+    fn connected(&mut self, host: HostId, now: Time) {
         for call in self.servers.values_mut().flat_map(|it| &mut it.calls) {
             call.sent.remove(&host);
             call.targets.entry(host).and_modify(|at| *at = now);
@@ -133,7 +165,7 @@ impl Session {
 
     /// Starts a call to a register. If its caller has a journal, `number` is its sequence number, and the
     /// one up to which the journal has all replies.
-    pub(super) fn push_operation(
+    fn push_operation(
         &mut self,
         StreamKey { server, numbers }: StreamKey,
         number: Option<(u64, u64)>,
@@ -172,13 +204,13 @@ impl Session {
     }
 
     /// Fails the operations of a server that no longer exists.
-    pub(super) fn forget_register(&mut self, server: ServerId) {
+    fn forget_register(&mut self, server: ServerId) {
         self.fail_operations(server, &format!("{server} was deleted"));
         self.registers.servers.remove(&server);
     }
 
     /// Handles a message if it concerns a register, and otherwise returns it.
-    pub(super) fn handle_register(
+    fn handle_register(
         &mut self,
         from: HostId,
         message: ToClient,
@@ -295,7 +327,7 @@ impl Session {
         self.answer(call.ticket, outcome);
     }
 
-    pub(super) fn fail_operations(&mut self, server: ServerId, why: &str) {
+    fn fail_operations(&mut self, server: ServerId, why: &str) {
         let calls = self.registers.servers.get(&server).map(|it| it.calls.len());
         for _ in 0..calls.unwrap_or(0) {
             self.finish(server, 0, Err(CallError::ServerFailed(why.to_owned())));
@@ -303,7 +335,7 @@ impl Session {
     }
 
     /// Handles the expired timers of operations.
-    pub(super) fn tick_registers(&mut self, now: Time, out: &mut Vec<Outgoing>) {
+    fn tick_registers(&mut self, now: Time, out: &mut Vec<Outgoing>) {
         if self.registers.due().is_none_or(|due| due > now) {
             return;
         }

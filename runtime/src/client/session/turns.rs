@@ -1,5 +1,6 @@
 //! The client's side of `turns`: each call of `contend` waits until its contender has won.
 
+use super::coordinator::Coordinator;
 use super::failure::{name_of, refused};
 use super::{Outgoing, Session};
 use crate::client::{CallError, Reply, Ticket};
@@ -14,6 +15,25 @@ use std::time::Duration;
 
 /// Distinguishes the ids of questions for a turn from the session's other requests.
 pub(super) const FOR_TURN: u128 = 3;
+
+pub(super) const COORDINATOR: Coordinator = Coordinator {
+    handle: |session, from, message, now, _| session.handle_turn(from, message, now),
+    targets: |session, hosts| hosts.extend(session.turns.targets(&session.hosts)),
+    due: |session| session.turns.due(),
+    tick: Session::tick_turns,
+    extend_timeouts: |session, pause, now| session.turns.extend_timeouts(pause, now),
+    has_unfinished: |session| session.turns.due().is_some(),
+    give_up: |session, server, waited, _| {
+        let (name, seconds) = (name_of(server), waited.as_secs_f64());
+        let why = format!("{name} has not granted a turn within {seconds} s");
+        session.fail_turns(server, &CallError::ServerFailed(why));
+    },
+    deleted: |session, server| {
+        let why = format!("{server} was deleted");
+        session.fail_turns(server, &CallError::ServerFailed(why));
+    },
+    ..Coordinator::PASSIVE
+};
 
 /// The servers of class `turns` that one session has called.
 #[derive(Default)]
@@ -35,16 +55,16 @@ impl Turns {
         busy.map(|it| &it.contender)
     }
 
-    pub(super) fn due(&self) -> Option<Time> {
+    fn due(&self) -> Option<Time> {
         self.busy().map(Contender::due).min()
     }
 
     /// Returns the hosts that will be asked next, out of `all`.
-    pub(super) fn targets(&self, all: &[HostId]) -> Vec<HostId> {
+    fn targets(&self, all: &[HostId]) -> Vec<HostId> {
         self.busy().flat_map(|it| targets_of(it, all)).collect()
     }
 
-    pub(super) fn extend_timeouts(&mut self, pause: Duration, now: Time) {
+    fn extend_timeouts(&mut self, pause: Duration, now: Time) {
         for contention in self.servers.values_mut() {
             contention.contender.extend_timeout(pause, now);
         }
@@ -185,7 +205,7 @@ impl Session {
     }
 
     /// Fails the calls of `contend`. A turn has no lasting effect, so their outcome is never unknown.
-    pub(super) fn fail_turns(&mut self, server: ServerId, error: &CallError) {
+    fn fail_turns(&mut self, server: ServerId, error: &CallError) {
         let contention = self.turns.servers.get_mut(&server);
         for ticket in contention
             .map(|it| std::mem::take(&mut it.calls))
@@ -195,7 +215,7 @@ impl Session {
         }
     }
 
-    pub(super) fn tick_turns(&mut self, now: Time, out: &mut Vec<Outgoing>) {
+    fn tick_turns(&mut self, now: Time, out: &mut Vec<Outgoing>) {
         if self.turns.due().is_none() {
             return;
         }

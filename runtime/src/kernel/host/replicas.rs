@@ -9,7 +9,7 @@ use crate::kernel::fatal::Fatal;
 use crate::kernel::fatal::unknown_class;
 use crate::kernel::replica::{Class, Replica};
 use crate::kernel::replication::{ProtocolRecord, Start};
-use crate::object::{Arrival, Cells, ServerClass, Service, UnknownClassService};
+use crate::object::{Arrival, ServerClass, Service, UnknownClassService};
 use crate::protocol::{Recovered, ReplicaId, Settings};
 use std::sync::Arc;
 
@@ -247,12 +247,12 @@ impl Host {
     ) -> Result<(Box<dyn Service>, Option<&'static ServerClass>), Fatal> {
         let mut classes = self.options.classes.iter();
         if let Some(class) = classes.find(|class| class.is_called(&entry.class)) {
-            let mut service = match entry.protocol.policy().properties().has_log {
-                true => (class.blank)(),
-                false if self.record.has_run() => Cells::boxed(class, Arrival::Known),
-                false if self.options.programs.is_empty() => Cells::boxed(class, Arrival::First),
-                false => Cells::boxed(class, Arrival::Upgrade),
+            let arrival = match self.record.has_run() {
+                true => Arrival::Known,
+                false if self.options.programs.is_empty() => Arrival::First,
+                false => Arrival::Upgrade,
             };
+            let mut service = (entry.protocol.policy().properties().service)(class, arrival);
             service.set_legacy_classes(&self.options.first_classes);
             service.skip_surplus();
             return Ok((service, Some(class)));

@@ -36,6 +36,7 @@ const PROPERTIES: Properties = Properties {
                  once with --trust-copy",
     logs_votes: false,
     has_log: true,
+    service: |class, _| (class.blank)(),
 };
 
 /// The directory's data for one server.

@@ -34,6 +34,7 @@ const PROPERTIES: Properties = Properties {
     after_data_loss: "it copies the state from the other replicas, and does not vote",
     logs_votes: true,
     has_log: true,
+    service: |class, _| (class.blank)(),
 };
 
 /// The directory's data for one server.

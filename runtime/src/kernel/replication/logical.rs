@@ -40,6 +40,7 @@ const PROPERTIES: Properties = Properties {
     // names the members anyway.
     logs_votes: false,
     has_log: true,
+    service: |class, _| (class.blank)(),
 };
 
 /// A change would jump to a bound ahead of the clock, and no wait covers that time.

@@ -11,7 +11,7 @@ use crate::call::directory::{DirectoryCall, DirectoryReply, ServerSpec};
 use crate::identity::{HostId, Reads, RequestId};
 use crate::kernel::directory::{Catalogue, Entry};
 use crate::kernel::fatal::Fatal;
-use crate::object::ServerClass;
+use crate::object::{Cells, ServerClass};
 use crate::protocol::register::{self, Config, Group, Member, Origin, Proposal, Register};
 use crate::protocol::{Output, Protocol, ReplicaId, Status};
 use crate::status::ReplicaStatus;
@@ -29,6 +29,7 @@ const PROPERTIES: Properties = Properties {
     after_data_loss: "it copies the cells from the members, and then joins a new epoch",
     logs_votes: false,
     has_log: false,
+    service: Cells::boxed,
 };
 
 /// The directory's data for one server.
