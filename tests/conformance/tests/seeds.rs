@@ -1,30 +1,37 @@
 //! Runs the conformance suite: a few seeds in CI, and many in `.ci/long`.
 
-use cmsl_conformance::{Coverage, PROTOCOLS, run, run_episode};
+use cmsl_conformance::{Coverage, PROTOCOLS, Protocol, run, run_episode};
 use std::ops::Range;
 
 /// Runs the seeds for every protocol, and returns the episodes that some protocol never met.
 fn assert_conforms(seeds: Range<u64>) -> Vec<&'static str> {
-    let mut missed = Vec::new();
-    for protocol in PROTOCOLS {
-        let mut coverage = Coverage::default();
-        // A run with six or more Byzantine hosts takes several times as long.
-        let count = if protocol.byzantine_hosts_min() > 4 && protocol.is_byzantine() {
-            40
-        } else {
-            usize::MAX
-        };
-        for seed in seeds.clone().take(count) {
-            let run = run(protocol, seed).expect("threads can be started");
-            if let Some(failure) = run.failure {
-                panic!("{failure}");
-            }
-            coverage.add(&run.coverage);
+    let seeds = &seeds;
+    std::thread::scope(|scope| {
+        let threads = PROTOCOLS.map(|it| scope.spawn(move || assert_one_conforms(it, seeds)));
+        let missed = threads
+            .into_iter()
+            .flat_map(|it| it.join().expect("the protocol conforms"));
+        missed.collect()
+    })
+}
+
+fn assert_one_conforms(protocol: Protocol, seeds: &Range<u64>) -> Vec<&'static str> {
+    let mut coverage = Coverage::default();
+    // A run with six or more Byzantine hosts takes several times as long.
+    let count = if protocol.byzantine_hosts_min() > 4 && protocol.is_byzantine() {
+        40
+    } else {
+        usize::MAX
+    };
+    for seed in seeds.clone().take(count) {
+        let run = run(protocol, seed).expect("threads can be started");
+        if let Some(failure) = run.failure {
+            panic!("{failure}");
         }
-        println!("{}\n{coverage}", protocol.name);
-        missed.extend(coverage.missed_episodes(&protocol));
+        coverage.add(&run.coverage);
     }
-    missed
+    println!("{}\n{coverage}", protocol.name);
+    coverage.missed_episodes(&protocol)
 }
 
 #[test]
