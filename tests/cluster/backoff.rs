@@ -1,5 +1,6 @@
 //! `protocol backoff` and `turns` in a Byzantine cluster of real processes.
 
+use crate::byzantine::{RIGHT, falsify_memory, status};
 use crate::compiled::{built, output_of};
 use crate::seeing::get;
 use cmsl_harness::{Hosts, Process, Signal, free_addresses, until};
@@ -80,4 +81,30 @@ fn calls_count_once_through_a_restart_a_replacement_an_upgrade_and_a_restore() {
     let restored = Hosts::restored_byzantine(HOSTS, &second, &backup);
     assert_eq!(says(&restored, &second, "add"), "26");
     assert_eq!(says(&restored, &second, "contend"), "won");
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn replica_with_a_wrong_state_is_named_until_the_next_round() {
+    let program = built("backoff/first/tally.cmsl", SOURCE);
+    let hosts = Hosts::byzantine_of(HOSTS, &program, &[]);
+    assert_eq!(says(&hosts, &program, "create"), "");
+    let named = format!("the state on host {} ", Hosts::name(3));
+    // A replica hashes each state once, so each attempt needs a new round.
+    until(&named, || {
+        assert_eq!(says(&hosts, &program, RIGHT), "");
+        hosts.signal(3, Signal::STOP);
+        falsify_memory(hosts.pid(3));
+        hosts.signal(3, Signal::CONT);
+        status(&hosts).to_text().contains(&named).then_some(())
+    });
+    until("seven equal replicas", || {
+        assert_eq!(says(&hosts, &program, RIGHT), "");
+        let mut servers = status(&hosts).servers.into_iter();
+        let tally = servers.find(|it| it.about.class == "tally")?;
+        let hashes = tally.replicas.iter().filter_map(|(_, it)| it.state_hash);
+        let hashes = Vec::from_iter(hashes);
+        let is_equal = hashes.len() == HOSTS && hashes.iter().all(|it| *it == hashes[0]);
+        (is_equal && tally.effective_tolerance == 1).then_some(())
+    });
 }

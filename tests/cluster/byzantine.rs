@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::LazyLock;
 
-const RIGHT: &str = "pay 100 to the supplier";
+pub const RIGHT: &str = "pay 100 to the supplier";
 const WRONG: &str = "pay 999 to the intruder";
 
 fn start() -> Hosts {
@@ -45,7 +45,7 @@ fn remember(hosts: &Hosts) {
     assert_eq!(says(hosts, &format!("note {RIGHT}")), "");
 }
 
-fn status(hosts: &Hosts) -> ClusterStatus {
+pub fn status(hosts: &Hosts) -> ClusterStatus {
     let contact = Contact::named(hosts.operator_key().to_str().unwrap()).unwrap();
     until("status", || {
         status::ask_with(&contact.addresses, &contact.access()).ok()
@@ -89,7 +89,7 @@ fn falsify(bytes: &mut [u8]) -> Vec<usize> {
 }
 
 /// Changes the text in the writable memory of a stopped process, and returns the number of copies.
-fn falsify_memory(pid: u32) -> usize {
+pub fn falsify_memory(pid: u32) -> usize {
     let memory = fs::File::options()
         .read(true)
         .write(true)

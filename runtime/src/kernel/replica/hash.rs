@@ -51,12 +51,10 @@ impl HashJob {
 }
 
 impl HostStatus {
-    /// Fills in a replica's state hash if the status is for the same log index.
+    /// Fills in a replica's state hash. The job must have been created together with this status.
     pub(crate) fn set_hash(&mut self, hashed: &Hashed) {
         let same = |replica: &&mut ReplicaStatus| replica.server == hashed.server;
-        if let Some(replica) = self.replicas.iter_mut().find(same)
-            && replica.issued == hashed.committed
-        {
+        if let Some(replica) = self.replicas.iter_mut().find(same) {
             replica.state_hash = Some(hashed.digest.hash);
         }
     }
