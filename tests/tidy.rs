@@ -85,8 +85,12 @@ const PHASES: [&str; 19] = [
 const GENERATED: [&str; 2] = ["externs", "data"];
 
 /// The parts of the runtime that may name a particular replication protocol.
-const PROTOCOL_SPECIFIC: [&str; 7] = [
+const PROTOCOL_SPECIFIC: [&str; 11] = [
     "protocol",
+    "client/session/backoff",
+    "client/session/turns",
+    "kernel/job/caller",
+    "kernel/replica/questions",
     "client/session/register",
     "object/cells",
     "kernel/replication",
@@ -439,6 +443,8 @@ fn only_the_modules_of_a_protocol_name_it() {
         "Replication::Register",
         "Replication::Timed",
         "Replication::Backoff",
+        "protocol::backoff",
+        "protocol::turns",
         "ProtocolRecord::Register",
     ];
     let mut found = Vec::new();

@@ -37,6 +37,7 @@ pub use local_reads::ReadCounts;
 use monitor::Watched;
 pub(super) use outputs::ForHost;
 use questions::Questions;
+pub use questions::TurnCounts;
 use requests::Requests;
 pub(super) use requests::constructor_of;
 use show::Inspections;

@@ -35,6 +35,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::kind::backoff_quorum;
 use super::turns::Timing;
 
 /// Maximum size of a server's objects, of a call, and of a reply.
@@ -57,10 +58,10 @@ pub struct Sizes {
 }
 
 impl Sizes {
-    /// Returns the size of a quorum. Two quorums have t + 1 correct replicas in common.
+    /// Returns the size of a quorum.
     #[must_use]
     pub fn quorum(self) -> usize {
-        (self.replicas + 2 * self.liars + 1).div_ceil(2)
+        backoff_quorum(self.replicas, self.liars)
     }
 
     /// Returns the number of replicas that must report something before it is believed.

@@ -44,6 +44,17 @@ impl Quorum {
     }
 }
 
+/// Returns the quorum of `protocol backoff`. Two quorums have t + 1 correct replicas in common.
+pub(super) fn backoff_quorum(replicas: usize, liars: usize) -> usize {
+    (replicas + 2 * liars + 1).div_ceil(2)
+}
+
+/// Returns the quorum of `turns`. Two quorums have 3t + 1 replicas in common, of which t may lie and t
+/// may be LOCKED for each client.
+pub(super) fn turns_quorum(replicas: usize, liars: usize) -> usize {
+    (replicas + 3 * liars + 1).div_ceil(2)
+}
+
 impl Reads {
     /// Returns the value of the `reads` property.
     #[must_use]
@@ -110,8 +121,8 @@ impl Replication {
     /// server with this protocol, if it is more than `bft` needs. `liars` of them may lie.
     pub(crate) fn answers_min(self, is_turns: bool, replicas: usize, liars: usize) -> usize {
         match self {
-            Self::Backoff => (replicas + 2 * liars + 1).div_ceil(2),
-            _ if is_turns => (replicas + 3 * liars + 1).div_ceil(2),
+            Self::Backoff => backoff_quorum(replicas, liars),
+            _ if is_turns => turns_quorum(replicas, liars),
             _ => 0,
         }
     }

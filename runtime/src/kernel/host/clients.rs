@@ -9,10 +9,9 @@ use crate::clock::Time;
 use crate::identity::{PublicKey, Replication, ServerId};
 use crate::kernel::fatal::Fatal;
 use crate::kernel::metrics::Metrics;
-use crate::kernel::replica::{ClientId, ReadCounts, Replica};
+use crate::kernel::replica::{ClientId, ReadCounts, Replica, TurnCounts};
 use crate::message::{Bookmark, Refusal, ServerRequest, ToClient, ToKernel};
 use crate::protocol::Request;
-use crate::protocol::turns::Counts;
 use crate::status::{HostStatus, ReplicaStatus, ServerStatus, WriteTimes};
 use crate::transport::Rights;
 use crate::wire::Wire;
@@ -425,7 +424,7 @@ pub struct ListedReplica {
     /// `None` unless the server has `reads any`.
     pub reads: Option<ReadCounts>,
     /// `None` unless clients contend for turns at the server.
-    pub turns: Option<Counts>,
+    pub turns: Option<TurnCounts>,
     /// Number of replicas of the server.
     pub hosts: usize,
     /// Number of commands that are known to be committed but are missing at this replica.

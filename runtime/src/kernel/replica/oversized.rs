@@ -10,7 +10,6 @@ use crate::object::{
     ARGUMENT_BYTES_MAX, EFFECT_BYTES_MAX, arguments_too_large, effects_too_large, method_name,
 };
 use crate::protocol::Execution;
-use crate::protocol::backoff::BYTES_MAX;
 
 /// A call that does not fit into a command.
 #[derive(Clone, Copy, Debug)]
@@ -48,10 +47,9 @@ impl Replica {
             Some(Oversized::Effects { method, bytes }) => {
                 format!("{class}: {}", effects_too_large(name(method), bytes))
             }
-            None if self.entry.protocol.kind().callers_execute() => format!(
-                "{class}: the arguments of a call exceed {} KiB, the limit of protocol backoff",
-                BYTES_MAX >> 10
-            ),
+            None if self.entry.protocol.kind().callers_execute() => {
+                super::questions::too_large(class)
+            }
             None => {
                 let why = Refusal::TooLarge;
                 return ToClient::Refused { request, why };

@@ -9,7 +9,8 @@ use crate::kernel::host::Effect;
 use crate::kernel::replica::Class;
 use crate::message::{Question, ToClient};
 use crate::object::raised;
-use crate::protocol::turns::{Attempt, Counts, Gate, Timing};
+pub use crate::protocol::turns::Counts as TurnCounts;
+use crate::protocol::turns::{Attempt, Gate, Timing};
 use crate::protocol::{Bytes, Input, ReplicaId, Request, RequestId, backoff};
 use crate::wire::{Reader, Wire};
 use std::collections::BTreeMap;
@@ -38,6 +39,12 @@ impl Questions {
             askers: BTreeMap::new(),
         })
     }
+}
+
+/// Returns the message for a call that exceeds the limit of `protocol backoff`.
+pub(super) fn too_large(class: &str) -> String {
+    let limit = backoff::BYTES_MAX >> 10;
+    format!("{class}: the arguments of a call exceed {limit} KiB, the limit of protocol backoff")
 }
 
 /// Decodes a constructor call of `turns`.
@@ -158,7 +165,7 @@ impl Replica {
     }
 
     /// Returns the numbers of answers, if clients contend at this replica.
-    pub(in crate::kernel) fn turn_counts(&self) -> Option<Counts> {
+    pub(in crate::kernel) fn turn_counts(&self) -> Option<TurnCounts> {
         self.questions.as_ref().map(|it| it.gate.counts)
     }
 }

@@ -10,6 +10,7 @@ use std::time::Duration;
 use super::{Group, Verdict};
 use crate::clock::Time;
 use crate::protocol::ReplicaId;
+use crate::protocol::kind::turns_quorum;
 use crate::random::Random;
 
 /// Range of the interval at which the question for the group is repeated.
@@ -41,11 +42,10 @@ pub struct Rule {
 }
 
 impl Rule {
-    /// Returns the number of answers that an attempt needs. Two quorums have 3t + 1 replicas in
-    /// common, of which t may lie and t may be LOCKED for each client.
+    /// Returns the number of answers that an attempt needs.
     #[must_use]
     pub fn quorum(&self, replicas: usize) -> usize {
-        let strict = (replicas + 3 * self.liars + 1).div_ceil(2);
+        let strict = turns_quorum(replicas, self.liars);
         self.lenience.map_or(strict, |(_, quorum)| quorum)
     }
 
