@@ -97,6 +97,21 @@ impl Machines {
         Cmsl::new([words.as_slice(), more].concat()).run()
     }
 
+    /// Deploys a Byzantine cluster that tolerates one host.
+    pub fn deploy_byzantine(&self, program: &Path, to: &str) -> Outcome {
+        let keys = [self.folder.path().join("operator.key"), self.key()];
+        let [operator, client] = keys.each_ref().map(|it| it.to_str().unwrap());
+        let options = ["--byzantine", "1", "--key", operator, "--client", client];
+        self.deploy(program, to, &options)
+    }
+
+    /// Runs a program as a client of the cluster, and returns its output.
+    pub fn says(&self, program: &Path, words: &[&str]) -> String {
+        let mut client = Command::new(program);
+        client.args(words).env("CMSL_CLUSTER", self.key());
+        cmsl_tests::run(client).expect_status(0).stdout
+    }
+
     /// Kills all processes of a machine, and deletes the deployed program and its data.
     pub fn lose(&self, host: usize) {
         self.kill(host);

@@ -31,6 +31,18 @@ fn versions(folder: &Path) -> [PathBuf; 3] {
     })
 }
 
+/// Builds one version of a program, and returns its executable.
+fn build(machines: &Machines, version: &str, source: &str) -> PathBuf {
+    let executable = machines.folder.path().join(version).join("program");
+    let file = machines.folder.path().join(format!("{version}.source"));
+    fs::create_dir(&file).unwrap();
+    let file = file.join("program.cmsl");
+    fs::write(&file, source).unwrap();
+    let command = Cmsl::new(["build", "-o"]).arg(&executable).arg(file);
+    let _ = command.run().expect_status(0);
+    executable
+}
+
 /// Returns the steps that the command reported for the machines.
 fn steps(outcome: &Outcome) -> Vec<&str> {
     let lines = outcome.stderr.lines();
@@ -132,47 +144,18 @@ fn replace(machines: &mut Machines, program: &Path, client: &mut Client, server:
 #[ignore = "needs root, iproute2 and openssh-server"]
 fn one_command_bootstraps_upgrades_and_repairs_a_byzantine_cluster() {
     let mut machines = Machines::new(4);
-    let source =
-        fs::read_to_string(cmsl_tests::repository().join("tests/cluster/relay.cmsl")).unwrap();
-    let (folder, key) = (machines.folder.path().to_owned(), machines.key());
-    let [former, later] = ["++count", "count += 10"].map(|addition| {
-        let version = folder.join(addition.len().to_string());
-        fs::create_dir(&version).unwrap();
-        let (file, executable) = (version.join("relay.cmsl"), version.join("relay"));
-        fs::write(
-            &file,
-            source.replace("return ++count;", &format!("{addition}; return count;")),
-        )
-        .unwrap();
-        let _ = Cmsl::new(["build", "-o"])
-            .arg(&executable)
-            .arg(file)
-            .run()
-            .expect_status(0);
-        executable
-    });
-    let operator = folder.join("operator.key");
-    let options = [
-        "--byzantine",
-        "1",
-        "--key",
-        operator.to_str().unwrap(),
-        "--client",
-        key.to_str().unwrap(),
-    ];
+    let source = include_str!("../cluster/relay.cmsl");
+    let edited = source.replace("return ++count;", "count += 10; return count;");
+    let former = build(&machines, "former", source);
+    let later = build(&machines, "later", &edited);
     let deploy = |machines: &Machines, program: &Path, expected: &str| {
-        let outcome = machines
-            .deploy(program, "m1,m2,m3,m4", &options)
-            .expect_status(0);
+        let outcome = machines.deploy_byzantine(program, "m1,m2,m3,m4");
+        let outcome = outcome.expect_status(0);
         assert!(outcome.stderr.contains(expected), "{outcome:?}");
     };
-    let says = |words: &[&str]| {
-        let mut client = std::process::Command::new(&former);
-        client.args(words).env("CMSL_CLUSTER", &key);
-        cmsl_tests::run(client).stdout
-    };
     deploy(&machines, &former, "operator: bootstrap the cluster");
-    assert_eq!(says(&["create", "byzantine"]) + &says(&["add"]), "1\n");
+    assert_eq!(machines.says(&former, &["create", "byzantine"]), "");
+    assert_eq!(machines.says(&former, &["add"]), "1\n");
     deploy(&machines, &former, "unchanged");
     let ordinary = machines
         .deploy(&former, "m1,m2,m3,m4", &[])
@@ -188,5 +171,28 @@ fn one_command_bootstraps_upgrades_and_repairs_a_byzantine_cluster() {
     machines.boot(2);
     deploy(&machines, &later, "operator: replace the host m3");
     machines.kill(0);
-    assert_eq!(says(&["add"]), "11\n");
+    assert_eq!(machines.says(&former, &["add"]), "11\n");
+}
+
+#[test]
+#[ignore = "needs root, iproute2 and openssh-server"]
+fn turns_and_backoff_outlive_an_upgrade_and_the_loss_of_a_machine() {
+    let mut machines = Machines::new(7);
+    let source = include_str!("../cluster/backoff.cmsl");
+    let [former, later] = [("former", "+= 1"), ("later", "+= 10")]
+        .map(|(version, step)| build(&machines, version, &source.replace("+= 1", step)));
+    let deploy = |machines: &Machines, program: &Path| {
+        let outcome = machines.deploy_byzantine(program, "m1,m2,m3,m4,m5,m6,m7");
+        let _ = outcome.expect_status(0);
+    };
+    deploy(&machines, &former);
+    let before = ["create", "add", "contend"].map(|word| machines.says(&former, &[word]));
+    assert_eq!(before, ["", "1", "won"]);
+
+    machines.lose(2);
+    machines.boot(2);
+    deploy(&machines, &later);
+    machines.kill(0);
+    let after = ["add", "contend"].map(|word| machines.says(&later, &[word]));
+    assert_eq!(after, ["11", "won"]);
 }

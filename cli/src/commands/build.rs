@@ -32,6 +32,9 @@ pub fn build(arguments: &Build) -> Result<(), Failure> {
             output.display()
         )));
     }
+    if let Some(folder) = output.parent() {
+        std::fs::create_dir_all(folder).map_err(|why| Failure::file("create", folder, &why))?;
+    }
     // A running executable cannot be overwritten, but it can be replaced by a rename.
     let mut beside = output.clone().into_os_string();
     beside.push(format!(".new-{}", std::process::id()));
