@@ -10,10 +10,12 @@ mod construction;
 mod consts;
 mod deadlock;
 mod effects;
+mod reach;
 mod reads;
 mod recursion;
 mod repeatable;
 mod sharing;
+mod turns;
 
 use crate::checker::Checker;
 
@@ -28,6 +30,7 @@ pub(crate) fn run(checker: &mut Checker<'_>) {
         method.checks_invariants = method.is_public && method.effects.writes_state();
     }
     effects::check_replicated(checker);
+    record_protocols(checker);
     consts::check(checker);
     let rejected = sharing::check(checker);
     repeatable::check(checker);
@@ -38,6 +41,16 @@ pub(crate) fn run(checker: &mut Checker<'_>) {
     reads::check(checker);
     cells::check(checker);
     backoff::check(checker);
+    turns::check(checker);
     deadlock::check(checker);
     recursion::mark(checker);
+}
+
+fn record_protocols(checker: &mut Checker<'_>) {
+    for created in &checker.replicated {
+        let class = checker.program.classes.get_mut(created.class.index());
+        if let Some((class, protocol)) = class.zip(created.protocol) {
+            class.protocols.insert(protocol);
+        }
+    }
 }

@@ -175,6 +175,44 @@ fn the_oldest_name_of_a_class_must_stay() {
 }
 
 #[test]
+fn class_must_keep_the_rules_of_the_protocol_that_its_servers_have() {
+    let program = |properties: &str, body: &str| {
+        compiled(&format!(
+            "extern \"rust\" {{ long measure (); }}
+             server class other {{ public: void ping () {{ }} }}
+             server class gauge {{ public: void put (other peer) {{ {body} }} private: attribute long value; }}
+             void main () {{ gauge g = server gauge tolerance (1) {properties}; }}"
+        ))
+    };
+    let bodies = [
+        "value = 2;",
+        "value++;",
+        "value++; peer->ping ();",
+        "value += measure ();",
+    ];
+    for (properties, expected) in [
+        ("model crash", ["", "", "", ""]),
+        ("model crash protocol executive", ["", "", "", ""]),
+        (
+            "model crash protocol register",
+            ["", "E0808", "E0808", "E0808"],
+        ),
+        ("model crash protocol logical", ["", "", "", "E0808"]),
+        ("model crash protocol timed", ["", "", "", "E0808"]),
+        ("model byzantine", ["", "", "", "E0808"]),
+        (
+            "model byzantine protocol backoff",
+            ["", "", "E0808", "E0808"],
+        ),
+    ] {
+        let deployed = schema(&program(properties, "value = 1;"));
+        let found =
+            bodies.map(|body| codes(&cmsl::misfits(&program("model crash", body), &deployed)));
+        assert_eq!(found, expected, "{properties}");
+    }
+}
+
+#[test]
 fn schema_of_release_0_2_0_causes_no_errors_for_facts_that_it_lacks() {
     let mut deployed = schema(&compiled(DEPLOYED));
     (deployed.is_complete, deployed.enums) = (false, Vec::new());

@@ -37,6 +37,7 @@ pub fn schema(program: &Program) -> Schema {
             was: class.was.clone(),
             is_stored: storable.contains(&id),
             is_server: class.kind == ClassKind::Server,
+            protocols: class.protocols.iter().map(|it| it.name().into()).collect(),
             bases: bases.map(|id| program.stored_class_name(id)).collect(),
             attributes: fields.map(|id| attribute(program, id)).collect(),
             invariants: invariants.collect(),

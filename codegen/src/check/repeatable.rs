@@ -10,17 +10,15 @@
 //! search therefore sets `calls_rust` on each server class that may run Rust code, so that the
 //! directory can refuse to create it with `protocol logical`.
 
-mod reach;
-
 use std::collections::{BTreeMap, BTreeSet};
 
 use cmsl_parser::{Code, Diagnostic, Span};
 
 use super::effects;
+use super::reach::{Graph, Node, Reach, Step, entries};
 use crate::checker::{Checker, ClassPart, Nondeterminism};
 use crate::codes::servers;
-use crate::ir::{CallTarget, ClassId, ClassKind, Program};
-use reach::{Graph, Node, Reach, Step};
+use crate::ir::{CallTarget, ClassId, ClassKind, Program, Protocol};
 
 /// Maximum number of calls shown at each end of a chain.
 const SHOWN_MAX: usize = 8;
@@ -60,7 +58,7 @@ pub(super) fn check(checker: &mut Checker<'_>) {
             is_timed: checker
                 .replicated
                 .iter()
-                .any(|it| it.is_timed && it.logical == Some(protocol)),
+                .any(|it| it.protocol == Some(Protocol::Timed) && it.logical == Some(protocol)),
         };
         let calls = rust.and_then(|node| server.calls_rust(&reach, node));
         match server.holds_rust().or(calls) {
@@ -78,14 +76,6 @@ pub(super) fn check(checker: &mut Checker<'_>) {
     let mut warned = BTreeSet::new();
     found.retain(|one| one.is_error() || warned.insert((one.span, one.code)));
     checker.diagnostics.extend(found);
-}
-
-/// Returns the entry points of a server class: its public methods and its constructors.
-fn entries(program: &Program, class: ClassId) -> impl Iterator<Item = CallTarget> {
-    let methods = program.public_methods(class).into_iter();
-    let methods = methods.map(move |id| CallTarget::Method(program.implementation(id, class)));
-    let constructors = program.class(class).constructors.iter().copied();
-    methods.chain(constructors.map(CallTarget::Constructor))
 }
 
 /// A class whose servers run every method on every replica.

@@ -4,7 +4,7 @@
 
 use cmsl_parser::Span;
 
-use crate::ir::{CallTarget, ClassId, Effects, GlobalId, LocalId};
+use crate::ir::{CallTarget, ClassId, Effects, GlobalId, LocalId, Protocol};
 
 /// The object that a write or call applies to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,9 +56,10 @@ pub(crate) enum Nondeterminism {
 pub(crate) struct Replicated {
     pub class: ClassId,
     pub span: Span,
+    /// `None` for `protocol executive`.
+    pub protocol: Option<Protocol>,
     /// The span of `protocol logical` or `protocol timed`, if present.
     pub logical: Option<Span>,
-    pub is_timed: bool,
     /// The span of `model byzantine`, if present.
     pub byzantine: Option<Span>,
     /// The span of `reads any`, if present.

@@ -220,6 +220,13 @@ rules! {
     ///
     /// This warning is reported once per class.
     REGISTER_CLOCK = "W0513" Warning "now () can move backwards in a register";
+
+    /// Only programs can contend for a turn. If a method or constructor of a server calls `contend ()`
+    /// on a server of class `turns`, the call raises `resource_exhausted`.
+    ///
+    /// Contend in the program, and then call the server. The methods of one server never overlap, so
+    /// they need no turn to protect its attributes.
+    SERVER_CONTENDS = "W0514" Warning "a server contends for a turn";
 }
 
 /// Returns the error for two expressions in one `hosts` list that refer to the same host.

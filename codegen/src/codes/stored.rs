@@ -84,6 +84,20 @@ rules! {
     /// have ordinary objects, created with `new`.
     SERVER_GONE = "E0807" Error "a server class has become an ordinary class";
 
+    /// The deployed program created servers of this class with a protocol whose rules the class no
+    /// longer follows. A server keeps its protocol for life, so removing `protocol` or `model` from
+    /// the `server` expression affects only new servers.
+    ///
+    /// | Protocol | Rule |
+    /// | --- | --- |
+    /// | `register` | Each method only reads or overwrites one cell; see E0519 |
+    /// | `logical`, `timed`, `bft` | Methods call no `extern` code |
+    /// | `backoff` | Methods call no `extern` code, and use no other servers |
+    ///
+    /// To change the protocol, keep this class, declare a new server class, and copy the data to a
+    /// server of the new class.
+    PROTOCOL_UNFIT = "E0808" Error "a class no longer fits the protocol of its servers";
+
     /// A public method or constructor of a server class has been removed, or its parameter types or
     /// return type have changed. Stored data is not affected, but clients built from the previous
     /// version can no longer call it. Keep the old method alongside the new one for as long as such

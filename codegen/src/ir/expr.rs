@@ -186,7 +186,7 @@ pub enum FaultModel {
 }
 
 /// A replication protocol.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Protocol {
     /// Based on Paxos. The leader executes each method, and the followers apply its changes.
     Executive,

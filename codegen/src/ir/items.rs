@@ -1,10 +1,12 @@
 //! Declarations: modules, classes and their members, functions, enumerations, constants and
 //! variables.
 
+use std::collections::BTreeSet;
+
 use cmsl_parser::Span;
 
 use super::effects::Effects;
-use super::expr::{Expr, Literal};
+use super::expr::{Expr, Literal, Protocol};
 use super::program::Obstacle;
 use super::stmt::Block;
 use super::types::{ClassId, ConstructorId, FieldId, LocalId, MethodId, ModuleId, Type};
@@ -162,6 +164,8 @@ pub struct Class {
     pub may_be_server: bool,
     /// Whether some `server` expression in the program instantiates this class.
     pub is_created_as_server: bool,
+    /// The protocols other than `executive` that those expressions use.
+    pub protocols: BTreeSet<Protocol>,
     /// Whether this is the predefined class `turns`, whose method `contend` the runtime implements.
     pub is_turns: bool,
     /// Whether any of its methods may call, create, find or delete servers.

@@ -227,7 +227,9 @@ impl<'a> Lower<'_, 'a> {
                 span,
                 logical: protocol.filter(|_| budget.is_logical()),
                 byzantine: model.filter(|_| is_byzantine),
-                is_timed: creation.protocol == Some(Protocol::Timed),
+                protocol: (creation.protocol)
+                    .filter(|it| *it != Protocol::Executive)
+                    .or(is_byzantine.then_some(Protocol::Bft)),
                 reads_any,
                 register: protocol.filter(|_| is_register),
                 backoff: protocol.filter(|_| budget.is_backoff()),

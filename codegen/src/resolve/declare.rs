@@ -152,6 +152,7 @@ impl<'a> Checker<'a> {
             derived: Vec::new(),
             may_be_server: kind == ClassKind::Server,
             is_created_as_server: false,
+            protocols: std::collections::BTreeSet::new(),
             is_turns: false,
             calls_servers: false,
             calls_rust: false,

@@ -58,6 +58,8 @@ pub struct Class {
     pub is_stored: bool,
     /// Whether it is a `server class`.
     pub is_server: bool,
+    /// The protocols other than `executive` with which the program creates servers of this class.
+    pub protocols: Vec<String>,
     /// The base classes, the direct base first.
     pub bases: Vec<String>,
     /// The attributes, inherited ones first.
@@ -267,6 +269,7 @@ impl Class {
         Some(Self {
             is_stored: value.get("stored")? == &Value::Bool(true),
             is_server: is_true(value, "server"),
+            protocols: words(value, "protocols")?,
             bases: words(value, "bases")?,
             attributes: attributes.collect::<Option<_>>()?,
             invariants: items(value, "invariants", invariant)?,
@@ -293,6 +296,11 @@ impl Class {
             ("was", !self.was.is_empty(), names(&self.was)),
             ("stored", true, self.is_stored.into()),
             ("server", self.is_server, true.into()),
+            (
+                "protocols",
+                !self.protocols.is_empty(),
+                names(&self.protocols),
+            ),
             ("bases", !self.bases.is_empty(), names(&self.bases)),
             ("attributes", true, Json::array(attributes)),
             (
@@ -362,6 +370,7 @@ mod tests {
             was: vec![own("shop")],
             is_stored: true,
             is_server: true,
+            protocols: vec![own("logical")],
             bases: vec![own("base")],
             invariants: vec![Invariant {
                 text: own("name != \"\t\""),
@@ -412,6 +421,7 @@ mod tests {
       "was": ["shop"],
       "stored": true,
       "server": true,
+      "protocols": ["logical"],
       "bases": ["base"],
       "attributes": [
         { "name": "total", "type": "int", "class": "base", "inverse": "a::note::of" },

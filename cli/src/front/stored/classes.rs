@@ -1,11 +1,11 @@
 //! Compares a class of the edited program, as a whole, with the deployed version: its name, whether
-//! it is a server class, its base classes and its invariants.
+//! it is a server class, its protocols, its base classes and its invariants.
 
 use super::deployed::{Compared, Deployed};
 use cmsl_codegen::check::stored::{
-    BASE_GONE, CLASS_GONE, INVARIANT_NEW, MESSAGE_CHANGED, SERVER_GONE,
+    BASE_GONE, CLASS_GONE, INVARIANT_NEW, MESSAGE_CHANGED, PROTOCOL_UNFIT, SERVER_GONE,
 };
-use cmsl_codegen::ir::{ClassId, ClassKind};
+use cmsl_codegen::ir::{Cells, ClassId, ClassKind};
 use cmsl_parser::Diagnostic;
 
 impl Compared<'_> {
@@ -14,6 +14,8 @@ impl Compared<'_> {
     pub(super) fn class(&self, old: &Deployed<'_>, id: ClassId) -> Vec<Diagnostic> {
         let mut found = self.lost_bases(old, id);
         found.extend(self.new_invariants(old, id));
+        let mut protocols = old.class.protocols.iter();
+        found.extend(protocols.find_map(|protocol| self.broken_rule(protocol, id)));
         let (class, name) = (self.program.class(id), self.program.class_name(id));
         if class.kind != ClassKind::Server && self.was_server(old) {
             let what = format!("`{name}` was a server class, and servers of it may exist");
@@ -32,6 +34,23 @@ impl Compared<'_> {
             found.push(Diagnostic::new(MESSAGE_CHANGED, class.span, what).help(help));
         }
         found
+    }
+
+    /// Returns an error if existing servers with this protocol cannot run the edited class.
+    fn broken_rule(&self, protocol: &str, id: ClassId) -> Option<Diagnostic> {
+        let (class, name) = (self.program.class(id), self.program.class_name(id));
+        let (span, reason) = match (protocol, class.cells.as_ref()?) {
+            ("register", Cells::Impossible(it)) => (it.span, it.message.as_str()),
+            ("backoff", _) if class.calls_servers => (class.span, "it uses other servers"),
+            ("logical" | "timed" | "bft" | "backoff", _) if class.calls_rust => {
+                (class.span, "it calls `extern` code")
+            }
+            _ => return None,
+        };
+        let what =
+            format!("servers of `{name}` may exist with `protocol {protocol}`, but {reason}");
+        let help = "a server keeps its protocol: undo this change, or make it in a new class";
+        Some(Diagnostic::new(PROTOCOL_UNFIT, span, what).help(help))
     }
 
     fn lost_bases(&self, old: &Deployed<'_>, id: ClassId) -> Vec<Diagnostic> {

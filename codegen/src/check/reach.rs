@@ -1,5 +1,4 @@
 //! Finds the code that may run inside one server, and the shortest call chain to each part of it.
-//! The determinism checks for `protocol logical` examine this code.
 //!
 //! The search does not follow calls into other servers. However, an object of a server class is a
 //! server only if it was created with `server`; one created with `new` is *local*, and its methods
@@ -35,6 +34,14 @@ impl Node {
             Node::Part(..) => false,
         }
     }
+}
+
+/// Returns the entry points of a server class: its public methods and its constructors.
+pub(super) fn entries(program: &Program, class: ClassId) -> impl Iterator<Item = CallTarget> {
+    let methods = program.public_methods(class).into_iter();
+    let methods = methods.map(move |id| CallTarget::Method(program.implementation(id, class)));
+    let constructors = program.class(class).constructors.iter().copied();
+    methods.chain(constructors.map(CallTarget::Constructor))
 }
 
 /// An edge of the call graph: `from` runs `to`.
