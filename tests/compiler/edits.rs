@@ -176,39 +176,41 @@ fn the_oldest_name_of_a_class_must_stay() {
 
 #[test]
 fn class_must_keep_the_rules_of_the_protocol_that_its_servers_have() {
-    let program = |properties: &str, body: &str| {
+    let program = |properties: &str, put: &str| {
         compiled(&format!(
-            "extern \"rust\" {{ long measure (); }}
+            "extern \"rust\" {{ long measure (); class probe {{ }} }}
              server class other {{ public: void ping () {{ }} }}
-             server class gauge {{ public: void put (other peer) {{ {body} }} private: attribute long value; }}
-             void main () {{ gauge g = server gauge tolerance (1) {properties}; }}"
+             server class gauge {{ attribute long value; public: void put (other peer) {put} }}
+             void main () {{ gauge g = server gauge {properties}; }}"
         ))
     };
-    let bodies = [
-        "value = 2;",
-        "value++;",
-        "value++; peer->ping ();",
-        "value += measure ();",
+    let edits = [
+        ("overwrite", "{ value = 2; }"),
+        ("add", "{ value++; }"),
+        ("call", "{ value++; peer->ping (); }"),
+        ("extern", "{ value += measure (); }"),
+        ("hold", "{ value++; } private: relation probe source;"),
+        ("host", "{ value += length (hosts ()); }"),
     ];
     for (properties, expected) in [
-        ("model crash", ["", "", "", ""]),
-        ("model crash protocol executive", ["", "", "", ""]),
-        (
-            "model crash protocol register",
-            ["", "E0808", "E0808", "E0808"],
-        ),
-        ("model crash protocol logical", ["", "", "", "E0808"]),
-        ("model crash protocol timed", ["", "", "", "E0808"]),
-        ("model byzantine", ["", "", "", "E0808"]),
-        (
-            "model byzantine protocol backoff",
-            ["", "", "E0808", "E0808"],
-        ),
+        ("model crash", ""),
+        ("model crash protocol executive", ""),
+        ("model crash protocol register", "add call extern hold host"),
+        ("model crash protocol logical", "extern hold"),
+        ("model crash protocol timed", "extern hold"),
+        ("model byzantine", "extern hold host"),
+        ("model byzantine protocol backoff", "call extern hold host"),
     ] {
-        let deployed = schema(&program(properties, "value = 1;"));
-        let found =
-            bodies.map(|body| codes(&cmsl::misfits(&program("model crash", body), &deployed)));
-        assert_eq!(found, expected, "{properties}");
+        let deployed = schema(&program(
+            &format!("tolerance (1) {properties}"),
+            "{ value = 1; }",
+        ));
+        let is_refused = |(_, put): &&(&str, &str)| {
+            let edited = program("", put);
+            codes(&cmsl::misfits(&edited, &deployed)) == "E0808"
+        };
+        let refused = edits.iter().filter(is_refused).map(|(name, _)| *name);
+        assert_eq!(Vec::from_iter(refused).join(" "), expected, "{properties}");
     }
 }
 

@@ -23,8 +23,8 @@ use crate::ir::{CallTarget, ClassId, ClassKind, Program, Protocol};
 /// Maximum number of calls shown at each end of a chain.
 const SHOWN_MAX: usize = 8;
 
-/// Checks the classes whose methods run on every replica, and sets `calls_rust` on every server
-/// class that may run Rust code.
+/// Checks the classes whose methods run on every replica, and sets `calls_rust`, `holds_rust` and
+/// `host_function` on every server class.
 pub(super) fn check(checker: &mut Checker<'_>) {
     // If a class is created several times, report the first creation.
     let created = checker.replicated.iter().rev();
@@ -34,21 +34,24 @@ pub(super) fn check(checker: &mut Checker<'_>) {
         byzantine.extend(one.byzantine.map(|span| (one.class, span)));
     }
     let program = &checker.program;
-    let has_externals = program.has_externals();
-    if logical.is_empty() && byzantine.is_empty() && !has_externals {
+    let asks = |target| !effects::facts_of(checker, target).surroundings.is_empty();
+    let may_differ = program.has_externals() || effects::targets(checker).any(asks);
+    if logical.is_empty() && byzantine.is_empty() && !may_differ {
         return;
     }
     let graph = Graph::of(checker);
     let (mut marks, mut found) = (Vec::new(), Vec::new());
     for class in (0..program.classes.len()).map(ClassId::at) {
         let protocol = byzantine.get(&class).or(logical.get(&class)).copied();
-        if program.class(class).kind != ClassKind::Server || (protocol.is_none() && !has_externals)
-        {
+        if program.class(class).kind != ClassKind::Server || (protocol.is_none() && !may_differ) {
             continue;
         }
         let reach = graph.reach(class, entries(program, class));
         let rust = reach.nodes().find(|node| node.is_external(program));
-        marks.push((class, rust.is_some()));
+        let holds_rust = effects::embedded_field(program, class).is_some();
+        let mut facts = reach.nodes().filter_map(|node| graph.facts(node));
+        let asks_host = facts.find_map(|it| Some(it.surroundings.first()?.0));
+        marks.push((class, (rust.is_some(), holds_rust, asks_host)));
         let Some(protocol) = protocol else { continue };
         let server = Server {
             program,
@@ -67,9 +70,9 @@ pub(super) fn check(checker: &mut Checker<'_>) {
             None => found.extend(server.warnings(&graph)),
         }
     }
-    for (class, calls_rust) in marks {
+    for (class, found) in marks {
         if let Some(class) = checker.class_mut(class) {
-            class.calls_rust = calls_rust;
+            (class.calls_rust, class.holds_rust, class.host_function) = found;
         }
     }
     // Warn only once about code that several classes share.

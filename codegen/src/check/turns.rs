@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use cmsl_parser::Diagnostic;
 
 use super::reach::{Graph, entries};
-use crate::checker::Checker;
+use crate::checker::{Checker, Receiver};
 use crate::codes::servers;
 use crate::ir::{CallTarget, ClassId, ClassKind};
 
@@ -22,7 +22,8 @@ pub(super) fn check(checker: &mut Checker<'_>) {
         let reach = graph.reach(class, entries(program, class));
         let facts = reach.nodes().filter_map(|node| graph.facts(node));
         for call in facts.flat_map(|facts| &facts.calls) {
-            if call.target == CallTarget::Method(contend) && call.may_be_remote {
+            let is_local = matches!(call.receiver, Receiver::This | Receiver::Fresh);
+            if call.target == CallTarget::Method(contend) && !is_local {
                 calls.entry(call.span).or_insert(class);
             }
         }
@@ -32,7 +33,7 @@ pub(super) fn check(checker: &mut Checker<'_>) {
         let message = format!("a server of class `{name}` cannot contend for a turn");
         checker.report(
             Diagnostic::new(servers::SERVER_CONTENDS, span, message)
-                .note("inside a server, this raises `resource_exhausted`")
+                .note("raises `resource_exhausted` if this object is a server")
                 .help("call `contend ()` in the program, before it calls the server"),
         );
     }

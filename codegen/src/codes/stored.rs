@@ -91,8 +91,9 @@ rules! {
     /// | Protocol | Rule |
     /// | --- | --- |
     /// | `register` | Each method only reads or overwrites one cell; see E0519 |
-    /// | `logical`, `timed`, `bft` | Methods call no `extern` code |
-    /// | `backoff` | Methods call no `extern` code, and use no other servers |
+    /// | `logical`, `timed` | The class uses no `extern` code or objects; see E0517 |
+    /// | `bft` | As `logical`, and no results depend on the host; see E0518 |
+    /// | `backoff` | As `bft`, and methods use no other servers; see E0520 |
     ///
     /// To change the protocol, keep this class, declare a new server class, and copy the data to a
     /// server of the new class.

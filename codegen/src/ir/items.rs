@@ -173,6 +173,11 @@ pub struct Class {
     /// Whether a server of this class may run the Rust code behind an `extern` declaration. Rust
     /// code that runs in the servers that it calls does not count.
     pub calls_rust: bool,
+    /// Whether it is a server class with an attribute that can hold `extern` objects.
+    pub holds_rust: bool,
+    /// A function whose result depends on the host, such as `my_host`, that a server of this class
+    /// may call.
+    pub host_function: Option<&'static str>,
     /// `None` unless the class is a server class.
     pub cells: Option<Cells>,
     /// A hash of the source code of the class and of everything that it uses. Zero if the program

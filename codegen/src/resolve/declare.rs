@@ -156,6 +156,8 @@ impl<'a> Checker<'a> {
             is_turns: false,
             calls_servers: false,
             calls_rust: false,
+            holds_rust: false,
+            host_function: None,
             cells: None,
             code: 0,
             is_exception: matches!(kind, ClassKind::Predefined(_)),

@@ -39,12 +39,17 @@ impl Compared<'_> {
     /// Returns an error if existing servers with this protocol cannot run the edited class.
     fn broken_rule(&self, protocol: &str, id: ClassId) -> Option<Diagnostic> {
         let (class, name) = (self.program.class(id), self.program.class_name(id));
-        let (span, reason) = match (protocol, class.cells.as_ref()?) {
-            ("register", Cells::Impossible(it)) => (it.span, it.message.as_str()),
-            ("backoff", _) if class.calls_servers => (class.span, "it uses other servers"),
-            ("logical" | "timed" | "bft" | "backoff", _) if class.calls_rust => {
-                (class.span, "it calls `extern` code")
+        let is_byzantine = matches!(protocol, "bft" | "backoff");
+        let all_execute = is_byzantine || matches!(protocol, "logical" | "timed");
+        let (span, reason) = match class.cells.as_ref()? {
+            Cells::Impossible(it) if protocol == "register" => (it.span, it.message.clone()),
+            _ if protocol == "backoff" && class.calls_servers => {
+                (class.span, "it uses other servers".to_owned())
             }
+            _ if all_execute && (class.calls_rust || class.holds_rust) => {
+                (class.span, "it uses `extern` code or objects".to_owned())
+            }
+            _ if is_byzantine => (class.span, format!("it calls `{}`", class.host_function?)),
             _ => return None,
         };
         let what =
