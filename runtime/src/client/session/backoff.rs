@@ -4,6 +4,9 @@
 //! tells the client that nobody else will order it. While such a call is unanswered, the client
 //! contends for a turn and runs rounds, in which it also executes the calls of other clients.
 
+#[cfg(test)]
+mod tests;
+
 use super::coordinator::Coordinator;
 use super::failure::{failed, name_of};
 use super::stream::{Numbering, Stream, StreamKey};
@@ -76,6 +79,8 @@ struct Ordering {
     won: Option<Time>,
     /// Whether a round has been outranked since the last one was done.
     was_outranked: bool,
+    /// The epoch in which the current round began. Its hosts and its build apply to the whole round.
+    epoch: u64,
     /// Identifies the current question.
     number: u64,
     patience: Duration,
@@ -137,6 +142,10 @@ impl Session {
             || (self.configuration.is_some() && self.streams.iter().any(is_unknown))
     }
 
+    fn epoch(&self) -> u64 {
+        self.configuration.as_ref().map_or(0, |it| it.epoch)
+    }
+
     fn sizes(&self) -> Sizes {
         let (replicas, liars) = (self.known.len(), self.rule().liars);
         Sizes { replicas, liars }
@@ -165,7 +174,11 @@ impl Session {
             && matches!(ordering.stage, Stage::Asking(_))
             && let Ok(answer) = Wire::from_bytes(&answer)
         {
-            let step = ordering.proposer.count(replica_id, answer, self.sizes());
+            let step = if ordering.epoch == self.epoch() {
+                ordering.proposer.count(replica_id, answer, self.sizes())
+            } else {
+                Step::Unavailable
+            };
             result = self.take_step((server, &mut ordering), step, now, out);
         }
         self.orderings.servers.insert(server, ordering);
@@ -188,21 +201,26 @@ impl Session {
         if claims.values().filter(|it| **it == class).count() < needed {
             return;
         }
-        let ordering = Ordering {
-            class: String::from_utf8_lossy(&class).into_owned(),
+        let ordering = self.new_ordering(server, String::from_utf8_lossy(&class).into_owned(), now);
+        self.orderings.claims.remove(&server);
+        self.orderings.servers.insert(server, ordering);
+    }
+
+    fn new_ordering(&self, server: ServerId, class: String, now: Time) -> Ordering {
+        Ordering {
+            class,
             contender: self.new_contender(server),
             proposer: Proposer::new(self.id),
             stage: Stage::Resting(now),
             won: None,
             was_outranked: false,
+            epoch: 0,
             number: 0,
             patience: PATIENCE.0,
             silent_since: None,
             methods: None,
             seeds: Random::new(random_bits_of(self.id) ^ !server.0),
-        };
-        self.orderings.claims.remove(&server);
-        self.orderings.servers.insert(server, ordering);
+        }
     }
 
     fn take_step(
@@ -355,8 +373,8 @@ impl Session {
             // On a slow network a turn is over before its first round, which then runs all the same.
             let has_turn = |won: &Time| now.since(*won) < TIMING.length || ordering.was_outranked;
             if ordering.won.as_ref().is_some_and(has_turn) {
-                let epoch = self.configuration.as_ref().map_or(0, |it| it.epoch);
-                let question = ordering.proposer.begin(epoch, self.sizes());
+                ordering.epoch = self.epoch();
+                let question = ordering.proposer.begin(ordering.epoch, self.sizes());
                 return self.ask_round((server, ordering), &question, out);
             }
             // An attempt while its own turn still locks the replicas would be lost.
