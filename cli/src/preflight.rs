@@ -24,8 +24,14 @@ pub fn preflight(
     if origin.program().main.is_none() {
         return Err(no_main(project));
     }
-    let creations = creations(origin.program());
+    let mut creations = creations(origin.program());
     check_kind_of_cluster(generated, byzantine)?;
+    // A Byzantine server has the tolerance of its cluster, even if it declares a lower one.
+    for creation in creations.iter_mut().filter(|it| it.is_byzantine) {
+        creation.tolerance = creation.tolerance.max(byzantine.map(u32::from));
+        let needed = byzantine.map(|liars| creation.hosts_per_liar * u32::from(liars) + 1);
+        creation.hosts = creation.hosts.max(needed);
+    }
     let few = |creation: &&Creation| {
         let needed = creation.hosts.and_then(|count| usize::try_from(count).ok());
         needed.is_some_and(|needed| needed > hosts)
@@ -92,9 +98,7 @@ fn other_kind_of_cluster(origin: &Origin, creation: &Creation) -> Result<(), Fai
         true => (
             "has `model byzantine`, which needs a Byzantine cluster",
             match creation.hosts.filter(|hosts| *hosts > 3 * tolerance + 1) {
-                Some(hosts) => {
-                    format!("pass `--byzantine {tolerance}` with at least {hosts} hosts")
-                }
+                Some(hosts) => format!("pass `--byzantine {tolerance} --hosts {hosts}`"),
                 None => format!("pass `--byzantine {tolerance}`"),
             },
         ),
@@ -138,7 +142,7 @@ fn whole_program(source: &Path) -> Option<String> {
 fn too_few_hosts(origin: &Origin, creation: &Creation, hosts: usize) -> Result<(), Failure> {
     let class = &creation.class;
     let needed = creation.hosts.unwrap_or_default();
-    let (why, less) = if creation.hosts == creation.replicas {
+    let (why, less) = if creation.is_byzantine || creation.hosts == creation.replicas {
         ("one for each replica", "fewer replicas")
     } else {
         ("2t + 1 for the directory", "a lower tolerance")
@@ -154,7 +158,7 @@ fn too_few_hosts(origin: &Origin, creation: &Creation, hosts: usize) -> Result<(
     );
     let help = if creation.is_byzantine {
         format!(
-            "pass `--byzantine {}` with at least {needed} hosts",
+            "pass `--byzantine {} --hosts {needed}`",
             creation.tolerance.unwrap_or(1).max(1)
         )
     } else if needed <= u32::from(HOSTS_MAX) {

@@ -22,7 +22,7 @@ pub use item::{
     Import, Item, ItemKind, Module, Parameter, Typedef, Using, Variables,
 };
 pub use name::{FormerName, Name, Path};
-pub use server::{FailureModel, New, Property, PropertyKind, Reads, Server};
+pub use server::{FailureModel, New, PROTOCOLS, Property, PropertyKind, Reads, Server};
 pub use stmt::{
     Block, Bound, Catch, For, ForEvery, ForIn, IfArm, Stmt, StmtKind, Switch, SwitchLabel,
     SwitchSection,

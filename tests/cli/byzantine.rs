@@ -142,20 +142,15 @@ fn callers_order_the_calls_under_backoff() {
         let program = repository().join("tests/cli/backoff.cmsl");
         Cmsl::new(["sim"]).arg(program).args(options).run()
     };
-    let refused = sim(&["--byzantine", "1", "--hosts", "6"]);
-    assert!(
-        refused
-            .stderr
-            .contains("pass `--byzantine 1` with at least 7 hosts"),
-        "{refused:?}"
-    );
-    let refused = sim(&[]);
-    assert!(
-        refused
-            .stderr
-            .contains("pass `--byzantine 1` with at least 7 hosts"),
-        "{refused:?}"
-    );
+    for (options, advice) in [
+        ("", "--byzantine 1 --hosts 7"),
+        ("--byzantine 1 --hosts 6", "--byzantine 1 --hosts 7"),
+        ("--byzantine 2 --hosts 7", "--byzantine 2 --hosts 13"),
+    ] {
+        let refused = sim(&options.split_whitespace().collect::<Vec<_>>());
+        let help = format!("pass `{advice}`");
+        assert!(refused.stderr.contains(&help), "{refused:?}");
+    }
     let outcome = sim(&["--byzantine", "1", "--hosts", "7"]).expect_status(0);
     let expected = "ran during the sleep: true\n1228800\n\
                     worker: nap ran for more than 1 s, the limit of one call\n\

@@ -81,3 +81,13 @@ pub enum Reads {
     /// Each replica in turn.
     Any,
 }
+
+/// The values of the property `protocol`.
+pub const PROTOCOLS: [&str; 6] = [
+    "executive",
+    "logical",
+    "timed",
+    "register",
+    "bft",
+    "backoff",
+];

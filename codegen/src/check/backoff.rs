@@ -2,8 +2,10 @@
 
 use cmsl_parser::Diagnostic;
 
-use crate::checker::Checker;
+use super::effects::facts_of;
+use crate::checker::{Checker, Receiver};
 use crate::codes::servers;
+use crate::ir::{CallTarget, MethodId};
 
 pub(super) fn check(checker: &mut Checker<'_>) {
     let program = &checker.program;
@@ -21,12 +23,17 @@ pub(super) fn check(checker: &mut Checker<'_>) {
             .note("callers may run a method several times before one result is committed")
             .help("remove `protocol backoff`, or call the other servers from the program");
         let methods = program.public_methods(created.class).into_iter();
-        let mut methods =
-            methods.map(|id| program.method(program.implementation(id, created.class)));
-        if let Some(method) =
-            methods.find(|it| it.effects.calls_servers || it.effects.manages_servers)
-        {
-            diagnostic = diagnostic.label(method.span, "this method may use a server");
+        let mut methods = methods.map(|id| program.implementation(id, created.class));
+        let uses_servers = |id: &MethodId| {
+            let effects = program.method(*id).effects;
+            effects.calls_servers || effects.manages_servers
+        };
+        if let Some(id) = methods.find(uses_servers) {
+            let mut calls = facts_of(checker, CallTarget::Method(id)).calls.iter();
+            diagnostic = match calls.find(|it| it.may_be_remote && it.receiver != Receiver::This) {
+                Some(call) => diagnostic.label(call.span, "this may call a server"),
+                None => diagnostic.label(program.method(id).span, "this method may use a server"),
+            };
         }
         found.push(diagnostic);
     }

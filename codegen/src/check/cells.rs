@@ -24,6 +24,10 @@ use crate::ir::{
 };
 use uses::Uses;
 
+/// The help for a method that updates a cell. A caller that reads and then writes is not atomic.
+const PASS_THE_VALUE: &str = "remove `protocol register`; if concurrent updates may overwrite each \
+                              other, you can instead pass the complete new value as an argument";
+
 const KEEP_DEFAULT: &str = "remove `protocol register`: the default protocol runs any method";
 
 /// A reason why a class cannot be a register.
@@ -235,10 +239,8 @@ impl<'a> Analysis<'a> {
             (Some(read), None) if program.effects_of(CallTarget::Method(id)).writes_state() => {
                 let what = format!("changes an object that may belong to `{name}`");
                 let note = "a register can only replace a cell as a whole";
-                let help =
-                    "pass the complete new value as an argument, or remove `protocol register`";
                 let problem = Problem::new(what, changed.unwrap_or(method.span), note);
-                Err(problem.with(read, "read here").help(help))
+                Err(problem.with(read, "read here").help(PASS_THE_VALUE))
             }
             (None, Some(write)) => match paths::exit_without_write(program, self.class, id) {
                 None => Ok(Some(cell)),

@@ -33,7 +33,7 @@ pub(super) fn check(checker: &mut Checker<'_>) {
         let message = format!("a server of class `{name}` cannot contend for a turn");
         checker.report(
             Diagnostic::new(servers::SERVER_CONTENDS, span, message)
-                .note("raises `resource_exhausted` if this object is a server")
+                .note("raises `resource_exhausted` if the `turns` object is a server")
                 .help("call `contend ()` in the program, before it calls the server"),
         );
     }

@@ -88,6 +88,11 @@ pub(super) fn member(owner: &str, name: &str) -> Option<&'static str> {
         ("string", "at" | "charAt") => "write `s[i]`",
         ("string", "append" | "concat" | "push_str" | "add") => "write `s += …`",
         ("string", "equals" | "compareTo") => "write `==`, or `<`",
+        ("turns", "release" | "unlock") => "remove the call: a turn ends when its time is over",
+        ("turns", "acquire" | "lock") => "write `contend ()`",
+        (_, "refresh") => {
+            "to update the reads of a server `s` with `reads any`, write `refresh (s)`"
+        }
         ("future", "get" | "wait" | "await" | "join") => "write `f->result`",
         ("list" | "set" | "bag" | "map" | "string", "size" | "length" | "len") => {
             "write `length (x)`"

@@ -56,12 +56,13 @@ rules! {
     /// tolerance above 10 cannot run even if it compiles.
     TOO_MANY_REPLICAS = "E0512" Error "too many replicas";
 
-    /// The chosen protocol does not tolerate the failures that the model allows. `executive` and
-    /// `logical` tolerate replicas that crash, but not replicas that behave arbitrarily. `bft` is
-    /// only for `model byzantine`. Omit `protocol` to get the default for the model.
+    /// The chosen protocol does not tolerate the failures that the model allows. `executive`,
+    /// `logical`, `timed` and `register` tolerate replicas that crash, but not replicas that behave
+    /// arbitrarily. `bft` and `backoff` are only for `model byzantine`. Omit `protocol` to get the
+    /// default for the model. The class `turns` has a protocol of its own, and takes no other.
     ///
-    /// `reads any` cannot be combined with `model byzantine` either, because it trusts the answer of a
-    /// single replica.
+    /// `reads any` cannot be combined with `model byzantine`, because it trusts the answer of a single
+    /// replica, or with `protocol register`, which has no log to follow.
     PROTOCOL_MODEL = "E0513" Error "the protocol does not support the failure model";
 
     /// Each replica holds a copy of the server's state, but objects of `extern` classes cannot be

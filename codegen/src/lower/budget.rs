@@ -336,7 +336,10 @@ impl<'a> Lower<'_, 'a> {
                 Diagnostic::new(servers::PROTOCOL_MODEL, place, message)
                     .note("trusts the answer of a single replica")
                     .label(model, "allows a replica to lie")
-                    .help("remove `reads any`, or write `model crash`"),
+                    .help(match budget.creation.protocol {
+                        Some(Protocol::Bft | Protocol::Backoff) => "remove `reads any`",
+                        _ => "remove `reads any`, or write `model crash`",
+                    }),
             );
         } else if budget.creation.protocol == Some(Protocol::Register) {
             let message = "a register cannot have `reads any`";

@@ -1,5 +1,6 @@
 //! Lowers `new`, `server`, `find` and `delete`.
 
+use cmsl_parser::diagnostic::nearest;
 use cmsl_parser::{Diagnostic, Span, ast};
 
 use super::{Lower, poison, typed};
@@ -385,7 +386,16 @@ impl<'a> Lower<'_, 'a> {
             let message = format!("unknown protocol `{name}`");
             Diagnostic::new(names::UNKNOWN_NAME, name.span, message)
         };
-        let help = "write `executive`, `logical`, `timed`, `register`, `bft` or `backoff`, or remove the property";
+        let help = match nearest(name.as_str(), ast::PROTOCOLS) {
+            _ if name.as_str() == "turns" => {
+                "`turns` is a class: write `server turns (seconds)`".to_owned()
+            }
+            Some(near) => format!("did you mean `protocol {near}`?"),
+            None => format!(
+                "write one of `{}`, or remove the property",
+                ast::PROTOCOLS.join("`, `")
+            ),
+        };
         self.report(diagnostic.help(help));
         None
     }

@@ -2,7 +2,9 @@
 
 use super::{Builder, Pair, Parts};
 use crate::Span;
-use crate::ast::{Expr, ExprKind, FailureModel, Name, New, Property, PropertyKind, Reads, Server};
+use crate::ast::{
+    Expr, ExprKind, FailureModel, Name, New, PROTOCOLS, Property, PropertyKind, Reads, Server,
+};
 use crate::diagnostic::{Diagnostic, PROPERTY_FORM, UNKNOWN_PROPERTY, nearest};
 use crate::parse::grammar::Rule;
 
@@ -105,6 +107,11 @@ impl<'a> Builder<'a> {
     }
 
     fn unknown_property(&mut self, name: &Name, before: Option<&Property>) {
+        let meant = before.and_then(|before| nearest(before.name.as_str(), PROPERTIES));
+        if matches!(meant, Some("model" | "protocol" | "reads")) {
+            // This is the value of a misspelled property, which has been reported.
+            return;
+        }
         let message = format!("unknown server property `{name}`");
         let switch = before.filter(|before| {
             let is_switch = matches!(before.name.as_str(), "durable" | "disjoint");
@@ -112,6 +119,8 @@ impl<'a> Builder<'a> {
         });
         let help = match nearest(name.as_str(), PROPERTIES) {
             _ if let Some(switch) = switch => switch_help(switch.name.as_str()),
+            _ if PROTOCOLS.contains(&name.as_str()) => format!("write `protocol {name}`"),
+            _ if MODELS.contains(&name.as_str()) => format!("write `model {name}`"),
             Some(near) => format!("did you mean `{near}`?"),
             None => format!("the properties are `{}`", PROPERTIES.join("`, `")),
         };
@@ -147,6 +156,7 @@ impl<'a> Builder<'a> {
             unknown => {
                 let message = format!("unknown failure model `{unknown}`");
                 let help = match nearest(unknown, MODELS) {
+                    _ if PROTOCOLS.contains(&unknown) => format!("write `protocol {unknown}`"),
                     Some(near) => format!("did you mean `model {near}`?"),
                     None => "write `model correct`, `model crash` or `model byzantine`".to_owned(),
                 };

@@ -187,19 +187,28 @@ fn of_property(clue: &ErrorContext<'_>) -> Advice {
             "the name of a server must be a string".to_owned(),
             format!("write `name (\"{found}\")`"),
         ),
-        (named @ ("model" | "protocol" | "reads"), "(") if clue.has_word("server") => (
-            format!("the value of `{named}` must not be in parentheses"),
-            format!(
-                "write `{named} {}`",
-                match named {
-                    "model" => "crash",
-                    "reads" => "any",
-                    _ => "executive",
-                }
-            ),
+        (named @ ("model" | "protocol" | "reads"), "(") if clue.has_word("server") => {
+            let value = token(region.text, skip_blank(region.text, clue.place.at + 1));
+            let value = Some(value).filter(|it| is_name(it));
+            (
+                format!("the value of `{named}` must not be in parentheses"),
+                format!("write `{named} {}`", value.unwrap_or(usual_value(named))),
+            )
+        }
+        (named @ ("model" | "protocol" | "reads"), ";") if clue.has_word("server") => (
+            format!("`{named}` needs a value"),
+            format!("write for example `{named} {}`", usual_value(named)),
         ),
         _ => return None,
     })
+}
+
+fn usual_value(property: &str) -> &'static str {
+    match property {
+        "model" => "crash",
+        "reads" => "any",
+        _ => "executive",
+    }
 }
 
 /// Checks for errors in server creation and in timeouts.

@@ -264,9 +264,9 @@ impl<'a> Uses<'a> {
                 "changes `{}` instead of overwriting it",
                 self.program.field(field).name
             );
-            let help = "pass the complete new value as an argument, or remove `protocol register`";
             self.reject(Some(
-                Problem::new(what, span, "the new value depends on the old one").help(help),
+                Problem::new(what, span, "the new value depends on the old one")
+                    .help(super::PASS_THE_VALUE),
             ));
         }
     }
