@@ -163,6 +163,8 @@ fn callers_order_the_calls_under_backoff() {
 fn faults_do_not_excuse_too_few_hosts() {
     let program = repository().join("tests/cli/too_few_hosts.cmsl");
     let options = ["--byzantine", "1", "--seeds", "1..4"];
-    let outcome = Cmsl::new(["sim"]).arg(program).args(options).run();
+    let folder = tempfile::tempdir().unwrap();
+    let sim = Cmsl::new(["sim"]).arg(program).args(options);
+    let outcome = sim.current_dir(folder.path()).run();
     assert!(outcome.stdout.contains("0 passed, 4 failed"), "{outcome:?}");
 }
