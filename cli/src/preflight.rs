@@ -29,7 +29,7 @@ pub fn preflight(
     // A Byzantine server has the tolerance of its cluster, even if it declares a lower one.
     for creation in creations.iter_mut().filter(|it| it.is_byzantine) {
         creation.tolerance = creation.tolerance.max(byzantine.map(u32::from));
-        let needed = byzantine.map(|liars| creation.hosts_per_liar * u32::from(liars) + 1);
+        let needed = byzantine.map(|faults| creation.replicas_per_fault * u32::from(faults) + 1);
         creation.hosts = creation.hosts.max(needed);
     }
     let few = |creation: &&Creation| {
@@ -93,14 +93,10 @@ pub fn host_count(asked: Option<u16>, usual: u16, byzantine: Option<u16>) -> Res
 
 fn other_kind_of_cluster(origin: &Origin, creation: &Creation) -> Result<(), Failure> {
     let (place, class) = (origin.place(creation.span), &creation.class);
-    let tolerance = creation.tolerance.unwrap_or(1).max(1);
     let (why, help) = match creation.is_byzantine {
         true => (
             "has `model byzantine`, which needs a Byzantine cluster",
-            match creation.hosts.filter(|hosts| *hosts > 3 * tolerance + 1) {
-                Some(hosts) => format!("pass `--byzantine {tolerance} --hosts {hosts}`"),
-                None => format!("pass `--byzantine {tolerance}`"),
-            },
+            byzantine_advice(creation),
         ),
         false => (
             "cannot run in a Byzantine cluster",
@@ -112,6 +108,23 @@ fn other_kind_of_cluster(origin: &Origin, creation: &Creation) -> Result<(), Fai
         format!("{place}: this `server {class}` {why}"),
         help,
     )
+}
+
+/// Returns the options that start a Byzantine cluster for the server, or says that none can hold it.
+fn byzantine_advice(creation: &Creation) -> String {
+    let tolerance = creation.tolerance.unwrap_or(1).max(1);
+    let least = (tolerance.saturating_mul(creation.replicas_per_fault)).saturating_add(1);
+    let hosts = creation.hosts.unwrap_or(0).max(least);
+    if !usize::try_from(hosts).is_ok_and(|hosts| hosts <= CONFIGURED_HOSTS_MAX) {
+        format!(
+            "a Byzantine cluster has at most {CONFIGURED_HOSTS_MAX} hosts; use a lower tolerance or \
+             fewer replicas"
+        )
+    } else if hosts > 3 * tolerance + 1 {
+        format!("pass `--byzantine {tolerance} --hosts {hosts}`")
+    } else {
+        format!("pass `--byzantine {tolerance}`")
+    }
 }
 
 fn no_main(project: &Project) -> Failure {
@@ -157,10 +170,7 @@ fn too_few_hosts(origin: &Origin, creation: &Creation, hosts: usize) -> Result<(
         origin.place(creation.span)
     );
     let help = if creation.is_byzantine {
-        format!(
-            "pass `--byzantine {} --hosts {needed}`",
-            creation.tolerance.unwrap_or(1).max(1)
-        )
+        byzantine_advice(creation)
     } else if needed <= u32::from(HOSTS_MAX) {
         format!("pass `--hosts {needed}`, or set `hosts = {needed}` in {MANIFEST}")
     } else {

@@ -151,6 +151,9 @@ fn callers_order_the_calls_under_backoff() {
         let help = format!("pass `{advice}`");
         assert!(refused.stderr.contains(&help), "{refused:?}");
     }
+    // The 37 hosts that would be needed are more than a Byzantine cluster can have.
+    let refused = sim(&["--byzantine", "6"]);
+    assert!(refused.stderr.contains("at most 31 hosts"), "{refused:?}");
     let outcome = sim(&["--byzantine", "1", "--hosts", "7"]).expect_status(0);
     let expected = "ran during the sleep: true\n1228800\n\
                     worker: nap ran for more than 1 s, the limit of one call\n\

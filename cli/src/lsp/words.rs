@@ -1,5 +1,6 @@
 //! The keywords of the language, for completion.
 
+pub use cmsl_parser::ast::PROTOCOLS;
 pub use cmsl_parser::words::{GENERIC_TYPES, KEYWORDS, TYPES};
 
 /// The properties of `server C`, each with the snippet that the editor inserts.
@@ -19,16 +20,6 @@ pub const PROPERTIES: [(&str, &str); 11] = [
 
 /// The values of `model`.
 pub const MODELS: [&str; 3] = ["byzantine", "correct", "crash"];
-
-/// The values of `protocol`.
-pub const PROTOCOLS: [&str; 6] = [
-    "backoff",
-    "bft",
-    "executive",
-    "logical",
-    "register",
-    "timed",
-];
 
 /// The values of `reads`.
 pub const READS: [&str; 2] = ["any", "latest"];

@@ -252,6 +252,20 @@ pub struct ServerCreation {
     pub durable: Option<Expr>,
 }
 
+impl ServerCreation {
+    /// Returns the factor k in the kt + 1 replicas that tolerate t faults. `is_turns` says whether
+    /// the class is `turns`.
+    pub fn replicas_per_fault(&self, is_turns: bool) -> u32 {
+        match (self.model, self.protocol) {
+            (FaultModel::Byzantine, Some(Protocol::Backoff)) => 6,
+            (FaultModel::Byzantine, _) if is_turns => 5,
+            (FaultModel::Byzantine, _) => 3,
+            (_, Some(Protocol::Logical | Protocol::Timed)) => 1,
+            _ => 2,
+        }
+    }
+}
+
 /// The timeout of an `accept`.
 #[derive(Clone, Debug)]
 pub struct Timeout {

@@ -49,13 +49,11 @@ impl Budget<'_> {
     }
 
     /// Returns the number of replicas that the tolerance requires, and the formula for diagnostics.
-    fn needed(&self) -> (i128, &'static str) {
-        let (factor, rule) = match self.creation.model {
-            FaultModel::Correct | FaultModel::Crash if self.is_logical() => (1, "t + 1"),
-            FaultModel::Correct | FaultModel::Crash => (2, "2t + 1"),
-            FaultModel::Byzantine if self.is_backoff() => (6, "6t + 1"),
-            FaultModel::Byzantine if self.is_turns => (5, "5t + 1"),
-            FaultModel::Byzantine => (3, "3t + 1"),
+    fn needed(&self) -> (i128, String) {
+        let factor = i128::from(self.creation.replicas_per_fault(self.is_turns));
+        let rule = match factor {
+            1 => "t + 1".to_owned(),
+            _ => format!("{factor}t + 1"),
         };
         let needed = self.faults().saturating_mul(factor).saturating_add(1);
         (needed, rule)

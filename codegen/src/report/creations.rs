@@ -4,8 +4,8 @@
 use cmsl_parser::Span;
 
 use crate::ir::{
-    Block, Body, Catch, ClassKind, Expr, ExprKind, FaultModel, PredefinedClass, Program, Protocol,
-    Stmt, StmtKind,
+    Block, Body, Catch, ClassKind, Expr, ExprKind, FaultModel, PredefinedClass, Program, Stmt,
+    StmtKind,
 };
 
 /// A `server` expression.
@@ -21,8 +21,8 @@ pub struct Creation {
     pub hosts: Option<u32>,
     /// Whether the server has `model byzantine`.
     pub is_byzantine: bool,
-    /// The number of hosts that the server needs for each fault that a Byzantine cluster tolerates.
-    pub hosts_per_liar: u32,
+    /// The factor k in the kt + 1 replicas that tolerate t faults.
+    pub replicas_per_fault: u32,
     /// The tolerance, if known at compile time.
     pub tolerance: Option<u32>,
     /// True if the expression is in `main` itself, and every run is known to evaluate it unless an
@@ -49,11 +49,7 @@ pub fn creations(program: &Program) -> Vec<Creation> {
             replicas: creation.replicas_known,
             hosts: creation.hosts_needed,
             is_byzantine: creation.model == FaultModel::Byzantine,
-            hosts_per_liar: match creation.protocol {
-                Some(Protocol::Backoff) => 6,
-                _ if program.class(creation.class).is_turns => 5,
-                _ => 3,
-            },
+            replicas_per_fault: creation.replicas_per_fault(program.class(creation.class).is_turns),
             tolerance: creation.tolerance_known,
             is_certain: certain.contains(&expr.span),
         });
