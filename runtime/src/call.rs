@@ -28,8 +28,8 @@ pub const SETTLE: u64 = READ_ONLY - 1;
 /// and then the actual call.
 pub const WITH_REQUEST_ID: u64 = READ_ONLY - 2;
 
-/// Reserved method number: resets the server's `now ()` to the clock, even if that moves it
-/// backwards.
+/// Reserved method number: if the server's `now ()` is frozen, moves it back to the clock. The reply
+/// is the time at which it was frozen, in nanoseconds, or else empty.
 pub const RESET_CLOCK: u64 = READ_ONLY - 3;
 
 /// Reserved method number: rolls back an upgrade by dropping the stored attributes that the running

@@ -78,6 +78,7 @@ pub use exception::{
 pub(crate) use external::is_inside_embedded;
 pub use external::{Extern, ExternResult, drawn, embedded, enumerator, within_depth};
 pub use graph::{Decoder, Encoder};
+pub(crate) use header::FROZEN_BEYOND;
 pub use header::{Executors, Timing};
 pub use host::Host;
 pub use main::{

@@ -6,16 +6,19 @@
 
 use super::commands::CommandError;
 use super::link::{Link, simulated_status};
+use super::log::Rfc3339;
 use crate::call::RESET_CLOCK;
+use crate::client::{CallError, Ticket};
+use crate::clock::Time;
 use crate::contact::Contact;
-use crate::identity::ServerId;
+use crate::identity::{Replication, ServerId};
 use crate::message::{ServerRequest, ToClient, ToKernel};
 use crate::status::{self, ClusterStatus, Running, ServerView};
 use crate::transport::Access;
 use crate::world::{self, Clock};
 use std::time::Duration;
 
-/// Timeout for an abandoned method to stop.
+/// Timeout for an abandoned method to stop, and for the servers to reset their time.
 const TIMEOUT: Duration = Duration::from_secs(20);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Timeout for a host to acknowledge a message.
@@ -139,56 +142,61 @@ fn tell_hosts(
 }
 
 /// Makes `now ()` follow the clock again in every server where it is frozen. Returns one line of
-/// output per server.
+/// output for each of them.
+///
+/// Every server is asked, and decides for itself. The status cannot select them, because a replica
+/// that is still replaying its log does not know that its time is frozen.
 ///
 /// # Errors
-/// Fails if one of those servers does not respond.
+/// Fails if a server does not respond. The others are reset all the same.
 pub fn reset_clock(cluster: &Contact) -> Result<String, CommandError> {
-    let (status, connector) = (
-        status_of(cluster, &cluster.access())?,
-        cluster.clone().connector(),
-    );
-    let mut lines = Vec::new();
-    for view in &status.servers {
-        let mut replicas = view.replicas.iter();
-        let until = replicas.find_map(|(_, replica)| replica.stands_still_until.as_ref());
-        // A replica that has just restarted does not know yet, so a Byzantine cluster may have too
-        // few reports to confirm that a server is frozen.
-        let is_unsure = status.byzantine.is_some() && view.about.server != ServerId::DIRECTORY;
-        if until.is_none() && !is_unsure {
-            continue;
-        }
-        let reset = connector.with(|client| {
-            let ticket = client.invoke(view.about.server, RESET_CLOCK, &[])?;
-            client.reply(ticket)
-        });
-        let title = view.title();
-        if let Err(why) = reset {
-            lines.push(format!("{title}: {why}"));
-            return Err(CommandError::Incomplete {
-                report: lines.join("\n"),
-            });
-        }
-        let from = until
-            .map(|until| format!(" from {until}"))
-            .unwrap_or_default();
+    let status = status_of(cluster, &cluster.access())?;
+    // A register stores no time.
+    let servers = status.servers.iter().filter(|view| {
+        view.about.server != ServerId::DIRECTORY && view.about.protocol != Replication::Register
+    });
+    let clock = Clock::here();
+    let outcomes = cluster.clone().connector().with(|client| {
+        let ask = |view: &ServerView| client.invoke(view.about.server, RESET_CLOCK, &[]);
+        let tickets: Vec<_> = servers.clone().map(ask).collect();
+        let deadline = clock.now() + TIMEOUT;
+        let outcome = |ticket: Result<Ticket, CallError>| {
+            let ticket = ticket?;
+            let answered = client.wait_any(&[ticket], Some(deadline.since(clock.now())))?;
+            answered.map(|_| client.reply(ticket)).transpose()
+        };
+        Ok(tickets.into_iter().map(outcome).collect::<Vec<_>>())
+    });
+
+    let (mut lines, mut is_complete) = (Vec::new(), true);
+    for (view, outcome) in servers.zip(outcomes.map_err(CommandError::Call)?) {
+        let why = match outcome {
+            Ok(Some(reply)) if !reply.raised => {
+                if let Ok(bound) = <[u8; 8]>::try_from(&*reply.body) {
+                    let from = Rfc3339(Time::from_nanos(i64::from_le_bytes(bound)));
+                    let title = view.title();
+                    lines.push(format!(
+                        "{title}: now () was reset from {from} to the current time"
+                    ));
+                }
+                continue;
+            }
+            Ok(Some(_)) => "the server refused the call".to_owned(),
+            Ok(None) => format!("no answer within {} s", TIMEOUT.as_secs()),
+            Err(why) => why.to_string(),
+        };
+        is_complete = false;
         lines.push(format!(
-            "{title}: now () was reset{from} to the current time"
+            "{}: {why}; check `kernel status`, and run this command again",
+            view.title()
         ));
+    }
+    if !is_complete {
+        let report = lines.join("\n");
+        return Err(CommandError::Incomplete { report });
     }
     if lines.is_empty() {
         lines.push("now () is not frozen in any server".to_owned());
     }
-    let silent = status
-        .hosts
-        .iter()
-        .filter(|host| status.answer(host.id).is_none());
-    lines.extend(silent.map(|host| {
-        format!(
-            "host {} does not respond; if it holds the only replica of a server, run this command \
-             again when it is back",
-            host.name
-        )
-    }));
     Ok(lines.join("\n"))
 }

@@ -16,9 +16,13 @@
 
 use super::heap::DEFINED;
 use super::{Damaged, Environment};
+use crate::clock::Time;
 use crate::wire::{Reader, Wire, WireError, Writer};
 use std::collections::VecDeque;
 use std::time::Duration;
+
+/// `now ()` counts as frozen if the bound is more than this far ahead of the clock.
+pub(crate) const FROZEN_BEYOND: Duration = Duration::from_secs(2);
 
 /// Marks a delta or snapshot that has a header. The marker is unambiguous, because its last two
 /// bytes are an overlong varint, which is never written otherwise.
@@ -187,14 +191,19 @@ impl Headers {
         }
     }
 
-    /// Resets the bound to the clock, even if that moves it backwards, and returns the delta.
-    pub(super) fn reset_time(&mut self, environment: &Environment) -> Vec<u8> {
+    /// Moves the bound back to the clock if `now ()` is frozen. Returns the old bound and the delta.
+    pub(super) fn reset_time(&mut self, environment: &Environment) -> Option<(i64, Vec<u8>)> {
+        let limit = Time::from_nanos(environment.now) + FROZEN_BEYOND;
+        let Some(bound) = self.live.time_bound.filter(|it| *it > limit.nanos()) else {
+            self.applied(None);
+            return None;
+        };
         let header = Header {
             time_bound: Some(environment.now),
             ..self.live
         };
         self.applied(Some(header));
-        header.prefix().into_bytes()
+        Some((bound, header.prefix().into_bytes()))
     }
 
     /// Pushes the undo record of another replica's execution.
@@ -246,6 +255,16 @@ mod tests {
 
     fn apply(headers: &mut Headers, delta: &[u8]) {
         headers.applied(Header::split(delta).unwrap().0);
+    }
+
+    #[test]
+    fn reset_moves_only_a_frozen_time_back() {
+        let mut headers = Headers::default();
+        read(&mut headers, 10 * SECOND, Executors::One);
+        let mut reset = |clock| headers.reset_time(&Environment::isolated(clock, 0));
+        assert_eq!(reset(9 * SECOND), None);
+        assert_eq!(reset(8 * SECOND).map(|it| it.0), Some(11 * SECOND));
+        assert_eq!(read(&mut headers, 8 * SECOND, Executors::One).0, 8 * SECOND);
     }
 
     #[test]

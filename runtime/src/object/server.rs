@@ -100,10 +100,12 @@ impl<T: Served> ServerObject<T> {
         if method == RESET_CLOCK {
             self.context.heap_mut().push_empty_record();
             self.replies.push(None);
-            let delta = self.headers.reset_time(environment);
+            let reset = self.headers.reset_time(environment);
+            let reset = reset.map(|(bound, delta)| (bound.to_le_bytes().to_vec(), delta));
+            let (reply, delta) = reset.unwrap_or_default();
             return Execution {
                 delta,
-                reply: Vec::new(),
+                reply,
                 verdict: Verdict::Completed,
             };
         }

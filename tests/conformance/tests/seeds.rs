@@ -80,3 +80,25 @@ fn times_are_in_order_while_clocks_converge() {
         }
     }
 }
+
+/// In this run, the members of a server are still recovering when `kernel reset-clock` runs.
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn clock_reset_reaches_a_server_that_is_recovering() {
+    let any = PROTOCOLS.into_iter().find(|it| it.name == "logical-any");
+    let run = run(any.unwrap(), 2240).expect("threads can be started");
+    if let Some(failure) = run.failure {
+        panic!("{failure}");
+    }
+}
+
+#[test]
+#[ignore = "takes long"]
+fn clock_reset_works_under_every_protocol() {
+    for (protocol, seed) in PROTOCOLS.into_iter().zip(0..) {
+        let run = run_episode(protocol, seed, "all clocks ahead").expect("threads can be started");
+        if let Some(failure) = run.failure {
+            panic!("{failure}");
+        }
+    }
+}

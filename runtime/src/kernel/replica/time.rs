@@ -14,14 +14,12 @@ use crate::call::Call;
 use crate::clock::Time;
 use crate::kernel::host::Effect;
 use crate::kernel::log::Rfc3339;
-use crate::object::{Executors, Timing};
+use crate::object::{Executors, FROZEN_BEYOND, Timing};
 use crate::protocol::Mode;
 use std::time::Duration;
 
 /// A frozen `now ()` counts as following the clock again once the bound is within this distance.
 const RESUMES_WITHIN: Duration = Duration::from_secs(1);
-/// A bound that is more than this far ahead of the clock is reported.
-const STANDSTILL_MIN: Duration = Duration::from_secs(2);
 
 impl Replica {
     /// Returns the clock reading for an execution, and the rules for using it.
@@ -68,7 +66,7 @@ impl Replica {
         let margin = if self.frozen_until.is_some() {
             RESUMES_WITHIN
         } else {
-            STANDSTILL_MIN
+            FROZEN_BEYOND
         };
         let until = bound.filter(|bound| *bound > clock + margin && cx.clocks.are_known());
         let (server, class) = (self.entry.id, &self.entry.class);
