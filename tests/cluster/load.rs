@@ -73,7 +73,7 @@ impl Recorder {
         self.flying.pop_front();
         // An error means that the call timed out, so it may or may not have been executed.
         let told = self.client.reply(ticket).ok().map(|reply| {
-            assert!(!reply.raised);
+            assert!(!reply.raised, "{}", String::from_utf8_lossy(&reply.body));
             (Instant::now(), u64::from_bytes(&reply.body).unwrap())
         });
         self.client.forget(ticket);

@@ -11,7 +11,7 @@ use crate::call::RESET_CLOCK;
 use crate::client::{CallError, Ticket};
 use crate::clock::Time;
 use crate::contact::Contact;
-use crate::identity::{Replication, ServerId};
+use crate::identity::ServerId;
 use crate::message::{ServerRequest, ToClient, ToKernel};
 use crate::status::{self, ClusterStatus, Running, ServerView};
 use crate::transport::Access;
@@ -151,10 +151,7 @@ fn tell_hosts(
 /// Fails if a server does not respond. The others are reset all the same.
 pub fn reset_clock(cluster: &Contact) -> Result<String, CommandError> {
     let status = status_of(cluster, &cluster.access())?;
-    // A register stores no time.
-    let servers = status.servers.iter().filter(|view| {
-        view.about.server != ServerId::DIRECTORY && view.about.protocol != Replication::Register
-    });
+    let servers = (status.servers.iter()).filter(|view| view.about.server != ServerId::DIRECTORY);
     let clock = Clock::here();
     let outcomes = cluster.clone().connector().with(|client| {
         let ask = |view: &ServerView| client.invoke(view.about.server, RESET_CLOCK, &[]);

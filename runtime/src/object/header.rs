@@ -142,9 +142,13 @@ impl Headers {
         self.committed
     }
 
+    fn bound(&self, timing: Timing) -> i64 {
+        self.live.time_bound.unwrap_or(timing.inherited_bound)
+    }
+
     /// Returns the earliest time that `now ()` may return in the next execution.
     pub(super) fn floor(&self, timing: Timing) -> i64 {
-        let bound = self.live.time_bound.unwrap_or(timing.inherited_bound);
+        let bound = self.bound(timing);
         let floor = match timing.executors {
             Executors::Any => i64::MIN,
             Executors::One => self.returned.unwrap_or(bound),
@@ -194,10 +198,11 @@ impl Headers {
     /// Moves the bound back to the clock if `now ()` is frozen. Returns the old bound and the delta.
     pub(super) fn reset_time(&mut self, environment: &Environment) -> Option<(i64, Vec<u8>)> {
         let limit = Time::from_nanos(environment.now) + FROZEN_BEYOND;
-        let Some(bound) = self.live.time_bound.filter(|it| *it > limit.nanos()) else {
+        let bound = self.bound(environment.timing);
+        if bound <= limit.nanos() {
             self.applied(None);
             return None;
-        };
+        }
         let header = Header {
             time_bound: Some(environment.now),
             ..self.live
