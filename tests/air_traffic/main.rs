@@ -13,17 +13,24 @@ mod feeds;
 mod files;
 mod harness;
 mod kills;
+mod landings;
 mod page;
 mod peer;
+mod replies;
 mod run;
 mod scene;
 mod sent;
 mod simulated;
 mod squitters;
 mod stale;
+mod tables;
 mod takeover;
+mod transponder;
+mod velocities;
 
 // The example's decoders do no I/O, so they are included and tested directly.
+#[path = "../../examples/air-traffic-control/src/externs/addresses.rs"]
+mod addresses;
 #[path = "../../examples/air-traffic-control/src/externs/avr.rs"]
 mod avr;
 #[path = "../../examples/air-traffic-control/src/externs/beast.rs"]
@@ -36,6 +43,10 @@ mod frame;
 mod position;
 #[path = "../../examples/air-traffic-control/src/externs/pulses.rs"]
 mod pulses;
+#[path = "../../examples/air-traffic-control/src/externs/recent.rs"]
+mod recent;
+#[path = "../../examples/air-traffic-control/src/externs/reply.rs"]
+mod reply;
 #[path = "../../examples/air-traffic-control/src/externs/sbs.rs"]
 mod sbs;
 #[path = "../../examples/air-traffic-control/src/externs/squitter.rs"]

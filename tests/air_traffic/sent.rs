@@ -40,7 +40,8 @@ fn df_18_is_read_by_its_control_field() {
     }
 }
 
-fn assert_has(aircraft: &Value, expected: &Value) {
+#[track_caller]
+pub fn assert_has(aircraft: &Value, expected: &Value) {
     for (key, value) in expected.as_object().unwrap() {
         assert_eq!(&aircraft[key], value, "{key} of {aircraft}");
     }
@@ -123,7 +124,7 @@ fn sbs_lines_of_all_types_and_tools() {
             "MSG,2",
             "A00009",
             ",0,12,70,33.9,-118.4,,,,,,-1",
-            json!({"gs": 12.0, "lat": null}),
+            json!({"gs": 12.0, "track": 70.0, "lat": 33.9, "alt_baro": "ground"}),
         ),
         ("ID,", "A0000A", "NAMED", json!({"flight": "NAMED   "})),
         ("MSG,8", "A0000A", ",,,,,,,,,,,0", json!({"messages": 1})),

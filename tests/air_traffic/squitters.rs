@@ -1,9 +1,9 @@
 //! Tests the extended squitter decoder with published example messages, and with positions all over
 //! the globe.
 
-use crate::position::{Half, Parity, place};
+use crate::position::{Half, Parity, place, surface_place};
 use crate::pulses;
-use crate::squitter::{Message, Vertical, squitter};
+use crate::squitter::{Message, Velocity, Vertical, squitter};
 use std::f64::consts::PI;
 
 pub fn bytes(digits: &str) -> Vec<u8> {
@@ -56,8 +56,9 @@ fn sealed(message: u64) -> Vec<u8> {
     with_checksum(bytes(&format!("8D4840D6{message:014X}")))
 }
 
-/// Appends the three checksum bytes to the first eleven bytes of a squitter.
+/// Appends the three checksum bytes to the other bytes of a frame.
 pub fn with_checksum(body: Vec<u8>) -> Vec<u8> {
+    let unused = 13 - body.len();
     let frame = body
         .into_iter()
         .fold(0, |sum, byte| sum << 8 | u128::from(byte))
@@ -70,7 +71,7 @@ pub fn with_checksum(body: Vec<u8>) -> Vec<u8> {
             rest
         }
     });
-    (frame | rest).to_be_bytes()[2..].to_vec()
+    (frame | rest).to_be_bytes()[unused..].to_vec()
 }
 
 #[test]
@@ -89,55 +90,59 @@ fn any_message_with_a_valid_checksum_is_decoded() {
             state ^= state >> 7;
             state ^= state << 17;
             let message = squitter(&sealed(kind << 48 | state >> 16)).unwrap().message;
-            let other = !matches!(kind >> 3, 1..=4 | 9..=22 | 28);
+            let other = !matches!(kind >> 3, 0..=22 | 28);
             assert!(!other || message == Message::Other, "{kind}: {message:?}");
         }
     }
 }
 
+fn velocity_of(digits: &str) -> Velocity {
+    let Message::Velocity(velocity) = said(digits) else {
+        panic!("no velocity: {digits}");
+    };
+    velocity
+}
+
 #[test]
 fn velocities_over_ground() {
-    let Message::Velocity {
-        speed,
-        angle,
-        climb,
-        above,
-    } = said("8D485020994409940838175B284F")
-    else {
-        panic!("no velocity");
-    };
-    assert_eq!((speed * 100.0).round(), 15_920.0);
-    assert_eq!((angle * 100.0).round(), 18_288.0);
+    let found = velocity_of("8D485020994409940838175B284F");
+    assert_eq!((found.speed.unwrap() * 100.0).round(), 15_920.0);
+    assert_eq!((found.angle.unwrap() * 100.0).round(), 18_288.0);
     let geometric = |feet| {
         Some(Vertical {
             feet,
             is_geometric: true,
         })
     };
-    assert_eq!((climb, above), (geometric(-832), Some(550)));
-    let still = Message::Velocity {
-        speed: 0.0,
-        angle: 0.0,
+    assert_eq!((found.climb, found.above), (geometric(-832), Some(550)));
+    let still = Velocity {
+        speed: Some(0.0),
+        angle: Some(0.0),
         climb: geometric(0),
-        above: None,
+        ..Velocity::default()
     };
-    assert_eq!(said("8D4840D699040180200400C16D0D"), still);
+    assert_eq!(velocity_of("8D4840D699040180200400C16D0D"), still);
 }
 
 #[test]
 fn supersonic_velocities_are_in_steps_of_four_knots() {
     // 300 steps east and 225 south.
-    let Message::Velocity { speed, climb, .. } = said("8D4840D69A012D9C400000B6F450") else {
-        panic!("no velocity");
-    };
-    assert_eq!(speed, 1_500.0);
-    assert_eq!(climb, None);
+    let found = velocity_of("8D4840D69A012D9C400000B6F450");
+    assert_eq!((found.speed, found.climb), (Some(1_500.0), None));
 }
 
 #[test]
-fn airspeed_and_incomplete_velocities_are_ignored() {
-    assert_eq!(said("8DA05F219B06B6AF189400CBC33F"), Message::Other);
-    assert_eq!(said("8D4840D69900009C400800DEEB14"), Message::Other);
+fn published_airspeed_and_heading_are_decoded() {
+    let expected = Velocity {
+        true_airspeed: Some(375),
+        heading: Some(243.984_375),
+        climb: Some(Vertical {
+            feet: -2304,
+            is_geometric: false,
+        }),
+        ..Velocity::default()
+    };
+    assert_eq!(velocity_of("8DA05F219B06B6AF189400CBC33F"), expected);
 }
 
 #[test]
@@ -171,14 +176,19 @@ fn zones_at(latitude: f64) -> f64 {
     }
 }
 
-/// Encodes a position as an aircraft would send it.
+/// Encodes an airborne position as an aircraft would send it.
 fn sent(parity: Parity, latitude: f64, longitude: f64) -> Half {
+    encoded(360.0, parity, (latitude, longitude))
+}
+
+/// Encodes a position in zones that repeat every `span` degrees: 360 in the air, 90 on the ground.
+pub fn encoded(span: f64, parity: Parity, (latitude, longitude): (f64, f64)) -> Half {
     let fewer = f64::from(u8::from(parity == Parity::Odd));
     let step = |degrees: f64, zone: f64| (degrees.rem_euclid(zone) / zone * 131_072.0).round();
-    let zone = 360.0 / (60.0 - fewer);
+    let zone = span / (60.0 - fewer);
     let north = step(latitude, zone);
     let heard = zone * ((latitude / zone).floor() + north / 131_072.0);
-    let east = step(longitude, 360.0 / (zones_at(heard) - fewer).max(1.0));
+    let east = step(longitude, span / (zones_at(heard) - fewer).max(1.0));
     Half {
         parity,
         latitude: north as i32 % 131_072,
@@ -203,6 +213,54 @@ fn positions_round_trip_all_over_the_globe() {
             }
         }
     }
+}
+
+#[test]
+fn published_surface_position_is_decoded() {
+    let surface = |digits| match said(digits) {
+        Message::Surface { half, velocity } => (half, velocity.speed, velocity.angle),
+        other => panic!("{other:?}"),
+    };
+    let (even, ..) = surface("8C4841753AAB238733C8CD4020B1");
+    let (odd, speed, angle) = surface("8C4841753A8A35323FAEBDAC702D");
+    assert_eq!((speed, angle), (Some(16.0), Some(98.4375)));
+    let (latitude, longitude) = surface_place(even, odd, (51.990, 4.375)).unwrap();
+    assert!((latitude - 52.320_607).abs() < 1e-6 && (longitude - 4.734_735).abs() < 1e-6);
+}
+
+#[test]
+fn surface_positions_round_trip_in_every_quadrant() {
+    for north in -170..=170 {
+        for east in -36..36 {
+            let there = (f64::from(north) / 2.0, f64::from(east) * 5.0);
+            let [even, odd] = [Parity::Even, Parity::Odd].map(|it| encoded(90.0, it, there));
+            // The antenna may be across the equator or the date line.
+            for offset in [-3.0, 3.0] {
+                let antenna = (there.0 + offset, (there.1 + offset + 540.0) % 360.0 - 180.0);
+                for (older, newer) in [(even, odd), (odd, even)] {
+                    let found = surface_place(older, newer, antenna).unwrap();
+                    let east = (found.1 - there.1 + 540.0) % 360.0 - 180.0;
+                    let close = (found.0 - there.0).abs() < 1e-4 && east.abs() < 1e-4;
+                    assert!(close, "{there:?} was decoded as {found:?}");
+                    assert!((-180.0..180.0).contains(&found.1), "{found:?}");
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn movement_codes_at_the_ends_of_their_ranges() {
+    let speed = |code: u64| match squitter(&sealed(7 << 51 | code << 44)).unwrap().message {
+        Message::Surface { velocity, .. } => velocity.speed,
+        other => panic!("{other:?}"),
+    };
+    let codes = [1, 2, 8, 9, 12, 13, 38, 39, 93, 94, 108, 109, 123, 124];
+    let knots = [
+        0.0, 0.125, 0.875, 1.0, 1.75, 2.0, 14.5, 15.0, 69.0, 70.0, 98.0, 100.0, 170.0, 175.0,
+    ];
+    assert_eq!(codes.map(speed), knots.map(Some));
+    assert_eq!([0, 125, 127].map(speed), [None; 3]);
 }
 
 #[test]

@@ -1,6 +1,6 @@
 // Polls the server for data, and handles keyboard and pointer input.
 
-import { Scope, isEmergency, miles, speedOf } from "./scope.js";
+import { Scope, isEmergency, isOnGround, miles, speedOf } from "./scope.js";
 import { count, element, isDown, item, show, showReports, showSystem } from "./system.js";
 
 const HOME = { east: 0, north: 0, range: 40 };
@@ -66,7 +66,7 @@ function showSelected() {
   const parts = !track ? [] : [
     track.name,
     track.hex === "000000" ? "radar only" : `${track.hex} (${track.type})`,
-    "alt_baro" in track && `${count(track.alt_baro)} ft`,
+    isOnGround(track) ? "on the ground" : "alt_baro" in track && `${count(track.alt_baro)} ft`,
     "alt_geom" in track && `${count(track.alt_geom)} ft geometric`,
     `${speedOf(track)} kt`,
     track.squawk && `squawk ${track.squawk}`,

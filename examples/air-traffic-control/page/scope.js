@@ -12,6 +12,7 @@ const colours = Object.fromEntries(
 );
 
 export const isEmergency = (track) => "emergency" in track;
+export const isOnGround = (track) => track.alt_baro === "ground";
 export const speedOf = (track) => Math.round(Math.hypot(track.east, track.north));
 
 /** Converts a longitude and latitude to nautical miles east and north of the antenna. */
@@ -25,7 +26,7 @@ function dataBlock(track, alert) {
   const feet = track.alt_baro ?? track.alt_geom;
   const level = feet === undefined ? "---" : String(Math.max(0, Math.round(feet / 100))).padStart(3, "0");
   const mark = feet !== track.alt_baro ? "G" : "";
-  const lines = [track.name, `${level}${mark}${TRENDS[track.phase]}${speedOf(track)}`];
+  const lines = [track.name, `${isOnGround(track) ? "GND" : level}${mark}${TRENDS[track.phase]}${speedOf(track)}`];
   if (isEmergency(track)) lines.unshift(`EMERG ${track.squawk}`);
   else if (alert) lines[0] += alert.now ? " !!" : " !";
   else if (track.state === "coasting") lines[0] += " CST";

@@ -9,6 +9,8 @@
 //! in which an aircraft broadcasts its identity, position and velocity. *Multilateration* (MLAT)
 //! computes a position from the times at which one message reaches several receivers.
 
+mod addresses;
+mod aircraft;
 mod audit;
 mod avr;
 mod beast;
@@ -21,7 +23,9 @@ mod notes;
 mod position;
 mod pulses;
 mod reader;
+mod recent;
 mod replay;
+mod reply;
 mod sbs;
 mod source;
 mod spool;

@@ -1,22 +1,29 @@
-//! Decodes the messages that aircraft broadcast (Mode S *extended squitters*) into the facts that
-//! the database needs: identity, position, velocity and *squawk* (the transponder code).
+//! Decodes the messages of aircraft (Mode S *extended squitters* and *replies*) into the facts that
+//! the database needs: identity, position, altitude, velocity and *squawk* (the transponder code).
 //!
-//! The `squitter` module parses the bits. This module adds the rules of a surveillance sensor. A
-//! message carries only one *half* of a position, either even or odd (see the `position` module).
-//! An even and an odd half at most ten seconds apart give a *fix*: the aircraft's position at the
-//! time of the newer half. Positions more than 300 nautical miles from the antenna are rejected.
-//! Trigonometric functions come from the runtime, so that sensors on different machines produce
-//! identical reports.
+//! The `squitter` and `reply` modules parse the bits. This module adds the rules of a surveillance
+//! sensor. A message carries only one *half* of a position, either even or odd (see the `position`
+//! module). An even and an odd half that are close in time give a *fix*: the aircraft's position at
+//! the time of the newer half. Positions more than 300 nautical miles from the antenna are rejected,
+//! and so are replies from addresses without a recent squitter. Trigonometric functions come from
+//! the runtime, so that sensors on different machines produce identical reports.
 
+use super::addresses::Addresses;
+use super::aircraft::Aircraft;
 use super::frame::Message;
-use super::position::{self, Parity};
+use super::position::{self, Half};
+use super::recent::Recent;
+use super::reply::{Reply, Status, reply};
 use super::sbs::SbsMessage;
-use super::squitter::{self, Origin, Squitter, Vertical, squitter};
+use super::squitter::{self, Origin, Squitter, Velocity, Vertical, squitter};
 use cmsl_runtime::value::math;
-use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum time between the two halves of a position, in microseconds.
 const PAIR_MICROSECONDS_MAX: i64 = 10_000_000;
+
+/// The same limit on the ground at up to `TAXI_KNOTS_MAX`. A parked aircraft sends few positions.
+const TAXI_PAIR_MICROSECONDS_MAX: i64 = 25_000_000;
+const TAXI_KNOTS_MAX: f64 = 25.0;
 
 /// Maximum distance from the antenna, in nautical miles. A position beyond it is treated as a
 /// transmission error.
@@ -31,12 +38,11 @@ const NOT_ICAO: u32 = 1 << 24;
 pub enum Fact {
     /// Latitude and longitude, and the altitude if the message has one.
     Fix((f64, f64), Option<Vertical>),
-    /// An altitude without a position.
-    Height(Vertical),
+    /// An altitude without a position, or `None` if there is only the air/ground status.
+    Height(Option<Vertical>),
     /// The callsign.
     Identity(String),
-    /// Ground speed in knots and track in degrees; climb rate; geometric minus barometric altitude.
-    Velocity((f64, f64), Option<Vertical>, Option<i32>),
+    Velocity(Velocity),
     /// The transponder code, with its four octal digits read as a decimal number.
     Squawk(i32),
 }
@@ -45,6 +51,8 @@ pub enum Fact {
 pub struct Decoded {
     pub address: u32,
     pub origin: Origin,
+    /// The status according to this message and the earlier ones.
+    pub status: Option<Status>,
     pub facts: Vec<Fact>,
 }
 
@@ -56,33 +64,31 @@ pub struct Counts {
     /// Position fixes.
     pub fixes: i64,
     /// Addresses with a squitter.
-    pub addresses: BTreeSet<u32>,
+    pub addresses: Addresses,
     /// Addresses with a callsign.
-    pub callsigns: BTreeSet<u32>,
+    pub callsigns: Addresses,
     /// Addresses with a fix.
-    pub aircraft: BTreeSet<u32>,
+    pub aircraft: Addresses,
     /// The first position that was too far from the antenna.
     pub out_of_range: Option<(f64, f64)>,
 }
 
-/// An aircraft's newest even half, or its newest odd half, with the time of reception.
-type Half = Option<(i64, position::Half)>;
-
 /// The decoder of one feed.
 pub struct Decoder {
     antenna: Option<(f64, f64)>,
-    halves: BTreeMap<u32, [Half; 2]>,
+    /// The aircraft with a recent squitter or SBS line.
+    known: Recent<Aircraft>,
     /// Statistics of the messages decoded so far.
     pub counts: Counts,
 }
 
 impl Decoder {
     /// Creates a decoder for an antenna at this latitude and longitude. Without an antenna, it
-    /// accepts positions anywhere.
+    /// accepts airborne positions anywhere, and cannot decode surface positions.
     pub fn new(antenna: Option<(f64, f64)>) -> Self {
         Self {
             antenna,
-            halves: BTreeMap::new(),
+            known: Recent::default(),
             counts: Counts::default(),
         }
     }
@@ -90,65 +96,119 @@ impl Decoder {
     /// Decodes a message received at `time` (microseconds).
     pub fn decode(&mut self, time: i64, message: &Message) -> Option<Decoded> {
         match message {
-            Message::ModeS(frame) => self.squitter(time, frame),
+            Message::ModeS(frame) => match squitter(frame) {
+                Some(squitter) => Some(self.squitter(time, squitter)),
+                None => self.reply(time, reply(frame)?),
+            },
             Message::Mlat(frame) => Some(Decoded {
                 origin: Origin::Mlat,
-                ..self.squitter(time, frame)?
+                ..self.squitter(time, squitter(frame)?)
             }),
-            Message::Sbs(message) => Some(self.decoded(message)),
+            Message::Sbs(message) => Some(self.decoded(time, message)),
             Message::Other => None,
         }
     }
 
-    fn squitter(&mut self, time: i64, frame: &[u8]) -> Option<Decoded> {
-        let Squitter {
-            address,
-            origin,
-            message,
-        } = squitter(frame)?;
+    fn squitter(&mut self, time: i64, squitter: Squitter) -> Decoded {
+        let origin = squitter.origin;
         let address = if origin.is_icao() {
-            address
+            squitter.address
         } else {
-            address | NOT_ICAO
+            squitter.address | NOT_ICAO
         };
         self.counts.squitters += 1;
         self.counts.addresses.insert(address);
-        let fact = match message {
-            squitter::Message::Identity(callsign) => self.identity(address, &callsign)?,
+        let was_on_ground = self.known.renew(time, address).is_on_ground();
+        let facts = match squitter.message {
+            squitter::Message::Identity(callsign) => [self.identity(address, &callsign), None],
             squitter::Message::Position { half, altitude } => {
-                let place = self.place(time, address, half)?;
-                self.fix(address, place, altitude)?
+                let fix = self.airborne_fix(time, address, half, altitude);
+                [
+                    fix.or(was_on_ground.then_some(Fact::Height(altitude))),
+                    None,
+                ]
             }
-            squitter::Message::Velocity {
-                speed,
-                angle,
-                climb,
-                above,
-            } => Fact::Velocity((speed, angle), climb, above),
+            squitter::Message::Surface { half, velocity } => [
+                self.surface_fix(time, address, half, velocity.speed)
+                    .or((!was_on_ground).then_some(Fact::Height(None))),
+                velocity.available().map(Fact::Velocity),
+            ],
+            squitter::Message::Altitude(feet) => {
+                let aircraft = self.known.renew(time, address);
+                aircraft.note_flag(time, Some(Status::Airborne));
+                [Some(Fact::Height(Some(barometric(feet)))), None]
+            }
+            squitter::Message::Velocity(velocity) => [Some(Fact::Velocity(velocity)), None],
             // A transponder sends 0000 if no code has been set.
-            squitter::Message::Squawk(0) | squitter::Message::Other => return None,
-            squitter::Message::Squawk(code) => Fact::Squawk(code),
+            squitter::Message::Squawk(0) | squitter::Message::Other => [None, None],
+            squitter::Message::Squawk(code) => {
+                self.known.renew(time, address).note_squawk(code);
+                [Some(Fact::Squawk(code)), None]
+            }
         };
-        Some(Decoded {
-            address,
-            origin,
-            facts: vec![fact],
-        })
+        let aircraft = self.known.renew(time, address);
+        conclude(time, address, origin, aircraft, facts)
     }
 
-    /// Stores a half, and returns the position if the other half is recent enough.
-    fn place(&mut self, time: i64, address: u32, half: position::Half) -> Option<(f64, f64)> {
-        let [even, odd] = self.halves.entry(address).or_default();
-        let (same, other) = match half.parity {
-            Parity::Even => (even, odd),
-            Parity::Odd => (odd, even),
-        };
-        *same = Some((time, half));
-        let (before, other) = (*other)?;
-        if !(0..=PAIR_MICROSECONDS_MAX).contains(&(time - before)) {
-            return None;
+    fn airborne_fix(
+        &mut self,
+        time: i64,
+        address: u32,
+        half: Half,
+        altitude: Option<Vertical>,
+    ) -> Option<Fact> {
+        let aircraft = self.known.renew(time, address);
+        aircraft.note_position(time, Status::Airborne);
+        if let Some(altitude) = altitude.filter(|altitude| !altitude.is_geometric) {
+            aircraft.note_altitude(time, altitude.feet);
         }
-        position::place(other, half)
+        let other = aircraft.pair(time, half, PAIR_MICROSECONDS_MAX)?;
+        self.fix(address, position::place(other, half)?, altitude)
+    }
+
+    fn surface_fix(
+        &mut self,
+        time: i64,
+        address: u32,
+        half: Half,
+        knots: Option<f64>,
+    ) -> Option<Fact> {
+        let aircraft = self.known.renew(time, address);
+        aircraft.note_position(time, Status::Ground);
+        let age_max = if knots.is_some_and(|knots| knots <= TAXI_KNOTS_MAX) {
+            TAXI_PAIR_MICROSECONDS_MAX
+        } else {
+            PAIR_MICROSECONDS_MAX
+        };
+        let other = aircraft.pair(time, half, age_max)?;
+        let place = position::surface_place(other, half, self.antenna?)?;
+        self.fix(address, place, None)
+    }
+
+    fn reply(&mut self, time: i64, reply: Reply) -> Option<Decoded> {
+        // No aircraft has address 0, which is what any frame with a plain checksum decodes to.
+        let aircraft = match reply.address {
+            0 => return None,
+            address if reply.is_verified => self.known.renew(time, address),
+            address => self.known.find(time, address)?,
+        };
+        let reply = aircraft.confirm(time, reply);
+        let was_on_ground = aircraft.is_on_ground();
+        aircraft.note_flag(time, reply.status);
+        let has_level = aircraft.is_on_ground() || reply.altitude.is_some();
+        let is_news =
+            aircraft.is_on_ground() != was_on_ground || (has_level && aircraft.needs_level(time));
+        let facts = [
+            is_news.then_some(Fact::Height(reply.altitude.map(barometric))),
+            reply.squawk.map(Fact::Squawk),
+        ];
+        Some(conclude(
+            time,
+            reply.address,
+            Origin::ModeS,
+            aircraft,
+            facts,
+        ))
     }
 
     fn identity(&mut self, address: u32, callsign: &str) -> Option<Fact> {
@@ -172,7 +232,7 @@ impl Decoder {
 
     /// Converts a message that the receiver has already decoded. Every field present is used,
     /// whatever the message type.
-    fn decoded(&mut self, message: &SbsMessage) -> Decoded {
+    fn decoded(&mut self, time: i64, message: &SbsMessage) -> Decoded {
         let address = if message.is_icao {
             message.address
         } else {
@@ -189,24 +249,64 @@ impl Decoder {
             (_, true, true) => Origin::AdsbIcao,
             (_, true, false) => Origin::ModeS,
         };
-        let motion = message.speed.zip(message.angle);
+        let aircraft = self.known.renew(time, address);
+        let was_on_ground = aircraft.is_on_ground();
+        match (message.place, message.status) {
+            (Some(_), Some(status)) => aircraft.note_position(time, status),
+            (_, status) => aircraft.note_flag(time, status),
+        }
+        let has_level = message.altitude.is_some()
+            || aircraft.is_on_ground() != was_on_ground
+            || (aircraft.is_on_ground() && aircraft.needs_level(time));
+        let velocity = Velocity {
+            speed: message.speed,
+            angle: message.angle,
+            climb: message.climb,
+            ..Velocity::default()
+        };
         let facts = [
             match message.place {
                 Some(place) => self.fix(address, place, message.altitude),
-                None => message.altitude.map(Fact::Height),
+                None => has_level.then_some(Fact::Height(message.altitude)),
             },
             message
                 .callsign
                 .as_ref()
                 .and_then(|callsign| self.identity(address, callsign)),
-            motion.map(|motion| Fact::Velocity(motion, message.climb, None)),
+            velocity.available().map(Fact::Velocity),
             message.squawk.map(Fact::Squawk),
         ];
-        Decoded {
-            address,
-            origin,
-            facts: facts.into_iter().flatten().collect(),
-        }
+        let aircraft = self.known.renew(time, address);
+        conclude(time, address, origin, aircraft, facts)
+    }
+}
+
+/// Collects the facts of one message, and records whether they give the aircraft's level.
+fn conclude(
+    time: i64,
+    address: u32,
+    origin: Origin,
+    aircraft: &mut Aircraft,
+    facts: impl IntoIterator<Item = Option<Fact>>,
+) -> Decoded {
+    let facts: Vec<Fact> = facts.into_iter().flatten().collect();
+    if let Some(Fact::Fix(_, altitude) | Fact::Height(altitude)) = facts.first()
+        && (aircraft.is_on_ground() || altitude.is_some_and(|altitude| !altitude.is_geometric))
+    {
+        aircraft.note_level(time);
+    }
+    Decoded {
+        address,
+        origin,
+        status: aircraft.status,
+        facts,
+    }
+}
+
+fn barometric(feet: i32) -> Vertical {
+    Vertical {
+        feet,
+        is_geometric: false,
     }
 }
 

@@ -9,11 +9,12 @@
 
 use super::decode::{Decoded, Decoder, Fact, RANGE_NM_MAX, bearing_deg, distance_nm};
 use super::reader::{Heard, Reader};
+use super::recent::Recent;
+use super::reply::Status;
 use super::source::{SAMPLE, now_microseconds};
-use super::squitter::Vertical;
-use crate::data::{FeedFacts, FeedOptions, Note, Point, Report};
+use super::squitter::{Velocity, Vertical};
+use crate::data::{FeedFacts, FeedOptions, Motion, Note, Point, Report};
 use cmsl_runtime::Outside;
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Report kinds. The values must match the program's enum `report_kind`.
@@ -30,6 +31,9 @@ mod kind {
 
 /// Marks an unknown altitude. Must equal the program's `no_altitude`.
 const NO_ALTITUDE: i32 = -100_000;
+
+/// Marks an unknown speed or direction. Must equal the program's `unavailable`.
+const UNAVAILABLE: f64 = -1.0;
 
 /// Amount of recorded time that one call of `read` plays when the playback speed is unlimited, in
 /// microseconds.
@@ -65,7 +69,8 @@ pub struct Feed {
     /// Whether the last read left frames that were already due.
     is_behind: bool,
     sequence: i64,
-    plotted: BTreeMap<u32, i64>,
+    /// The time of each aircraft's last plot.
+    plotted: Recent<Option<i64>>,
     sector: Option<i64>,
     end_reported: bool,
 }
@@ -86,7 +91,7 @@ impl Feed {
             held: None,
             latest: 0,
             is_behind: false,
-            plotted: BTreeMap::new(),
+            plotted: Recent::default(),
             sector: None,
             end_reported: false,
         })
@@ -134,13 +139,12 @@ impl Feed {
     /// Returns the statistics of the feed so far.
     pub fn facts(&self) -> FeedFacts {
         let counts = &self.decoder.counts;
-        let length = |number: usize| i64::try_from(number).unwrap_or(i64::MAX);
         FeedFacts {
             squitters: counts.squitters,
-            addresses: length(counts.addresses.len()),
-            callsigns: length(counts.callsigns.len()),
+            addresses: counts.addresses.count(),
+            callsigns: counts.callsigns.count(),
             fixes: counts.fixes,
-            aircraft: length(counts.aircraft.len()),
+            aircraft: counts.aircraft.count(),
             last_time: self.latest,
             ..self.reader.facts.clone()
         }
@@ -196,6 +200,7 @@ impl Feed {
         let Some(Decoded {
             address,
             origin,
+            status,
             facts,
         }) = self.decoder.decode(time, &heard.message)
         else {
@@ -203,11 +208,15 @@ impl Feed {
         };
         for (index, fact) in facts.into_iter().enumerate() {
             match fact {
-                Fact::Fix(position, _) if self.options.radar => self.plot(time, address, position),
+                // The radar does not see aircraft on the ground.
+                Fact::Fix(position, _) if self.options.radar && status != Some(Status::Ground) => {
+                    self.plot(time, address, position);
+                }
                 _ if self.options.radar => {}
                 fact => self.number(Report {
                     address: i32::try_from(address).unwrap_or(0),
                     source: origin as i32,
+                    status: status.map_or(0, |status| status as i32),
                     same_message: index > 0,
                     own_time: self.reader.has_own_times(),
                     ..report_of(time, fact)
@@ -238,14 +247,11 @@ impl Feed {
 
     /// Reports a radar echo, which has a range and a bearing but does not identify the aircraft.
     fn plot(&mut self, time: i64, address: u32, position: (f64, f64)) {
-        if self
-            .plotted
-            .get(&address)
-            .is_some_and(|before| time - before < ROTATION)
-        {
+        let plotted = self.plotted.renew(time, address);
+        if plotted.is_some_and(|before| time - before < ROTATION) {
             return;
         }
-        self.plotted.insert(address, time);
+        *plotted = Some(time);
         let antenna = (self.options.latitude, self.options.longitude);
         let range = (distance_nm(antenna, position) * RANGE_STEPS_PER_NM).round();
         let bearing = (bearing_deg(antenna, position) / 360.0 * BEARING_STEPS).round();
@@ -296,14 +302,15 @@ fn report_of(time: i64, fact: Fact) -> Report {
     let nowhere = |kind: i32| at(kind, (0.0, 0.0), None);
     match fact {
         Fact::Fix(position, altitude) => at(kind::FIX, position, altitude),
-        Fact::Height(altitude) => at(kind::HEIGHT, (0.0, 0.0), Some(altitude)),
+        Fact::Height(altitude) => at(kind::HEIGHT, (0.0, 0.0), altitude),
         Fact::Identity(callsign) => Report {
             callsign,
             ..nowhere(kind::IDENTITY)
         },
-        Fact::Velocity((speed, angle), climb, above) => Report {
-            speed,
-            angle,
+        Fact::Velocity(velocity @ Velocity { climb, above, .. }) => Report {
+            speed: velocity.speed.unwrap_or(0.0),
+            angle: velocity.angle.unwrap_or(0.0),
+            parts: parts_of(&velocity),
             climb: climb.map_or(0, |climb| climb.feet),
             // Follows the order of the program's enum `rate_kind`.
             climb_kind: climb.map_or(0, |climb| 1 + i32::from(climb.is_geometric)),
@@ -315,6 +322,20 @@ fn report_of(time: i64, fact: Fact) -> Report {
             ..nowhere(kind::SQUAWK)
         },
     }
+}
+
+/// Returns the horizontal parts of a velocity, unless they form a vector over the ground.
+fn parts_of(velocity: &Velocity) -> Option<Box<Motion>> {
+    let is_vector = velocity.speed.is_some_and(|speed| speed > 0.0) && velocity.angle.is_some();
+    (!is_vector).then(|| {
+        Box::new(Motion {
+            speed: velocity.speed.unwrap_or(UNAVAILABLE),
+            angle: velocity.angle.unwrap_or(UNAVAILABLE),
+            indicated_airspeed: velocity.indicated_airspeed.map_or(UNAVAILABLE, f64::from),
+            true_airspeed: velocity.true_airspeed.map_or(UNAVAILABLE, f64::from),
+            heading: velocity.heading.unwrap_or(UNAVAILABLE),
+        })
+    })
 }
 
 fn place(time: i64, latitude: f64, longitude: f64, altitude: i32) -> Option<Box<Point>> {

@@ -3,9 +3,11 @@
 //!
 //! A half gives the position within a zone of the earth's surface, but does not identify the zone.
 //! Even and odd halves divide the earth into different zones, so two halves that are close in time
-//! and space match in exactly one pair of zones. The result is bit-identical on every machine,
-//! because zones are found with integer arithmetic and trigonometric functions come from the
-//! runtime.
+//! and space match in exactly one pair of zones. On the ground, the zones are a quarter of the size
+//! and the pattern repeats every 90°, so a nearby reference position is needed as well.
+//!
+//! The result is bit-identical on every machine, because zones are found with integer arithmetic and
+//! trigonometric functions come from the runtime.
 
 use cmsl_runtime::value::math;
 
@@ -23,6 +25,11 @@ const ZONES_MAX: i32 = 59;
 /// Latitude beyond which there is only one longitude zone.
 const POLAR: f64 = 87.0;
 
+/// The angle after which the zones of airborne positions repeat, in degrees.
+const AIRBORNE_SPAN: f64 = 360.0;
+/// The angle after which the zones of surface positions repeat.
+const SURFACE_SPAN: f64 = 90.0;
+
 /// The zone grid that a half refers to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Parity {
@@ -38,17 +45,32 @@ pub struct Half {
     pub longitude: i32,
 }
 
-/// Returns the latitude and longitude, in degrees, at the time of the newer half. Returns `None` if
-/// the halves do not match.
+/// Returns the latitude and longitude of an airborne aircraft, in degrees, at the time of the newer
+/// half. Returns `None` if the halves do not match.
 pub fn place(older: Half, newer: Half) -> Option<(f64, f64)> {
+    decode(older, newer, AIRBORNE_SPAN, (0.0, 0.0))
+}
+
+/// Like `place`, for an aircraft on the ground within 45° of `reference`.
+pub fn surface_place(older: Half, newer: Half, reference: (f64, f64)) -> Option<(f64, f64)> {
+    decode(older, newer, SURFACE_SPAN, reference)
+}
+
+/// Decodes two halves whose zones repeat every `span` degrees, and returns the solution that is
+/// nearest to `reference`.
+fn decode(older: Half, newer: Half, span: f64, reference: (f64, f64)) -> Option<(f64, f64)> {
     let (even, odd) = match (older.parity, newer.parity) {
         (Parity::Even, Parity::Odd) => (older, newer),
         (Parity::Odd, Parity::Even) => (newer, older),
         (Parity::Even, Parity::Even) | (Parity::Odd, Parity::Odd) => return None,
     };
     let zone = whole(ODD_ZONES * even.latitude - EVEN_ZONES * odd.latitude);
-    let even_latitude = latitude(EVEN_ZONES, zone, even.latitude)?;
-    let odd_latitude = latitude(ODD_ZONES, zone, odd.latitude)?;
+    let latitude = |zones, step| {
+        let north = nearest(degrees(span, zones, zone, step), span, reference.0);
+        (-90.0..=90.0).contains(&north).then_some(north)
+    };
+    let even_latitude = latitude(EVEN_ZONES, even.latitude)?;
+    let odd_latitude = latitude(ODD_ZONES, odd.latitude)?;
     let zones = zones_at(even_latitude);
     if zones != zones_at(odd_latitude) {
         // The aircraft crossed a latitude where the number of zones changes, so the two longitudes
@@ -60,13 +82,9 @@ pub fn place(older: Half, newer: Half) -> Option<(f64, f64)> {
         Parity::Even => (even_latitude, zones),
         Parity::Odd => (odd_latitude, (zones - 1).max(1)),
     };
-    let longitude = degrees(zones, zone, newer.longitude);
-    let longitude = if longitude >= 180.0 {
-        longitude - 360.0
-    } else {
-        longitude
-    };
-    Some((latitude, longitude))
+    let east = degrees(span, zones, zone, newer.longitude);
+    let east = nearest(east, span, reference.1);
+    Some((latitude, nearest(east, 360.0, 0.0)))
 }
 
 /// Rounds a number of steps to the nearest whole number of zones.
@@ -74,18 +92,16 @@ fn whole(steps: i32) -> i32 {
     (steps + STEPS / 2).div_euclid(STEPS)
 }
 
-/// Returns the angle in degrees from the start of zone 0 to `step` in `zone`, on a circle divided
-/// into `zones` zones.
-fn degrees(zones: i32, zone: i32, step: i32) -> f64 {
+/// Returns the angle in degrees from the start of zone 0 to `step` in `zone`, if `span` degrees are
+/// divided into `zones` zones.
+fn degrees(span: f64, zones: i32, zone: i32, step: i32) -> f64 {
     let passed = f64::from(zone.rem_euclid(zones)) + f64::from(step) / f64::from(STEPS);
-    360.0 / f64::from(zones) * passed
+    span / f64::from(zones) * passed
 }
 
-/// Like `degrees`, but returns a latitude, or `None` if the angle lies beyond a pole.
-fn latitude(zones: i32, zone: i32, step: i32) -> Option<f64> {
-    let north = degrees(zones, zone, step);
-    let latitude = if north >= 270.0 { north - 360.0 } else { north };
-    (-90.0..=90.0).contains(&latitude).then_some(latitude)
+/// Shifts `angle` by the multiple of `span` that brings it nearest to `reference`.
+fn nearest(angle: f64, span: f64, reference: f64) -> f64 {
+    angle - span * ((angle - reference) / span + 0.5).floor()
 }
 
 /// Returns the number of longitude zones at a latitude, for even halves. Odd halves have one zone

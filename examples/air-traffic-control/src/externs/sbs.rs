@@ -5,6 +5,7 @@
 
 use super::date;
 use super::frame::{Frame, Message};
+use super::reply::Status;
 use super::squitter::Vertical;
 
 /// Number of fields in a complete `MSG` line.
@@ -28,12 +29,13 @@ pub struct SbsMessage {
     pub speed: Option<f64>,
     /// Track angle in degrees.
     pub angle: Option<f64>,
-    /// Position in degrees; `None` for an aircraft on the ground.
+    /// Position in degrees.
     pub place: Option<(f64, f64)>,
     /// Climb rate in feet per minute.
     pub climb: Option<Vertical>,
     /// Four octal digits.
     pub squawk: Option<i32>,
+    pub status: Option<Status>,
 }
 
 /// Parses the fields of a line. Returns `None` if the line is not in this format.
@@ -71,7 +73,12 @@ pub fn parse(fields: &[&str]) -> Option<Frame> {
             number(15).filter(|longitude| longitude.abs() <= 180.0)?,
         )),
     };
-    let flies = kind != 2 && !matches!(field(21), Some("-1" | "1"));
+    let status = match (kind, field(21)) {
+        (2, _) | (_, Some("-1" | "1")) => Some(Status::Ground),
+        (_, Some("0")) => Some(Status::Airborne),
+        // Receivers leave the flag empty if they are unsure, but write no altitude on the ground.
+        _ => (place.is_some() || vertical(11).is_some()).then_some(Status::Airborne),
+    };
     let address = field(4)?;
     let message = SbsMessage {
         kind,
@@ -81,15 +88,16 @@ pub fn parse(fields: &[&str]) -> Option<Frame> {
         is_icao: !address.starts_with('~'),
         is_mlat: name == "MLAT",
         callsign: field(10).map(str::to_owned),
-        altitude: vertical(11).filter(|_| flies),
+        altitude: vertical(11),
         speed: number(12).filter(|speed| (0.0..=4096.0).contains(speed)),
         angle: number(13).filter(|angle| (0.0..=360.0).contains(angle)),
         // Some programs write 0, 0 for a missing position.
-        place: place.filter(|place| flies && *place != (0.0, 0.0)),
+        place: place.filter(|place| *place != (0.0, 0.0)),
         climb: vertical(16),
         squawk: number(17)
             .map(|code| code as i32)
             .filter(|code| (1..=7777).contains(code)),
+        status,
     };
     Some(Frame {
         stamp,

@@ -11,6 +11,18 @@ use cmsl_runtime::value::math;
 /// The CRC generator polynomial x²⁴ + x²³ + … + x¹² + x¹⁰ + x³ + 1, without its leading term.
 const CRC_POLYNOMIAL: u32 = 0xff_f409;
 
+/// The ranges of the movement code in a surface position: the first code of each range, its speed in
+/// knots, and the increase per code. Code 124 means 175 knots or more.
+const MOVEMENTS: [(i32, f64, f64); 6] = [
+    (1, 0.0, 0.125),
+    (9, 1.0, 0.25),
+    (13, 2.0, 0.5),
+    (39, 15.0, 1.0),
+    (94, 70.0, 2.0),
+    (109, 100.0, 5.0),
+];
+const MOVEMENT_MAX: i32 = 124;
+
 /// A parsed squitter.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Squitter {
@@ -54,24 +66,48 @@ pub struct Vertical {
     pub is_geometric: bool,
 }
 
+/// The movement of an aircraft. Any part may be unavailable.
+#[derive(Debug, Clone, Copy, PartialEq, Default)]
+pub struct Velocity {
+    /// Ground speed in knots.
+    pub speed: Option<f64>,
+    /// Track over the ground, in degrees from north.
+    pub angle: Option<f64>,
+    /// Indicated airspeed in knots.
+    pub indicated_airspeed: Option<i32>,
+    /// True airspeed in knots.
+    pub true_airspeed: Option<i32>,
+    /// The direction of the aircraft's nose, in degrees from magnetic north.
+    pub heading: Option<f64>,
+    /// Climb rate in feet per minute.
+    pub climb: Option<Vertical>,
+    /// Geometric minus barometric altitude, in feet.
+    pub above: Option<i32>,
+}
+
+impl Velocity {
+    /// Returns `None` if no part is available.
+    pub fn available(self) -> Option<Self> {
+        (self != Self::default()).then_some(self)
+    }
+}
+
 /// The contents of a squitter.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Message {
     /// The callsign without spaces; empty if there is none.
     Identity(String),
-    /// Half of a position, and the altitude in feet.
+    /// Half of an airborne position, and the altitude in feet.
     Position {
         half: Half,
         altitude: Option<Vertical>,
     },
-    /// Ground speed in knots, track in degrees from north, and climb rate in feet per minute.
-    Velocity {
-        speed: f64,
-        angle: f64,
-        climb: Option<Vertical>,
-        /// Geometric minus barometric altitude, in feet.
-        above: Option<i32>,
-    },
+    /// Half of a position on the ground, and the ground speed and track.
+    Surface { half: Half, velocity: Velocity },
+    /// The barometric altitude in feet of an aircraft that does not know its position.
+    Altitude(i32),
+    /// The velocity of an airborne aircraft.
+    Velocity(Velocity),
     /// The transponder code, with its four octal digits read as a decimal number.
     Squawk(i32),
     /// A message type that is not used here, or a message whose data is marked unavailable.
@@ -113,8 +149,8 @@ pub fn squitter(frame: &[u8]) -> Option<Squitter> {
     })
 }
 
-/// Returns the CRC remainder of a frame, which is zero if the frame is intact.
-fn remainder(frame: &[u8]) -> u32 {
+/// Returns the checksum of these bytes. It is zero for bytes that end with their own checksum.
+pub fn remainder(frame: &[u8]) -> u32 {
     frame.iter().fold(0, |rest, byte| {
         let rest = rest ^ (u32::from(*byte) << 16);
         (0..8).fold(rest, |rest, _| {
@@ -137,6 +173,13 @@ impl Bits {
         let number = (self.0 >> (56 - last)) & ((1 << (last + 1 - first)) - 1);
         number as i32
     }
+
+    /// Returns the bits after `flag` up to `last` as a fraction of a full circle, in degrees.
+    /// Returns `None` if bit `flag` marks them as invalid.
+    fn direction(&self, flag: u32, last: u32) -> Option<f64> {
+        let step = 360.0 / f64::from(1 << (last - flag));
+        (self.number(flag, flag) == 1).then(|| f64::from(self.number(flag + 1, last)) * step)
+    }
 }
 
 /// Whether a ground station has flagged the address as non-ICAO.
@@ -154,7 +197,16 @@ fn has_other_address(bits: &Bits) -> bool {
 
 fn message(bits: &Bits) -> Message {
     match (bits.number(1, 5), bits.number(6, 8)) {
+        (0, _) => pulses::altitude(bits.number(9, 20)).map_or(Message::Other, Message::Altitude),
         (1..=4, _) => Message::Identity(callsign(bits)),
+        (5..=8, _) => Message::Surface {
+            half: half(bits),
+            velocity: Velocity {
+                speed: movement(bits.number(6, 12)),
+                angle: bits.direction(13, 20),
+                ..Velocity::default()
+            },
+        },
         (kind @ (9..=18 | 20..=22), _) => Message::Position {
             half: half(bits),
             altitude: pulses::altitude(bits.number(9, 20)).map(|feet| Vertical {
@@ -162,9 +214,9 @@ fn message(bits: &Bits) -> Message {
                 is_geometric: kind >= 20,
             }),
         },
-        (19, 1) => velocity(bits, 1),
-        // Subtype 2 is for supersonic aircraft, and counts in units of 4 knots.
-        (19, 2) => velocity(bits, 4),
+        (19, subtype @ 1..=4) => velocity(bits, subtype)
+            .available()
+            .map_or(Message::Other, Message::Velocity),
         (28, 1) => Message::Squawk(pulses::squawk(bits.number(12, 24))),
         _ => Message::Other,
     }
@@ -199,23 +251,56 @@ fn half(bits: &Bits) -> Half {
     }
 }
 
-/// Decodes a ground velocity encoded in units of `step` knots.
-fn velocity(bits: &Bits, step: i32) -> Message {
-    let east = signed(bits.number(14, 14), bits.number(15, 24));
-    let north = signed(bits.number(25, 25), bits.number(26, 35));
-    let (Some(east), Some(north)) = (east, north) else {
-        return Message::Other;
+/// Decodes the movement code of a surface position into knots.
+fn movement(code: i32) -> Option<f64> {
+    let (first, knots, step) = MOVEMENTS.iter().rfind(|(first, ..)| *first <= code)?;
+    (code <= MOVEMENT_MAX).then(|| knots + f64::from(code - first) * step)
+}
+
+fn velocity(bits: &Bits, subtype: i32) -> Velocity {
+    // Subtypes 2 and 4 are for supersonic aircraft, and count in units of 4 knots.
+    let step = if subtype % 2 == 0 { 4 } else { 1 };
+    let horizontal = if subtype <= 2 {
+        over_ground(bits, step)
+    } else {
+        through_air(bits, step)
     };
-    let (east, north) = (east * step, north * step);
-    let angle = math::atan2(f64::from(east), f64::from(north)).to_degrees();
-    Message::Velocity {
-        speed: f64::from(east * east + north * north).sqrt(),
-        angle: if angle < 0.0 { angle + 360.0 } else { angle },
+    Velocity {
         climb: signed(bits.number(37, 37), bits.number(38, 46)).map(|steps| Vertical {
             feet: steps * 64,
             is_geometric: bits.number(36, 36) == 0,
         }),
         above: signed(bits.number(49, 49), bits.number(50, 56)).map(|steps| steps * 25),
+        ..horizontal
+    }
+}
+
+/// Decodes the east and north components of a ground velocity, in units of `step` knots. One
+/// component alone gives neither a speed nor a track.
+fn over_ground(bits: &Bits, step: i32) -> Velocity {
+    let east = signed(bits.number(14, 14), bits.number(15, 24));
+    let north = signed(bits.number(25, 25), bits.number(26, 35));
+    let (Some(east), Some(north)) = (east, north) else {
+        return Velocity::default();
+    };
+    let (east, north) = (east * step, north * step);
+    let angle = math::atan2(f64::from(east), f64::from(north)).to_degrees();
+    Velocity {
+        speed: Some(f64::from(east * east + north * north).sqrt()),
+        angle: Some(if angle < 0.0 { angle + 360.0 } else { angle }),
+        ..Velocity::default()
+    }
+}
+
+/// Decodes a heading, and an airspeed in units of `step` knots.
+fn through_air(bits: &Bits, step: i32) -> Velocity {
+    let knots = signed(0, bits.number(26, 35)).map(|steps| steps * step);
+    let is_true = bits.number(25, 25) == 1;
+    Velocity {
+        heading: bits.direction(14, 24),
+        indicated_airspeed: knots.filter(|_| !is_true),
+        true_airspeed: knots.filter(|_| is_true),
+        ..Velocity::default()
     }
 }
 
