@@ -12,6 +12,7 @@ mod crowds;
 mod feeds;
 mod files;
 mod harness;
+mod journals;
 mod kills;
 mod landings;
 mod page;

@@ -16,6 +16,7 @@ mod avr;
 mod beast;
 mod date;
 mod decode;
+mod entries;
 mod feed;
 mod frame;
 mod journal;
@@ -27,6 +28,7 @@ mod recent;
 mod replay;
 mod reply;
 mod sbs;
+mod scratch;
 mod source;
 mod spool;
 mod squitter;
@@ -40,6 +42,7 @@ pub use audit::{account_for, account_of, failovers, shows_replicas};
 pub use feed::Feed;
 pub use journal::{Journal, journal_text, keep_journal};
 pub use replay::replay;
+pub use scratch::{journal_folder, remove_folder};
 pub use spool::shared_place;
 pub use survey::place_elsewhere;
 pub use system::{is_up, leader_of};
@@ -109,24 +112,6 @@ pub fn quoted(text: &str) -> String {
         _ => char.to_string(),
     });
     format!("\"{}\"", escaped.collect::<String>())
-}
-
-/// Creates a folder for the journals of one run and returns its path.
-pub fn journal_folder(outside: &mut Outside) -> Result<String, String> {
-    let base = outside
-        .variable("CMSL_RUN_DATA")
-        .map_or_else(std::env::temp_dir, std::path::PathBuf::from);
-    let folder = base.join(format!("air-traffic-{:016x}", outside.random()));
-    outside
-        .create_folder(&folder)
-        .map_err(|why| format!("cannot create `{}`: {why}", folder.display()))?;
-    Ok(folder.to_string_lossy().into_owned())
-}
-
-/// Removes a folder created by `journal_folder`.
-pub fn remove_folder(outside: &mut Outside, folder: &str) {
-    // Leftovers in the temporary folder are harmless.
-    let _ = outside.remove_folder(folder);
 }
 
 /// Prints a line to standard error.

@@ -9,6 +9,7 @@
 //! replica, without calling the database. The audit relies on this state and the journals, not on
 //! the statistics that the running program reports.
 
+use super::entries::Entries;
 use crate::data::AccountResult;
 use cmsl_runtime::Outside;
 use std::collections::BTreeMap;
@@ -17,19 +18,6 @@ use std::time::Duration;
 
 /// Maximum time to wait for all replicas to reach the same log index.
 const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(20);
-
-/// A parsed journal.
-#[derive(Debug, Default, Clone, PartialEq)]
-struct Journal {
-    sensor: i64,
-    generation: i64,
-    after: i64,
-    sent: i64,
-    acknowledged: i64,
-    digest: i64,
-    sendings: Vec<i64>,
-    acknowledgements: Vec<i64>,
-}
 
 /// The reports of one sensor that a replica holds: all sequence numbers up to `last`, plus `ahead`
 /// further reports that follow a missing one.
@@ -50,10 +38,6 @@ struct Replica {
     track_hash: String,
     sensors: BTreeMap<i64, Held>,
 }
-
-/// The digest of a set of reports is the sum of their hashes modulo this prime, which must equal
-/// the program's `hash_modulus`.
-const DIGEST_MODULUS: i64 = 2_147_483_647;
 
 /// Compares the journals in `folder` with the replicas of server `name`. `alive` lists the sensors
 /// that reached the end of the feed.
@@ -81,13 +65,13 @@ pub fn account_of(
     Ok(compare(&journals, &[replica], alive))
 }
 
-fn compare(journals: &[Journal], replicas: &[Replica], alive: &[i32]) -> AccountResult {
+fn compare(journals: &[Entries], replicas: &[Replica], alive: &[i32]) -> AccountResult {
     let mut account = AccountResult {
         replicas: i64::try_from(replicas.len()).unwrap_or(i64::MAX),
         longest_gap: longest_gap(journals),
         ..AccountResult::default()
     };
-    let newest = |journal: &Journal| {
+    let newest = |journal: &Entries| {
         journals
             .iter()
             .filter(|other| other.sensor == journal.sensor)
@@ -128,7 +112,7 @@ fn same<'a>(texts: impl Iterator<Item = &'a str>) -> String {
 }
 
 /// Counts the reports that the journal records as acknowledged but the replica does not hold.
-fn lost(journal: &Journal, replica: &Replica) -> i64 {
+fn lost(journal: &Entries, replica: &Replica) -> i64 {
     let held = replica
         .sensors
         .get(&journal.sensor)
@@ -167,18 +151,21 @@ enum Event {
 
 /// Returns the longest time, in seconds, during which reports were waiting and nothing was
 /// committed. A gap starts when the first waiting batch is sent, or at the previous
-/// acknowledgement, and ends at the next acknowledgement.
-fn longest_gap(journals: &[Journal]) -> f64 {
+/// acknowledgement, and ends at the next acknowledgement. For the summarised part of a journal, the
+/// longest latency of a batch is used, which is an upper bound.
+fn longest_gap(journals: &[Entries]) -> f64 {
+    let most = |of: fn(&Entries) -> i64| journals.iter().map(of).max().unwrap_or(0);
+    let summarised = most(|journal| journal.summarised);
     let mut events: Vec<(i64, Event)> = Vec::new();
     for journal in journals {
         let answered = journal.acknowledgements.len();
         for (index, time) in journal.sendings.iter().enumerate() {
-            let what = if index < answered {
-                Event::Sent
-            } else {
-                Event::SentUnacknowledged
-            };
-            events.push((*time, what));
+            if index < answered {
+                events.push((*time, Event::Sent));
+            } else if *time >= summarised {
+                // For an earlier batch, the acknowledgement that ended the wait may be missing.
+                events.push((*time, Event::SentUnacknowledged));
+            }
         }
         events.extend(
             journal
@@ -188,7 +175,8 @@ fn longest_gap(journals: &[Journal]) -> f64 {
         );
     }
     events.sort_unstable();
-    let (mut waiting, mut in_vain, mut since, mut longest) = (0, 0, 0, 0);
+    let (mut waiting, mut in_vain, mut since) = (0, 0, 0);
+    let mut longest = most(|journal| journal.longest_wait);
     for (time, what) in events {
         match what {
             Event::Answered => {
@@ -210,9 +198,10 @@ fn longest_gap(journals: &[Journal]) -> f64 {
     longest.max(1) as f64 / 1e6
 }
 
-fn journals(outside: &Outside, folder: &str) -> Result<Vec<Journal>, String> {
+fn journals(outside: &Outside, folder: &str) -> Result<Vec<Entries>, String> {
     let failed = |why: std::io::Error| format!("cannot read the journals in `{folder}`: {why}");
     let mut journals = Vec::new();
+    outside.create_folder(folder).map_err(failed)?;
     for name in outside.list(folder).map_err(failed)? {
         let path = Path::new(folder).join(name);
         if path
@@ -226,45 +215,11 @@ fn journals(outside: &Outside, folder: &str) -> Result<Vec<Journal>, String> {
                 .into_owned();
             let generation = name.rsplit('-').next().and_then(|text| text.parse().ok());
             let text = outside.read_text(&path).map_err(failed)?;
-            journals.push(journal(&text, generation.unwrap_or(0)));
+            journals.push(Entries::parse(&text, generation.unwrap_or(0)));
         }
     }
     journals.sort_by_key(|journal| (journal.sensor, journal.generation));
     Ok(journals)
-}
-
-/// Parses a journal. Ignores an unterminated last line, which was being written when the process
-/// died.
-fn journal(text: &str, generation: i64) -> Journal {
-    let mut journal = Journal {
-        generation,
-        ..Journal::default()
-    };
-    let whole = text
-        .rfind('\n')
-        .map_or("", |end| text.get(..end).unwrap_or_default());
-    for line in whole.lines() {
-        let mut words = line.split(' ');
-        let what = words.next().unwrap_or_default();
-        let numbers: Vec<i64> = words.filter_map(|word| word.parse().ok()).collect();
-        match (what, numbers.as_slice()) {
-            ("sensor", [sensor, after]) => {
-                (journal.sensor, journal.after) = (*sensor, *after);
-                (journal.sent, journal.acknowledged) = (*after, *after);
-            }
-            ("sent", [_, last, digest, time]) => {
-                journal.sent = journal.sent.max(*last);
-                journal.digest = (journal.digest + digest).rem_euclid(DIGEST_MODULUS);
-                journal.sendings.push(*time);
-            }
-            ("acknowledged", [last, time]) => {
-                journal.acknowledged = journal.acknowledged.max(*last);
-                journal.acknowledgements.push(*time);
-            }
-            _ => {}
-        }
-    }
-    journal
 }
 
 /// Reads all reachable replicas once they have reached the same log index, or after `CONVERGENCE_TIMEOUT`.
