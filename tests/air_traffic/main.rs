@@ -9,6 +9,7 @@
 mod browser;
 mod clocks;
 mod crowds;
+mod export;
 mod feeds;
 mod files;
 mod harness;

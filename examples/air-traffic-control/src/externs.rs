@@ -17,6 +17,7 @@ mod beast;
 mod date;
 mod decode;
 mod entries;
+mod export;
 mod feed;
 mod frame;
 mod journal;

@@ -6,6 +6,7 @@
 //! loopback, and only with the access token that `cmsl run` created for this run. The token is
 //! never served: it is the `#` fragment of the printed address.
 
+use super::export;
 use super::system::{self, Control};
 use cmsl_runtime::Outside;
 use cmsl_runtime::outside::{Connection, Listener};
@@ -77,8 +78,7 @@ impl Publisher {
         };
         let folder = (!folder.is_empty()).then(|| PathBuf::from(folder));
         if let Some(folder) = &folder {
-            outside
-                .create_folder(folder)
+            export::create_folder(outside, folder)
                 .map_err(|why| format!("cannot write to `{}`: {why}", folder.display()))?;
         }
         Ok(Self {
@@ -101,12 +101,7 @@ impl Publisher {
     /// Replaces the document with this name.
     pub fn publish(&mut self, name: &str, text: &str) -> Result<(), String> {
         if let Some(folder) = self.folder.as_ref().filter(|_| READSB.contains(&name)) {
-            // Write a temporary file and rename it, so that a viewer never reads a partial file.
-            let beside = folder.join(format!(".{name}.new"));
-            let outside = &self.outside;
-            outside
-                .write(&beside, text)
-                .and_then(|()| outside.rename(&beside, folder.join(name)))
+            export::write(&self.outside, folder, name, text)
                 .map_err(|why| format!("cannot write {name}: {why}"))?;
         }
         lock(&self.site.texts).insert(name.to_owned(), text.to_owned());
