@@ -29,6 +29,7 @@ mod tables;
 mod takeover;
 mod transponder;
 mod velocities;
+mod web;
 
 // The example's decoders do no I/O, so they are included and tested directly.
 #[path = "../../examples/air-traffic-control/src/externs/addresses.rs"]

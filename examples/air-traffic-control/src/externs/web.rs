@@ -5,28 +5,29 @@
 //! connection. The page has buttons that kill hosts. They work only if the page is served on
 //! loopback, and only with the access token that `cmsl run` created for this run. The token is
 //! never served: it is the `#` fragment of the printed address.
+//!
+//! A page on loopback is meant for this machine alone, so requests for foreign host names are
+//! refused. On other addresses any name may be the machine's own, and the check is optional.
 
+use super::clients::{self, Client};
 use super::export;
+use super::request::{Request, host_name};
 use super::system::{self, Control};
 use cmsl_runtime::Outside;
-use cmsl_runtime::outside::{Connection, Listener};
 use std::collections::BTreeMap;
-use std::io::{self, BufRead, BufReader, Read, Write};
+use std::io::{self, BufWriter, Write};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// Maximum size of a request head.
-const REQUEST_BYTES_MAX: u64 = 16 * 1024;
-const CONNECTIONS_MAX: usize = 64;
-const TIMEOUT: Duration = Duration::from_secs(5);
 /// Lifetime of the cached cluster status, which limits host queries however many clients poll.
 const STATUS_AGE: Duration = Duration::from_millis(400);
 
 /// The files that readsb viewers request. They are served to any origin.
 const READSB: [&str; 2] = ["aircraft.json", "receiver.json"];
 const JSON: &str = "application/json";
+const FOREIGN_HOST: &str = "To use this host name, start the program with --http-name NAME.\n";
 const SCRIPT: &str = "text/javascript";
 const FILES: [(&str, &str, &str); 6] = [
     ("", "text/html", include_str!("../../page/index.html")),
@@ -48,10 +49,12 @@ const FILES: [(&str, &str, &str); 6] = [
 /// State shared by all connections.
 #[derive(Default)]
 struct Site {
-    texts: Mutex<BTreeMap<String, String>>,
+    texts: Mutex<BTreeMap<String, Arc<str>>>,
     /// The cached system.json: its expiry time and its contents.
-    status: Mutex<(Duration, String)>,
+    status: Mutex<(Duration, Arc<str>)>,
     control: Option<Control>,
+    /// The public DNS names of the server, or `None` if every name is accepted.
+    names: Option<Vec<String>>,
     /// The message that gives the user the URL of the page.
     address: String,
 }
@@ -69,10 +72,16 @@ pub struct Publisher {
 
 impl Publisher {
     /// Serves on `address` and writes to `folder`. An empty string disables the respective output.
-    pub fn new(outside: &mut Outside, address: &str, folder: &str) -> Result<Self, String> {
+    /// `names` are the host names given with `--http-name`.
+    pub fn new(
+        outside: &mut Outside,
+        address: &str,
+        names: &[String],
+        folder: &str,
+    ) -> Result<Self, String> {
         let site = match address {
             "" => Arc::default(),
-            _ => serve(outside, address).map_err(|why| {
+            _ => serve(outside, address, names).map_err(|why| {
                 format!("cannot serve on {address}: {why}; give --http another port, or 0 for any")
             })?,
         };
@@ -104,16 +113,18 @@ impl Publisher {
             export::write(&self.outside, folder, name, text)
                 .map_err(|why| format!("cannot write {name}: {why}"))?;
         }
-        lock(&self.site.texts).insert(name.to_owned(), text.to_owned());
+        lock(&self.site.texts).insert(name.to_owned(), text.into());
         Ok(())
     }
 }
 
-fn serve(outside: &Outside, address: &str) -> io::Result<Arc<Site>> {
+fn serve(outside: &Outside, address: &str, names: &[String]) -> io::Result<Arc<Site>> {
     let listener = match address.trim_start_matches(':').parse::<u16>() {
         Ok(port) => outside.listen(&format!("127.0.0.1:{port}"))?,
         Err(_) => outside.listen(address)?,
     };
+    let own = names.iter().map(String::as_str).chain([address]);
+    let own = own.map(host_name).collect();
     let address = listener.address()?;
     let is_loopback = address
         .parse()
@@ -125,83 +136,69 @@ fn serve(outside: &Outside, address: &str) -> io::Result<Arc<Site>> {
     let address = format!("the scope: http://{address}/{}", token.unwrap_or_default());
     let site = Arc::new(Site {
         control,
+        names: (is_loopback || !names.is_empty()).then_some(own),
         address,
         ..Site::default()
     });
     let shared = Arc::clone(&site);
-    outside.spawn("web", move |outside| accept(outside, &listener, &shared))?;
+    // Errors are ignored: a client that gets no complete response polls again.
+    let answer = move |outside: &Outside, client| drop(shared.answer(outside, client));
+    outside.spawn("web", move |outside| {
+        clients::accept(outside, &listener, answer)
+    })?;
     Ok(site)
 }
 
-fn accept(outside: &Outside, listener: &Listener, site: &Arc<Site>) {
-    loop {
-        match listener.accept() {
-            Ok(stream) if Arc::strong_count(site) < CONNECTIONS_MAX => {
-                let site = Arc::clone(site);
-                // Errors are ignored: a client that gets no complete response polls again.
-                let _ = outside.spawn("request", move |outside| drop(site.answer(outside, stream)));
-            }
-            Ok(_) => {}
-            Err(_) => outside.sleep(STATUS_AGE),
-        }
-    }
-}
-
 impl Site {
-    fn answer(&self, outside: &Outside, mut stream: Connection) -> io::Result<()> {
-        stream.set_timeout(Some(TIMEOUT))?;
-        let lines = BufReader::new(stream.clone().take(REQUEST_BYTES_MAX)).lines();
-        let head: Vec<String> = lines
-            .take_while(|line| !matches!(line.as_deref(), Ok("")))
-            .collect::<Result<_, _>>()?;
-        let mut words = head.iter().take(1).flat_map(|line| line.split([' ', '?']));
-        let (method, path) = (
-            words.next().unwrap_or_default(),
-            words.next().unwrap_or_default(),
-        );
-        let (folder, name) = path.rsplit_once('/').unwrap_or_default();
-        let (status, kind, body) = match (method, folder.strip_prefix("/hosts/")) {
-            ("POST", Some(host)) if self.forward_control(outside, &head, name, host) => {
-                ("200 OK", JSON, "{}".to_owned())
+    fn answer(&self, outside: &Outside, mut client: Client) -> io::Result<()> {
+        let request = Request::read(&mut client)?;
+        let (folder, name) = request.path.rsplit_once('/').unwrap_or_default();
+        let is_public = READSB.contains(&name);
+        let names = self.names.as_ref().filter(|_| !is_public);
+        let is_foreign = names.is_some_and(|names| request.has_foreign_host(names));
+        let empty = |status| (status, (JSON, "{}".into()));
+        let (status, (kind, body)) = match (&*request.method, folder.strip_prefix("/hosts/")) {
+            _ if is_foreign => ("403 Forbidden", ("text/plain", FOREIGN_HOST.into())),
+            ("POST", Some(host)) if self.forward_control(outside, &request, name, host) => {
+                empty("200 OK")
             }
-            ("POST", _) => ("403 Forbidden", JSON, "{}".to_owned()),
-            _ => match (method == "GET")
-                .then(|| self.text(outside, name))
-                .flatten()
-            {
-                Some((kind, text)) => ("200 OK", kind, text),
-                None => ("404 Not Found", JSON, "{}".to_owned()),
+            ("POST", _) => empty("403 Forbidden"),
+            ("GET" | "HEAD", _) => match self.text(outside, name) {
+                Some(document) => ("200 OK", document),
+                None => empty("404 Not Found"),
             },
+            _ => empty("404 Not Found"),
         };
-        let policy = if READSB.contains(&name) {
+        let policy = if is_public {
             "Access-Control-Allow-Origin: *"
         } else {
             "Content-Security-Policy: default-src 'self'; img-src data:; frame-ancestors 'none'"
         };
-        let answer = format!(
+        let mut client = BufWriter::new(client);
+        write!(
+            client,
             "HTTP/1.1 {status}\r\nContent-Type: {kind}; charset=utf-8\r\n{policy}\r\n\
              X-Content-Type-Options: nosniff\r\nCache-Control: no-store\r\n\
-             Content-Length: {}\r\nConnection: close\r\n\r\n{body}",
+             Content-Length: {}\r\nConnection: close\r\n\r\n",
             body.len()
-        );
-        stream.write_all(answer.as_bytes())
+        )?;
+        if request.method != "HEAD" {
+            client.write_all(body.as_bytes())?;
+        }
+        client.flush()
     }
 
-    fn forward_control(&self, outside: &Outside, head: &[String], act: &str, host: &str) -> bool {
-        let mut fields = head.iter().filter_map(|line| line.split_once(':'));
-        let token = fields.find(|(name, _)| name.eq_ignore_ascii_case("x-token"));
-        let order = self.control.as_ref().zip(token);
-        order.is_some_and(|(control, (_, token))| {
-            control
-                .order(outside, token.trim(), act, host)
-                .unwrap_or(false)
+    fn forward_control(&self, outside: &Outside, request: &Request, act: &str, host: &str) -> bool {
+        let order = self.control.as_ref().zip(request.field("x-token"));
+        order.is_some_and(|(control, token)| {
+            control.order(outside, token, act, host).unwrap_or(false)
         })
     }
 
     /// Returns the media type and contents of the named document.
-    fn text(&self, outside: &Outside, name: &str) -> Option<(&'static str, String)> {
+    fn text(&self, outside: &Outside, name: &str) -> Option<(&'static str, Arc<str>)> {
         if let Some((_, kind, text)) = FILES.iter().find(|(file, ..)| *file == name) {
-            return Some((kind, (*text).to_owned()));
+            return Some((kind, (*text).into()));
         }
         if name != "system.json" {
             return Some((JSON, lock(&self.texts).get(name)?.clone()));
@@ -214,7 +211,7 @@ impl Site {
                 "{{\"buttons\":{},\"cluster\":{cluster}}}",
                 self.control.is_some()
             );
-            *known = (outside.monotonic() + STATUS_AGE, text);
+            *known = (outside.monotonic() + STATUS_AGE, text.into());
         }
         Some((JSON, known.1.clone()))
     }
