@@ -19,6 +19,7 @@ mod landings;
 mod page;
 mod peer;
 mod replies;
+mod residue;
 mod run;
 mod scene;
 mod sent;
