@@ -1,8 +1,8 @@
 //! What the decoder remembers about one aircraft between its messages. Times are in microseconds.
 //!
-//! Position messages decide whether the aircraft is on the ground. The flags in other messages count
-//! only in the absence of positions, because a transponder without a ground sensor always sends
-//! "airborne" in them.
+//! Position messages decide whether the aircraft is on the ground. The flags in other messages
+//! count only in the absence of positions, because a transponder without a ground sensor always
+//! sends "airborne" in them.
 //!
 //! Noise sometimes decodes as a reply from a known address, so a value in a reply counts only if it
 //! agrees with the previous one.

@@ -4,9 +4,9 @@
 //! The `squitter` and `reply` modules parse the bits. This module adds the rules of a surveillance
 //! sensor. A message carries only one *half* of a position, either even or odd (see the `position`
 //! module). An even and an odd half that are close in time give a *fix*: the aircraft's position at
-//! the time of the newer half. Positions more than 300 nautical miles from the antenna are rejected,
-//! and so are replies from addresses without a recent squitter. Trigonometric functions come from
-//! the runtime, so that sensors on different machines produce identical reports.
+//! the time of the newer half. Positions more than 300 nautical miles from the antenna are
+//! rejected, and so are replies from addresses without a recent squitter. Trigonometric functions
+//! come from the runtime, so that sensors on different machines produce identical reports.
 
 use super::addresses::Addresses;
 use super::aircraft::Aircraft;

@@ -6,8 +6,8 @@
 //! and space match in exactly one pair of zones. On the ground, the zones are a quarter of the size
 //! and the pattern repeats every 90°, so a nearby reference position is needed as well.
 //!
-//! The result is bit-identical on every machine, because zones are found with integer arithmetic and
-//! trigonometric functions come from the runtime.
+//! The result is bit-identical on every machine, because zones are found with integer arithmetic
+//! and trigonometric functions come from the runtime.
 
 use cmsl_runtime::value::math;
 

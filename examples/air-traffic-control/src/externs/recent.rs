@@ -1,6 +1,6 @@
-//! A table with one value for each aircraft that was heard recently. Its size depends on the current
-//! traffic, not on how long the feed has been running. Times are in microseconds and come from the
-//! feed, so all readers of a recording have the same table.
+//! A table with one value for each aircraft that was heard recently. Its size depends on the
+//! current traffic, not on how long the feed has been running. Times are in microseconds and come
+//! from the feed, so all readers of a recording have the same table.
 
 use std::collections::BTreeMap;
 

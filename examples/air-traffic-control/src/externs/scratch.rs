@@ -35,8 +35,9 @@ pub fn remove_folder(outside: &mut Outside, folder: &str) {
     let _ = outside.remove_folder(folder);
 }
 
-/// If `folder` was named by `journal_folder`, removes the abandoned folders of other runs beside it.
-/// This happens in the background, and errors are ignored: the folders may belong to another user.
+/// If `folder` was named by `journal_folder`, removes the abandoned folders of other runs beside
+/// it. This happens in the background, and errors are ignored: the folders may belong to another
+/// user.
 pub fn remove_abandoned(outside: &Outside, folder: &str) {
     let own = PathBuf::from(folder);
     let Some(base) = own

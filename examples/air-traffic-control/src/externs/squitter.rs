@@ -11,8 +11,8 @@ use cmsl_runtime::value::math;
 /// The CRC generator polynomial x²⁴ + x²³ + … + x¹² + x¹⁰ + x³ + 1, without its leading term.
 const CRC_POLYNOMIAL: u32 = 0xff_f409;
 
-/// The ranges of the movement code in a surface position: the first code of each range, its speed in
-/// knots, and the increase per code. Code 124 means 175 knots or more.
+/// The ranges of the movement code in a surface position: the first code of each range, its speed
+/// in knots, and the increase per code. Code 124 means 175 knots or more.
 const MOVEMENTS: [(i32, f64, f64); 6] = [
     (1, 0.0, 0.125),
     (9, 1.0, 0.25),
