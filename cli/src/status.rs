@@ -94,6 +94,7 @@ mod tests {
             id: HostId(id),
             name: format!("host{}", id + 1),
             address: ([127, 0, 0, 1], 4001 + id).into(),
+            dns_name: None,
             alive: true,
             key: None,
         };

@@ -29,7 +29,7 @@ use crate::call::RESULT;
 use crate::clock::Time;
 use crate::identity::{Caller, HostId, HostInfo, ServerId};
 use crate::message::{ToClient, session_name};
-use crate::transport::{Access, Identity, Role, find_key};
+use crate::transport::{Access, Endpoint, Identity, Role, find_key};
 use crate::wire::checksum;
 use crate::world::{self, Clock, Observation, random_bits};
 use link::Sockets;
@@ -194,12 +194,12 @@ impl Client {
         let now = clock.now();
         let unavailable_after = unavailable_after();
         let id = Caller::Program.session(0, random_bits());
-        let voting = voting::Voting::new(&access);
+        let (voting, endpoints) = (voting::Voting::new(&access), access.endpoints(addresses));
         let links: Box<dyn Links> = match &clock {
             Clock::World(world) => world.links(&session_name(id)),
             Clock::Wall(wall) => {
                 let identity = Identity::outside(Role::Client, "key");
-                find_key(addresses, &identity, &access);
+                find_key(&endpoints, &identity, &access);
                 let sockets = Sockets::new(session_name(id), access, *wall);
                 Box::new(sockets.map_err(|error| {
                     CallError::ServerFailed(format!("cannot use the network: {error}"))
@@ -224,20 +224,20 @@ impl Client {
         };
         match client.voting {
             Some(_) => client.meet_hosts()?,
-            None => client.find_home(addresses)?,
+            None => client.find_home(&endpoints)?,
         }
         Ok(client)
     }
 
     /// Connects to the first address at which a kernel responds, and makes that host the home host.
-    fn find_home(&mut self, addresses: &[SocketAddr]) -> Result<(), CallError> {
+    fn find_home(&mut self, endpoints: &[Endpoint]) -> Result<(), CallError> {
         let deadline = self.clock.now() + self.unavailable_after;
         let mut why = "no address was given".to_owned();
-        while self.clock.now() < deadline && !addresses.is_empty() {
-            for address in addresses {
-                match self.try_home(*address) {
+        while self.clock.now() < deadline && !endpoints.is_empty() {
+            for endpoint in endpoints {
+                match self.try_home(endpoint) {
                     Ok(()) => return Ok(()),
-                    Err(error) => why = format!("{address}: {error}"),
+                    Err(error) => why = format!("{endpoint}: {error}"),
                 }
             }
         }
@@ -246,8 +246,8 @@ impl Client {
         )))
     }
 
-    fn try_home(&mut self, address: SocketAddr) -> Result<(), String> {
-        let link = self.links.dial(address);
+    fn try_home(&mut self, endpoint: &Endpoint) -> Result<(), String> {
+        let link = self.links.dial(endpoint.clone());
         let deadline = self.clock.now() + Duration::from_secs(1);
         let mut why = "no response".to_owned();
         let mut failures = 0;
@@ -402,11 +402,11 @@ impl Client {
         if self.by_host.contains_key(&host) {
             return;
         }
-        if let Some(address) = self.address_of(host) {
-            let link = self.links.dial(address);
+        if let Some(known) = self.hosts.iter().find(|known| known.id == host) {
+            let link = self.links.dial(known.into());
             self.by_host.insert(host, link);
             self.by_link.insert(link, host);
-            self.known_at.insert(link, address);
+            self.known_at.insert(link, known.address);
         }
     }
 

@@ -16,11 +16,12 @@
 #[cfg(feature = "host")]
 use crate::client::Connector;
 use crate::identity::{Known, Secret, SignedConfiguration, Trust, read_keys};
-use crate::transport::{Access, Listed};
+use crate::transport::{Access, Endpoint, Listed, Seeds};
 use std::net::{SocketAddr, ToSocketAddrs as _};
 use std::path::Path;
 #[cfg(feature = "host")]
 use std::sync::Arc;
+use std::time::Duration;
 
 /// The environment variable that names the cluster of `main`: kernel addresses separated by commas,
 /// nearest first, or the file that `kernel invite --client` wrote.
@@ -30,6 +31,9 @@ pub const CLUSTER_VARIABLE: &str = "CMSL_CLUSTER";
 /// exits when that connection closes.
 #[cfg(feature = "host")]
 pub(crate) const LIFELINE_VARIABLE: &str = "CMSL_LIFELINE";
+
+/// Time limit for finding the address of at least one host.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The addresses of a cluster's hosts, and the keys for encrypted connections to them.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
@@ -42,11 +46,15 @@ pub struct Contact {
     pub listed: Listed,
     /// The configuration to trust, if the cluster is Byzantine.
     pub configuration: Option<SignedConfiguration>,
+    /// The names behind `addresses`. [`Contact::access`] passes them on, so that they are resolved
+    /// again for each connection.
+    #[doc(hidden)]
+    pub seeds: Seeds,
 }
 
 impl Contact {
     /// Parses a comma-separated list of `HOST:PORT` addresses, or reads the key file at that path.
-    /// Host names that do not resolve are skipped, as long as one address remains.
+    /// Host names are resolved again for each connection, so only one of them must resolve now.
     ///
     /// # Errors
     /// Returns a one-line message if `text` is neither a list of addresses nor a valid key file, or
@@ -62,20 +70,18 @@ impl Contact {
                 "`{item}` is not an address such as 127.0.0.1:4000, and there is no file {text}"
             ));
         }
-        let (mut addresses, mut missing) = (Vec::new(), None);
-        for item in items {
-            // A name may resolve to several addresses, and the host may listen on only one.
-            match item.to_socket_addrs() {
-                Ok(found) => addresses.extend(found),
-                Err(_) => missing = Some(format!("cannot resolve `{item}`")),
-            }
+        let seeds = Seeds::resolved(items.map(Endpoint::parse).collect(), LOOKUP_TIMEOUT);
+        if seeds.addresses().is_empty() {
+            return Err(format!("cannot resolve `{text}`"));
         }
-        match missing {
-            Some(why) if addresses.is_empty() => Err(why),
-            Some(_) | None => Ok(Self {
-                addresses,
-                ..Self::default()
-            }),
+        Ok(Self::default().through(seeds))
+    }
+
+    fn through(self, seeds: Seeds) -> Self {
+        Self {
+            addresses: seeds.addresses(),
+            seeds,
+            ..self
         }
     }
 
@@ -93,7 +99,11 @@ impl Contact {
                 "{} has no cluster yet; start one with `kernel configure`",
                 path.display()
             )),
-            (key, hosts, None) => Ok(Self::of(u16::MAX, &hosts, key)),
+            (key, hosts, None) => {
+                let endpoints = hosts.iter().map(|host| Endpoint::parse(&host.address));
+                let seeds = Seeds::resolved(endpoints.collect(), LOOKUP_TIMEOUT);
+                Ok(Self::of(u16::MAX, &hosts, key).through(seeds))
+            }
         }
     }
 
@@ -107,29 +117,26 @@ impl Contact {
         }
     }
 
-    /// Creates a contact for the hosts in `known`, with host number `nearest` first. Hosts whose
-    /// addresses do not resolve are skipped.
+    /// Creates a contact for the hosts in `known`, with host number `nearest` first. No name is
+    /// resolved yet, so `addresses` omits the hosts that are known by name.
     #[must_use]
     pub fn of(nearest: u16, known: &[Known], key: Option<Secret>) -> Self {
         let is_nearest = |host: &&Known| host.number == nearest;
         let (first, others): (Vec<_>, Vec<_>) = known.iter().partition(is_nearest);
+        let endpoint = |host: &Known| Endpoint::parse(&host.address);
         let plain = known.iter().filter(|host| host.key.is_none());
-        Self {
-            addresses: first
-                .into_iter()
-                .chain(others)
-                .filter_map(|host| address(&host.address).ok())
-                .collect(),
+        let listed = Listed {
+            hosts: known.iter().filter_map(|host| host.key).collect(),
+            plain: plain.map(|host| endpoint(host).to_string()).collect(),
+            ..Listed::default()
+        };
+        let contact = Self {
             key,
-            listed: Listed {
-                hosts: known.iter().filter_map(|host| host.key).collect(),
-                plain: plain
-                    .filter_map(|host| Some(address(&host.address).ok()?.to_string()))
-                    .collect(),
-                ..Listed::default()
-            },
-            configuration: None,
-        }
+            listed,
+            ..Self::default()
+        };
+        let hosts = first.into_iter().chain(others);
+        contact.through(Seeds::new(hosts.map(endpoint).collect()))
     }
 
     /// Returns a connector that connects to the cluster on first use.
@@ -144,7 +151,8 @@ impl Contact {
     pub fn access(&self) -> Access {
         match self.key.clone().zip(self.configuration.clone()) {
             Some((key, configuration)) => Access::byzantine(key, configuration),
-            None => Access::new(self.key.clone(), self.listed.clone(), None),
+            None => Access::new(self.key.clone(), self.listed.clone(), None)
+                .with_seeds(self.seeds.clone()),
         }
     }
 }

@@ -143,6 +143,9 @@ pub struct HostInfo {
     pub name: String,
     /// The address of the host's kernel.
     pub address: std::net::SocketAddr,
+    /// `NAME:PORT`, if the host is configured by name. `address` is then an address of that name,
+    /// with port 0 until the name is resolved.
+    pub dns_name: Option<String>,
     /// Whether the host is reachable from the kernel that answered.
     pub alive: bool,
     /// The host's public key, or `None` if it uses unencrypted connections.

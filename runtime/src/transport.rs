@@ -19,7 +19,7 @@ mod handshake;
 mod introduce;
 #[cfg(feature = "host")]
 pub(crate) mod local;
-
+mod names;
 mod stream;
 #[cfg(feature = "host")]
 pub mod tcp;
@@ -45,6 +45,9 @@ pub use handshake::Introduction;
 pub use handshake::{FIRST_FRAME_BYTES_MAX, Identity, KIND_MIN, Role};
 #[cfg(feature = "host")]
 pub(crate) use introduce::Established;
+#[cfg(feature = "host")]
+pub(crate) use names::resolve_all;
+pub use names::{Endpoint, Seeds};
 pub(crate) use stream::{BlockingConnection, find_key};
 #[cfg(feature = "host")]
 pub(crate) use stream::{Stream, dial, dial_pinned};
@@ -183,6 +186,21 @@ pub enum Closed {
     Garbage(String),
     /// One end rejected the other, with the reason.
     Refused(String),
+}
+
+impl Closed {
+    fn unresolved() -> Self {
+        Self::Network("cannot resolve the host name".to_owned())
+    }
+
+    /// Returns the more useful of the errors for two addresses of a host. An answer from one address
+    /// says more than the silence of another.
+    fn or_later(self, later: Self) -> Self {
+        match (&self, &later) {
+            (Self::Refused(_) | Self::Garbage(_), Self::Network(_)) => self,
+            _ => later,
+        }
+    }
 }
 
 impl fmt::Display for Closed {

@@ -21,6 +21,7 @@ mod logical;
 mod lost;
 mod members;
 mod mistakes;
+mod names;
 mod nested;
 mod private;
 mod prometheus;

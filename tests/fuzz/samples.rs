@@ -267,6 +267,7 @@ fn hosts() -> Vec<HostInfo> {
         id: HostId(id),
         name: format!("host{id}"),
         address: address.parse().unwrap(),
+        dns_name: None,
         alive: id == 0,
         key: None,
     };

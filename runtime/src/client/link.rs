@@ -12,7 +12,7 @@ use crate::clock::Time;
 use crate::identity::HostInfo;
 use crate::message::{FROM_CLIENT, ToKernel};
 use crate::thread;
-use crate::transport::{Access, Identity, Listed, Role};
+use crate::transport::{Access, Endpoint, Identity, Listed, Role};
 use crate::wall::WallClock;
 use crate::wire::{Wire, frame_with};
 use crate::world::Pinned;
@@ -22,7 +22,6 @@ use line::Connection;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use std::collections::{BTreeMap, VecDeque};
 use std::io::{self, Read};
-use std::net::SocketAddr;
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -73,8 +72,8 @@ impl Links for Sockets {
         self.access.list(Listed::of(hosts));
     }
 
-    fn dial(&mut self, address: SocketAddr) -> LinkId {
-        self.open(Target::Any(address))
+    fn dial(&mut self, endpoint: Endpoint) -> LinkId {
+        self.open(Target::Any(endpoint))
     }
 
     fn dial_pinned(&mut self, target: Pinned) -> LinkId {

@@ -74,6 +74,7 @@ impl Voting {
             name: host.name.clone(),
             address: host.address.parse().unwrap_or(nowhere),
             // The error messages of a method must be the same on all its replicas.
+            dns_name: None,
             alive: self.is_host || self.ballots.connected.contains(&host.id),
             key: Some(host.key),
         };

@@ -11,6 +11,7 @@ use crate::contact::{CLUSTER_VARIABLE, Contact};
 use crate::object::{Code, Context, Outcome, Program, decode_reply, settle};
 use crate::program::Local;
 use crate::thread;
+use crate::transport::resolve_all;
 use crate::wall::WallClock;
 use std::fmt;
 use std::net::SocketAddr;
@@ -189,8 +190,9 @@ impl Cluster {
         sessions: Sessions,
         local: Option<Local>,
     ) -> Self {
+        let hosts = (sessions.route)().map(|(addresses, access)| access.endpoints(&addresses));
         Self(Arc::new(Owner(Some(Shared {
-            addresses: (sessions.route)().map(|it| it.0).unwrap_or_default(),
+            addresses: resolve_all(&hosts.unwrap_or_default(), Duration::from_secs(1)).concat(),
             code,
             backend,
             sessions,

@@ -2,7 +2,6 @@
 
 use super::{HostId, HostInfo, JoinState, ServerId};
 use crate::wire::{Reader, Wire, WireError, Writer};
-use std::net::SocketAddr;
 
 impl Wire for ServerId {
     const BYTES_MIN: usize = 8;
@@ -54,22 +53,29 @@ impl Wire for HostInfo {
     fn write(&self, to: &mut Writer) {
         self.id.write(to);
         to.str(&self.name);
-        to.str(&self.address.to_string());
+        // Journals of earlier releases contain this layout, so the name shares a field.
+        to.str(&match &self.dns_name {
+            Some(name) => format!("{} {name}", self.address),
+            None => self.address.to_string(),
+        });
         to.bool(self.alive);
         self.key.write(to);
     }
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
+        let (id, name, place) = (HostId::read(from)?, from.value()?, from.str()?);
+        let (address, dns_name) = match place.split_once(' ') {
+            Some((address, name)) => (address, Some(name.to_owned())),
+            None => (place, None),
+        };
         Ok(Self {
-            id: HostId::read(from)?,
-            name: from.str()?.to_owned(),
-            address: read_address(from)?,
+            id,
+            name,
+            address: address
+                .parse()
+                .map_err(|_| WireError::BadValue("address"))?,
+            dns_name,
             alive: from.bool()?,
             key: from.value()?,
         })
     }
-}
-fn read_address(from: &mut Reader<'_>) -> Result<SocketAddr, WireError> {
-    from.str()?
-        .parse()
-        .map_err(|_| WireError::BadValue("address"))
 }

@@ -6,7 +6,7 @@ pub(super) use simulated::simulated_status;
 
 use crate::identity::{ConfiguredHost, HostId, HostInfo};
 use crate::message::{FROM_CLIENT, TO_CLIENT, ToClient, ToKernel};
-use crate::transport::{Access, BlockingConnection, Closed, Identity, Listed, Role};
+use crate::transport::{Access, BlockingConnection, Closed, Endpoint, Identity, Listed, Role};
 use crate::wire::{Wire, WireError, frame_with};
 use crate::world::{self, Pinned};
 use simulated::Simulated;
@@ -23,7 +23,7 @@ pub(super) const ANSWER: Duration = Duration::from_secs(10);
 #[derive(Debug)]
 pub enum LinkError {
     NoAddress,
-    Connect(SocketAddr, Closed),
+    Connect(Endpoint, Closed),
     /// The connection broke or timed out.
     Lost(Closed),
     NotAKernel,
@@ -52,21 +52,19 @@ pub(super) enum Link {
 
 impl Link {
     /// Connects to a host as the command `name`.
-    pub(super) fn open(
-        address: SocketAddr,
-        access: &Access,
-        name: &str,
-    ) -> Result<Self, LinkError> {
+    pub(super) fn open(endpoint: Endpoint, access: &Access, name: &str) -> Result<Self, LinkError> {
         let link = match world::here() {
-            Some(world) => Simulated::open(world, |links| links.dial(address), name, CONNECT)
-                .map(Self::Simulated),
+            Some(world) => {
+                Simulated::open(world, |links| links.dial(endpoint.clone()), name, CONNECT)
+                    .map(Self::Simulated)
+            }
             None => {
                 let identity = Identity::outside(Role::Status, name);
-                let talk = BlockingConnection::open(address, &identity, access, CONNECT);
+                let talk = BlockingConnection::open(&endpoint, &identity, access, CONNECT);
                 talk.map(Box::new).map(Self::Socket)
             }
         };
-        link.map_err(|why| LinkError::Connect(address, why))
+        link.map_err(|why| LinkError::Connect(endpoint, why))
     }
 
     /// Like `open`, for a host of a Byzantine cluster, which must prove its key.
@@ -104,7 +102,7 @@ impl Link {
                     .ok_or(LinkError::NoAddress)?;
                 Self::open_pinned(host, access, name)
             }
-            None => Self::open(host.address, access, name),
+            None => Self::open(host.into(), access, name),
         }
     }
 
@@ -116,8 +114,8 @@ impl Link {
         name: &str,
     ) -> Result<(Self, HostId, Vec<HostInfo>), LinkError> {
         let mut why = LinkError::NoAddress;
-        for address in addresses {
-            let greeted = Self::open(*address, access, name).and_then(|mut link| {
+        for endpoint in access.endpoints(addresses) {
+            let greeted = Self::open(endpoint, access, name).and_then(|mut link| {
                 let (me, hosts) = link.wait(ANSWER, |message| match message {
                     ToClient::Hosts { me, hosts, .. } => Some((me, hosts)),
                     _ => None,

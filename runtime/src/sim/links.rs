@@ -11,6 +11,7 @@ use crate::clock::Time;
 use crate::identity::{HostId, PublicKey};
 use crate::kernel::replica::ClientId;
 use crate::message::{ToClient, ToKernel};
+use crate::transport::Endpoint;
 use crate::wire::Wire;
 use crate::world::Pinned;
 use std::collections::{BTreeMap, VecDeque};
@@ -143,7 +144,11 @@ impl Drop for Simulated {
 }
 
 impl Links for Simulated {
-    fn dial(&mut self, address: SocketAddr) -> LinkId {
+    fn dial(&mut self, endpoint: Endpoint) -> LinkId {
+        // Simulated machines have no names.
+        let address = endpoint
+            .address()
+            .unwrap_or((Ipv4Addr::UNSPECIFIED, 0).into());
         let mut inner = self.shared.inner();
         let now = inner.now;
         let Some(ends) = inner.ends.get_mut(&self.ends) else {
@@ -168,8 +173,7 @@ impl Links for Simulated {
     }
 
     fn dial_pinned(&mut self, target: Pinned) -> LinkId {
-        let address = target.address.parse();
-        let id = self.dial(address.unwrap_or((Ipv4Addr::UNSPECIFIED, 0).into()));
+        let id = self.dial(Endpoint::parse(&target.address));
         if let Some(link) = self.shared.inner().link(self.ends, id) {
             link.keys = Some((target.own, target.host));
         }

@@ -1,9 +1,10 @@
 //! Queries the hosts of a cluster for their status.
 
 use super::{ClusterStatus, HostStatus};
-use crate::identity::ConfiguredHost;
+use crate::identity::{ConfiguredHost, HostInfo};
 use crate::transport::{
-    Access, BlockingConnection, Closed, FROM_CLIENT, Identity, Listed, Role, TO_CLIENT, find_key,
+    Access, BlockingConnection, Closed, Endpoint, FROM_CLIENT, Identity, Listed, Role, TO_CLIENT,
+    find_key,
 };
 use crate::wire::{Wire as _, frame_with};
 use std::collections::BTreeSet;
@@ -55,11 +56,12 @@ pub fn ask_with(addresses: &[SocketAddr], access: &Access) -> Result<ClusterStat
             talk.and_then(question).map_err(|why| why.to_string())
         });
     }
-    find_key(addresses, &identity(), access);
-    let mut asked: BTreeSet<SocketAddr> = BTreeSet::new();
+    let endpoints = access.endpoints(addresses);
+    find_key(&endpoints, &identity(), access);
+    let mut asked: BTreeSet<Endpoint> = BTreeSet::new();
     let mut reports: Vec<HostStatus> = Vec::new();
     let mut why = "no address was given".to_owned();
-    let mut next: BTreeSet<SocketAddr> = addresses.iter().copied().collect();
+    let mut next: BTreeSet<Endpoint> = endpoints.into_iter().collect();
     while !next.is_empty() || reports.is_empty() {
         for (address, answer) in ask_each(&next, access) {
             match answer {
@@ -80,9 +82,9 @@ pub fn ask_with(addresses: &[SocketAddr], access: &Access) -> Result<ClusterStat
         let known = reports.iter().flat_map(|report| &report.hosts);
         access.list(Listed::of(&known.clone().cloned().collect::<Vec<_>>()));
         next = known
-            .filter(|host| !answered.contains(&Some((&host.name, host.address))))
-            .filter(|host| !asked.contains(&host.address))
-            .map(|host| host.address)
+            .filter(|host| !answered.contains(&Some(place(host))))
+            .map(Endpoint::from)
+            .filter(|endpoint| !asked.contains(endpoint))
             .collect();
     }
     Ok(ClusterStatus::merge(&reports))
@@ -140,21 +142,24 @@ pub(crate) fn ask_rounds(
 
 /// Returns the name and address of the reporting host. Its id would not identify it, because hosts
 /// that were started with different `--peers` number the hosts differently.
-fn own(report: &HostStatus) -> Option<(&str, SocketAddr)> {
-    let own = report.hosts.iter().find(|host| host.id == report.me)?;
-    Some((&own.name, own.address))
+fn own(report: &HostStatus) -> Option<(&str, String)> {
+    let own = report.hosts.iter().find(|host| host.id == report.me);
+    own.map(place)
+}
+
+/// Returns the name of a host and its address as configured. A DNS name may resolve differently on
+/// each machine.
+fn place(host: &HostInfo) -> (&str, String) {
+    (&host.name, Endpoint::from(host).to_string())
 }
 
 type Answer = Result<HostStatus, Closed>;
 
 /// Queries all addresses in parallel, so that the timeouts of unreachable hosts overlap.
-fn ask_each(addresses: &BTreeSet<SocketAddr>, access: &Access) -> Vec<(SocketAddr, Answer)> {
+fn ask_each<'a>(endpoints: &'a BTreeSet<Endpoint>, access: &Access) -> Vec<(&'a Endpoint, Answer)> {
     std::thread::scope(|scope| {
-        let start = |address: &SocketAddr| {
-            let address = *address;
-            (address, scope.spawn(move || ask_host(address, access)))
-        };
-        let asking: Vec<_> = addresses.iter().map(start).collect();
+        let start = |endpoint| (endpoint, scope.spawn(move || ask_host(endpoint, access)));
+        let asking: Vec<_> = endpoints.iter().map(start).collect();
         let lost = || Err(Closed::Network("the query thread panicked".to_owned()));
         asking
             .into_iter()
@@ -167,9 +172,9 @@ fn identity() -> Identity {
     Identity::outside(Role::Status, "status")
 }
 
-fn ask_host(address: SocketAddr, access: &Access) -> Answer {
+fn ask_host(endpoint: &Endpoint, access: &Access) -> Answer {
     question(BlockingConnection::open(
-        address,
+        endpoint,
         &identity(),
         access,
         TIMEOUT,

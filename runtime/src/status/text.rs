@@ -350,6 +350,7 @@ mod tests {
                 id: *id,
                 name: format!("host{}", id.0 + 1),
                 address: SocketAddr::from(([127, 0, 0, 1], 4001 + id.0)),
+                dns_name: None,
                 alive: true,
                 key: None,
             })

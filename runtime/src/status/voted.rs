@@ -32,6 +32,7 @@ impl ClusterStatus {
             id: host.id,
             name: host.name.clone(),
             address: address_of(host, &reports, configuration.witnesses()),
+            dns_name: None,
             alive: reports.iter().any(|(id, _)| *id == host.id),
             key: Some(host.key),
         };

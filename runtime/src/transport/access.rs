@@ -10,9 +10,10 @@
 //! that `kernel invite` created.
 
 use super::tls::{Keys, Tls};
-use super::{Closed, Identity, Role};
+use super::{Closed, Endpoint, Identity, Role, Seeds};
 use crate::identity::{HostId, HostInfo, PublicKey, Secret, SignedConfiguration};
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -77,7 +78,14 @@ impl Listed {
         let plain = hosts.iter().filter(is_plain);
         Self {
             hosts: hosts.iter().filter_map(|host| host.key).collect(),
-            plain: plain.map(|host| host.address.to_string()).collect(),
+            plain: plain
+                .flat_map(|host| {
+                    host.dns_name
+                        .clone()
+                        .into_iter()
+                        .chain([host.address.to_string()])
+                })
+                .collect(),
             ..Self::default()
         }
     }
@@ -104,6 +112,7 @@ pub struct Access {
     has_key_now: Mutex<BTreeSet<String>>,
     /// For a client of a Byzantine cluster, the latest configuration that it trusts.
     configuration: Mutex<Option<SignedConfiguration>>,
+    seeds: Seeds,
 }
 
 impl Access {
@@ -121,7 +130,20 @@ impl Access {
             listed,
             has_key_now: Mutex::default(),
             configuration: Mutex::default(),
+            seeds: Seeds::default(),
         }
+    }
+
+    /// Adds the names of the hosts that a client connects to first.
+    #[must_use]
+    pub fn with_seeds(self, seeds: Seeds) -> Self {
+        Self { seeds, ..self }
+    }
+
+    /// Returns the hosts at `addresses`, with their names if they were given by name.
+    #[must_use]
+    pub fn endpoints(&self, addresses: &[SocketAddr]) -> Vec<Endpoint> {
+        self.seeds.behind(addresses)
     }
 
     /// Returns the credentials of a client of a Byzantine cluster.
@@ -239,6 +261,16 @@ impl Access {
 
     pub(super) fn invitation(&self) -> Option<&Secret> {
         self.invitation.as_ref()
+    }
+
+    /// Returns the text under which a host may be listed as having no key: its address if that is
+    /// listed, and otherwise its name.
+    pub(super) fn listed_name(&self, endpoint: &Endpoint, address: SocketAddr) -> String {
+        let address = address.to_string();
+        let name = endpoint
+            .name()
+            .filter(|_| !self.listed().plain.contains(&address));
+        name.map_or(address, str::to_owned)
     }
 
     /// Returns the TLS state for dialing this address, or `None` for an unencrypted connection.

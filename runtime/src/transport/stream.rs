@@ -2,7 +2,7 @@
 //! the kernel's Unix socket (the *local socket*), and otherwise TCP.
 
 use std::io::{self, Read as _, Write as _};
-use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
+use std::net::{SocketAddr, TcpStream};
 use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;
@@ -11,12 +11,14 @@ use std::time::{Duration, Instant};
 use rustix::process::{Uid, geteuid};
 
 use super::introduce::{Established, introduce};
+use super::names::resolve_all;
 use super::tls::{Tls, feed, sealed};
-use super::{Access, Closed, Identity, Origin, Peer};
+use super::{Access, Closed, Endpoint, Identity, Origin, Peer};
 use crate::identity::{ConfiguredHost, PublicKey};
 use crate::wire::{Frame, FrameDecoder};
 
 const READ_BYTES: usize = 64 << 10;
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
 /// Lowest user id of regular users. Lower ids are system accounts.
 const REGULAR_UID_MIN: u32 = 1000;
 
@@ -61,32 +63,23 @@ impl Stream {
     }
 }
 
-/// Connects to the kernel at this address and performs the handshake. A kernel on this machine also
+/// Connects to the kernel at this endpoint and performs the handshake. A kernel on this machine also
 /// provides the key that this process then uses to reach the other hosts.
 pub(crate) fn dial(
-    address: SocketAddr,
+    endpoint: &Endpoint,
     own: &Identity,
     access: &Access,
     timeout: Duration,
 ) -> Result<(Stream, Established), Closed> {
-    let name = address.to_string();
-    // The local attempt fails if the kernel has reached its connection limit, or encrypts its
-    // connections and runs as another user. A process with a key also checks who owns the socket,
-    // because any user could have bound that name.
-    if !access.is_byzantine()
-        && let Ok(stream) = connect_local(&name)
-        && (!access.is_encrypted() || is_trusted_listener(&stream))
-        && let Ok(mut met) = introduce(&stream, Origin::Dialed, (own, access), &name)
-    {
-        if let Some(key) = met.key.take() {
-            access.take_key(key);
-        }
-        return Ok((Stream::Local(stream), met));
+    if let Some(local) = endpoint.name().and_then(|it| dial_local(it, own, access)) {
+        return Ok(local);
     }
-    let stream = TcpStream::connect_timeout(&address, timeout).map_err(network)?;
-    stream.set_nodelay(true).map_err(network)?;
-    let met = introduce(&stream, Origin::Dialed, (own, access), &name)?;
-    Ok((Stream::Tcp(stream), met))
+    try_addresses(endpoint, timeout, |address| {
+        match dial_local(&address.to_string(), own, access) {
+            Some(local) => Ok(local),
+            None => dial_tcp((endpoint, address), own, access, timeout),
+        }
+    })
 }
 
 /// Connects to a host of a Byzantine cluster at HOST:PORT, and accepts only this key.
@@ -96,28 +89,84 @@ pub(crate) fn dial_pinned(
     access: &Access,
     timeout: Duration,
 ) -> Result<(Stream, Established), Closed> {
-    let mut why = Closed::Network("the host name does not resolve".to_owned());
-    for address in address.to_socket_addrs().map_err(network)? {
-        match dial(address, own, access, timeout) {
-            Ok(dialed) if dialed.1.peer.key == Some(key) => return Ok(dialed),
-            Ok(_) => why = Closed::Refused("another host answers at its address".to_owned()),
-            Err(error) => why = error,
+    let endpoint = Endpoint::parse(address);
+    try_addresses(&endpoint, timeout, |address| {
+        let dialed = dial_tcp((&endpoint, address), own, access, timeout)?;
+        match dialed.1.peer.key == Some(key) {
+            true => Ok(dialed),
+            false => Err(Closed::Refused(
+                "another host answers at its address".to_owned(),
+            )),
+        }
+    })
+}
+
+/// Calls `attempt` with each address of an endpoint until it succeeds.
+fn try_addresses<T>(
+    endpoint: &Endpoint,
+    timeout: Duration,
+    attempt: impl Fn(SocketAddr) -> Result<T, Closed>,
+) -> Result<T, Closed> {
+    let mut why = Closed::unresolved();
+    for address in endpoint.resolve(timeout) {
+        match attempt(address) {
+            Ok(connected) => {
+                endpoint.prefer(address.ip());
+                return Ok(connected);
+            }
+            Err(error) => why = why.or_later(error),
         }
     }
     Err(why)
 }
 
-/// Fetches the private key of a host on this machine, if one of the addresses belongs to such a
-/// host. With that key, this process can connect to all hosts of an encrypted cluster.
-pub(crate) fn find_key(addresses: &[SocketAddr], own: &Identity, access: &Access) {
+/// Connects to the local socket with this name.
+///
+/// This fails if the kernel has reached its connection limit, or encrypts its connections and runs as
+/// another user. A process with a key also checks who owns the socket, because any user could have
+/// bound that name.
+fn dial_local(name: &str, own: &Identity, access: &Access) -> Option<(Stream, Established)> {
+    if access.is_byzantine() {
+        return None;
+    }
+    let is_safe = |stream: &UnixStream| !access.is_encrypted() || is_trusted_listener(stream);
+    let stream = connect_local(name).ok().filter(is_safe)?;
+    let mut met = introduce(&stream, Origin::Dialed, (own, access), name).ok()?;
+    if let Some(key) = met.key.take() {
+        access.take_key(key);
+    }
+    Some((Stream::Local(stream), met))
+}
+
+fn dial_tcp(
+    (endpoint, address): (&Endpoint, SocketAddr),
+    own: &Identity,
+    access: &Access,
+    timeout: Duration,
+) -> Result<(Stream, Established), Closed> {
+    let stream = TcpStream::connect_timeout(&address, timeout).map_err(network)?;
+    stream.set_nodelay(true).map_err(network)?;
+    let name = access.listed_name(endpoint, address);
+    let met = introduce(&stream, Origin::Dialed, (own, access), &name)?;
+    Ok((Stream::Tcp(stream), met))
+}
+
+/// Fetches the private key of a host on this machine, if one of the endpoints is such a host. With
+/// that key, this process can connect to all hosts of an encrypted cluster.
+pub(crate) fn find_key(endpoints: &[Endpoint], own: &Identity, access: &Access) {
     // If all hosts are on this machine, each provides the key when it is dialed.
-    if access.is_encrypted() || addresses.iter().all(|address| address.ip().is_loopback()) {
+    let is_loopback = |it: &Endpoint| it.address().is_some_and(|it| it.ip().is_loopback());
+    if access.is_encrypted() || endpoints.iter().all(is_loopback) {
         return;
     }
-    let met = addresses.iter().find_map(|address| {
-        let name = address.to_string();
-        let stream = connect_local(&name).ok().filter(is_trusted_listener)?;
-        introduce(&stream, Origin::Dialed, (own, access), &name).ok()
+    let key_at = |name: &str| {
+        let stream = connect_local(name).ok().filter(is_trusted_listener)?;
+        introduce(&stream, Origin::Dialed, (own, access), name).ok()
+    };
+    let mut names = endpoints.iter().filter_map(Endpoint::name);
+    let met = names.find_map(key_at).or_else(|| {
+        let addresses = resolve_all(endpoints, LOOKUP_TIMEOUT).concat();
+        addresses.iter().find_map(|it| key_at(&it.to_string()))
     });
     if let Some(key) = met.and_then(|met| met.key) {
         access.take_key(key);
@@ -136,12 +185,12 @@ pub(crate) struct BlockingConnection {
 impl BlockingConnection {
     /// See [`dial`].
     pub(crate) fn open(
-        address: SocketAddr,
+        endpoint: &Endpoint,
         own: &Identity,
         access: &Access,
         timeout: Duration,
     ) -> Result<Self, Closed> {
-        dial(address, own, access, timeout).map(Self::of)
+        dial(endpoint, own, access, timeout).map(Self::of)
     }
 
     /// See [`dial_pinned`].

@@ -3,8 +3,8 @@
 use crate::clock::Time;
 use crate::identity::{HostInfo, PublicKey};
 use crate::message::{ToClient, ToKernel};
+use crate::transport::Endpoint;
 use std::collections::VecDeque;
-use std::net::SocketAddr;
 use std::task::{Context, Poll};
 
 /// Identifies a link: a connection to one address, which is redialed whenever it breaks.
@@ -41,8 +41,8 @@ pub trait Links: Send {
 
     /// Lets a simulation check an answer that the client of a Byzantine cluster has accepted.
     fn observe_accepted(&mut self, _message: &ToClient) {}
-    /// Opens a link to `address`, and keeps it connected until it is hung up.
-    fn dial(&mut self, address: SocketAddr) -> LinkId;
+    /// Opens a link to `endpoint`, and keeps it connected until it is hung up.
+    fn dial(&mut self, endpoint: Endpoint) -> LinkId;
     /// Like `dial`, for a host that must prove its key.
     fn dial_pinned(&mut self, target: Pinned) -> LinkId;
     /// Closes a link.

@@ -1,10 +1,9 @@
 //! Establishes one connection on a dedicated thread, retrying with exponential backoff.
 
 use super::line::Connection;
-use crate::transport::{self, Access, Closed, Identity, Stream};
+use crate::transport::{self, Access, Closed, Endpoint, Identity, Stream};
 use crate::world::Pinned;
 use socket2::SockRef;
-use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -19,7 +18,7 @@ const UNACKNOWLEDGED_TIMEOUT: Duration = Duration::from_secs(3);
 #[derive(Clone)]
 pub(super) enum Target {
     /// Any listed host at this address.
-    Any(SocketAddr),
+    Any(Endpoint),
     Pinned(Pinned),
 }
 
@@ -48,7 +47,7 @@ pub(super) fn run(
 
 fn dial(target: &Target, identity: &Identity, access: &Access) -> Dialed {
     let (stream, met) = match target {
-        Target::Any(address) => transport::dial(*address, identity, access, CONNECT_TIMEOUT)?,
+        Target::Any(endpoint) => transport::dial(endpoint, identity, access, CONNECT_TIMEOUT)?,
         Target::Pinned(it) => {
             transport::dial_pinned((&it.address, it.host), identity, access, CONNECT_TIMEOUT)?
         }

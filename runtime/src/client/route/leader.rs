@@ -185,6 +185,7 @@ mod tests {
             id,
             name: format!("h{}", id.0 + 1),
             address: ([127, 0, 0, 1], 4000).into(),
+            dns_name: None,
             alive: id.0 == 0,
             key: None,
         });

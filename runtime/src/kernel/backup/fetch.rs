@@ -244,7 +244,7 @@ impl Hosts {
         if let Some(host) = self.hosts.get(turn % count)
             && known != Some(host.id)
         {
-            let link = Link::open(host.address, &self.access, NAME);
+            let link = Link::open(host.into(), &self.access, NAME);
             self.link = link.ok().map(|link| (host.id, link));
         }
     }

@@ -8,6 +8,7 @@ use crate::contact::Contact;
 use crate::identity::{HostId, HostInfo, JoinState, Known, Secret};
 use crate::status;
 use crate::storage::{Folder, NodeIdentity, invitation};
+use crate::transport::Endpoint;
 use std::path::Path;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -64,8 +65,8 @@ fn member(data: &Path) -> Result<(NodeIdentity, u128), CommandError> {
 fn known(hosts: Vec<HostInfo>) -> Vec<Known> {
     let known = |host: HostInfo| Known {
         number: host.id.0,
+        address: Endpoint::from(&host).to_string(),
         name: host.name,
-        address: host.address.to_string(),
         key: host.key,
     };
     hosts.into_iter().map(known).collect()
@@ -118,8 +119,7 @@ pub(crate) fn register(
     Ok((number, merged(stored.to_vec(), known(client.hosts()?))))
 }
 
-/// Updates the stored hosts (`known`) from the current ones (`now`). Keeps the stored addresses,
-/// because they may be host names.
+/// Updates the stored hosts (`known`) from the current ones (`now`). Keeps the stored addresses.
 fn merged(mut known: Vec<Known>, now: Vec<Known>) -> Vec<Known> {
     known.retain(|host| now.iter().any(|other| other.number == host.number));
     for host in now {

@@ -3,13 +3,11 @@
 
 use super::Driver;
 use crate::client::{CallError, Connector};
-use crate::contact::address;
 use crate::identity::{HostId, Secret};
 use crate::kernel::host::Peer;
 use crate::kernel::options::KernelOptions;
-use crate::transport::{Access, Listed, NOT_INVITED};
+use crate::transport::{Access, Listed, NOT_INVITED, Seeds};
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -30,15 +28,9 @@ pub(super) fn listed(options: &KernelOptions) -> Listed {
     Listed {
         hosts: peers.filter_map(|peer| peer.key).collect(),
         open: plain.clone().next().is_some(),
-        plain: plain.flat_map(|peer| both_names(&peer.at)).collect(),
+        plain: plain.map(|peer| peer.at.clone()).collect(),
         ..Listed::default()
     }
-}
-
-/// Returns an address both as configured and as currently resolved.
-fn both_names(at: &str) -> impl Iterator<Item = String> {
-    let found = address(at).ok().map(|found| found.to_string());
-    std::iter::once(at.to_owned()).chain(found)
 }
 
 /// The result of one attempt to announce a host.
@@ -59,19 +51,16 @@ pub(crate) fn announce_once(
     let Some(own) = peers.get(&options.me) else {
         return Announced::Accepted;
     };
-    let here = address(&own.at).ok();
-    let found = peers.iter().filter(|(host, _)| **host != options.me);
-    let found = found.filter_map(|(_, peer)| address(&peer.at).ok());
     // A host that this one replaces may have had the same address.
-    let found = found.filter(|found| Some(*found) != here);
+    let others = peers.values().filter(|peer| peer.at != own.at);
     // Try this host last, because it may not have a replica of the directory yet. A joining host
     // certainly has none, so it skips itself.
-    let here = here.filter(|_| options.joins.is_none());
-    let addresses: Vec<SocketAddr> = found.chain(here).collect();
+    let here = Some(own).filter(|_| options.joins.is_none());
+    let seeds = Seeds::new(others.chain(here).map(Peer::endpoint).collect());
     let (own_key, invitation) = (options.key.clone(), options.invitation.clone());
     let key = own_key.as_ref().map(Secret::public);
     let access = Access::new(own_key, listed(options), invitation);
-    let connector = Connector::with_access(addresses, Arc::new(access));
+    let connector = Connector::with_access(seeds.addresses(), Arc::new(access.with_seeds(seeds)));
     match connector.with(|client| client.join(options.me, began.max(1), &own.at, key)) {
         Ok(()) => Announced::Accepted,
         Err(CallError::Invalid(why)) => Announced::Rejected(why),

@@ -133,6 +133,10 @@ impl Handler for Connections {
                 if let Some(old) = core.peers.insert(host, connection.clone()) {
                     old.close();
                 }
+                drop(core);
+                if let Some(dialer) = self.0.dialer.get() {
+                    dialer.connected(host, &connection.peer().address);
+                }
             }
             Other::Client(client) => self.client_joined(client, connection),
             Other::Stranger => {

@@ -7,14 +7,17 @@ use crate::identity::{HostId, JoinState, Known};
 use crate::kernel::host::{Event, Peer};
 use crate::thread;
 use crate::transport::tcp::Tcp;
-use crate::transport::{Dialing, Introduction};
+use crate::transport::{Dialing, Endpoint, Introduction, resolve_all};
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{SocketAddr, ToSocketAddrs};
+use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::thread::Thread;
 use std::time::Duration;
 
 /// Interval between DNS lookups.
 const LOOK_UP_PAUSE: Duration = Duration::from_secs(5);
+/// Time for which a round of lookups waits. Later answers are used in the next round.
+const LOOK_UP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Maintains a host's outgoing connections.
 pub(super) struct Dialer {
@@ -33,7 +36,7 @@ struct State {
     dialing: BTreeMap<HostId, (String, Dialing)>,
     /// The hosts whose addresses are DNS names.
     named: BTreeMap<HostId, String>,
-    looks_up: bool,
+    resolver: Option<Thread>,
 }
 
 impl Dialer {
@@ -67,13 +70,28 @@ impl Dialer {
         let is_named = |peer: &Peer| peer.at.parse::<SocketAddr>().is_err();
         let named = peers.iter().filter(|(_, peer)| is_named(peer));
         state.named = named.map(|(host, peer)| (*host, peer.at.clone())).collect();
-        if !state.named.is_empty() && !state.looks_up {
+        if let Some(resolver) = &state.resolver {
+            resolver.unpark();
+        } else if !state.named.is_empty() {
             let driver = Arc::downgrade(driver);
             // If the thread cannot start, hosts still connect to each other by name, but they
             // cannot give resolved addresses to their clients.
             let started = thread::spawn("names", move || look_up(&driver));
-            state.looks_up = started.is_ok();
+            state.resolver = started.ok().map(|it| it.thread().clone());
         }
+    }
+
+    /// Notes that a host has connected. If it has a DNS name, it may have a new address, and the one
+    /// that the connection uses is known to work.
+    pub(super) fn connected(&self, host: HostId, address: &str) {
+        let state = self.state();
+        let Some((at, resolver)) = state.named.get(&host).zip(state.resolver.as_ref()) else {
+            return;
+        };
+        if let Ok(address) = address.parse::<SocketAddr>() {
+            Endpoint::parse(at).prefer(address.ip());
+        }
+        resolver.unpark();
     }
 }
 
@@ -93,9 +111,11 @@ fn look_up(driver: &Weak<Driver>) {
             .dialer
             .get()
             .map(|dialer| dialer.state().named.clone());
-        for (host, at) in named.unwrap_or_default() {
-            let found = at.to_socket_addrs().ok().and_then(|mut found| found.next());
-            match found {
+        let named = named.unwrap_or_default();
+        let endpoints: Vec<Endpoint> = named.values().map(|at| Endpoint::parse(at)).collect();
+        let found = resolve_all(&endpoints, LOOK_UP_TIMEOUT);
+        for ((host, at), found) in named.into_iter().zip(found) {
+            match found.first().copied() {
                 Some(address) => {
                     missing.remove(&host);
                     driver.dispatch(move |core, now, effects| {
@@ -109,7 +129,7 @@ fn look_up(driver: &Weak<Driver>) {
             }
         }
         drop(driver);
-        std::thread::sleep(LOOK_UP_PAUSE);
+        std::thread::park_timeout(LOOK_UP_PAUSE);
     }
 }
 

@@ -28,7 +28,7 @@ use crate::schema::Schema;
 use crate::storage::{Folder, GroupCommit, NodeIdentity, StorageError};
 use crate::thread;
 use crate::transport::tcp::Tcp;
-use crate::transport::{Access, Identity, Introduction, ListenError, Listening, Role};
+use crate::transport::{Access, Endpoint, Identity, Introduction, ListenError, Listening, Role};
 use crate::wall::{WallClock, random_bits};
 use crate::wire::checksum;
 use std::collections::BTreeMap;
@@ -48,6 +48,7 @@ const ORPHAN_AFTER: Duration = Duration::from_secs(60);
 const RECEIVE_PACKETS: usize = 1024;
 /// Retry interval for resolving this host's own DNS name.
 const LOOK_UP_AGAIN: Duration = Duration::from_secs(5);
+const LOOK_UP_TIMEOUT: Duration = Duration::from_secs(1);
 /// Number of Tokio workers. It is small because they all contend for the lock `Driver::core`, and
 /// above one so that a slow method on one worker does not stall the host.
 const WORKERS: usize = 2;
@@ -162,8 +163,8 @@ fn identity(program: &Program, options: &KernelOptions, join_state: JoinState) -
     }
 }
 
-/// Opens a second listener, for clients on this machine, under the host's advertised address once
-/// its DNS name resolves. Local clients can then use the same address as remote ones.
+/// Opens further local sockets, under the host's advertised address and, if that is a name, under
+/// each of its addresses. Local clients can then use the same address as remote ones.
 fn listen_locally(
     tcp: &Tcp,
     options: &KernelOptions,
@@ -171,22 +172,24 @@ fn listen_locally(
     late: &Arc<DeferredHandler>,
     runtime: &Runtime,
 ) {
-    let own = options.peers.get(&options.me).map(|own| own.at.clone());
-    let own = own.filter(|_| options.byzantine.is_none());
-    let Some(at) = own.filter(|at| *at != options.listen && !at.ends_with(":0")) else {
+    let own = options.peers.get(&options.me).map(|own| own.at.as_str());
+    let own = own.filter(|at| options.byzantine.is_none() && !at.ends_with(":0"));
+    let Some(own) = own.map(Endpoint::parse) else {
         return;
     };
     let (tcp, identity, late) = (tcp.clone(), identity.clone(), Arc::clone(late));
+    let listen = move |at: String| tcp.listen_local(&at, identity.clone(), Arc::clone(&late) as _);
+    // This fails for the address that the host listens on, which has its socket already.
+    let mut sockets = vec![listen(own.to_string())];
     runtime.spawn(async move {
-        loop {
-            let at = at.clone();
-            if let Ok(Ok(found)) = tokio::task::spawn_blocking(move || address(&at)).await {
-                let _listening = tcp.listen_local(&found.to_string(), identity, late);
-                // Keep the listener for as long as the kernel runs.
-                return std::future::pending::<()>().await;
-            }
+        while own.name().is_some() && sockets.len() == 1 {
+            let own = own.clone();
+            let found = tokio::task::spawn_blocking(move || own.resolve(LOOK_UP_TIMEOUT)).await;
+            sockets.extend(found.iter().flatten().map(|at| listen(at.to_string())));
             tokio::time::sleep(LOOK_UP_AGAIN).await;
         }
+        // Keep the sockets for as long as the kernel runs.
+        std::future::pending::<()>().await;
     });
 }
 

@@ -14,7 +14,7 @@ use crate::kernel::fatal::Fatal;
 use crate::kernel::replica::Replica;
 use crate::message::{ToClient, ToPeer};
 use crate::protocol::{Input, Request, RequestId};
-use crate::transport::{Access, Invited, Listed};
+use crate::transport::{Access, Endpoint, Invited, Listed, Seeds};
 use crate::wire::{Wire, Writer};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr};
@@ -64,6 +64,11 @@ impl Peer {
     #[must_use]
     pub fn with_key(self, key: Option<PublicKey>) -> Self {
         Self { key, ..self }
+    }
+
+    #[must_use]
+    pub fn endpoint(&self) -> Endpoint {
+        Endpoint::known(Endpoint::parse(&self.at).name(), self.address)
     }
 
     fn of(member: &Member) -> Self {
@@ -155,10 +160,9 @@ impl Host {
         }
         let me = self.options.me;
         let peers = self.peers.range(me..).chain(self.peers.range(..me));
-        let found = peers.filter(|(_, peer)| peer.address != NOWHERE);
-        let addresses = found.map(|(_, peer)| peer.address).collect();
+        let seeds = Seeds::new(peers.map(|(_, peer)| peer.endpoint()).collect());
         let access = Access::new(self.options.key.clone(), self.keys(), None);
-        Connector::with_access(addresses, Arc::new(access))
+        Connector::with_access(seeds.addresses(), Arc::new(access.with_seeds(seeds)))
     }
 
     /// Returns the hosts of the cluster, including this one.
@@ -361,6 +365,7 @@ impl Host {
             id: *id,
             name: peer.name.clone(),
             address: peer.address,
+            dns_name: peer.endpoint().name().map(str::to_owned),
             alive: self.membership.is_alive(*id),
             key: peer.key,
         };

@@ -106,6 +106,6 @@ pub(in crate::kernel) fn simulated_status(
     let (_, _, hosts) = Link::first(addresses, access, "status")?;
     let reports = hosts
         .iter()
-        .filter_map(|host| ask(Link::open(host.address, access, "status")).ok());
+        .filter_map(|host| ask(Link::open(host.into(), access, "status")).ok());
     Ok(ClusterStatus::merge(&Vec::from_iter(reports)))
 }

@@ -12,6 +12,7 @@ pub(in crate::status) fn report(me: u16, hears: &[u16], leads: bool) -> HostStat
         id: HostId(id),
         name: format!("h{}", id + 1),
         address: ([127, 0, 0, 1], 4001 + id).into(),
+        dns_name: None,
         alive: id == me || hears.contains(&id),
         key: None,
     });

@@ -1,5 +1,6 @@
 //! Maintains a connection to one address, redialing when it is lost.
 
+use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -7,7 +8,7 @@ use tokio::net::TcpStream;
 
 use super::limits::Limits;
 use super::link;
-use crate::transport::{Closed, Connection, Handler, Introduction, Origin};
+use crate::transport::{Closed, Connection, Endpoint, Handler, Introduction, Origin};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const PAUSE_MIN: Duration = Duration::from_millis(5);
@@ -100,8 +101,36 @@ pub(super) async fn run(
     }
 }
 
+/// Tries each address that the target's name has now.
 async fn introduced(target: &Target, identity: &Introduction) -> Result<link::Introduced, Closed> {
-    let stream = connect(&target.address).await?;
+    let endpoint = Endpoint::parse(&target.address);
+    let addresses = match endpoint.address() {
+        Some(address) => vec![address],
+        None => {
+            let endpoint = endpoint.clone();
+            let found = tokio::task::spawn_blocking(move || endpoint.resolve(CONNECT_TIMEOUT));
+            found.await.unwrap_or_default()
+        }
+    };
+    let mut why = Closed::unresolved();
+    for address in addresses {
+        match introduced_at(address, target, identity).await {
+            Ok(introduced) => {
+                endpoint.prefer(address.ip());
+                return Ok(introduced);
+            }
+            Err(error) => why = why.or_later(error),
+        }
+    }
+    Err(why)
+}
+
+async fn introduced_at(
+    address: SocketAddr,
+    target: &Target,
+    identity: &Introduction,
+) -> Result<link::Introduced, Closed> {
+    let stream = connect(address).await?;
     let own = identity.now();
     let own = (&own, identity.access.as_ref());
     let introduced = link::introduce(stream, Origin::Dialed, own, &target.address).await?;
@@ -114,7 +143,7 @@ async fn introduced(target: &Target, identity: &Introduction) -> Result<link::In
     }
 }
 
-async fn connect(address: &str) -> Result<TcpStream, Closed> {
+async fn connect(address: SocketAddr) -> Result<TcpStream, Closed> {
     match tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await {
         Ok(Ok(stream)) => Ok(stream),
         Ok(Err(error)) => Err(Closed::Network(error.to_string())),

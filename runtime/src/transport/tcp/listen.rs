@@ -1,10 +1,11 @@
 //! Accepts connections.
 
 use std::io;
-use std::net::{SocketAddr, ToSocketAddrs};
+use std::net::{Ipv4Addr, SocketAddr, ToSocketAddrs};
 use std::sync::Arc;
 use std::time::Duration;
 
+use rustix::io::Errno;
 use socket2::{Domain, Protocol, Socket, Type};
 use tokio::net::TcpListener;
 
@@ -24,7 +25,15 @@ pub(super) fn bind(address: &str) -> Result<(TcpListener, String), String> {
         .map_err(|_| "it is not an address such as 127.0.0.1:7000".to_owned())?
         .next()
         .ok_or("the host name resolves to no address")?;
-    let listener = bind_socket(socket_address).map_err(|error| match error.kind() {
+    let listener = bind_socket(socket_address).or_else(|error| {
+        // `[::]` means all addresses, even on a machine without IPv6.
+        let lacks_ipv6 = error.raw_os_error() == Some(Errno::AFNOSUPPORT.raw_os_error());
+        match lacks_ipv6 && socket_address.ip().is_unspecified() {
+            true => bind_socket((Ipv4Addr::UNSPECIFIED, socket_address.port()).into()),
+            false => Err(error),
+        }
+    });
+    let listener = listener.map_err(|error| match error.kind() {
         io::ErrorKind::AddrInUse => "the port is in use by another process".to_owned(),
         io::ErrorKind::AddrNotAvailable => "this machine does not have that address".to_owned(),
         io::ErrorKind::PermissionDenied => "permission denied".to_owned(),
@@ -43,6 +52,9 @@ fn bind_socket(address: SocketAddr) -> io::Result<TcpListener> {
     // A restarted kernel must not have to wait for its old connections to leave `TIME_WAIT`.
     #[cfg(unix)]
     socket.set_reuse_address(true)?;
+    if address.is_ipv6() {
+        socket.set_only_v6(false)?;
+    }
     socket.set_nonblocking(true)?;
     socket.bind(&address.into())?;
     socket.listen(BACKLOG)?;

@@ -43,6 +43,7 @@ fn session_in(configuration: Arc<Configuration>) -> Session {
         id: HostId(id),
         name: format!("host{id}"),
         address: ([10, 0, 0, 1], id).into(),
+        dns_name: None,
         alive: true,
         key: None,
     };
