@@ -27,6 +27,10 @@ use std::time::Duration;
 /// nearest first, or the file that `kernel invite --client` wrote.
 pub const CLUSTER_VARIABLE: &str = "CMSL_CLUSTER";
 
+/// The environment variable that names the file with the hosts' shared secret. It applies if the
+/// cluster is given by its addresses.
+pub const SECRET_VARIABLE: &str = "CMSL_SECRET_FILE";
+
 /// The environment variable with the address of a connection to the parent of `main`. The process
 /// exits when that connection closes.
 #[cfg(feature = "host")]
@@ -55,6 +59,7 @@ pub struct Contact {
 impl Contact {
     /// Parses a comma-separated list of `HOST:PORT` addresses, or reads the key file at that path.
     /// Host names are resolved again for each connection, so only one of them must resolve now.
+    /// With a list, the key comes from the file in [`SECRET_VARIABLE`], if that is set.
     ///
     /// # Errors
     /// Returns a one-line message if `text` is neither a list of addresses nor a valid key file, or
@@ -74,10 +79,24 @@ impl Contact {
         if seeds.addresses().is_empty() {
             return Err(format!("cannot resolve `{text}`"));
         }
-        Ok(Self::default().through(seeds))
+        let contact = Self::default().through(seeds);
+        match std::env::var_os(SECRET_VARIABLE).filter(|file| !file.is_empty()) {
+            Some(file) => match Secret::from_shared_file(Path::new(&file)) {
+                Ok(key) => Ok(contact.with_key(key)),
+                Err(why) => Err(format!("{SECRET_VARIABLE}: {why}")),
+            },
+            None => Ok(contact),
+        }
     }
 
-    fn through(self, seeds: Seeds) -> Self {
+    /// Uses the key that the hosts have derived from their shared secret.
+    pub(crate) fn with_key(mut self, key: Secret) -> Self {
+        self.listed.hosts.insert(key.public());
+        self.key = Some(key);
+        self
+    }
+
+    pub(crate) fn through(self, seeds: Seeds) -> Self {
         Self {
             addresses: seeds.addresses(),
             seeds,

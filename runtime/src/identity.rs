@@ -9,6 +9,7 @@ mod key_file;
 mod keys;
 mod known;
 mod session;
+mod shared_secret;
 mod signature;
 mod trust;
 

@@ -22,6 +22,7 @@ pub mod log;
 pub mod membership;
 pub mod metrics;
 pub mod options;
+pub mod probe;
 pub mod remedies;
 pub mod replica;
 pub mod replication;

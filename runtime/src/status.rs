@@ -234,6 +234,22 @@ pub struct HostStatus {
     pub carriers: Vec<(HostId, Carrier)>,
     /// In a Byzantine cluster, the latest configuration and the id of the build that `me` runs.
     pub byzantine: Option<(SignedConfiguration, u64)>,
+    /// The id of the cluster, or 0 if `me` is not a member of one yet.
+    pub cluster: u128,
+    /// The names of the hosts that bootstrapped the cluster.
+    pub initial_hosts: Vec<String>,
+    /// `None` unless the host was started with `--main`.
+    pub main: Option<MainStatus>,
+}
+
+/// The state of `main` on a host that keeps it running.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct MainStatus {
+    /// The time since `main` was started, if it runs on this host now.
+    pub running: Option<Duration>,
+    /// The number of times that `main` has ended by itself, or could not be started, since the host
+    /// started.
+    pub exits: u64,
 }
 
 /// The merged reports of all reachable hosts.
@@ -269,6 +285,12 @@ pub struct HostView {
     /// The carrier (multicast, UDP or TCP) that the host uses for packets to each other host. Empty
     /// until a server needs one.
     pub carriers: Vec<(HostId, Carrier)>,
+    /// The id of the cluster, or 0 if the host is not a member of one yet.
+    pub cluster: u128,
+    /// The names of the hosts that bootstrapped the cluster.
+    pub initial_hosts: Vec<String>,
+    /// `None` unless the host was started with `--main`.
+    pub main: Option<MainStatus>,
 }
 
 /// The state of a host's cluster clock, which supplies the time for methods.

@@ -29,6 +29,7 @@ mod reads;
 mod register;
 mod rollback;
 mod rude;
+mod secret;
 mod seeing;
 mod servers;
 mod sessions;

@@ -21,7 +21,7 @@ fn main() -> ExitCode {
 
 fn setting(name: &str) -> Result<String, String> {
     std::env::var(name).map_err(|_| {
-        format!("{name} is not set: an instance needs NAME, LISTEN, PEERS, DATA and HTTP")
+        format!("{name} is not set: an instance needs NAME, LISTEN, PEERS, SECRET, DATA and HTTP")
     })
 }
 
@@ -31,6 +31,7 @@ async fn serve() -> Result<(), Box<dyn Error>> {
     let host = queue::host(setting("NAME")?)
         .listen(setting("LISTEN")?)
         .peers(setting("PEERS")?)
+        .secret(setting("SECRET")?)
         .data(setting("DATA")?);
     let node = Arc::new(host.spawn().await?);
     let jobs = QueueClient::find_or_create(&node, "queue")

@@ -59,6 +59,7 @@ fn retried_request_runs_once_whichever_instance_dies() {
         command.env("PEERS", format!("h0={},h1={},h2={}", at[0], at[1], at[2]));
         command
             .env("DATA", data.path().join(number.to_string()))
+            .env("SECRET", "0123456789abcdef0123456789abcdef")
             .env("HTTP", "127.0.0.1:0");
         Instance(command.stdout(Stdio::piped()).spawn().unwrap())
     };

@@ -8,6 +8,7 @@ use super::sessions::{Route, Sessions, fixed};
 use crate::client;
 use crate::clock::Time;
 use crate::contact::{CLUSTER_VARIABLE, Contact};
+use crate::identity::Secret;
 use crate::object::{Code, Context, Outcome, Program, decode_reply, settle};
 use crate::program::Local;
 use crate::thread;
@@ -30,6 +31,7 @@ pub struct Connect {
     code: &'static Code,
     hosts: usize,
     at: Option<String>,
+    secret: Option<Result<Secret, String>>,
     sessions: usize,
 }
 
@@ -42,6 +44,7 @@ impl Connect {
             code,
             hosts: 1,
             at: None,
+            secret: None,
             sessions: SESSIONS_MAX,
         }
     }
@@ -60,6 +63,12 @@ impl Connect {
         self
     }
 
+    /// Sets the secret that the hosts share. Takes precedence over `CMSL_SECRET_FILE`.
+    pub fn secret(mut self, secret: impl AsRef<[u8]>) -> Self {
+        self.secret = Some(Secret::from_shared(secret.as_ref()));
+        self
+    }
+
     /// Sets the maximum number of concurrent calls, 32 by default. Further calls wait. Each
     /// concurrent call uses its own connections, which are opened on demand.
     pub fn sessions(mut self, most: usize) -> Self {
@@ -70,7 +79,10 @@ impl Connect {
     fn reach(self) -> Result<Cluster, String> {
         let list = self.at.or_else(|| std::env::var(CLUSTER_VARIABLE).ok());
         let (local, contact) = match list {
-            Some(named) => (None, Contact::named(&named)?),
+            Some(named) => match self.secret.transpose()? {
+                Some(key) => (None, Contact::named(&named)?.with_key(key)),
+                None => (None, Contact::named(&named)?),
+            },
             None => {
                 let local = Local::start(self.hosts)?;
                 let addresses = local.addresses();

@@ -7,7 +7,7 @@
 use super::cluster::{Cluster, SESSIONS_MAX};
 use super::sessions::{Route, through};
 use crate::contact::Contact;
-use crate::identity::HostId;
+use crate::identity::{HostId, Known, Secret};
 use crate::kernel::commands::arguments::NotRun;
 use crate::kernel::commands::{self, Command};
 use crate::kernel::driver::{Embedded, LimitSettings};
@@ -56,6 +56,8 @@ pub struct HostBuilder {
     /// The tolerance and the public operator key of a Byzantine cluster.
     byzantine: Option<(u16, String)>,
     key: Option<PathBuf>,
+    /// The key that is derived from the shared secret.
+    secret: Option<Result<Secret, String>>,
     sessions: usize,
     limits: LimitSettings,
 }
@@ -71,7 +73,6 @@ pub struct Node {
     kernel: Embedded,
     cluster: Cluster,
     name: String,
-    me: HostId,
     /// The data folder, if the cluster is Byzantine.
     byzantine: Option<PathBuf>,
     /// Whether the process has been given a client key.
@@ -93,6 +94,7 @@ impl HostBuilder {
             invitation: None,
             byzantine: None,
             key: None,
+            secret: None,
             sessions: SESSIONS_MAX,
             limits: LimitSettings::default(),
         }
@@ -116,14 +118,22 @@ impl HostBuilder {
     }
 
     /// Sets a fixed list of all hosts, including this one:
-    /// `a=10.0.0.1:4000,b=10.0.0.2:4000,c=10.0.0.3:4000`. Give every host the same list. Their
-    /// connections are **not encrypted**.
+    /// `a=10.0.0.1:4000,b=10.0.0.2:4000,c=10.0.0.3:4000`. Give every host the same list. Without a
+    /// [`secret`](Self::secret), their connections are **not encrypted**.
     pub fn peers(self, peers: impl AsRef<str>) -> Self {
         let peers = peers
             .as_ref()
             .split(|char: char| char == ',' || char.is_whitespace());
         let peers: Vec<&str> = peers.filter(|peer| !peer.is_empty()).collect();
         self.flag("peers", peers.join(","))
+    }
+
+    /// Encrypts the connections between the [`peers`](Self::peers) with a secret that they all share:
+    /// at least 32 random characters, such as the output of `openssl rand -hex 32`. A host that has lost
+    /// its data folder, or is not among the peers, then joins the cluster by itself.
+    pub fn secret(mut self, secret: impl AsRef<[u8]>) -> Self {
+        self.secret = Some(Secret::from_shared(secret.as_ref()));
+        self
     }
 
     /// Bootstraps an encrypted cluster if the data folder is empty. Use it for the first start
@@ -156,7 +166,7 @@ impl HostBuilder {
     }
 
     /// Sets the address at which other hosts reach this one, if it differs from the listen address.
-    /// With [`peers`](Self::peers), the address comes from that list instead.
+    /// With [`peers`](Self::peers), an address in that list takes precedence.
     pub fn address(self, address: impl Display) -> Self {
         self.flag("address", address.to_string())
     }
@@ -221,14 +231,15 @@ impl HostBuilder {
         };
         Embedded::run(self.program, &options, self.limits, |kernel| {
             started(kernel.map(|kernel| {
-                let (hosts, me, key) = (kernel.hosts(), options.me, options.key.clone());
+                let (hosts, name, key) = (kernel.hosts(), self.name.clone(), options.key.clone());
                 let has_key = self.key.is_some();
                 let byzantine = options.data.clone().filter(|_| options.byzantine.is_some());
                 let route: Route = match (self.key, &byzantine) {
                     (Some(file), _) => through(file),
                     (None, Some(_)) => Arc::new(|| Err(NO_KEY.to_owned())),
                     (None, None) => Arc::new(move || {
-                        let contact = Contact::of(me.0, &hosts(), key.clone());
+                        let hosts = hosts();
+                        let contact = Contact::of(id_of(&name, &hosts).0, &hosts, key.clone());
                         Ok((contact.addresses.clone(), Arc::new(contact.access())))
                     }),
                 };
@@ -237,7 +248,6 @@ impl HostBuilder {
                     kernel,
                     cluster,
                     name: self.name,
-                    me,
                     byzantine,
                     has_key,
                     was_ready: AtomicBool::new(false),
@@ -285,7 +295,14 @@ impl HostBuilder {
             self.bootstraps || self.byzantine.is_some(),
             &self.invitation,
         ) {
-            (true, false, None) => return self.check_trust(KernelOptions::parse(&flags)?),
+            (true, false, None) => {
+                let secret = self.secret.clone().transpose();
+                let key = secret.map_err(|why| format!(".secret(): {why}"))?;
+                return self.check_trust(KernelOptions::parse_with(&flags, key)?);
+            }
+            (false, ..) if self.secret.is_some() => {
+                return Err(".secret() needs .peers()".to_owned());
+            }
             (true, ..) | (_, true, Some(_)) => {
                 return Err(".peers(), .init() and .join() exclude each other".to_owned());
             }
@@ -338,6 +355,12 @@ impl HostBuilder {
     }
 }
 
+/// Returns the id of the host with this name. A host that replaces another has the higher id.
+fn id_of(name: &str, hosts: &[Known]) -> HostId {
+    let named = hosts.iter().filter(|host| host.name == name);
+    HostId(named.map(|host| host.number).max().unwrap_or(u16::MAX))
+}
+
 /// Makes a path absolute. If that fails, returns it unchanged; opening it later reports the error.
 fn absolute(path: &Path) -> OsString {
     let absolute = std::path::absolute(path);
@@ -362,7 +385,8 @@ impl Node {
     /// # Errors
     /// The reason why the host is not ready, or why it has [failed](Self::failed).
     pub async fn ready(&self) -> Result<(), HostError> {
-        let (route, me) = (Arc::clone(&self.sessions().route), self.me);
+        let route = Arc::clone(&self.sessions().route);
+        let me = id_of(&self.name, &self.kernel.hosts()());
         let was_ready = self.was_ready.load(Ordering::Relaxed);
         let (byzantine, has_key) = (self.byzantine.clone(), self.has_key);
         let lacks = move || {

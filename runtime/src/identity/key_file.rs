@@ -81,7 +81,7 @@ fn original(bytes: &[u8]) -> Result<String, Flaw> {
 
 /// Decodes UTF-8, or UTF-16 as Windows PowerShell writes it. The file begins with an ASCII
 /// character, so without a byte order mark, a zero in its first two bytes reveals UTF-16.
-fn decode(bytes: &[u8]) -> String {
+pub(super) fn decode(bytes: &[u8]) -> String {
     let unit: fn([u8; 2]) -> u16 = match bytes {
         [0xff, 0xfe, ..] | [_, 0, ..] => u16::from_le_bytes,
         [0xfe, 0xff, ..] | [0, _, ..] => u16::from_be_bytes,

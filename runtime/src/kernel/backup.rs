@@ -9,15 +9,16 @@
 mod byzantine;
 mod fetch;
 mod file;
-#[cfg(feature = "sim")]
 mod memory;
 mod restore;
+mod verify;
 
 pub(super) use byzantine::{hash_of_backup, restore_configured, stored_backup};
 pub use fetch::backup;
 #[cfg(feature = "sim")]
 pub use memory::MemoryBackup;
 pub use restore::restore;
+pub use verify::{verify_cluster, verify_file};
 
 use super::driver::StartError;
 use crate::identity::ServerId;

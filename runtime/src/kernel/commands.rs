@@ -27,7 +27,6 @@ pub use configure::{Configure, Introduced, configure, first_configuration};
 pub use error::CommandError;
 pub use operator::{Operator, keygen, renew};
 use running::contact;
-#[cfg(feature = "sim")]
 pub(crate) use running::register;
 pub use running::{
     admit, introduce, invite, own_contact, remove, require_keys, status, status_with,
@@ -104,6 +103,16 @@ pub enum Command {
         /// The options of the first host.
         host: Box<KernelOptions>,
     },
+    /// Check that this program can restore a backup.
+    VerifyFile(PathBuf),
+    /// Check that this program can read the data of a running cluster.
+    VerifyCluster(Box<Contact>),
+    /// Delete the server with this name, class or id.
+    Delete(String, Box<Contact>, Confirmation),
+    /// Hold this address open, for `ProbeConnect` on another machine.
+    ProbeListen(String),
+    /// Check that these addresses can be reached.
+    ProbeConnect(Vec<String>),
     /// Compact the data folders of a cluster.
     Compact(Box<Contact>),
     /// Abort the method that blocks a server, and roll back its changes to that server.
@@ -162,11 +171,14 @@ pub(crate) fn parse(program: &str, arguments: &[String]) -> Result<Command, NotR
 }
 
 /// Parses the arguments after `kernel`, and accepts no subcommand.
-pub(super) fn parse_static_host(arguments: &[String]) -> Result<KernelOptions, NotRun> {
+pub(super) fn parse_static_host(
+    arguments: &[String],
+    key: Option<Secret>,
+) -> Result<KernelOptions, NotRun> {
     arguments::parse(&syntax::kernel(), arguments, |matches| {
         match matches.subcommand_name() {
             Some(name) => Err(format!("unknown argument {name}")),
-            None => KernelOptions::from_matches(matches),
+            None => KernelOptions::from_matches(matches, key),
         }
     })
 }
@@ -174,7 +186,7 @@ pub(super) fn parse_static_host(arguments: &[String]) -> Result<KernelOptions, N
 fn convert(program: &str, matches: &ArgMatches) -> Result<Command, String> {
     let host = |options: KernelOptions| Command::Host(Box::new(options));
     let Some((name, matches)) = matches.subcommand() else {
-        return KernelOptions::from_matches(matches).map(host);
+        return KernelOptions::from_matches(matches, None).map(host);
     };
     Ok(match name {
         "init" => host(first_host(matches)?),
@@ -202,15 +214,28 @@ fn convert(program: &str, matches: &ArgMatches) -> Result<Command, String> {
             cluster: cluster(matches)?,
         },
         "reset-clock" => Command::ResetClock(cluster(matches)?),
-        "rollback" => {
-            let confirmation = match is_set(matches, "yes") {
-                true => Confirmation::Given,
-                false => Confirmation::Missing,
-            };
-            Command::Rollback(cluster(matches)?, confirmation)
+        "rollback" => Command::Rollback(cluster(matches)?, confirmation(matches)),
+        "verify" => match value(matches, "FILE") {
+            Some(file) => Command::VerifyFile(file.into()),
+            None => Command::VerifyCluster(cluster(matches)?),
+        },
+        "delete" => {
+            let server = positional(matches, "SERVER")?.to_owned();
+            Command::Delete(server, cluster(matches)?, confirmation(matches))
         }
+        "probe" => match value(matches, "listen") {
+            Some(address) => Command::ProbeListen(address.to_owned()),
+            None => Command::ProbeConnect(values(matches, "ADDRESS")),
+        },
         other => byzantine::convert(other, matches)?,
     })
+}
+
+fn confirmation(matches: &ArgMatches) -> Confirmation {
+    match is_set(matches, "yes") {
+        true => Confirmation::Given,
+        false => Confirmation::Missing,
+    }
 }
 
 fn positional<'a>(matches: &'a ArgMatches, name: &str) -> Result<&'a str, String> {
@@ -296,7 +321,10 @@ fn cluster(matches: &ArgMatches) -> Result<Box<Contact>, String> {
             .map_err(|why| why.to_string());
     }
     let cluster = match (value(matches, "cluster"), value(matches, "data")) {
-        (Some(named), None) => Contact::named(named),
+        (Some(named), None) => match shared_key(matches)? {
+            Some(key) => Contact::named(named).map(|contact| contact.with_key(key)),
+            None => Contact::named(named),
+        },
         (None, Some(data)) => owner_here(Path::new(data))
             .and_then(|(owner, _)| contact(&owner))
             .map_err(|why| why.to_string()),
@@ -308,7 +336,10 @@ fn cluster(matches: &ArgMatches) -> Result<Box<Contact>, String> {
 
 /// Returns the address to listen on, and the address at which other hosts reach this one. `stored`
 /// is the listen address in the data folder.
-fn addresses(matches: &ArgMatches, stored: Option<&str>) -> Result<(String, String), String> {
+pub(super) fn addresses(
+    matches: &ArgMatches,
+    stored: Option<&str>,
+) -> Result<(String, String), String> {
     let listen = value(matches, "listen")
         .or(stored)
         .ok_or("--listen is missing")?;
@@ -329,7 +360,7 @@ fn addresses(matches: &ArgMatches, stored: Option<&str>) -> Result<(String, Stri
     Ok((listen.to_owned(), advertised.to_owned()))
 }
 
-fn replace_after(matches: &ArgMatches) -> Result<Duration, String> {
+pub(super) fn replace_after(matches: &ArgMatches) -> Result<Duration, String> {
     let Some(text) = value(matches, "replace-after") else {
         return Ok(REPLACE_AFTER);
     };
@@ -350,7 +381,11 @@ fn first_host(matches: &ArgMatches) -> Result<KernelOptions, String> {
     }
     let (listen, at) = addresses(matches, None)?;
     let name = value(matches, "name").map_or_else(machine_name, str::to_owned);
-    let (key, byzantine) = (new_key()?, byzantine::new_trust(matches)?);
+    let (shared, byzantine) = (shared_key(matches)?, byzantine::new_trust(matches)?);
+    if shared.is_some() && byzantine.is_some() {
+        return Err("the hosts of a Byzantine cluster must not share a secret".to_owned());
+    }
+    let (has_secret, key) = (shared.is_some(), shared.map_or_else(new_key, Ok)?);
     let is_separator = |c: char| c.is_whitespace() || ",=".contains(c);
     if byzantine.is_some() && (name.is_empty() || name.contains(is_separator)) {
         return Err(format!(
@@ -364,6 +399,7 @@ fn first_host(matches: &ArgMatches) -> Result<KernelOptions, String> {
         initial_hosts: Vec::from_iter(byzantine.is_none().then(|| name.clone())),
         joins: None,
         key: Some(key),
+        has_secret,
         invitation: None,
         announces: false,
         replace_after: replace_after(matches)?,
@@ -378,6 +414,13 @@ fn first_host(matches: &ArgMatches) -> Result<KernelOptions, String> {
         byzantine,
         trusts_copy: false,
     })
+}
+
+/// Returns the key that is derived from `--secret-file`, if that is given.
+pub(super) fn shared_key(matches: &ArgMatches) -> Result<Option<Secret>, String> {
+    let file = value(matches, "secret-file").map(Path::new);
+    let key = file.map(Secret::from_shared_file).transpose();
+    key.map_err(|why| format!("--secret-file: {why}"))
 }
 
 fn new_key() -> Result<Secret, String> {
@@ -474,6 +517,7 @@ fn host(
     peers.insert(me, Peer::new(&node_identity.host, &at).with_key(known));
     Ok(KernelOptions {
         key: Some(key),
+        has_secret: false,
         invitation: node_identity.invitation.clone(),
         me,
         peers,

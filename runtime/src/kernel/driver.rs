@@ -22,6 +22,7 @@ mod dialer;
 mod effects;
 mod embedded;
 mod ending;
+mod enrol;
 mod event_queue;
 mod greedy;
 mod limits;
@@ -88,6 +89,10 @@ pub(super) struct Driver {
     clock: WallClock,
     /// Connects to the other hosts.
     dialer: OnceLock<Dialer>,
+    /// The names of the hosts that bootstrapped the cluster.
+    initial_hosts: Vec<String>,
+    /// `None` unless the host keeps `main` running.
+    main: Mutex<Option<service::MainState>>,
     /// The list of hosts, shared with clients in this process, which may outlive the kernel.
     known: Arc<Mutex<Vec<Known>>>,
     me: HostId,

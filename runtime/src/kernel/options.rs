@@ -1,12 +1,12 @@
 //! The startup options of a kernel, and their validation for a host that is started without a
 //! subcommand: alone, or with a fixed list of `--peers`.
 
-use super::commands::arguments::{NotRun, is_set, required, value};
-use super::commands::parse_static_host;
+use super::commands::arguments::{NotRun, is_set, required, value, values};
+use super::commands::{addresses, parse_static_host, replace_after, shared_key};
 use super::host::{ByzantineOptions, Peer};
 use super::watching::Watching;
 use crate::contact::{address, is_address};
-use crate::identity::{ConfiguredHost, HostId, Secret, Trust};
+use crate::identity::{ConfiguredHost, HostId, JoinState, Known, Secret, Trust};
 use crate::storage::Folder;
 use clap::ArgMatches;
 use std::collections::BTreeMap;
@@ -33,6 +33,9 @@ pub struct KernelOptions {
     pub joins: Option<u128>,
     /// The host's private key. Without one, its connections are unencrypted.
     pub key: Option<Secret>,
+    /// Whether `key` is derived from a secret that all hosts share. Such a host can admit itself to
+    /// its cluster.
+    pub has_secret: bool,
     /// The one-time secret that admits a joining host.
     pub invitation: Option<Secret>,
     /// Whether the host registers its address in the directory. If not, addresses come from
@@ -67,11 +70,17 @@ impl KernelOptions {
     /// # Errors
     /// A one-line message if the arguments are invalid, or the help text if they ask for it.
     pub fn parse(arguments: &[String]) -> Result<Self, String> {
-        parse_static_host(arguments).map_err(NotRun::into_message)
+        Self::parse_with(arguments, None)
+    }
+
+    /// Like `parse`, with the key from a shared secret in place of `--secret-file`.
+    pub(crate) fn parse_with(arguments: &[String], key: Option<Secret>) -> Result<Self, String> {
+        parse_static_host(arguments, key).map_err(NotRun::into_message)
     }
 
     /// Validates the options of `BIN kernel` without a subcommand.
-    pub(super) fn from_matches(matches: &ArgMatches) -> Result<Self, String> {
+    pub(super) fn from_matches(matches: &ArgMatches, key: Option<Secret>) -> Result<Self, String> {
+        let key = key.map_or_else(|| shared_key(matches), |key| Ok(Some(key)))?;
         let name = required(matches, "name")?.to_owned();
         let listen = required(matches, "listen")?.to_owned();
         address(&listen).map_err(|why| format!("--listen {listen}: {why}"))?;
@@ -86,7 +95,7 @@ impl KernelOptions {
             return Err("--written-by is for a host with --data".to_owned());
         }
         let peers = match value(matches, "peers") {
-            Some(list) => peers(list, &name)?,
+            Some(list) => peers(list)?,
             None => BTreeMap::from([(name.clone(), listen.clone())]),
         };
         if data.is_none() && peers.len() > 1 {
@@ -96,32 +105,42 @@ impl KernelOptions {
                     .to_owned(),
             );
         }
-        let me = peers.keys().position(|peer| *peer == name).unwrap_or(0);
+        let position = peers.keys().position(|peer| *peer == name);
+        let unlisted = match position {
+            Some(_) => None,
+            None if key.is_some() => Some((name.clone(), addresses(matches, None)?.1)),
+            None => return Err(format!("--peers does not contain {name}, the host itself")),
+        };
+        let (me, public) = (
+            position.unwrap_or(peers.len()),
+            key.as_ref().map(Secret::public),
+        );
         let options = Self {
             me: HostId(u16::try_from(me).unwrap_or(0)),
             initial_hosts: peers.keys().cloned().collect(),
             peers: (0..)
                 .map(HostId)
-                .zip(&peers)
-                .map(|(id, (name, at))| (id, Peer::new(name, at)))
+                .zip(peers.into_iter().chain(unlisted))
+                .map(|(id, (name, at))| (id, Peer::new(&name, &at).with_key(public)))
                 .collect(),
             joins: None,
-            key: None,
+            has_secret: key.is_some(),
+            key,
             invitation: None,
             announces: false,
-            replace_after: REPLACE_AFTER,
+            replace_after: replace_after(matches)?,
             name,
             listen,
             data,
             written_by,
-            main: None,
+            main: is_set(matches, "main").then(|| values(matches, "ARGUMENTS")),
             with_parent: is_set(matches, "with-parent"),
             is_temporary: is_set(matches, "temporary") || is_set(matches, "volatile"),
             watching: Watching::parse(value(matches, "log"), value(matches, "metrics"))?,
             byzantine: None,
             trusts_copy: false,
         };
-        Ok(options.with_known_keys())
+        options.with_stored_identity()
     }
 
     /// Makes this host a member of a Byzantine cluster, under the id that its configuration gives it.
@@ -147,23 +166,70 @@ impl KernelOptions {
         })
     }
 
-    /// Adds the keys that are stored in the data folder, if there are any.
-    fn with_known_keys(mut self) -> Self {
+    /// Applies what the data folder says about this host, if it has run before.
+    fn with_stored_identity(mut self) -> Result<Self, String> {
         let data = self.data.as_deref();
-        let before = data.and_then(|data| Folder::owner(data).ok()?);
-        if let Some((owner, _)) = before {
-            self.key = owner.key;
-            for host in owner.known {
-                if let Some(peer) = self.peers.get_mut(&HostId(host.number)) {
-                    peer.key = host.key;
-                }
+        // An unreadable folder is reported when it is opened.
+        let Some((owner, join_state)) = data.and_then(|data| Folder::owner(data).ok()?) else {
+            return Ok(self);
+        };
+        let is_member = matches!(join_state, JoinState::Member(_));
+        if !self.has_secret {
+            self.key.clone_from(&owner.key);
+        } else if !is_member {
+            return Ok(self);
+        } else if owner.key.is_some() && owner.key != self.key {
+            return Err(format!(
+                "the secret differs from the one that host {} was first started with; use that one, \
+                 or none if the host got its key from `init` or `join`",
+                owner.host
+            ));
+        }
+        let has_joined = usize::from(owner.number) >= owner.hosts.len();
+        if is_member && (self.has_secret || has_joined) {
+            let me = HostId(owner.number);
+            let mut member = self.into_member(me, owner.hosts, &owner.known);
+            // A first key takes effect once the directory has recorded it.
+            if let Some(own) = member.peers.get_mut(&me) {
+                own.key = owner.key.as_ref().map(Secret::public);
+            }
+            return Ok(member);
+        }
+        for host in owner.known {
+            if let Some(peer) = self.peers.get_mut(&HostId(host.number)) {
+                peer.key = host.key;
             }
         }
-        self
+        Ok(self)
+    }
+
+    /// Makes this the host `me` of an existing cluster. Of `--peers`, only the addresses still count.
+    pub(super) fn into_member(
+        self,
+        me: HostId,
+        initial_hosts: Vec<String>,
+        known: &[Known],
+    ) -> Self {
+        let listed = |name: &str| self.peers.values().find(|peer| peer.name == name);
+        let peer = |host: &Known| {
+            let at = listed(&host.name).map_or(&host.address, |peer| &peer.at);
+            (
+                HostId(host.number),
+                Peer::new(&host.name, at).with_key(host.key),
+            )
+        };
+        let own = listed(&self.name).map(|own| (me, own.clone()));
+        Self {
+            me,
+            peers: known.iter().map(peer).chain(own).collect(),
+            initial_hosts,
+            announces: true,
+            ..self
+        }
     }
 }
 
-fn peers(list: &str, name: &str) -> Result<BTreeMap<String, String>, String> {
+fn peers(list: &str) -> Result<BTreeMap<String, String>, String> {
     let mut peers = BTreeMap::new();
     for item in list.split(',') {
         let Some((peer, at)) = item.split_once('=').filter(|(peer, _)| !peer.is_empty()) else {
@@ -178,10 +244,7 @@ fn peers(list: &str, name: &str) -> Result<BTreeMap<String, String>, String> {
             return Err(format!("--peers: {peer} is named twice"));
         }
     }
-    if !peers.contains_key(name) {
-        return Err(format!("--peers does not contain {name}, the host itself"));
-    }
-    if peers.len() > usize::from(u16::MAX) {
+    if peers.len() >= usize::from(u16::MAX) {
         return Err("--peers: too many hosts".to_owned());
     }
     Ok(peers)

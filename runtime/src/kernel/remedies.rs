@@ -1,5 +1,5 @@
-//! `BIN kernel abandon` and `BIN kernel reset-clock`: operator commands for a server that is
-//! blocked by a method, or whose `now ()` is frozen.
+//! `BIN kernel abandon`, `reset-clock` and `delete`: operator commands for a server that is blocked by
+//! a method, whose `now ()` is frozen, or that is no longer wanted.
 //!
 //! A server's `now ()` never goes back. If it once returned a time far in the future, it is
 //! *frozen* at that time until the clock catches up.
@@ -7,6 +7,7 @@
 use super::commands::CommandError;
 use super::link::{Link, simulated_status};
 use super::log::Rfc3339;
+use super::rollback::Confirmation;
 use crate::call::RESET_CLOCK;
 use crate::client::{CallError, Ticket};
 use crate::clock::Time;
@@ -48,6 +49,34 @@ fn named<'a>(status: &'a ClusterStatus, name: &str) -> Result<&'a ServerView, Co
         [] => Err(CommandError::NoSuchServer(name.to_owned())),
         _ => Err(CommandError::AmbiguousServer(name.to_owned())),
     }
+}
+
+/// Deletes a server, even if its replicas are lost.
+///
+/// # Errors
+/// Fails if there is no such server, the directory is unavailable, or the confirmation is missing.
+pub fn delete(
+    cluster: &Contact,
+    name: &str,
+    confirmation: Confirmation,
+) -> Result<String, CommandError> {
+    let status = status_of(cluster, &cluster.access())?;
+    let view = named(&status, name)?;
+    let (server, title) = (view.about.server, view.title());
+    if server == ServerId::DIRECTORY {
+        return Err(CommandError::Refused(
+            "the directory cannot be deleted".to_owned(),
+        ));
+    }
+    if confirmation == Confirmation::Missing {
+        return Err(CommandError::Refused(format!(
+            "this would delete {title} ({server}) with all its data. Nothing was changed. Repeat the \
+             command with --yes to delete it."
+        )));
+    }
+    let deleted = cluster.connector().with(|client| client.delete(&[server]));
+    deleted.map_err(CommandError::Call)?;
+    Ok(format!("deleted {title} ({server})"))
 }
 
 /// Returns the methods that are running at the replicas of a server, and the interrupted methods

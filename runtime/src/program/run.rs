@@ -12,6 +12,7 @@ use crate::kernel::compact::compact;
 use crate::kernel::driver;
 use crate::kernel::host::build_of;
 use crate::kernel::options::KernelOptions;
+use crate::kernel::probe;
 use crate::kernel::rollback::rollback;
 use crate::kernel::{backup, remedies};
 use crate::object::{Program, Start};
@@ -145,6 +146,25 @@ fn kernel(program: &'static Program, arguments: &[String]) -> i32 {
         Command::Restore { file, host } => {
             let summary = backup::restore(program, &file, &host);
             finish("kernel restore", summary.map(line))
+        }
+        Command::VerifyFile(file) => finish(
+            "kernel verify",
+            backup::verify_file(program, &file).map(line),
+        ),
+        Command::VerifyCluster(cluster) => finish(
+            "kernel verify",
+            backup::verify_cluster(program, &cluster).map(line),
+        ),
+        Command::Delete(server, cluster, confirmation) => {
+            let summary = remedies::delete(&cluster, &server, confirmation);
+            finish("kernel delete", summary.map(line))
+        }
+        Command::ProbeListen(address) => {
+            let listens = |address: &str| _ = line(format!("listening {address}"));
+            finish("kernel probe", probe::listen(&address, listens).map(|()| 0))
+        }
+        Command::ProbeConnect(addresses) => {
+            finish("kernel probe", probe::connect(&addresses).map(|()| 0))
         }
         Command::Abandon { server, cluster } => {
             let summary = remedies::abandon(&cluster, &server);

@@ -2,7 +2,8 @@
 //! appeared in a release are never removed or reordered.
 
 use super::{
-    Availability, ClusterStatus, DiskSpace, ReplicaStatus, Running, ServerView, WriteTimes, hex,
+    Availability, ClusterStatus, DiskSpace, MainStatus, ReplicaStatus, Running, ServerView,
+    WriteTimes, hex,
 };
 use crate::identity::{HostId, HostInfo};
 use crate::json::{Json, Layout};
@@ -42,6 +43,8 @@ impl ClusterStatus {
             ])
         };
         let disk = answer.and_then(|answer| answer.disk);
+        let cluster = answer.map(|answer| answer.cluster).filter(|id| *id != 0);
+        let main = answer.and_then(|answer| answer.main.as_ref());
         let clock = answer.map(|answer| answer.clock);
         let difference = clock.map(|clock| Json::fixed(clock.difference as f64 / 1e9, 3));
         let skew = clock.map(|clock| Json::fixed(clock.skew.as_secs_f64(), 6));
@@ -62,6 +65,9 @@ impl ClusterStatus {
                 "clock_synchronised",
                 clock.map(|clock| clock.is_synchronised).into(),
             ),
+            ("dns_name", host.dns_name.as_deref().into()),
+            ("cluster", cluster.map(|id| format!("{id:032x}")).into()),
+            ("main", main.map(main_json).into()),
         ])
     }
 
@@ -142,6 +148,14 @@ fn running_json(running: &Running) -> Json {
         ("request", running.request.to_string().into()),
         ("seconds", Json::fixed(running.age.as_secs_f64(), 3)),
         ("calls", Json::array(running.calls.iter().map(|id| id.0))),
+    ])
+}
+
+fn main_json(main: &MainStatus) -> Json {
+    let running = main.running.map(|time| Json::fixed(time.as_secs_f64(), 3));
+    Json::object([
+        ("running_seconds", running.into()),
+        ("exits", main.exits.into()),
     ])
 }
 

@@ -55,6 +55,9 @@ impl ClusterStatus {
                 disk: report.disk,
                 unheard_by: unheard_by(*id, reports),
                 carriers: report.carriers.clone(),
+                cluster: report.cluster,
+                initial_hosts: report.initial_hosts.clone(),
+                main: report.main.clone(),
             };
             self.absent
                 .extend(report.absence.clone().map(|why| (*id, why)));

@@ -3,6 +3,7 @@
 
 use super::{Availability, ClusterStatus, ServerStatus, ServerView};
 use crate::identity::{HostId, ServerId};
+use crate::protocol::Quorum;
 
 impl ClusterStatus {
     /// Returns the reason why `host` is not ready, or `None` if it is. A host is ready when its
@@ -44,11 +45,12 @@ impl ClusterStatus {
         if answer.disk.is_some_and(|disk| disk.is_full) {
             return Some("its disk is full".to_owned());
         }
-        // Ignore servers without a replica here, and volatile servers whose only replica is here: a
-        // restart has lost those for good.
+        // Ignore servers without a replica here, and volatile servers whose replica cannot rejoin or was
+        // the only one: a restart has lost those for good.
         let is_here = |server: &&ServerView| {
             let ServerStatus { hosts, durable, .. } = &server.about;
-            hosts.contains(&host) && (*durable || hosts.len() > 1)
+            let rejoins = hosts.len() > 1 && server.about.protocol.quorum() != Quorum::Majority;
+            hosts.contains(&host) && (*durable || rejoins)
         };
         if self.byzantine.is_some() && self.servers.is_empty() {
             return Some("too few hosts answer".to_owned());

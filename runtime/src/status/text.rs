@@ -356,6 +356,9 @@ mod tests {
             })
             .collect();
         let report = |me: HostId| HostStatus {
+            cluster: 1,
+            initial_hosts: Vec::new(),
+            main: None,
             byzantine: None,
             me,
             program: ["former", "later"][usize::from(me.0)].to_owned(),

@@ -1,8 +1,8 @@
 //! The wire encoding of a host's report.
 
 use super::{
-    AuditStatus, DiskSpace, HostStatus, ReplicaStatus, Running, ServerStatus, Unreadable,
-    WriteTimes,
+    AuditStatus, DiskSpace, HostStatus, MainStatus, ReplicaStatus, Running, ServerStatus,
+    Unreadable, WriteTimes,
 };
 use crate::identity::{Reads, Replication, RequestId};
 use crate::protocol::Finding;
@@ -35,6 +35,20 @@ impl Wire for Running {
             },
             age: read_duration(from)?,
             calls: from.value()?,
+        })
+    }
+}
+
+impl Wire for MainStatus {
+    const BYTES_MIN: usize = 9;
+    fn write(&self, to: &mut Writer) {
+        to.option(self.running, |to, time| write_duration(time, to));
+        to.u64(self.exits);
+    }
+    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
+        Ok(Self {
+            running: from.option(read_duration)?,
+            exits: from.u64()?,
         })
     }
 }
@@ -204,6 +218,9 @@ impl Wire for HostStatus {
         self.replicas.write(to);
         self.carriers.write(to);
         self.byzantine.write(to);
+        to.u128(self.cluster);
+        self.initial_hosts.write(to);
+        self.main.write(to);
     }
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
         Ok(Self {
@@ -223,6 +240,9 @@ impl Wire for HostStatus {
             replicas: from.value()?,
             carriers: from.value()?,
             byzantine: from.value()?,
+            cluster: from.u128()?,
+            initial_hosts: from.value()?,
+            main: from.value()?,
         })
     }
 }

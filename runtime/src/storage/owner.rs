@@ -144,6 +144,10 @@ impl NodeIdentity {
             &owner.hosts.join(", "),
             &self.hosts.join(", "),
         )?;
+        if self.byzantine.is_none() {
+            let (found, expected) = (owner.number.to_string(), self.number.to_string());
+            self.compare(path, "host number", &found, &expected)?;
+        }
         Ok(stored)
     }
 

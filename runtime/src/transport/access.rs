@@ -325,7 +325,8 @@ impl Access {
         }
         Err(Closed::Refused(
             "connections of this cluster are encrypted: a program on another machine needs the file \
-             that `kernel invite --client NAME` writes, as CMSL_CLUSTER=FILE"
+             that `kernel invite --client NAME` writes, as CMSL_CLUSTER=FILE, or the hosts' shared \
+             secret, as CMSL_SECRET_FILE=FILE"
                 .to_owned(),
         ))
     }

@@ -10,6 +10,7 @@ mod link;
 mod listen;
 mod thread;
 
+pub(crate) use listen::bind;
 pub(crate) use thread::{DO_NOT_WAIT, ThreadedConnection};
 
 use std::sync::Arc;
@@ -61,22 +62,39 @@ impl Tcp {
         handler: Arc<dyn Handler>,
     ) -> Result<Listening, ListenError> {
         let identity = identity.into();
+        let network = self.listen_on_network(address, identity.clone(), Arc::clone(&handler))?;
+        let address = network.address.clone();
+        // Also listen on a Unix socket, which is faster for programs on this machine. If that
+        // fails, they use TCP.
+        let local = local::listen(&address, identity, handler).ok();
+        let keep = move || {
+            let _ = (&network, &local);
+        };
+        Ok(Listening {
+            address,
+            _guard: Guard(Box::new(keep)),
+        })
+    }
+
+    /// Like [`Tcp::listen`], without the Unix socket.
+    ///
+    /// # Errors
+    /// Fails if the address cannot be bound.
+    pub fn listen_on_network(
+        &self,
+        address: &str,
+        identity: Introduction,
+        handler: Arc<dyn Handler>,
+    ) -> Result<Listening, ListenError> {
         let _context = self.runtime.enter();
         let (listener, address) = listen::bind(address).map_err(|why| ListenError {
             address: address.to_owned(),
             why,
         })?;
-        // Also listen on a Unix socket, which is faster for programs on this machine. If that
-        // fails, they use TCP.
-        let short = local::listen(&address, identity.clone(), Arc::clone(&handler)).ok();
         let task = self.runtime.spawn(listen::run(listener, identity, handler));
-        let stop = move || {
-            let _ = &short;
-            task.abort();
-        };
         Ok(Listening {
             address,
-            _guard: Guard(Box::new(stop)),
+            _guard: Guard(Box::new(move || task.abort())),
         })
     }
 

@@ -229,8 +229,8 @@ fn closed(error: &Error) -> Closed {
     match error {
         Error::InvalidCertificate(CertificateError::ApplicationVerificationFailure) => {
             Closed::Refused(
-                "the remote host's key is not authorized: the host was removed, or belongs to \
-                 another cluster"
+                "the remote host's key is not authorized: the host was removed, belongs to \
+                 another cluster, or has another secret"
                     .to_owned(),
             )
         }

@@ -15,6 +15,12 @@ use super::{hosts, request};
 pub(super) fn status() -> HostStatus {
     HostStatus {
         byzantine: None,
+        cluster: 7,
+        initial_hosts: vec!["a".to_owned()],
+        main: Some(cmsl_runtime::status::MainStatus {
+            running: Some(Duration::from_secs(3)),
+            exits: 2,
+        }),
         program: "96d98a9a12ee5c66".to_owned(),
         version: "0.1.0".to_owned(),
         clock: cmsl_runtime::status::ClockStatus {

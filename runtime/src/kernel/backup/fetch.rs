@@ -84,7 +84,7 @@ pub(super) fn download<S: Sink>(
 }
 
 /// Decodes a snapshot of the directory.
-fn catalogue(directory: &[u8]) -> Result<Catalogue, Failed> {
+pub(super) fn catalogue(directory: &[u8]) -> Result<Catalogue, Failed> {
     let damaged = |error| Failed::new(format_args!("cannot read the directory: {error}"));
     let directory = DirectoryBackup::read(&directory.to_vec().into()).map_err(damaged)?;
     Catalogue::from_bytes(directory.state()).map_err(damaged)

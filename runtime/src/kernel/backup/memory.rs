@@ -1,13 +1,17 @@
-//! A backup in memory, which the simulator takes and restores in place of a file.
+//! A backup in memory, which the simulator and `kernel verify` use in place of a file.
 
 use super::fetch::download;
-use super::restore::Restoration;
 use super::{Failed, Sink, Source};
 use crate::contact::Contact;
-use crate::identity::{HostId, ServerId, SignedConfiguration};
-use crate::object::Program;
-use crate::storage::StorageError;
+use crate::identity::ServerId;
 use crate::wire::Part;
+#[cfg(feature = "sim")]
+use {
+    super::restore::Restoration,
+    crate::identity::{HostId, SignedConfiguration},
+    crate::object::Program,
+    crate::storage::StorageError,
+};
 
 /// A backup of all durable servers.
 #[derive(Clone, Debug, Default)]
@@ -23,6 +27,7 @@ impl MemoryBackup {
     }
 
     /// Passes to `save` the snapshots that `kernel restore` writes to the data folder of `host`.
+    #[cfg(feature = "sim")]
     pub(crate) fn restore(
         &self,
         program: &Program,
@@ -33,6 +38,7 @@ impl MemoryBackup {
     }
 
     /// Like `restore`, for a host of a Byzantine cluster that has received its first configuration.
+    #[cfg(feature = "sim")]
     pub(crate) fn restore_configured(
         &self,
         program: &Program,

@@ -81,7 +81,7 @@ pub(super) fn open_for(program: &Program, file: &Path) -> Result<VerifiedBackup,
 /// Returns true if the folder does not exist, and false if it is empty. Fails otherwise.
 fn is_free(data: &Path) -> Result<bool, Failed> {
     let shown = data.display();
-    match fs::read_dir(data).map(Iterator::count) {
+    match fs::read_dir(data).map(|files| files.filter(is_not_lost_and_found).count()) {
         Ok(0) => Ok(false),
         Ok(_) => Err(Failed::new(format_args!(
             "{shown} is not empty; restore into a new or empty folder"
@@ -91,11 +91,16 @@ fn is_free(data: &Path) -> Result<bool, Failed> {
     }
 }
 
+/// An empty ext4 file system has this folder.
+fn is_not_lost_and_found(file: &io::Result<fs::DirEntry>) -> bool {
+    !file.as_ref().is_ok_and(|it| it.file_name() == "lost+found")
+}
+
 fn remove(data: &Path, is_new: bool) -> io::Result<()> {
     if is_new {
         return fs::remove_dir_all(data);
     }
-    for file in fs::read_dir(data)? {
+    for file in fs::read_dir(data)?.filter(is_not_lost_and_found) {
         let path = file?.path();
         if path.is_dir() {
             fs::remove_dir_all(path)?;

@@ -9,7 +9,7 @@ use clap::{Arg, Command};
 
 const STATIC_HOSTS_HELP: &str = "\
 Example, the first of three hosts with a fixed list of peers:
-  BIN kernel --name a --listen 10.0.0.1:4000 --data /var/lib/a \\
+  BIN kernel --name a --listen 10.0.0.1:4000 --data /var/lib/a --secret-file secret \\
       --peers a=10.0.0.1:4000,b=10.0.0.2:4000,c=10.0.0.3:4000
 
 Without `kernel`, the executable runs `main` as a client of the hosts in CMSL_CLUSTER:
@@ -32,12 +32,16 @@ pub(super) fn kernel() -> Command {
     let about = "Run a host, or administer its cluster.\n\n\
                  Without a command, runs a host that is alone or has a fixed list of peers.";
     let forms = [
-        "BIN kernel --name NAME --listen ADDRESS --data FOLDER [--peers NAME=ADDRESS,…] [OPTIONS]",
+        "BIN kernel --name NAME --listen ADDRESS --data FOLDER [--peers NAME=ADDRESS,…]",
+        "           [--secret-file FILE] [OPTIONS] [--main [-- ARGUMENTS]]",
         "BIN kernel --name NAME --listen ADDRESS --volatile [OPTIONS]",
         "BIN kernel COMMAND …",
     ];
     let peers = "All hosts of the cluster, including this one. Give every host\n\
                  the same list. Without it, this host runs alone";
+    let secret = "Encrypt connections with the secret in this file, which all hosts\n\
+                  share. Create it with `openssl rand -hex 32`. With it, a host that\n\
+                  has lost its data, or is not in --peers, joins by itself";
     let written_by = "The schema.json of the program that wrote the data, if release\n\
                       0.1.0 wrote it and the program was edited since. Give it to\n\
                       all hosts";
@@ -47,7 +51,9 @@ pub(super) fn kernel() -> Command {
         .arg(option("name", "NAME", "The name of this host").required(true))
         .arg(listen().required(true))
         .arg(option("peers", "NAME=ADDRESS,…", peers))
-        .arg(data())
+        .arg(secret_file(secret))
+        .args([address(), data(), replace_after(), keep_main()])
+        .arg(main_arguments().requires("main"))
         .arg(option("written-by", "SCHEMA", written_by))
         .arg(switch(
             "volatile",
@@ -57,7 +63,7 @@ pub(super) fn kernel() -> Command {
         .args(monitoring())
         .arg(with_parent())
         .subcommands([init(), run(), invite(), join(), remove(), status()])
-        .subcommands([backup(), restore()])
+        .subcommands([backup(), verify(), restore(), delete(), probe()])
         .subcommands(maintenance())
         .subcommands(byzantine::subcommands());
     let synopsis = synopsis(&kernel);
@@ -85,6 +91,29 @@ fn listen() -> Arg {
 fn address() -> Arg {
     let help = "The address at which other hosts reach this one, if it differs\nfrom --listen";
     option("address", "ADDRESS", help)
+}
+
+fn secret_file(help: &'static str) -> Arg {
+    option("secret-file", "FILE", help)
+}
+
+fn first_secret() -> Arg {
+    secret_file(
+        "Derive the key from a shared secret, so that hosts with --peers\nand this secret join by themselves",
+    )
+}
+
+fn replace_after() -> Arg {
+    let help = "Move the replicas of a host to other hosts once it has been\n\
+                unreachable for this long (default 600)";
+    option("replace-after", "SECONDS", help)
+}
+
+fn keep_main() -> Arg {
+    switch(
+        "main",
+        "Keep `main` running on one host at a time. Give it to all hosts",
+    )
 }
 
 fn first_name() -> Arg {
@@ -116,13 +145,14 @@ fn monitoring() -> [Arg; 2] {
 
 /// Defines a subcommand that runs a host.
 fn host_command(name: &'static str, about: &'static str, forms: &[&str]) -> Command {
-    let replace_after = "Move the replicas of a host to other hosts once it has been\n\
-                         unreachable for this long (default 600)";
-    let main = "Keep `main` running on one host at a time. Give it to all hosts";
     command(name, about, forms)
         .args([data().required(true), listen(), address()])
-        .arg(option("replace-after", "SECONDS", replace_after))
-        .args([switch("main", main), with_parent(), temporary().hide(true)])
+        .args([
+            replace_after(),
+            keep_main(),
+            with_parent(),
+            temporary().hide(true),
+        ])
         .args(monitoring())
         .after_help(HOST_HELP)
 }
@@ -135,11 +165,13 @@ pub(super) fn admin_command(name: &'static str, about: &'static str, forms: &[&s
 /// Defines a subcommand that finds its cluster through `--data` or `--cluster`.
 fn cluster_command(name: &'static str, about: &'static str, form: &str) -> Command {
     let help = "Instead of --data, on another machine: the addresses of the hosts\n\
-                (ADDRESS,…) if they need no keys. `backup` and `compact` also take\n\
-                the file that `invite --client` wrote";
+                (ADDRESS,…). `backup` and `compact` also take the file that\n\
+                `invite --client` wrote";
     admin_command(name, about, &[form]).args([
         data(),
         option("cluster", "CLUSTER", help),
+        secret_file("With the addresses in --cluster: the hosts' shared secret")
+            .requires("cluster"),
         byzantine::operator_key(),
     ])
 }
@@ -155,7 +187,11 @@ fn init() -> Command {
         "Create a new cluster and run its first host",
         &forms,
     )
-    .args([first_name(), main_arguments().requires("main")])
+    .args([
+        first_name(),
+        first_secret(),
+        main_arguments().requires("main"),
+    ])
     .args(byzantine::new_host_options())
 }
 
@@ -236,16 +272,62 @@ fn backup() -> Command {
         .arg(option("servers", "NAME,…", servers))
 }
 
+fn verify() -> Command {
+    let about = "Check that this program can read a backup, or the data of a running cluster";
+    let form = "BIN kernel verify (FILE | --data FOLDER | --cluster CLUSTER | --key FILE)";
+    let file = Arg::new("FILE").help("The backup to check");
+    cluster_command("verify", about, form).arg(file.conflicts_with_all(["data", "cluster", "key"]))
+}
+
+fn delete() -> Command {
+    let form = "BIN kernel delete SERVER (--data FOLDER | --cluster CLUSTER | --key FILE) [--yes]";
+    cluster_command("delete", "Delete a server and its data", form).args([
+        server(),
+        switch("yes", "Delete it. Without this, only name the server"),
+    ])
+}
+
+fn server() -> Arg {
+    Arg::new("SERVER")
+        .required(true)
+        .help("The name, class or number of the server")
+}
+
+fn probe() -> Command {
+    let about = "Test the network between machines that have no hosts yet";
+    let form = "BIN kernel probe (--listen ADDRESS | ADDRESS …)";
+    let addresses = Arg::new("ADDRESS")
+        .num_args(1..)
+        .help("Fail unless each HOST:PORT accepts a connection");
+    admin_command("probe", about, &[form])
+        .arg(
+            addresses
+                .required_unless_present("listen")
+                .conflicts_with("listen"),
+        )
+        .arg(option(
+            "listen",
+            "ADDRESS",
+            "Accept connections at this address for two minutes",
+        ))
+}
+
 fn restore() -> Command {
     let about = "Create a new cluster on this host from a backup; `run` then starts it";
     let forms = [
         "BIN kernel restore FILE --data FOLDER --listen ADDRESS [--address ADDRESS] [--name NAME]",
-        "                   [--byzantine T --operator PUBLIC]",
+        "                   [--secret-file FILE | --byzantine T --operator PUBLIC]",
     ];
     admin_command("restore", about, &forms)
         .args(byzantine::new_host_options())
         .arg(Arg::new("FILE").required(true).help("The backup to read"))
-        .args([data().required(true), listen(), address(), first_name()])
+        .args([
+            data().required(true),
+            listen(),
+            address(),
+            first_name(),
+            first_secret(),
+        ])
 }
 
 fn maintenance() -> [Command; 4] {
@@ -259,11 +341,7 @@ fn maintenance() -> [Command; 4] {
         "Abort the method that blocks a server",
         "BIN kernel abandon SERVER (--data FOLDER | --cluster CLUSTER | --key FILE)",
     )
-    .arg(
-        Arg::new("SERVER")
-            .required(true)
-            .help("The name, class or number of the server"),
-    )
+    .arg(server())
     .after_help(
         "Use it for a method that never returns, or for an interrupted method that this program\n\
          cannot finish.",

@@ -2,7 +2,7 @@
 //! it. For an invited host, this announcement is also how it joins the cluster.
 
 use super::Driver;
-use crate::client::{CallError, Connector};
+use crate::client::{CallError, Client, Connector};
 use crate::identity::{HostId, Secret};
 use crate::kernel::host::Peer;
 use crate::kernel::options::KernelOptions;
@@ -23,10 +23,15 @@ pub(super) fn listed(options: &KernelOptions) -> Listed {
             .filter_map(|(id, peer)| Some((*id, peer.key?)));
         return Listed::pinned(hosts.collect(), [trust.operator].into());
     }
+    let shared = options
+        .key
+        .as_ref()
+        .filter(|_| options.has_secret)
+        .map(Secret::public);
     let peers = options.peers.values();
     let plain = peers.clone().filter(|peer| peer.key.is_none());
     Listed {
-        hosts: peers.filter_map(|peer| peer.key).collect(),
+        hosts: peers.filter_map(|peer| peer.key).chain(shared).collect(),
         open: plain.clone().next().is_some(),
         plain: plain.map(|peer| peer.at.clone()).collect(),
         ..Listed::default()
@@ -42,6 +47,25 @@ pub(crate) enum Announced {
     Failed(CallError),
 }
 
+/// Returns a client of the cluster with this host's credentials.
+fn connector(peers: &BTreeMap<HostId, Peer>, options: &KernelOptions) -> Connector {
+    let own = peers.get(&options.me);
+    // A host that this one replaces may have had the same address.
+    let others = peers
+        .values()
+        .filter(|peer| own.is_none_or(|own| peer.at != own.at));
+    // Try this host last, because it may not have a replica of the directory yet. A joining host
+    // certainly has none, so it skips itself.
+    let here = own.filter(|_| options.joins.is_none());
+    let seeds = Seeds::new(others.chain(here).map(Peer::endpoint).collect());
+    let access = Access::new(
+        options.key.clone(),
+        listed(options),
+        options.invitation.clone(),
+    );
+    Connector::with_access(seeds.addresses(), Arc::new(access.with_seeds(seeds)))
+}
+
 /// Sends a host's address to the directory. `began` identifies the host's data folder.
 pub(crate) fn announce_once(
     peers: &BTreeMap<HostId, Peer>,
@@ -51,17 +75,10 @@ pub(crate) fn announce_once(
     let Some(own) = peers.get(&options.me) else {
         return Announced::Accepted;
     };
-    // A host that this one replaces may have had the same address.
-    let others = peers.values().filter(|peer| peer.at != own.at);
-    // Try this host last, because it may not have a replica of the directory yet. A joining host
-    // certainly has none, so it skips itself.
-    let here = Some(own).filter(|_| options.joins.is_none());
-    let seeds = Seeds::new(others.chain(here).map(Peer::endpoint).collect());
-    let (own_key, invitation) = (options.key.clone(), options.invitation.clone());
-    let key = own_key.as_ref().map(Secret::public);
-    let access = Access::new(own_key, listed(options), invitation);
-    let connector = Connector::with_access(seeds.addresses(), Arc::new(access.with_seeds(seeds)));
-    match connector.with(|client| client.join(options.me, began.max(1), &own.at, key)) {
+    let key = options.key.as_ref().map(Secret::public);
+    match connector(peers, options)
+        .with(|client| client.join(options.me, began.max(1), &own.at, key))
+    {
         Ok(()) => Announced::Accepted,
         Err(CallError::Invalid(why)) => Announced::Rejected(why),
         // All hosts have been rejecting the invitation for some time, so retrying is pointless.
@@ -86,6 +103,18 @@ pub(super) fn announce(
             return;
         };
         match announced {
+            Announced::Accepted if options.has_secret => {
+                if options.joins.is_some() {
+                    driver.note("has joined the cluster");
+                }
+                let is_open = driver.access.is_open();
+                drop(driver);
+                if is_open {
+                    // The cluster began without keys. This succeeds for the last host that gets one.
+                    let _ = connector(peers, options).with(Client::require_keys);
+                }
+                return;
+            }
             Announced::Accepted if options.joins.is_some() => {
                 let line = "has joined the cluster. From now on, start this host with `kernel run`";
                 return driver.note(line);

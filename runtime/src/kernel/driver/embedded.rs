@@ -4,8 +4,9 @@
 //! releases the kernel's port, threads and data folder when it stops.
 
 use super::ending::Ending;
+use super::enrol::find_cluster;
 use super::shutdown::{Departure, PATIENCE, POLL_INTERVAL, Shutdown};
-use super::start::{Running, launch};
+use super::start::{self, Running, launch};
 use super::{Driver, LimitSettings, await_configuration, logger};
 use crate::identity::Known;
 use crate::output::log_line;
@@ -27,6 +28,8 @@ type Outcome = Option<Result<(), String>>;
 
 /// Handle to a running kernel. Dropping it stops the kernel.
 pub(crate) struct Embedded {
+    /// Stands in for `known` until the kernel runs.
+    first_known: Vec<Known>,
     known: Arc<OnceLock<Arc<Mutex<Vec<Known>>>>>,
     supervisor: Thread,
     is_to_stop: Arc<AtomicBool>,
@@ -47,12 +50,13 @@ impl Embedded {
         let (tell, outcome) = watch::channel(None);
         let (is_to_stop, known) = (Arc::<AtomicBool>::default(), Arc::<OnceLock<_>>::default());
         let kernel = Self {
+            first_known: super::dialer::known(&options.peers),
             known: Arc::clone(&known),
             supervisor: std::thread::current(),
             is_to_stop: Arc::clone(&is_to_stop),
             outcome,
         };
-        // A new host of a Byzantine cluster counts as started while it waits for its configuration.
+        // A new host counts as started while it waits for its configuration or its cluster.
         let mut starting = Some((started, kernel));
         let mut report = |result: Result<(), String>| match (starting.take(), result) {
             (Some((started, kernel)), result) => started(result.map(|()| kernel)),
@@ -66,9 +70,15 @@ impl Embedded {
             ));
             report(Ok(()));
         };
-        let launched = match await_configuration(program, options, listens, || {
-            is_to_stop.load(Ordering::Acquire)
-        }) {
+        let is_cancelled = || is_to_stop.load(Ordering::Acquire);
+        let prepared = match await_configuration(program, options, listens, is_cancelled) {
+            Ok(Some(options)) => {
+                let log = start::logger(&options, &ending);
+                find_cluster(program, options, &log, |_| report(Ok(())), is_cancelled)
+            }
+            other => other,
+        };
+        let launched = match prepared {
             Ok(Some(options)) => launch(program, &options, Arc::clone(&ending), limits),
             Ok(None) => return drop(tell.send_replace(Some(Ok(())))),
             Err(error) => Err(error),
@@ -103,7 +113,8 @@ impl Embedded {
         let read = |known: &Arc<Mutex<Vec<Known>>>| {
             known.lock().unwrap_or_else(PoisonError::into_inner).clone()
         };
-        move || known.get().map(read).unwrap_or_default()
+        let first = self.first_known.clone();
+        move || known.get().map_or_else(|| first.clone(), read)
     }
 
     /// Starts the shutdown without waiting for it.

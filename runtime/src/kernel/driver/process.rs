@@ -3,8 +3,9 @@
 use super::await_configuration;
 use super::embedded::{finish_folder_writes, shut_down};
 use super::ending::Ending;
+use super::enrol::find_cluster;
 use super::shutdown::Departure;
-use super::start::{StartError, launch};
+use super::start::{self, StartError, launch};
 use super::{LimitSettings, logger};
 use crate::kernel::options::KernelOptions;
 use crate::object::Program;
@@ -13,8 +14,8 @@ use crate::signals::is_ignored;
 use crate::thread;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::io::{self, Read};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Once};
 
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::Notify;
@@ -42,13 +43,21 @@ pub fn run(program: &'static Program, options: &KernelOptions) -> Result<(), Sta
         ));
     };
     let is_orphaned = || orphaned.is_so.load(Ordering::Acquire);
-    let Some(options) = &await_configuration(program, options, introduce, is_orphaned)? else {
+    let Some(options) = await_configuration(program, options, introduce, is_orphaned)? else {
         return Ok(());
     };
     let ending = Arc::new(Ending::of_process());
+    let once = Once::new();
+    let listens = |address: &str| {
+        once.call_once(|| output::print_for_host(format_args!("listening {address}\n")));
+    };
+    let log = start::logger(&options, &ending);
+    let Some(options) = &find_cluster(program, options, &log, listens, is_orphaned)? else {
+        return Ok(());
+    };
     let launched = launch(program, options, ending, LimitSettings::default());
     let (runtime, running) = launched.inspect_err(|_| logger::flush())?;
-    output::print_for_host(format_args!("listening {}\n", running.listening.address()));
+    listens(running.listening.address());
     runtime.block_on(shutdown_requested(Arc::clone(&orphaned.told)));
     if !options.is_temporary {
         shut_down(&running.driver, Departure::Rest);

@@ -4,12 +4,13 @@
 
 use super::Driver;
 use crate::identity::HostId;
+use crate::status::MainStatus;
 use crate::thread;
 use rustix::process::{Pid, Signal, kill_process};
 use std::io;
 use std::net::TcpListener;
 use std::process::{Child, Command, Stdio};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
 /// Polling interval for leadership and for the exit of `main`.
@@ -24,8 +25,30 @@ const SHORT_RUN: Duration = Duration::from_secs(10);
 /// Time between SIGTERM and SIGKILL when `main` is stopped.
 const KILL_AFTER: Duration = Duration::from_secs(5);
 
+/// The part of a host's status that describes `main`.
+#[derive(Default)]
+pub(super) struct MainState {
+    /// The start of the running process.
+    since: Option<Instant>,
+    exits: u64,
+}
+
+impl Driver {
+    fn main_state(&self) -> MutexGuard<'_, Option<MainState>> {
+        self.main.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn main_status(&self) -> Option<MainStatus> {
+        self.main_state().as_ref().map(|main| MainStatus {
+            running: main.since.map(|since| since.elapsed()),
+            exits: main.exits,
+        })
+    }
+}
+
 /// Starts a thread that runs `main` with `arguments` whenever this host leads the directory.
 pub(super) fn keep_main(driver: &Arc<Driver>, arguments: Vec<String>) -> io::Result<()> {
+    *driver.main_state() = Some(MainState::default());
     let driver = Arc::downgrade(driver);
     thread::spawn("main", move || supervise_main(&driver, &arguments))?;
     Ok(())
@@ -34,6 +57,7 @@ pub(super) fn keep_main(driver: &Arc<Driver>, arguments: Vec<String>) -> io::Res
 fn supervise_main(driver: &Weak<Driver>, arguments: &[String]) {
     let mut running: Option<(Child, TcpListener)> = None;
     let (mut started, mut pause, mut short_runs) = (Instant::now(), Duration::ZERO, 0_u32);
+    let mut exits = 0;
     while let Some(driver) = driver.upgrade() {
         if let Some((main, _)) = &mut running
             && let Ok(Some(status)) = main.try_wait()
@@ -49,7 +73,7 @@ fn supervise_main(driver: &Weak<Driver>, arguments: &[String]) {
             driver.note(format_args!(
                 "main exited ({status}); restarting it in {seconds} s"
             ));
-            (running, started) = (None, Instant::now());
+            (running, started, exits) = (None, Instant::now(), exits + 1);
         }
         let is_here = driver.core().host.leads_directory_with_quorum();
         match &mut running {
@@ -69,13 +93,15 @@ fn supervise_main(driver: &Weak<Driver>, arguments: &[String]) {
                     }
                     Err(why) => {
                         driver.note(format_args!("cannot start main: {why}"));
-                        pause = PAUSE_MAX;
+                        (pause, exits) = (PAUSE_MAX, exits + 1);
                     }
                 }
                 started = Instant::now();
             }
             Some(_) | None => {}
         }
+        let since = running.as_ref().map(|_| started);
+        *driver.main_state() = Some(MainState { since, exits });
         drop(driver);
         std::thread::sleep(POLL_INTERVAL);
     }
@@ -101,6 +127,7 @@ fn start(driver: &Driver, arguments: &[String]) -> io::Result<(Child, TcpListene
             crate::contact::LIFELINE_VARIABLE,
             lifeline.local_addr()?.to_string(),
         )
+        .env_remove(crate::contact::SECRET_VARIABLE)
         .stdin(Stdio::null())
         .spawn()?;
     Ok((main, lifeline))

@@ -145,7 +145,11 @@ pub(super) struct Running {
 }
 
 /// Returns the identity that this host presents in handshakes.
-fn identity(program: &Program, options: &KernelOptions, join_state: JoinState) -> Identity {
+pub(super) fn identity(
+    program: &Program,
+    options: &KernelOptions,
+    join_state: JoinState,
+) -> Identity {
     let names: Vec<&[u8]> = options
         .initial_hosts
         .iter()
@@ -346,11 +350,9 @@ fn driver(
         known: Arc::new(Mutex::new(known(peers))),
         me: options.me,
         access,
-        logger: Logger {
-            host: options.name.clone(),
-            style: options.watching.log,
-            is_embedded: ending.is_embedded(),
-        },
+        logger: logger(options, &ending),
+        initial_hosts: options.initial_hosts.clone(),
+        main: Mutex::default(),
         ending,
         folder,
         bootstrapped,
@@ -377,6 +379,14 @@ fn driver(
     Ok(driver)
 }
 
+pub(super) fn logger(options: &KernelOptions, ending: &Ending) -> Logger {
+    Logger {
+        host: options.name.clone(),
+        style: options.watching.log,
+        is_embedded: ending.is_embedded(),
+    }
+}
+
 impl Driver {
     /// Logs the startup line, and starts the metrics endpoint if one is configured.
     fn introduce(
@@ -400,7 +410,7 @@ impl Driver {
         if is_reached && !self.access.is_encrypted() {
             self.note(
                 "connections are not encrypted, so anyone who can reach this port can change the \
-                 data; start with `kernel run`, without --peers, to give this host a key",
+                 data; give all hosts the same --secret-file, or .secret() in Rust",
             );
         }
         let Some(address) = options.watching.metrics else {

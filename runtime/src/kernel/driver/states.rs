@@ -55,6 +55,8 @@ impl Driver {
                 status.set_hash(&hashed);
             }
             status.disk = driver.disk_space();
+            status.initial_hosts.clone_from(&driver.initial_hosts);
+            status.main = driver.main_status();
             let client = {
                 let core = driver.core();
                 status.carriers = core.carriers.chosen();

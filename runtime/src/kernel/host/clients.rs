@@ -332,7 +332,10 @@ impl Host {
             clock: self.clocks.status(),
             hosts: self.hosts(),
             servers,
-            // The driver fills in these two fields.
+            cluster: self.cluster(),
+            // The driver fills in these four fields.
+            initial_hosts: Vec::new(),
+            main: None,
             disk: None,
             carriers: Vec::new(),
             byzantine: self

@@ -97,6 +97,7 @@ impl SimulatedHost {
             initial_hosts: identity.initial_hosts,
             joins,
             key: None,
+            has_secret: false,
             invitation: None,
             announces: matches!(command, Command::Run),
             replace_after,

@@ -18,6 +18,9 @@ pub(in crate::status) fn report(me: u16, hears: &[u16], leads: bool) -> HostStat
     });
     let hears: Vec<HostId> = [me].iter().chain(hears).map(|id| HostId(*id)).collect();
     HostStatus {
+        cluster: 1,
+        initial_hosts: Vec::new(),
+        main: None,
         byzantine: None,
         me: HostId(me),
         absence: None,

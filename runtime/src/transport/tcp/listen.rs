@@ -19,7 +19,7 @@ const BACKLOG: i32 = 1024;
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
 /// Returns a listening socket, and its address with the actual port.
-pub(super) fn bind(address: &str) -> Result<(TcpListener, String), String> {
+pub(crate) fn bind(address: &str) -> Result<(TcpListener, String), String> {
     let socket_address = address
         .to_socket_addrs()
         .map_err(|_| "it is not an address such as 127.0.0.1:7000".to_owned())?

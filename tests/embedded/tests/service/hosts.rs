@@ -251,3 +251,38 @@ async fn a_client_of_an_edited_program_is_refused_only_where_parameters_moved() 
         node.stop().await.unwrap();
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+async fn a_host_with_the_secret_rejoins_after_it_has_lost_its_data() {
+    const SECRET: &str = "0123456789abcdef0123456789abcdef";
+    let (at, data) = (addresses(), tempfile::tempdir().unwrap());
+    let folder = |number: usize| data.path().join(number.to_string());
+    let host = |number: usize, secret: &str| {
+        let peers = format!("h0={},h1={},h2={}", at[0], at[1], at[2]);
+        let host = bank::host(format!("h{number}")).listen(at[number]);
+        let host = host.peers(peers).secret(secret).data(folder(number));
+        host.log("warnings").spawn()
+    };
+    let short = host(0, "password").await.unwrap_err().to_string();
+    assert!(short.contains(".secret(): the secret has 8"), "{short}");
+    // A host can be stopped while it waits for its peers.
+    host(0, SECRET).await.unwrap().stop().await.unwrap();
+    let mut nodes = Vec::new();
+    for number in 0..3 {
+        nodes.push(host(number, SECRET).await.unwrap());
+    }
+    assert_eq!(account(&nodes[0]).await.add(5).await.unwrap(), 5);
+
+    nodes[0].stop().await.unwrap();
+    std::fs::remove_dir_all(folder(0)).unwrap();
+    nodes[0] = host(0, SECRET).await.unwrap();
+    ready(&nodes[0]).await;
+    nodes[1].stop().await.unwrap();
+    assert_eq!(account(&nodes[0]).await.add(1).await.unwrap(), 6);
+
+    // Through this address the host is not recognised as local, so it checks the key.
+    let remote = format!("[::ffff:127.0.0.1]:{}", at[2].port());
+    let client = bank::cluster().at(remote).secret(SECRET).await.unwrap();
+    assert_eq!(account(&client).await.sum().await.unwrap(), 6);
+}

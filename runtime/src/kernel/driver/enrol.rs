@@ -1,0 +1,217 @@
+//! A host that has a shared secret and an empty data folder, and must find out whether its cluster
+//! exists.
+//!
+//! If a peer is a member of a cluster, the host invites itself and joins under a new id, in place of
+//! any lost host of its name. It therefore never votes in place of a host whose votes it has forgotten.
+//! It goes on to [bootstrap](crate::kernel::bootstrap) only if all peers answer and none is a member.
+//! Until then it listens, so that other new hosts can ask it the same question.
+
+use super::logger::Logger;
+use super::start::{StartError, identity, node_identity};
+use crate::contact::Contact;
+use crate::identity::{HostId, JoinState, Secret};
+use crate::kernel::commands::register;
+use crate::kernel::host::Peer;
+use crate::kernel::log::Level;
+use crate::kernel::options::KernelOptions;
+use crate::object::Program;
+use crate::status::{self, Availability, ClusterStatus};
+use crate::storage::Folder;
+use crate::transport::tcp::Tcp;
+use crate::transport::{
+    Access, BlockingConnection, Closed, Connection, Handler, Identity, Introduction, Role, Seeds,
+};
+use crate::wall::WallClock;
+use crate::wire::Frame;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::runtime::Builder;
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// Minimum interval between two log lines, and the delay before the first.
+const LOG_INTERVAL: Duration = Duration::from_secs(2);
+
+/// Closes every connection after the handshake, which tells the peer that this host has no cluster.
+struct HandshakeOnly;
+
+impl Handler for HandshakeOnly {
+    fn connected(&self, connection: &Connection) {
+        connection.close();
+    }
+
+    fn received(&self, _connection: &Connection, _frames: &mut Vec<Frame>) {}
+
+    fn closed(&self, _connection: &Connection, _why: &Closed) {}
+
+    fn note(&self, _line: &str) {}
+}
+
+/// The answers of the peers.
+#[derive(Default)]
+struct Survey<'a> {
+    /// The peers that belong to a cluster.
+    members: Vec<&'a Peer>,
+    clusters: BTreeSet<u128>,
+    /// The peers that did not answer, each with the reason.
+    missing: Vec<String>,
+}
+
+/// Waits until the host can join or bootstrap its cluster, and returns the options with which the
+/// kernel starts. Returns `None` if `is_cancelled` becomes true first. `listens` receives the host's
+/// address if it has to wait.
+pub(super) fn find_cluster(
+    program: &'static Program,
+    mut options: KernelOptions,
+    logger: &Logger,
+    listens: impl FnOnce(&str),
+    is_cancelled: impl Fn() -> bool,
+) -> Result<Option<KernelOptions>, StartError> {
+    let is_new = |data| matches!(Folder::owner(data), Ok(None));
+    let (true, Some(key), Some(data)) = (options.has_secret, &options.key, &options.data) else {
+        return Ok(Some(options));
+    };
+    if !is_new(data) || options.peers.len() == 1 {
+        return Ok(Some(options));
+    }
+    // A folder that cannot be used must be reported before another host is replaced.
+    let _locked =
+        Folder::open(data, node_identity(program, &options)?).map_err(StartError::Storage)?;
+    let contact = Contact::default().with_key(key.clone());
+    let access = Arc::new(contact.access());
+    let runtime = Builder::new_multi_thread()
+        .worker_threads(1)
+        .enable_all()
+        .build();
+    let runtime = runtime.map_err(StartError::System)?;
+    let identity = identity(program, &options, JoinState::New);
+    let identity = Introduction::new(identity, Arc::default(), Arc::clone(&access));
+    let listening = Tcp::new(runtime.handle().clone())
+        .listen_on_network(&options.listen, identity, Arc::new(HandshakeOnly))
+        .map_err(StartError::Listen)?;
+    listens(listening.address());
+    let mut logged = (Instant::now(), String::new());
+    while !is_cancelled() {
+        let survey = survey(program, &options, &access);
+        let may_bootstrap = usize::from(options.me.0) < options.initial_hosts.len();
+        let why = match (survey.clusters.len(), survey.missing.join(", ")) {
+            (0, missing) if missing.is_empty() && may_bootstrap => return Ok(Some(options)),
+            (0, missing) if missing.is_empty() => {
+                "is waiting for the hosts in --peers to start their cluster".to_owned()
+            }
+            (0, missing) => format!(
+                "is waiting for {missing}: it joins as soon as a member of the cluster answers, and a \
+                 new cluster starts only when all of its hosts are up"
+            ),
+            (1, _) => match enrol(&options, key, &survey.members) {
+                Ok(enrolled) => {
+                    options = enrolled;
+                    let line = "its data folder is empty and the cluster exists, so it joins as a new member";
+                    logger.line(WallClock::new().now(), Level::Warning, line);
+                    return Ok(Some(options));
+                }
+                Err(why) => format!("has an empty data folder, but cannot join yet: {why}"),
+            },
+            _ => "cannot join: the hosts in --peers belong to different clusters".to_owned(),
+        };
+        if logged.0.elapsed() > LOG_INTERVAL && logged.1 != why {
+            logger.line(WallClock::new().now(), Level::Warning, &why);
+            logged = (Instant::now(), why);
+        }
+        std::thread::sleep(POLL_INTERVAL);
+    }
+    Ok(None)
+}
+
+/// Asks all peers at once for the id of their cluster.
+fn survey<'a>(program: &Program, options: &'a KernelOptions, access: &Access) -> Survey<'a> {
+    let own = Identity::outside(Role::Status, &options.name);
+    let ask = |peer: &Peer| {
+        let opened = BlockingConnection::open(&peer.endpoint(), &own, access, CONNECT_TIMEOUT);
+        let identity = opened.map_err(|why| why.to_string())?.peer.identity;
+        match (identity.host == peer.name, identity.program == program.name) {
+            (false, _) => Err(format!("host {} answers at its address", identity.host)),
+            (_, false) => Err(format!("it runs the program {}", identity.program)),
+            (true, true) => Ok(identity.cluster),
+        }
+    };
+    let mut survey = Survey::default();
+    std::thread::scope(|scope| {
+        let others = options
+            .peers
+            .values()
+            .filter(|peer| peer.name != options.name);
+        let asking: Vec<_> = others
+            .map(|peer| (peer, scope.spawn(|| ask(peer))))
+            .collect();
+        for (peer, thread) in asking {
+            match thread
+                .join()
+                .unwrap_or_else(|_| Err("the query thread panicked".to_owned()))
+            {
+                Ok(0) => {}
+                Ok(cluster) => {
+                    survey.members.push(peer);
+                    survey.clusters.insert(cluster);
+                }
+                Err(why) => survey.missing.push(format!("{} ({why})", peer.name)),
+            }
+        }
+    });
+    survey
+}
+
+/// Registers this host in the directory, and returns the options with which it joins.
+fn enrol(
+    options: &KernelOptions,
+    key: &Secret,
+    members: &[&Peer],
+) -> Result<KernelOptions, String> {
+    let seeds = Seeds::new(members.iter().map(|peer| peer.endpoint()).collect());
+    let contact = Contact::default().with_key(key.clone()).through(seeds);
+    let status = status::ask_with(&contact.addresses, &contact.access());
+    let status = status.map_err(|why| why.to_string())?;
+    // A host on this machine answers without checking the key.
+    if !status
+        .hosts
+        .iter()
+        .any(|host| host.key == Some(key.public()))
+    {
+        return Err("the other hosts have a different secret, or none".to_owned());
+    }
+    let former = status.hosts.iter().find(|host| host.name == options.name);
+    if let Some(why) = former.and_then(|former| obstacle(&status, former.id)) {
+        return Err(why);
+    }
+    let mut answers = status.answered.iter().map(|(_, answer)| answer);
+    let member = answers
+        .find(|it| it.cluster != 0)
+        .ok_or("no member answers")?;
+    let replaces = former.map(|_| options.name.as_str());
+    let registered = contact
+        .connector()
+        .with(|client| register(client, &[], &options.name, replaces, None));
+    let (me, known) = registered.map_err(|why| why.to_string())?;
+    Ok(KernelOptions {
+        joins: Some(member.cluster),
+        ..options
+            .clone()
+            .into_member(me, member.initial_hosts.clone(), &known)
+    })
+}
+
+/// Returns why the host `former` must not be replaced. Its data folder may only be unmounted, and is of
+/// no use after a replacement, so no server may depend on it.
+fn obstacle(status: &ClusterStatus, former: HostId) -> Option<String> {
+    let mut servers = status
+        .servers
+        .iter()
+        .filter(|it| it.about.durable && it.about.hosts.contains(&former));
+    let server = servers.find(|it| it.availability != Availability::Available)?;
+    Some(format!(
+        "{} is not available without the data that this host had; start the other hosts, bring back \
+         the data folder, or give the server up with `kernel delete`",
+        server.title()
+    ))
+}
