@@ -235,3 +235,76 @@ fn a_replacement_is_restarted_with_the_usual_peers() {
     wait_until_ready(&hosts, 2);
     voters(&hosts.addresses, server, &[0, 1, 4]);
 }
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn with_discovery_a_lost_host_is_removed_and_returns_as_a_new_member() {
+    let mut hosts = Hosts::new(4);
+    let peers = cmsl_harness::peer_list(&hosts.addresses[..3]);
+    let secret = hosts.folder.path().join("secret");
+    fs::write(&secret, SECRET).unwrap();
+    // Of all hosts that a name could resolve to, only the fourth is not in --peers.
+    let fourth = hosts.addresses[3].to_string();
+    let start = |hosts: &mut Hosts, host: usize| {
+        let (name, listen) = (Hosts::name(host), hosts.addresses[host].to_string());
+        let program = beside_tests("cluster-program");
+        let mut command =
+            cmsl_harness::kernel_command(&program, &name, &listen, &peers, &hosts.data(host));
+        command.args([
+            "--discover",
+            &fourth,
+            "--replace-after",
+            "1",
+            "--secret-file",
+        ]);
+        hosts.spawn(host, command.arg(&secret));
+    };
+    (0..4).for_each(|host| start(&mut hosts, host));
+    (0..4).for_each(|host| wait_until_ready(&hosts, host));
+    hosts.kill(3);
+    hosts.wait_for_log("host host4 was removed from the cluster");
+    start(&mut hosts, 3);
+    assert!(!hosts.wait_for_exit(3).success());
+    start(&mut hosts, 3);
+    wait_until_ready(&hosts, 3);
+    assert!(hosts.data(3).with_extension("removed").is_dir());
+
+    // The hosts in --peers would bootstrap a new cluster if they did not find the fourth.
+    (0..3).for_each(|host| lose(&mut hosts, host));
+    (0..3).for_each(|host| start(&mut hosts, host));
+    until("all three to wait", || {
+        (0..3)
+            .all(|host| hosts.log(host).contains("cannot join yet"))
+            .then_some(())
+    });
+}
+
+#[test]
+fn a_series_of_backups_keeps_the_latest_of_each_cluster() {
+    let (hosts, _) = with_ledger(3);
+    let (folder, data) = (hosts.folder.path().join("backups"), hosts.data(0));
+    let backup = || {
+        let words = [
+            "backup",
+            folder.to_str().unwrap(),
+            "--keep",
+            "2",
+            "--data",
+            data.to_str().unwrap(),
+        ];
+        let said = run(kernel(&words)).expect_status(0).stdout;
+        std::path::PathBuf::from(said.trim_end().split(" to ").nth(1).unwrap())
+    };
+    let first = backup();
+    let name = first.file_name().unwrap().to_str().unwrap();
+    let cluster = name.rsplit('-').nth(1).unwrap();
+    let other = folder.join(name.replace(cluster, "00000000"));
+    fs::copy(&first, &other).unwrap();
+    let files = [first, backup(), backup(), other];
+    assert_eq!(
+        files.each_ref().map(|file| file.exists()),
+        [false, true, true, true]
+    );
+    let missing = run(kernel(&["verify", files[0].to_str().unwrap()])).expect_status(125);
+    assert!(missing.stderr.contains("-00000000-"), "{missing:?}");
+}

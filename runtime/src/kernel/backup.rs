@@ -11,6 +11,7 @@ mod fetch;
 mod file;
 mod memory;
 mod restore;
+mod series;
 mod verify;
 
 pub(super) use byzantine::{hash_of_backup, restore_configured, stored_backup};
@@ -18,6 +19,7 @@ pub use fetch::backup;
 #[cfg(feature = "sim")]
 pub use memory::MemoryBackup;
 pub use restore::restore;
+pub use series::backup_into;
 pub use verify::{verify_cluster, verify_file};
 
 use super::driver::StartError;

@@ -33,6 +33,7 @@ pub use running::{
 };
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::num::NonZero;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -96,6 +97,8 @@ pub enum Command {
         /// The servers to back up. Empty means all.
         servers: Vec<String>,
     },
+    /// Add a backup to this folder, and keep only so many.
+    BackupInto(PathBuf, NonZero<usize>, Box<Contact>),
     /// Bootstrap a cluster from a backup.
     Restore {
         /// The backup file.
@@ -195,6 +198,12 @@ fn convert(program: &str, matches: &ArgMatches) -> Result<Command, String> {
         "invite" => invite_command(matches)?,
         "remove" => remove_command(matches)?,
         "status" => status_command(matches)?,
+        "backup" if let Some(keep) = value(matches, "keep") => {
+            let keep = keep
+                .parse()
+                .map_err(|_| format!("--keep {keep}: not a number above 0"))?;
+            Command::BackupInto(positional(matches, "FILE")?.into(), keep, cluster(matches)?)
+        }
         "backup" => {
             let servers = value(matches, "servers").into_iter();
             let servers = servers.flat_map(|list| list.split(','));
@@ -400,6 +409,7 @@ fn first_host(matches: &ArgMatches) -> Result<KernelOptions, String> {
         joins: None,
         key: Some(key),
         has_secret,
+        discovery: None,
         invitation: None,
         announces: false,
         replace_after: replace_after(matches)?,
@@ -518,6 +528,7 @@ fn host(
     Ok(KernelOptions {
         key: Some(key),
         has_secret: false,
+        discovery: None,
         invitation: node_identity.invitation.clone(),
         me,
         peers,

@@ -92,6 +92,8 @@ pub struct HostOptions {
     pub orphan_after: Duration,
     /// The replicas of a host move to other hosts after it has been unreachable for this long.
     pub replace_after: Duration,
+    /// If set, all other hosts are removed from the cluster once they are lost and have no replicas.
+    pub permanent_hosts: Option<Vec<String>>,
     /// This host's key. Methods that run here use it to call other servers.
     pub key: Option<Secret>,
     /// Whether every call is logged.

@@ -16,6 +16,15 @@ use std::time::Duration;
 /// The default of `--replace-after`.
 pub const REPLACE_AFTER: Duration = Duration::from_secs(600);
 
+/// The settings of a cluster whose hosts an orchestrator adds and removes (`--discover`).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Discovery {
+    /// A `NAME:PORT` that resolves to all running hosts.
+    pub address: String,
+    /// The hosts in `--peers`, which stay members however long they are down.
+    pub permanent: Vec<String>,
+}
+
 /// The startup options of a kernel.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KernelOptions {
@@ -36,6 +45,7 @@ pub struct KernelOptions {
     /// Whether `key` is derived from a secret that all hosts share. Such a host can admit itself to
     /// its cluster.
     pub has_secret: bool,
+    pub discovery: Option<Discovery>,
     /// The one-time secret that admits a joining host.
     pub invitation: Option<Secret>,
     /// Whether the host registers its address in the directory. If not, addresses come from
@@ -115,7 +125,17 @@ impl KernelOptions {
             position.unwrap_or(peers.len()),
             key.as_ref().map(Secret::public),
         );
+        let discovery = match value(matches, "discover") {
+            Some(at) if !is_address(at) => {
+                return Err(format!("--discover {at}: not an address (HOST:PORT)"));
+            }
+            at => at.map(|at| Discovery {
+                address: at.to_owned(),
+                permanent: peers.keys().cloned().collect(),
+            }),
+        };
         let options = Self {
+            discovery,
             me: HostId(u16::try_from(me).unwrap_or(0)),
             initial_hosts: peers.keys().cloned().collect(),
             peers: (0..)
@@ -166,9 +186,14 @@ impl KernelOptions {
         })
     }
 
+    /// Whether the data folder is that of a removed host, which is to join again as a new member.
+    pub(super) fn must_start_over(&self) -> bool {
+        self.discovery.is_some() && self.data.as_deref().is_some_and(Folder::is_removed)
+    }
+
     /// Applies what the data folder says about this host, if it has run before.
     fn with_stored_identity(mut self) -> Result<Self, String> {
-        let data = self.data.as_deref();
+        let data = self.data.as_deref().filter(|_| !self.must_start_over());
         // An unreadable folder is reported when it is opened.
         let Some((owner, join_state)) = data.and_then(|data| Folder::owner(data).ok()?) else {
             return Ok(self);

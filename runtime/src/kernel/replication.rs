@@ -304,7 +304,7 @@ impl ClusterView<'_> {
     }
 
     /// Whether `host` has been unreachable for so long that it counts as lost.
-    fn is_lost(&self, host: HostId) -> bool {
+    pub(super) fn is_lost(&self, host: HostId) -> bool {
         self.silent_for(host) > self.replace_after
     }
 

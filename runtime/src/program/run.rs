@@ -143,6 +143,10 @@ fn kernel(program: &'static Program, arguments: &[String]) -> i32 {
             let summary = backup::backup(program, (&file, &cluster), &servers);
             finish("kernel backup", summary.map(line))
         }
+        Command::BackupInto(folder, keep, cluster) => {
+            let summary = backup::backup_into(program, (&folder, keep), &cluster);
+            finish("kernel backup", summary.map(line))
+        }
         Command::Restore { file, host } => {
             let summary = backup::restore(program, &file, &host);
             finish("kernel restore", summary.map(line))

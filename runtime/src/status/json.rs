@@ -109,6 +109,7 @@ impl ClusterStatus {
             ("wrong", found(false)),
             ("repaired", found(true)),
             ("reads", about.reads.name().into()),
+            ("coming", self.names_json(&about.coming)),
         ])
     }
 

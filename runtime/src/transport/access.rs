@@ -113,6 +113,8 @@ pub struct Access {
     /// For a client of a Byzantine cluster, the latest configuration that it trusts.
     configuration: Mutex<Option<SignedConfiguration>>,
     seeds: Seeds,
+    /// The only cluster whose hosts this client accepts, or 0 for any.
+    cluster: u128,
 }
 
 impl Access {
@@ -131,6 +133,7 @@ impl Access {
             has_key_now: Mutex::default(),
             configuration: Mutex::default(),
             seeds: Seeds::default(),
+            cluster: 0,
         }
     }
 
@@ -138,6 +141,22 @@ impl Access {
     #[must_use]
     pub fn with_seeds(self, seeds: Seeds) -> Self {
         Self { seeds, ..self }
+    }
+
+    /// Makes a client refuse the hosts of other clusters, which may have the same key or none.
+    #[must_use]
+    pub fn only_in(self, cluster: u128) -> Self {
+        Self { cluster, ..self }
+    }
+
+    pub(super) fn check_cluster(&self, peer: &Identity) -> Result<(), Closed> {
+        match self.cluster == 0 || self.cluster == peer.cluster {
+            true => Ok(()),
+            false => Err(Closed::Refused(format!(
+                "host {} is not a member of this cluster",
+                peer.host
+            ))),
+        }
     }
 
     /// Returns the hosts at `addresses`, with their names if they were given by name.

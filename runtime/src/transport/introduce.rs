@@ -168,6 +168,7 @@ impl<'a> HandshakeState<'a> {
             return Ok(None);
         };
         let Hello { identity, secret } = handshake::meet(self.own, &first)?;
+        self.access.check_cluster(&identity)?;
         let key = self.tls.as_ref().and_then(Tls::peer);
         // A client that dials checks the key itself, because it knows which host it wants.
         if self.own.role == Role::Kernel {

@@ -6,6 +6,7 @@
 //! restore does not leave a valid data folder.
 
 use super::file::VerifiedBackup;
+use super::series::listing;
 use super::{Failed, Source, byzantine, counted};
 use crate::identity::{HostId, JoinState, ServerId};
 use crate::kernel::directory::{Catalogue, Entry};
@@ -66,7 +67,10 @@ pub fn restore(
 
 /// Opens a backup file, and checks that it is one of this program.
 pub(super) fn open_for(program: &Program, file: &Path) -> Result<VerifiedBackup, Failed> {
-    let whole = VerifiedBackup::open(file)?;
+    let whole = VerifiedBackup::open(file).map_err(|why| match file.parent() {
+        Some(folder) if !file.exists() => Failed::new(format_args!("{why}{}", listing(folder))),
+        Some(_) | None => why,
+    })?;
     if whole.program != program.name {
         return Err(Failed::new(format_args!(
             "{} is a backup of program {}, but this program is {}",

@@ -1,7 +1,7 @@
 //! The subcommands and options of `BIN kernel`, with their help texts.
 //!
 //! `kernel --help` must mention every option of every subcommand, which it does in the synopsis.
-//! `cmsl deploy` recognises a compatible executable by ` --ready ` in that text.
+//! `cmsl deploy` recognises a compatible executable by ` kernel probe ` in that text.
 
 use super::arguments::{NEXT_USAGE_LINE, command, main_arguments, option, switch, usage};
 use super::byzantine;
@@ -33,7 +33,7 @@ pub(super) fn kernel() -> Command {
                  Without a command, runs a host that is alone or has a fixed list of peers.";
     let forms = [
         "BIN kernel --name NAME --listen ADDRESS --data FOLDER [--peers NAME=ADDRESS,…]",
-        "           [--secret-file FILE] [OPTIONS] [--main [-- ARGUMENTS]]",
+        "           [--secret-file FILE [--discover ADDRESS]] [OPTIONS] [--main [-- ARGUMENTS]]",
         "BIN kernel --name NAME --listen ADDRESS --volatile [OPTIONS]",
         "BIN kernel COMMAND …",
     ];
@@ -42,6 +42,9 @@ pub(super) fn kernel() -> Command {
     let secret = "Encrypt connections with the secret in this file, which all hosts\n\
                   share. Create it with `openssl rand -hex 32`. With it, a host that\n\
                   has lost its data, or is not in --peers, joins by itself";
+    let discover = "A NAME:PORT that resolves to all hosts, for an orchestrator that\n\
+                    adds and removes them. A lost host that is not in --peers is then\n\
+                    removed, and joins again as a new member if it returns";
     let written_by = "The schema.json of the program that wrote the data, if release\n\
                       0.1.0 wrote it and the program was edited since. Give it to\n\
                       all hosts";
@@ -52,6 +55,11 @@ pub(super) fn kernel() -> Command {
         .arg(listen().required(true))
         .arg(option("peers", "NAME=ADDRESS,…", peers))
         .arg(secret_file(secret))
+        .arg(
+            option("discover", "ADDRESS", discover)
+                .requires("secret-file")
+                .requires("peers"),
+        )
         .args([address(), data(), replace_after(), keep_main()])
         .arg(main_arguments().requires("main"))
         .arg(option("written-by", "SCHEMA", written_by))
@@ -265,11 +273,14 @@ fn status() -> Command {
 
 fn backup() -> Command {
     let about = "Write all durable servers to a file, while the cluster runs";
-    let form = "BIN kernel backup FILE (--data FOLDER | --cluster CLUSTER | --key FILE) [--servers NAME,…]";
+    let form = "BIN kernel backup FILE (--data FOLDER | --cluster CLUSTER | --key FILE)\n                         [--servers NAME,… | --keep N]";
+    let keep = "Treat FILE as a folder: add a backup that is named after the time,\n\
+                and delete all but the latest N of this cluster";
     let servers = "Back up only these servers, given by name or else by class";
     cluster_command("backup", about, form)
         .arg(Arg::new("FILE").required(true).help("The file to write"))
         .arg(option("servers", "NAME,…", servers))
+        .arg(option("keep", "N", keep).conflicts_with("servers"))
 }
 
 fn verify() -> Command {

@@ -14,6 +14,9 @@ use std::time::Duration;
 /// Retry interval for the announcement.
 pub(crate) const ANNOUNCE_AGAIN: Duration = Duration::from_secs(1);
 
+/// Interval at which a host that may be removed checks whether it has lost contact with its cluster.
+const CHECK_AGAIN: Duration = Duration::from_secs(5);
+
 /// Returns the keys to accept before the directory has been read.
 pub(super) fn listed(options: &KernelOptions) -> Listed {
     if let Some(trust) = &options.byzantine {
@@ -43,12 +46,14 @@ pub(crate) enum Announced {
     Accepted,
     /// The host does not belong to the cluster, and must stop with this message.
     Rejected(String),
+    /// Like `Rejected`, and the directory has confirmed that it has no host with this id.
+    Removed(String),
     /// The attempt must be repeated after [`ANNOUNCE_AGAIN`].
     Failed(CallError),
 }
 
 /// Returns a client of the cluster with this host's credentials.
-fn connector(peers: &BTreeMap<HostId, Peer>, options: &KernelOptions) -> Connector {
+fn connector(peers: &BTreeMap<HostId, Peer>, options: &KernelOptions, cluster: u128) -> Connector {
     let own = peers.get(&options.me);
     // A host that this one replaces may have had the same address.
     let others = peers
@@ -63,23 +68,27 @@ fn connector(peers: &BTreeMap<HostId, Peer>, options: &KernelOptions) -> Connect
         listed(options),
         options.invitation.clone(),
     );
-    Connector::with_access(seeds.addresses(), Arc::new(access.with_seeds(seeds)))
+    Connector::with_access(
+        seeds.addresses(),
+        Arc::new(access.with_seeds(seeds).only_in(cluster)),
+    )
 }
 
 /// Sends a host's address to the directory. `began` identifies the host's data folder.
 pub(crate) fn announce_once(
     peers: &BTreeMap<HostId, Peer>,
     options: &KernelOptions,
-    began: u64,
+    (cluster, began): (u128, u64),
 ) -> Announced {
     let Some(own) = peers.get(&options.me) else {
         return Announced::Accepted;
     };
     let key = options.key.as_ref().map(Secret::public);
-    match connector(peers, options)
+    match connector(peers, options, cluster)
         .with(|client| client.join(options.me, began.max(1), &own.at, key))
     {
         Ok(()) => Announced::Accepted,
+        Err(CallError::Invalid(why)) if why.starts_with(NOT_INVITED) => Announced::Removed(why),
         Err(CallError::Invalid(why)) => Announced::Rejected(why),
         // All hosts have been rejecting the invitation for some time, so retrying is pointless.
         Err(CallError::ServerFailed(why)) if why.contains(NOT_INVITED) => Announced::Rejected(why),
@@ -88,44 +97,94 @@ pub(crate) fn announce_once(
 }
 
 /// Announces this host's address, retrying until the directory accepts it or rejects it for good.
+///
+/// With `--discover`, the host does so again whenever it has lost contact with the others. They may have
+/// removed it meanwhile, and would not tell it.
 pub(super) fn announce(
     driver: &Weak<Driver>,
     peers: &BTreeMap<HostId, Peer>,
     options: &KernelOptions,
 ) {
-    let began = driver
-        .upgrade()
-        .and_then(|driver| Some(driver.folder.as_ref()?.began()));
-    let Some(began) = began else { return };
-    loop {
-        let announced = announce_once(peers, options, began);
-        let Some(driver) = driver.upgrade() else {
-            return;
-        };
-        match announced {
-            Announced::Accepted if options.has_secret => {
-                if options.joins.is_some() {
-                    driver.note("has joined the cluster");
-                }
-                let is_open = driver.access.is_open();
-                drop(driver);
-                if is_open {
-                    // The cluster began without keys. This succeeds for the last host that gets one.
-                    let _ = connector(peers, options).with(Client::require_keys);
-                }
-                return;
-            }
-            Announced::Accepted if options.joins.is_some() => {
-                let line = "has joined the cluster. From now on, start this host with `kernel run`";
-                return driver.note(line);
-            }
-            Announced::Accepted => return,
-            Announced::Rejected(why) => return driver.fail(&why),
-            Announced::Failed(why) => driver.note(format_args!(
-                "cannot announce this host to the cluster, will retry: {why}"
-            )),
+    let Some(cluster) = until_accepted(driver, peers, options) else {
+        return;
+    };
+    if let Some(driver) = driver.upgrade().filter(|_| options.joins.is_some()) {
+        driver.note(match options.has_secret {
+            true => "has joined the cluster",
+            false => "has joined the cluster. From now on, start this host with `kernel run`",
+        });
+    }
+    if options.has_secret {
+        require_keys(driver, &connector(peers, options, cluster));
+    }
+    while options.discovery.is_some() {
+        std::thread::sleep(CHECK_AGAIN);
+        match driver
+            .upgrade()
+            .map(|driver| driver.core().host.is_detached())
+        {
+            Some(false) => {}
+            Some(true) if until_accepted(driver, peers, options).is_some() => {}
+            Some(true) | None => return,
         }
+    }
+}
+
+/// Makes a cluster that began without keys refuse unencrypted connections, as soon as all hosts have one.
+fn require_keys(driver: &Weak<Driver>, connector: &Connector) {
+    let mut has_warned = false;
+    while let Some(driver) = driver.upgrade().filter(|it| it.access.is_open()) {
+        if !std::mem::replace(&mut has_warned, true) {
+            driver.note("unencrypted connections are accepted until all hosts have the secret");
+        }
+        let have_keys = driver
+            .core()
+            .host
+            .peers()
+            .values()
+            .all(|it| it.key.is_some());
         drop(driver);
+        if have_keys {
+            // A failure shows in the next round.
+            let _ = connector.with(Client::require_keys);
+        }
         std::thread::sleep(ANNOUNCE_AGAIN);
+    }
+}
+
+/// Returns the id of the cluster, or `None` if the host has stopped.
+fn until_accepted(
+    driver: &Weak<Driver>,
+    peers: &BTreeMap<HostId, Peer>,
+    options: &KernelOptions,
+) -> Option<u128> {
+    let began = driver.upgrade()?.folder.as_ref()?.began();
+    loop {
+        let cluster = driver.upgrade()?.core().host.cluster();
+        let announced = announce_once(peers, options, (cluster, began));
+        let driver = driver.upgrade()?;
+        let why = match announced {
+            Announced::Accepted => return Some(cluster),
+            Announced::Removed(_) if options.discovery.is_some() => {
+                match driver.folder.as_ref()?.mark_removed() {
+                    Ok(()) => {
+                        "was removed from the cluster; it joins as a new member at its next start"
+                            .to_owned()
+                    }
+                    Err(why) => why.to_string(),
+                }
+            }
+            Announced::Rejected(why) | Announced::Removed(why) => why,
+            Announced::Failed(why) => {
+                driver.note(format_args!(
+                    "cannot announce this host to the cluster, will retry: {why}"
+                ));
+                drop(driver);
+                std::thread::sleep(ANNOUNCE_AGAIN);
+                continue;
+            }
+        };
+        driver.fail(&why);
+        return None;
     }
 }

@@ -11,15 +11,15 @@ use super::start::{StartError, identity, node_identity};
 use crate::contact::Contact;
 use crate::identity::{HostId, JoinState, Secret};
 use crate::kernel::commands::register;
-use crate::kernel::host::Peer;
 use crate::kernel::log::Level;
-use crate::kernel::options::KernelOptions;
+use crate::kernel::options::{Discovery, KernelOptions};
 use crate::object::Program;
 use crate::status::{self, Availability, ClusterStatus};
 use crate::storage::Folder;
 use crate::transport::tcp::Tcp;
 use crate::transport::{
-    Access, BlockingConnection, Closed, Connection, Handler, Identity, Introduction, Role, Seeds,
+    Access, BlockingConnection, Closed, Connection, Endpoint, Handler, Identity, Introduction,
+    Role, Seeds,
 };
 use crate::wall::WallClock;
 use crate::wire::Frame;
@@ -50,9 +50,9 @@ impl Handler for HandshakeOnly {
 
 /// The answers of the peers.
 #[derive(Default)]
-struct Survey<'a> {
+struct Survey {
     /// The peers that belong to a cluster.
-    members: Vec<&'a Peer>,
+    members: Vec<Endpoint>,
     clusters: BTreeSet<u128>,
     /// The peers that did not answer, each with the reason.
     missing: Vec<String>,
@@ -72,7 +72,16 @@ pub(super) fn find_cluster(
     let (true, Some(key), Some(data)) = (options.has_secret, &options.key, &options.data) else {
         return Ok(Some(options));
     };
-    if !is_new(data) || options.peers.len() == 1 {
+    if options.must_start_over() {
+        let aside = Folder::set_aside(data).map_err(|why| {
+            StartError::Setting(format!(
+                "{why}; with --discover, --data must not be a mount point"
+            ))
+        })?;
+        let line = format_args!("moved the data of the removed host to {}", aside.display());
+        logger.line(WallClock::new().now(), Level::Warning, line);
+    }
+    if !is_new(data) || (options.peers.len() == 1 && options.discovery.is_none()) {
         return Ok(Some(options));
     }
     // A folder that cannot be used must be reported before another host is replaced.
@@ -113,7 +122,7 @@ pub(super) fn find_cluster(
                 }
                 Err(why) => format!("has an empty data folder, but cannot join yet: {why}"),
             },
-            _ => "cannot join: the hosts in --peers belong to different clusters".to_owned(),
+            _ => "cannot join: the other hosts belong to different clusters".to_owned(),
         };
         if logged.0.elapsed() > LOG_INTERVAL && logged.1 != why {
             logger.line(WallClock::new().now(), Level::Warning, &why);
@@ -124,38 +133,52 @@ pub(super) fn find_cluster(
     Ok(None)
 }
 
-/// Asks all peers at once for the id of their cluster.
-fn survey<'a>(program: &Program, options: &'a KernelOptions, access: &Access) -> Survey<'a> {
+/// Asks all peers, and all hosts that `--discover` finds, for the id of their cluster.
+fn survey(program: &Program, options: &KernelOptions, access: &Access) -> Survey {
+    let mut survey = Survey::default();
+    let others = options
+        .peers
+        .values()
+        .filter(|peer| peer.name != options.name);
+    let mut hosts = Vec::from_iter(others.map(|peer| (Some(&peer.name), peer.endpoint())));
+    if let Some(Discovery { address, .. }) = &options.discovery {
+        let found = Endpoint::parse(address).resolve(CONNECT_TIMEOUT);
+        if found.is_empty() {
+            survey
+                .missing
+                .push(format!("{address} (cannot resolve the host name)"));
+        }
+        hosts.extend(found.into_iter().map(|address| (None, address.into())));
+    }
     let own = Identity::outside(Role::Status, &options.name);
-    let ask = |peer: &Peer| {
-        let opened = BlockingConnection::open(&peer.endpoint(), &own, access, CONNECT_TIMEOUT);
+    let ask = |(name, endpoint): &(Option<&String>, Endpoint)| {
+        let opened = BlockingConnection::open(endpoint, &own, access, CONNECT_TIMEOUT);
         let identity = opened.map_err(|why| why.to_string())?.peer.identity;
-        match (identity.host == peer.name, identity.program == program.name) {
+        match (
+            name.is_none_or(|it| *it == identity.host),
+            identity.program == program.name,
+        ) {
             (false, _) => Err(format!("host {} answers at its address", identity.host)),
             (_, false) => Err(format!("it runs the program {}", identity.program)),
             (true, true) => Ok(identity.cluster),
         }
     };
-    let mut survey = Survey::default();
     std::thread::scope(|scope| {
-        let others = options
-            .peers
-            .values()
-            .filter(|peer| peer.name != options.name);
-        let asking: Vec<_> = others
-            .map(|peer| (peer, scope.spawn(|| ask(peer))))
-            .collect();
-        for (peer, thread) in asking {
+        let asking = Vec::from_iter(hosts.iter().map(|host| (host, scope.spawn(|| ask(host)))));
+        for ((name, endpoint), thread) in asking {
             match thread
                 .join()
                 .unwrap_or_else(|_| Err("the query thread panicked".to_owned()))
             {
                 Ok(0) => {}
                 Ok(cluster) => {
-                    survey.members.push(peer);
+                    survey.members.push(endpoint.clone());
                     survey.clusters.insert(cluster);
                 }
-                Err(why) => survey.missing.push(format!("{} ({why})", peer.name)),
+                Err(why) => {
+                    let name = name.cloned().unwrap_or_else(|| endpoint.to_string());
+                    survey.missing.push(format!("{name} ({why})"));
+                }
             }
         }
     });
@@ -166,9 +189,9 @@ fn survey<'a>(program: &Program, options: &'a KernelOptions, access: &Access) ->
 fn enrol(
     options: &KernelOptions,
     key: &Secret,
-    members: &[&Peer],
+    members: &[Endpoint],
 ) -> Result<KernelOptions, String> {
-    let seeds = Seeds::new(members.iter().map(|peer| peer.endpoint()).collect());
+    let seeds = Seeds::new(members.to_vec());
     let contact = Contact::default().with_key(key.clone()).through(seeds);
     let status = status::ask_with(&contact.addresses, &contact.access());
     let status = status.map_err(|why| why.to_string())?;

@@ -8,8 +8,9 @@ use super::Driver;
 use crate::kernel::log::Level;
 use crate::kernel::metrics::SystemMetrics;
 use crate::output;
+use crate::transport::tcp::bind;
 use std::io::{self, Read as _, Write as _};
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::net::{SocketAddr, TcpStream};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -23,15 +24,12 @@ const PAUSE: Duration = Duration::from_millis(100);
 impl Driver {
     /// Serves the metrics at `address` until the kernel stops.
     pub(super) fn show_metrics(self: &Arc<Self>, address: SocketAddr) -> io::Result<()> {
-        let listener = TcpListener::bind(address)?;
-        let address = listener.local_addr()?;
+        let _context = self.runtime.enter();
+        let (listener, address) = bind(&address.to_string()).map_err(io::Error::other)?;
         self.say(
             Level::Info,
             format_args!("metrics at http://{address}/metrics"),
         );
-        listener.set_nonblocking(true)?;
-        let _context = self.runtime.enter();
-        let listener = tokio::net::TcpListener::from_std(listener)?;
         let driver = Arc::clone(self);
         self.runtime.spawn(async move {
             loop {

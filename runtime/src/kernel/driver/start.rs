@@ -275,6 +275,7 @@ pub(crate) fn host_options(
         peers,
         initial_hosts: u16::try_from(options.initial_hosts.len()).unwrap_or(u16::MAX),
         replace_after: options.replace_after,
+        permanent_hosts: options.discovery.as_ref().map(|it| it.permanent.clone()),
         classes: program.classes,
         fingerprint: program.fingerprint,
         first_classes: Vec::new(),

@@ -127,6 +127,17 @@ impl Host {
         })
     }
 
+    /// Whether this host was told that it is removed, or cannot reach any other.
+    #[must_use]
+    pub fn is_detached(&self) -> bool {
+        let mut others = self
+            .peers
+            .keys()
+            .filter(|host| **host != self.options.me)
+            .peekable();
+        self.told.removed || (others.peek().is_some() && !others.any(|host| self.hears(*host)))
+    }
+
     pub(super) fn name_of(&self, host: HostId) -> &str {
         self.peers.get(&host).map_or("?", |peer| &peer.name)
     }

@@ -117,6 +117,11 @@ impl Host {
             if member.leaves && !is_used && !self.directory_hosts().contains(&host) {
                 calls.push(DirectoryCall::Left(host));
             }
+            let permanent = self.options.permanent_hosts.as_ref();
+            let may_go = permanent.is_some_and(|names| !names.contains(&member.name));
+            if may_go && !member.leaves && !is_used && cluster.is_lost(host) {
+                calls.push(DirectoryCall::Remove(member.name.clone()));
+            }
         }
         calls
     }

@@ -98,6 +98,7 @@ impl SimulatedHost {
             joins,
             key: None,
             has_secret: false,
+            discovery: None,
             invitation: None,
             announces: matches!(command, Command::Run),
             replace_after,
@@ -125,9 +126,9 @@ impl SimulatedHost {
         let place = shared.inner().place(machine);
         let started = shared.start(place, move || {
             let why = loop {
-                match announce_once(&options.peers, &options, began) {
+                match announce_once(&options.peers, &options, (0, began)) {
                     Announced::Accepted => return,
-                    Announced::Rejected(why) => break why,
+                    Announced::Rejected(why) | Announced::Removed(why) => break why,
                     Announced::Failed(why) => {
                         director
                             .inner()
