@@ -170,6 +170,9 @@ pub struct Build {
     /// Build with full optimisation.
     #[arg(long)]
     pub release: bool,
+    /// Link statically, so that the executable also runs on older Linux distributions.
+    #[arg(long = "static")]
+    pub is_static: bool,
     /// The path of the executable (default: the program's name, in the current folder).
     #[arg(short, long, value_name = "BIN", value_hint = ValueHint::FilePath)]
     pub output: Option<PathBuf>,
@@ -416,11 +419,14 @@ With --to, connections between machines are encrypted, and the hosts accept only
 cluster has admitted. A program on another machine, or of another user, needs the key file that
 --client writes. Data on disk is not encrypted.
 
-With --write kubernetes, the hosts have no keys and their connections are not encrypted. Anyone who
-can reach the port can change the data, so use a trusted network.
+With --write kubernetes, connections are encrypted with a secret that you create once. The command
+prints how.
 
 Examples:
   cmsl deploy auction.cmsl --to root@h1,root@h2,root@h3
+  cmsl deploy auction.cmsl                    upgrade the same machines, with the same options
+  cmsl deploy . --restore monday.backup       start over from a backup
+  cmsl deploy . --remove --to h3              retire one machine
   cmsl deploy ./auction --to h1,h2,h3         deploy an executable from `cmsl build`
   cmsl deploy . --to h1,h2,h3 --dry-run       print the steps without executing them
   cmsl deploy . --byzantine 1 --key operator.key --to h1,h2,h3,h4
@@ -429,13 +435,10 @@ pub struct Deploy {
     /// A source file, a folder with a cmsl.toml, or an executable from `cmsl build`.
     #[arg(value_name = "FILE", value_hint = ValueHint::AnyPath)]
     pub file: PathBuf,
-    /// The machines, as a comma-separated list of ssh destinations.
-    #[arg(
-        long,
-        value_name = "[USER@]HOST",
-        required_unless_present = "write",
-        value_delimiter = ','
-    )]
+    /// The machines, as a comma-separated list of ssh destinations. Append `=ADDRESS` if the other
+    /// machines reach one at another address than ssh does. Default: the machines and the options of
+    /// the last deployment.
+    #[arg(long, value_name = "[USER@]HOST", value_delimiter = ',')]
     pub to: Vec<String>,
     /// Print the configuration for this orchestrator instead of connecting to machines.
     #[arg(long, value_name = "SYSTEM", conflicts_with_all = ["to", "ssh", "dry_run"], requires = "image")]
@@ -447,21 +450,22 @@ pub struct Deploy {
     /// 3).
     #[arg(long, value_name = "N", requires = "write", value_parser = clap::value_parser!(u16).range(1..=i64::from(HOSTS_MAX)))]
     pub hosts: Option<u16>,
-    /// The port that the hosts listen on, the same on every machine.
-    #[arg(long, value_name = "PORT", default_value_t = 4000, value_parser = clap::value_parser!(u16).range(1..))]
-    pub port: u16,
-    /// Serve Prometheus metrics on each host: PORT for local access only, or ADDRESS:PORT.
-    #[arg(long, value_name = "PORT", conflicts_with = "write")]
+    /// The port that the hosts listen on, the same on every machine (default for a new cluster: 4000).
+    #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
+    pub port: Option<u16>,
+    /// Serve Prometheus metrics on each host: PORT for local access only, or ADDRESS:PORT. With
+    /// --write, the port for the whole pod network (default: the hosts' port plus 1).
+    #[arg(long, value_name = "PORT")]
     pub metrics: Option<String>,
-    /// The command that connects to a machine, with any arguments.
-    #[arg(long, value_name = "COMMAND", default_value = "ssh")]
-    pub ssh: String,
+    /// The command that connects to a machine, with any arguments (default: ssh).
+    #[arg(long, value_name = "COMMAND")]
+    pub ssh: Option<String>,
     /// Write a key file for client programs on this machine, unless the file exists. Run them with
     /// CMSL_CLUSTER=FILE.
     #[arg(long, value_name = "FILE", conflicts_with = "write", value_hint = ValueHint::FilePath)]
     pub client: Option<PathBuf>,
     /// Also keep `main` running, on one machine at a time. Same as `service = true` in cmsl.toml.
-    #[arg(long, conflicts_with = "write")]
+    #[arg(long)]
     pub service: bool,
     /// Run a Byzantine cluster, in which T of at least 3T + 1 hosts may be faulty. This machine must
     /// be able to reach their port.
@@ -472,7 +476,25 @@ pub struct Deploy {
     /// exist.
     #[arg(long, value_name = "FILE", requires = "byzantine", value_hint = ValueHint::FilePath)]
     pub key: Option<PathBuf>,
-    /// Inspect the machines and print each step, but change nothing.
+    /// Let the service write to this folder, which is created if necessary. May be repeated.
+    #[arg(long, value_name = "DIR", conflicts_with = "write")]
+    pub writable: Vec<String>,
+    /// Replace the cluster by a new one with the data of this backup. With --write, print the job that
+    /// restores the scheduled backup of this name.
+    #[arg(long, value_name = "FILE", group = "lossy", conflicts_with = "byzantine", value_hint = ValueHint::FilePath)]
+    pub restore: Option<PathBuf>,
+    /// Return to an earlier version of the program, although a later one has added to the data.
+    #[arg(long, group = "lossy", conflicts_with_all = ["write", "byzantine"])]
+    pub rollback: bool,
+    /// Let --restore replace existing data, --rollback drop the additions, or --remove uninstall a host
+    /// that cannot reach its cluster.
+    #[arg(long, requires = "lossy")]
+    pub yes: bool,
+    /// Uninstall the program from the machines, but keep its data. If the cluster has other machines,
+    /// the replicas move there first.
+    #[arg(long, group = "lossy", conflicts_with = "write")]
+    pub remove: bool,
+    /// Make the checks and print each step, but change nothing.
     #[arg(long)]
     pub dry_run: bool,
     /// Arguments for `main` when it runs as a service.

@@ -6,7 +6,7 @@
 //! to those, so it runs every time, which takes about a tenth of a second.
 
 use crate::cache::{self, Cache};
-use crate::cargo::{self, Job, Platform, Profile, Progress};
+use crate::cargo::{self, Job, Linking, Platform, Profile, Progress};
 use crate::failure::Failure;
 use crate::front::Generated;
 use crate::project::Project;
@@ -20,12 +20,12 @@ pub fn executable(
     cache: &Cache,
     profile: Profile,
 ) -> Result<PathBuf, Failure> {
-    executable_for(None, generated, project, cache, profile)
+    executable_for((None, Linking::Dynamic), generated, project, cache, profile)
 }
 
-/// Like [`executable`], but cross-compiles if `platform` is given.
+/// Like [`executable`], but cross-compiles if `platform` is given, and may link statically.
 pub fn executable_for(
-    platform: Option<Platform>,
+    (platform, linking): (Option<Platform>, Linking),
     generated: &Generated,
     project: &Project,
     cache: &Cache,
@@ -33,7 +33,10 @@ pub fn executable_for(
 ) -> Result<PathBuf, Failure> {
     let folder = cache.program(&project.name, &project.source);
     let built = folder.join(platform.map_or("", Platform::target));
-    let built = built.join(profile.name());
+    let built = built.join(match linking {
+        Linking::Dynamic => profile.name().to_owned(),
+        Linking::Static => format!("{}-static", profile.name()),
+    });
     let executable = built.join(&project.name);
     // The stamp file holds the fingerprint of the last build. Its name cannot collide with the
     // executable's, because program names never begin with a dot.
@@ -55,7 +58,10 @@ pub fn executable_for(
     remove_stale(&krate, generated)?;
     generated.write(&krate)?;
     cache::write_if_absent(&krate.join("Cargo.lock"), cache::packed_lock())?;
+    let resolver = (linking == Linking::Static).then(|| cargo::prepare_static(platform, &folder));
+    let resolver = resolver.transpose()?;
     let job = Job {
+        resolver: resolver.as_deref(),
         folder: &krate,
         name: &project.name,
         target: &cache.target(),

@@ -2,6 +2,7 @@
 
 mod activity;
 mod lack;
+mod linking;
 mod outcome;
 mod platform;
 mod progress;
@@ -9,6 +10,7 @@ mod progress;
 use crate::failure::Failure;
 use crate::front::Origin;
 use activity::Status;
+pub use linking::{Linking, prepare_static};
 use outcome::Outcome;
 pub use platform::Platform;
 pub use progress::Progress;
@@ -68,6 +70,8 @@ pub struct Job<'a> {
     pub profile: Profile,
     /// The cross-compilation target, or `None` for a native build.
     pub platform: Option<Platform>,
+    /// For a static executable, the C file from [`prepare_static`].
+    pub resolver: Option<&'a Path>,
     /// The user's files, as pairs of the relative path in the crate and the original path.
     pub user_files: &'a [(String, PathBuf)],
     /// The program that the crate was generated from.
@@ -165,7 +169,11 @@ fn spawn(job: &Job<'_>, network: Network) -> Result<Child, Failure> {
     let mut command = Command::new(&cargo);
     command
         .args([
-            "build",
+            if job.resolver.is_some() {
+                "rustc"
+            } else {
+                "build"
+            },
             "--color=never",
             "--message-format=json",
             "--manifest-path",
@@ -199,6 +207,14 @@ fn spawn(job: &Job<'_>, network: Network) -> Result<Child, Failure> {
     }
     if network == Network::Unused {
         command.arg("--offline");
+    }
+    if let Some(resolver) = job.resolver {
+        // These flags apply only to the last crate, so the dependencies are shared with dynamic builds.
+        let mut link = OsString::from("-Clink-arg=");
+        link.push(resolver);
+        command
+            .args(["--bins", "--", "-Ctarget-feature=+crt-static"])
+            .arg(link);
     }
     command.spawn().map_err(|why| {
         Failure::world_with_help(

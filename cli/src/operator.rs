@@ -75,6 +75,11 @@ impl Operator {
         self.run(&[&"renew", &file]).map(drop)
     }
 
+    /// Checks that the executable can read the cluster's data.
+    pub fn verify(&self) -> Result<(), Failure> {
+        self.run(&[&"verify", &"--key", &self.key]).map(drop)
+    }
+
     /// Makes every server take a checkpoint, at which the hosts compare their states.
     pub fn checkpoint(&self) -> Result<(), Failure> {
         self.run(&[&"compact", &"--key", &self.key]).map(drop)

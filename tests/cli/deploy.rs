@@ -27,9 +27,28 @@ fn kubernetes_manifest_has_named_hosts_and_a_disruption_budget() {
     let program = folder.path().join("My_store.cmsl");
     fs::write(&program, PROGRAM).unwrap();
     let words = ["--write", "kubernetes", "--image", "registry.example/a:1"];
-    let written = Cmsl::new(["deploy"]).arg(&program).args(words).run();
-    let written = written.expect_status(0);
-    assert_eq!(written.stderr, "");
+    let write = |more: &[&str]| {
+        Cmsl::new(["deploy"])
+            .arg(&program)
+            .args(words)
+            .args(more)
+            .run()
+    };
+    let written = write(&["--service", "--", "<name>", "$(POD)", "a\n\"b"]).expect_status(0);
+    assert!(
+        written
+            .stderr
+            .contains("kubectl create secret generic my-store")
+    );
+    let restore = write(&["--restore", "/backups/monday.backup"]).expect_status(0);
+    insta::assert_snapshot!("kubernetes_restore", restore.stdout);
+    for wrong in [
+        &["--", "argument"][..],
+        &["--metrics", "0.0.0.0:9"],
+        &["--metrics", "4000"],
+    ] {
+        assert_eq!(write(wrong).expect_status(2).stdout, "");
+    }
     insta::assert_snapshot!("kubernetes", written.stdout);
 }
 
@@ -54,6 +73,7 @@ fn file_that_is_not_a_program_is_rejected() {
 /// whose `uname` prints the machine's name as its architecture.
 const MACHINE: &str = "#!/bin/sh
 [ \"$1\" = -G ] && { echo 'hostname 127.0.0.1'; exit; }
+while [ \"$1\" != -- ]; do shift; done
 machine=$2
 shift 2
 PATH=$(dirname \"$0\")/$machine:$PATH exec sh -c \"$1\"
@@ -78,7 +98,10 @@ fn other_architecture_needs_its_own_build() {
             &format!("#!/bin/sh\necho {name}\n"),
         );
         place(&format!("{name}/id"), "#!/bin/sh\necho 0\n");
-        place(&format!("{name}/systemctl"), "#!/bin/sh\n");
+        place(
+            &format!("{name}/systemctl"),
+            "#!/bin/sh\necho systemd 252\n",
+        );
     }
     let deploy = |to: &str| {
         let to = ["--to", to, "--dry-run", "--ssh", ssh.to_str().unwrap()];

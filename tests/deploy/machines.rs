@@ -1,4 +1,4 @@
-//! Machines in network namespaces: each has an ssh server, a disk, and a stand-in for systemd.
+//! Machines in network namespaces: each is a container with systemd, an ssh server and a disk.
 
 use cmsl_harness::{Process, until};
 use cmsl_runtime::client::Client;
@@ -7,94 +7,157 @@ use cmsl_tests::cluster::network::Network;
 use cmsl_tests::{Cmsl, Outcome};
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
-use std::sync::Arc;
+use std::process::{Command, Stdio};
+use std::sync::{Arc, LazyLock};
 use tempfile::TempDir;
 
-const PORT: u16 = 7000;
+pub const PORT: u16 = 7000;
 /// The value of `--to` for three machines.
 pub const ALL: &str = "m1,m2,m3";
 
-/// Machines that initially run only an ssh server.
+/// The Debian system that all machines start from.
+static TREE: LazyLock<PathBuf> = LazyLock::new(|| {
+    let tree = Path::new(env!("CARGO_TARGET_TMPDIR")).join("machine-tree");
+    let made = script("tree.sh").arg(&tree).status().unwrap();
+    assert!(made.success(), "cannot install {}", tree.display());
+    tree
+});
+
+fn script(name: &str) -> Command {
+    Command::new(
+        Path::new(env!("CARGO_MANIFEST_DIR"))
+            .join("deploy/machines")
+            .join(name),
+    )
+}
+
+/// Machines without CMSL. ssh knows them as `m1`, `m2` and so on, and logs in to `m2` as a user with sudo.
 pub struct Machines {
     /// The machines' network, which the test process can also reach.
     pub network: Network,
     /// The folder with the machines' disks and the local ssh configuration.
     pub folder: TempDir,
-    servers: Vec<Process>,
+    count: usize,
+    containers: Vec<Process>,
 }
 
 impl Machines {
     pub fn new(count: usize) -> Self {
         let network = Network::new(count).expect("network namespaces need root and `ip`");
-        // Unprivileged users on the machines need access to this folder.
-        let folder = tempfile::Builder::new()
-            .permissions(std::os::unix::fs::PermissionsExt::from_mode(0o755))
-            .tempdir()
-            .unwrap();
+        let folder = TempDir::new().unwrap();
         let key = folder.path().join("key");
         let keygen = ["-q", "-t", "ed25519", "-N", "", "-f"];
         let made = Command::new("ssh-keygen").args(keygen).arg(&key).status();
         assert!(made.unwrap().success());
         let mut settings = format!(
             "IdentityFile {}\nUserKnownHostsFile {}\nStrictHostKeyChecking accept-new\n\
-             LogLevel ERROR\nUser root\n",
+             LogLevel ERROR\nKexAlgorithms curve25519-sha256\nConnectTimeout 20\n",
             key.display(),
             folder.path().join("known").display()
         );
         for (host, address) in network.addresses(count).into_iter().enumerate() {
-            settings += &format!("Host m{}\nHostName {}\n", host + 1, address.ip());
+            let user = if host == 1 { "admin" } else { "root" };
+            settings += &format!(
+                "Host m{}\nHostName {}\nUser {user}\n",
+                host + 1,
+                address.ip()
+            );
         }
         fs::write(folder.path().join("settings"), settings).unwrap();
         let mut machines = Self {
             network,
             folder,
-            servers: Vec::new(),
+            count,
+            containers: Vec::new(),
         };
-        for host in 0..count {
-            machines.boot(host);
-        }
+        (0..count).for_each(|host| machines.power_on(host));
+        (0..count).for_each(|host| machines.wait_for_boot(host));
         machines
     }
 
-    pub fn disk(&self, host: usize) -> PathBuf {
+    fn place(&self, host: usize) -> PathBuf {
         self.folder.path().join(format!("m{}", host + 1))
     }
 
-    /// Starts the ssh server of a machine.
+    /// Starts a machine that was killed or lost.
     pub fn boot(&mut self, host: usize) {
-        let tools = Path::new(env!("CARGO_MANIFEST_DIR")).join("deploy/machines");
-        let disk = self.disk(host);
-        fs::create_dir_all(&disk).unwrap();
-        let log = fs::File::create(disk.join("ssh.log")).unwrap();
-        let mut command = Command::new("ip");
-        command.args(["netns", "exec", &self.network.namespace(host)]);
-        command.arg(tools.join("machine.sh")).arg(&disk).arg(tools);
-        self.servers.push(Process::spawn(command.stderr(log)));
-        until("the ssh server to listen", || {
-            let log = fs::read_to_string(disk.join("ssh.log")).unwrap();
-            log.contains("listening").then_some(())
+        self.power_on(host);
+        self.wait_for_boot(host);
+    }
+
+    fn power_on(&mut self, host: usize) {
+        let (place, key) = (self.place(host), self.folder.path().join("key.pub"));
+        fs::create_dir_all(place.join("disk/etc/ssh")).unwrap();
+        fs::copy(key, place.join("disk/etc/ssh/test_key")).unwrap();
+        let mut command = script("machine.sh");
+        command
+            .args(["boot", &self.network.namespace(host)])
+            .arg(&place)
+            .arg(&*TREE);
+        let console = fs::File::create(place.join("console")).unwrap();
+        command.stdout(console.try_clone().unwrap()).stderr(console);
+        self.containers
+            .push(Process::spawn(command.stdin(Stdio::null())));
+    }
+
+    fn wait_for_boot(&self, host: usize) {
+        until("a machine to boot", || {
+            let booted = self.attempt(host, "systemctl is-system-running --wait; true");
+            (booted.status == Some(0)).then_some(())
         });
     }
 
-    /// Runs a shell command on a machine over ssh.
-    pub fn ask(&self, host: usize, line: &str) -> Outcome {
+    fn ssh(&self) -> String {
+        format!("ssh -F {}", self.folder.path().join("settings").display())
+    }
+
+    /// Runs a shell command on a machine as root.
+    pub fn attempt(&self, host: usize, line: &str) -> Outcome {
         let mut command = Command::new("ssh");
-        let settings = self.folder.path().join("settings");
-        let machine = format!("m{}", host + 1);
-        command.arg("-F").arg(settings).args([&machine, line]);
-        cmsl_tests::run(command)
+        command
+            .args(self.ssh().split(' ').skip(1))
+            .stdin(Stdio::null());
+        command.args([&format!("root@m{}", host + 1), line]);
+        let mut outcome = cmsl_tests::run(command);
+        outcome.stdout = outcome.stdout.replacen("Welcome\n", "", 1);
+        outcome
+    }
+
+    /// Like `attempt`, for a command that must succeed. Returns its output.
+    pub fn ask(&self, host: usize, line: &str) -> String {
+        self.attempt(host, line).expect_status(0).stdout
+    }
+
+    /// Runs `kernel WORDS` with the installed executable and the data folder of `program`.
+    pub fn kernel(&self, host: usize, program: &str, words: &str) -> String {
+        let executable = format!("/opt/cmsl/{program}/current/{program}");
+        self.ask(
+            host,
+            &format!("{executable} kernel {words} --data /var/lib/cmsl/{program}"),
+        )
+    }
+
+    /// Returns the path here of a file that a machine has written.
+    pub fn file(&self, host: usize, path: &str) -> PathBuf {
+        self.place(host)
+            .join("disk")
+            .join(path.trim_start_matches('/'))
+    }
+
+    /// Returns the process id of the host of `program` on each machine, which changes with a restart.
+    pub fn pids(&self, program: &str) -> Vec<String> {
+        let line = format!("systemctl show --property MainPID --value cmsl-{program}");
+        (0..3).map(|host| self.ask(host, &line)).collect()
     }
 
     pub fn deploy(&self, program: &Path, to: &str, more: &[&str]) -> Outcome {
-        let settings = self.folder.path().join("settings");
-        let ssh = format!("ssh -F {}", settings.display());
-        let port = PORT.to_string();
-        let program = program.to_str().unwrap();
-        let words = [
-            "deploy", program, "--to", to, "--port", &port, "--ssh", &ssh,
-        ];
-        Cmsl::new([words.as_slice(), more].concat()).run()
+        let (port, ssh) = (PORT.to_string(), self.ssh());
+        let words = ["--to", to, "--port", &port, "--ssh", &ssh];
+        Cmsl::new(["deploy"])
+            .arg(program)
+            .args(words)
+            .args(more)
+            .run()
     }
 
     /// Deploys a Byzantine cluster that tolerates one host.
@@ -112,22 +175,18 @@ impl Machines {
         cmsl_tests::run(client).expect_status(0).stdout
     }
 
-    /// Kills all processes of a machine, and deletes the deployed program and its data.
+    /// Kills all processes of a machine, and erases its disk.
     pub fn lose(&self, host: usize) {
         self.kill(host);
-        for part in ["lib/cmsl", "opt/cmsl"] {
-            fs::remove_dir_all(self.disk(host).join(part)).unwrap();
-        }
+        fs::remove_dir_all(self.place(host)).unwrap();
     }
 
     /// Kills all processes of a machine.
     pub fn kill(&self, host: usize) {
-        let pids = Command::new("ip")
-            .args(["netns", "pids", &self.network.namespace(host)])
-            .output();
-        for pid in String::from_utf8(pids.unwrap().stdout).unwrap().lines() {
-            let _ = Command::new("kill").args(["-9", pid]).status();
-        }
+        let killed = script("machine.sh")
+            .args(["kill", &self.network.namespace(host)])
+            .status();
+        assert!(killed.unwrap().success());
     }
 
     /// Connects a client with the key that `cmsl deploy --client` wrote.
@@ -143,13 +202,15 @@ impl Machines {
 
 impl Drop for Machines {
     fn drop(&mut self) {
-        for host in 0..self.servers.len() {
-            if std::thread::panicking() && self.disk(host).exists() {
-                let log = self.ask(host, "cat /run/services/*.log").stdout;
+        for host in 0..self.count {
+            if std::thread::panicking() {
+                let log = self
+                    .attempt(host, "journalctl --unit 'cmsl-*' --lines 60")
+                    .stdout;
                 eprintln!("--- m{}:\n{log}", host + 1);
             }
             self.kill(host);
         }
-        self.servers.clear();
+        self.containers.clear();
     }
 }

@@ -1,7 +1,10 @@
-//! Tests of `cmsl deploy`, on simulated machines that each have an address and an ssh server.
+//! Tests of `cmsl deploy`, on containers that run systemd and an ssh server.
 
+mod checks;
 mod flagship;
+mod linking;
 mod machines;
+mod operating;
 mod receiver;
 
 use cmsl_runtime::client::{Client, ServerSpec};
@@ -13,22 +16,27 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
-/// The program of these tests, a later version of it, and one whose hosts do not start.
-fn versions(folder: &Path) -> [PathBuf; 3] {
+/// The program of these tests, and a later version of it.
+fn versions(folder: &Path) -> [PathBuf; 2] {
     let program = fs::read(cmsl_tests::beside_tests("cluster-program")).unwrap();
-    let broken = "#!/bin/sh\ncase $2 in --help) echo ' --ready ' ;; *) exit 1 ;; esac\n";
-    ["former", "later", "broken"].map(|version| {
+    ["former", "later"].map(|version| {
         let file = folder.join(version).join("ledger");
         fs::create_dir(file.parent().unwrap()).unwrap();
-        let bytes = match version {
-            "broken" => broken.as_bytes().to_vec(),
-            version => [program.as_slice(), version.as_bytes()].concat(),
-        };
-        fs::write(&file, bytes).unwrap();
-        let executable = std::os::unix::fs::PermissionsExt::from_mode(0o755);
-        fs::set_permissions(&file, executable).unwrap();
+        fs::write(&file, [program.as_slice(), version.as_bytes()].concat()).unwrap();
+        fs::set_permissions(&file, fs::Permissions::from_mode(0o755)).unwrap();
         file
     })
+}
+
+/// Asserts the exit status of a deployment, and that it has printed `text`.
+#[track_caller]
+fn expect(outcome: &Outcome, status: i32, text: &str) {
+    let is_so = outcome.status == Some(status) && outcome.stderr.contains(text);
+    assert!(
+        is_so,
+        "expected {status} and `{text}`, got {:?}:\n{}",
+        outcome.status, outcome.stderr
+    );
 }
 
 /// Builds one version of a program, and returns its executable.
@@ -50,20 +58,23 @@ fn steps(outcome: &Outcome) -> Vec<&str> {
 }
 
 #[test]
-#[ignore = "needs root, iproute2 and openssh-server"]
+#[ignore = "needs root, debootstrap and systemd-nspawn"]
 fn one_command_bootstraps_upgrades_and_repairs_a_cluster() {
     let mut machines = Machines::new(3);
-    let [former, later, broken] = versions(machines.folder.path());
+    let [former, later] = versions(machines.folder.path());
     bootstrap(&machines, &former);
     let mut client = machines.client();
     let server = client.create(&ledger(3)).unwrap()[0];
     append(&mut client, server, 1);
 
-    // Deploying a program that does not start stops at the first machine.
-    let outcome = machines.deploy(&broken, ALL, &[]);
-    assert_eq!(outcome.status, Some(125), "{outcome:?}");
-    let why = "the host on m1 did not become ready";
-    assert!(outcome.stderr.contains(why), "{outcome:?}");
+    // A host that does not start gets its previous version back, and the others are not touched.
+    let before = machines.pids("ledger");
+    let outcome = machines.deploy(&later, ALL, &["--metrics", "192.0.2.1:4001"]);
+    expect(&outcome, 125, "the host on m1 does not start");
+    expect(&outcome, 125, "cannot listen on 192.0.2.1:4001");
+    expect(&outcome, 125, "the previous version runs again on m1");
+    assert_eq!(machines.pids("ledger")[1..], before[1..]);
+    expect(&machines.deploy(&former, ALL, &[]), 0, "unchanged");
     append(&mut client, server, 2);
 
     upgrade(&machines, &later, &mut client, server);
@@ -71,10 +82,10 @@ fn one_command_bootstraps_upgrades_and_repairs_a_cluster() {
 }
 
 #[test]
-#[ignore = "needs root, iproute2 and openssh-server"]
+#[ignore = "needs root, debootstrap and systemd-nspawn"]
 fn a_server_on_protocol_logical_outlives_an_upgrade_and_its_machines() {
     let mut machines = Machines::new(3);
-    let [former, later, _] = versions(machines.folder.path());
+    let [former, later] = versions(machines.folder.path());
     bootstrap(&machines, &former);
     let mut client = machines.client();
     let spec = ServerSpec {
@@ -92,7 +103,7 @@ fn a_server_on_protocol_logical_outlives_an_upgrade_and_its_machines() {
 fn bootstrap(machines: &Machines, program: &Path) {
     let dry = machines.deploy(program, ALL, &["--dry-run"]);
     assert_eq!(dry.status, Some(0), "{dry:?}");
-    assert!(!machines.disk(0).join("opt/cmsl").exists());
+    assert_eq!(machines.ask(0, "ls -A /opt"), "");
     let key = machines.key();
     let outcome = machines.deploy(program, ALL, &["--client", key.to_str().unwrap()]);
     assert_eq!(outcome.status, Some(0), "{outcome:?}");
@@ -102,9 +113,16 @@ fn bootstrap(machines: &Machines, program: &Path) {
     let bootstrapped = "m1: bootstrap the cluster";
     assert!(outcome.stderr.contains(bootstrapped), "{outcome:?}");
     let unit = "/etc/systemd/system/cmsl-ledger.service";
-    let verified = machines.ask(0, &format!("systemd-analyze verify {unit}"));
+    let verified = machines.attempt(0, &format!("systemd-analyze verify {unit}"));
     let said = (verified.status, verified.stderr.as_str());
     assert_eq!(said, (Some(0), ""), "systemd rejects the unit");
+    let logins = || {
+        machines.ask(
+            1,
+            "journalctl --sync; journalctl --unit ssh | grep -c 'Accepted.*admin'",
+        )
+    };
+    assert_eq!(logins(), "2\n", "each deployment logs in once");
     let again = machines.deploy(program, ALL, &[]);
     assert!(again.stderr.contains("unchanged"), "{again:?}");
 }
@@ -141,7 +159,7 @@ fn replace(machines: &mut Machines, program: &Path, client: &mut Client, server:
 }
 
 #[test]
-#[ignore = "needs root, iproute2 and openssh-server"]
+#[ignore = "needs root, debootstrap and systemd-nspawn"]
 fn one_command_bootstraps_upgrades_and_repairs_a_byzantine_cluster() {
     let mut machines = Machines::new(4);
     let source = include_str!("../cluster/relay.cmsl");
@@ -167,6 +185,9 @@ fn one_command_bootstraps_upgrades_and_repairs_a_byzantine_cluster() {
         "{ordinary:?}"
     );
 
+    let partial = machines.deploy_byzantine(&later, "m1");
+    expect(&partial, 125, "leaves out running hosts");
+
     machines.lose(2);
     machines.boot(2);
     deploy(&machines, &later, "operator: replace the host m3");
@@ -175,7 +196,7 @@ fn one_command_bootstraps_upgrades_and_repairs_a_byzantine_cluster() {
 }
 
 #[test]
-#[ignore = "needs root, iproute2 and openssh-server"]
+#[ignore = "needs root, debootstrap and systemd-nspawn"]
 fn turns_and_backoff_outlive_an_upgrade_and_the_loss_of_a_machine() {
     let mut machines = Machines::new(7);
     let source = include_str!("../cluster/backoff.cmsl");

@@ -251,6 +251,7 @@ mod tests {
 
     fn job(user_files: &[(String, PathBuf)]) -> Job<'_> {
         Job {
+            resolver: None,
             folder: Path::new("/crate"),
             name: "p",
             target: Path::new("/target"),

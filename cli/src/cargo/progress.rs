@@ -141,6 +141,7 @@ mod tests {
         let are_first = || {
             [Profile::Quick, Profile::Simulation].map(|profile| {
                 is_first(&Job {
+                    resolver: None,
                     folder: target.path(),
                     name: "program",
                     target: target.path(),

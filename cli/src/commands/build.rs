@@ -4,7 +4,7 @@
 use crate::args::Build;
 use crate::build;
 use crate::cache::{self, Cache};
-use crate::cargo::Profile;
+use crate::cargo::{Linking, Profile};
 use crate::failure::Failure;
 use crate::front::{self, Generated};
 use crate::project::Project;
@@ -21,7 +21,12 @@ pub fn build(arguments: &Build) -> Result<(), Failure> {
     let cache = Cache::open()?;
     let generated = front::compile(&project, &cache.runtime()?)?;
     let profile = Profile::of_flag(arguments.release);
-    let built = build::executable(&generated, &project, &cache, profile)?;
+    let linking = if arguments.is_static {
+        Linking::Static
+    } else {
+        Linking::Dynamic
+    };
+    let built = build::executable_for((None, linking), &generated, &project, &cache, profile)?;
     let output = arguments
         .output
         .clone()

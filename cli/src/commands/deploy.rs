@@ -3,8 +3,10 @@
 use crate::args::{Deploy, System};
 use crate::build;
 use crate::cache::Cache;
-use crate::cargo::{Platform, Profile};
-use crate::deploy::{Deployment, Manifest, Service, write_client_key};
+use crate::cargo::{Linking, Platform, Profile};
+use crate::deploy::{
+    Deployment, Manifest, Mode, PORT, Saved, Service, client_name, write_client_key,
+};
 use crate::failure::Failure;
 use crate::front::{self, Generated};
 use crate::operator::Operator;
@@ -12,7 +14,7 @@ use crate::preflight::{check_kind_of_cluster, host_count};
 use crate::project::{HOSTS_MAX, Project, is_name};
 use crate::say;
 use cmsl_codegen::report::creations;
-use std::env::consts::ARCH;
+use std::env::consts::{ARCH, OS};
 use std::ffi::OsStr;
 use std::fs::Metadata;
 use std::os::unix::fs::PermissionsExt as _;
@@ -27,66 +29,121 @@ pub fn deploy(arguments: &Deploy) -> Result<(), Failure> {
     if let (Some(System::Kubernetes), Some(image)) = (arguments.write, &arguments.image) {
         return write(arguments, image);
     }
-    let program = match built(&arguments.file)? {
-        Some(name) => Program::Built(name),
-        None => Program::compile(&arguments.file)?,
+    let (name, folder) = identify(&arguments.file)?;
+    let file = Saved::file(&folder, &name);
+    let options = Saved::resolve(arguments, &file)?;
+    let mode = Mode {
+        is_dry: arguments.dry_run,
+        is_rollback: arguments.rollback,
+        is_confirmed: arguments.yes,
     };
-    let is_service = arguments.service || program.is_service();
-    if !is_service && !arguments.arguments.is_empty() {
-        return Err(Failure::Usage(
-            "arguments for `main` were given, but `main` only runs with --service".to_owned(),
-        ));
-    }
-    check_kind(arguments, &program, is_service)?;
-    let main = is_service.then_some(arguments.arguments.as_slice());
-    let reached = (arguments.ssh.as_str(), arguments.port);
-    let service = Service::of(program.name(), arguments.metrics.as_deref(), main);
-    let build = |architecture: &str| program.executable(&arguments.file, architecture);
-    let deployment = Deployment::find(service, build, &arguments.to, reached)?;
-    let operator = match arguments.byzantine.zip(arguments.key.clone()) {
-        Some((tolerance, key)) => {
-            let executable = build(ARCH)?;
-            let executable = executable
-                .canonicalize()
-                .map_err(|why| Failure::file("read", &executable, &why))?;
-            Some(Operator {
-                tolerance,
-                key,
-                executable,
-            })
+    let reached = (options.ssh.as_deref().unwrap_or("ssh"), options.port);
+    let find = |service| Deployment::find(service, &options.to, reached, mode);
+    if arguments.remove {
+        find(Service::named(&name))?.remove()?;
+        if !mode.is_dry {
+            options.forget(&file);
         }
-        None => None,
-    };
-    match &operator {
-        Some(operator) => deployment.execute_byzantine(operator, arguments.dry_run)?,
-        None => deployment.execute(arguments.dry_run)?,
-    }
-    if arguments.dry_run {
         return Ok(());
     }
-    let cluster = match &arguments.client {
+    let program = Program::open(&arguments.file)?;
+    let mut deployment = find(service(arguments, &options, &name, &program)?)?;
+    let build = |architecture: &str| program.executable(&arguments.file, architecture);
+    deployment.build(build)?;
+    let operator = operator(&options, || build(ARCH))?;
+    match (&operator, &arguments.restore) {
+        (Some(operator), _) => deployment.execute_byzantine(operator)?,
+        (None, Some(backup)) => deployment.restore(backup)?,
+        (None, None) => deployment.execute()?,
+    }
+    if mode.is_dry {
+        return Ok(());
+    }
+    let cluster = match &options.client {
         None if operator.is_some() => "programs need a key file, which --client writes".to_owned(),
         None => format!("on the machines, CMSL_CLUSTER={}", deployment.cluster()),
         Some(file) => {
             match &operator {
                 Some(operator) if file.exists() => operator.renew_client(file)?,
                 Some(operator) => write_client_key(file, |name| operator.invite(name))?,
-                None if file.exists() => {}
                 None => deployment.admit_client(file)?,
             }
             format!("CMSL_CLUSTER={}", file.display())
         }
     };
+    options.write(&file);
     say::note("deployed", cluster);
     Ok(())
 }
 
-/// Fails if the options do not fit the kind of cluster, or the program needs the other kind.
-fn check_kind(arguments: &Deploy, program: &Program, is_service: bool) -> Result<(), Failure> {
-    if let Program::Sources(sources) = program {
-        check_kind_of_cluster(&sources.2, arguments.byzantine)?;
+/// Returns the name of the program, and the folder with its source or its executable.
+fn identify(file: &Path) -> Result<(String, PathBuf), Failure> {
+    match built(file)? {
+        Some(name) => Ok((name, file.parent().unwrap_or(file).to_owned())),
+        None => Project::open(file).map(|project| (project.name, front::shown(&project.folder))),
     }
-    if arguments.byzantine.is_none() {
+}
+
+/// Checks the options that need no machine, and returns the service that they describe.
+fn service(
+    arguments: &Deploy,
+    options: &Saved,
+    name: &str,
+    program: &Program,
+) -> Result<Service, Failure> {
+    let is_service = options.service || program.is_service();
+    check_main(is_service, &options.arguments)?;
+    check_kind(options, program, is_service)?;
+    if options.byzantine.is_some() && (arguments.restore.is_some() || arguments.rollback) {
+        return Err(Failure::Usage(
+            "--restore and --rollback do not apply to a Byzantine cluster, which has its own procedures".to_owned(),
+        ));
+    }
+    if let Some(backup) = arguments.restore.as_ref().filter(|it| !it.is_file()) {
+        return Err(Failure::Usage(format!(
+            "there is no file `{}`",
+            backup.display()
+        )));
+    }
+    options.client.as_deref().map(client_name).transpose()?;
+    let main = is_service.then_some(options.arguments.as_slice());
+    Service::of(name, options.metrics.as_deref(), main).with_writable(&options.writable)
+}
+
+fn check_main(is_service: bool, arguments: &[String]) -> Result<(), Failure> {
+    if !is_service && !arguments.is_empty() {
+        return Err(Failure::Usage(
+            "arguments for `main` were given, but `main` only runs with --service".to_owned(),
+        ));
+    }
+    Ok(())
+}
+
+/// Returns the operator of a Byzantine cluster. `build` returns the executable for this machine.
+fn operator(
+    options: &Saved,
+    build: impl Fn() -> Result<PathBuf, Failure>,
+) -> Result<Option<Operator>, Failure> {
+    let Some((tolerance, key)) = options.byzantine.zip(options.key.clone()) else {
+        return Ok(None);
+    };
+    let built = build()?;
+    let executable = built
+        .canonicalize()
+        .map_err(|why| Failure::file("read", &built, &why))?;
+    Ok(Some(Operator {
+        tolerance,
+        key,
+        executable,
+    }))
+}
+
+/// Fails if the options do not fit the kind of cluster, or the program needs the other kind.
+fn check_kind(options: &Saved, program: &Program, is_service: bool) -> Result<(), Failure> {
+    if let Program::Sources(sources) = program {
+        check_kind_of_cluster(&sources.2, options.byzantine)?;
+    }
+    if options.byzantine.is_none() {
         return Ok(());
     }
     if is_service {
@@ -95,18 +152,18 @@ fn check_kind(arguments: &Deploy, program: &Program, is_service: bool) -> Result
         ));
     }
     // An existing cluster can be upgraded without a machine that is down.
-    if arguments.key.as_deref().is_some_and(Path::exists) {
+    if options.key.as_deref().is_some_and(Path::exists) {
         return Ok(());
     }
-    let hosts = u16::try_from(arguments.to.len()).unwrap_or(u16::MAX);
-    host_count(Some(hosts), hosts, arguments.byzantine).map(drop)
+    let hosts = u16::try_from(options.to.len()).unwrap_or(u16::MAX);
+    host_count(Some(hosts), hosts, options.byzantine).map(drop)
 }
 
 /// Prints the Kubernetes manifests.
 fn write(arguments: &Deploy, image: &str) -> Result<(), Failure> {
-    let (program, needs) = match built(&arguments.file)? {
+    let (program, needs, is_service) = match built(&arguments.file)? {
         // An executable does not reveal how many hosts its servers need.
-        Some(name) => (name, Vec::new()),
+        Some(name) => (name, Vec::new(), false),
         None => hosts_needed(&arguments.file)?,
     };
     let most = needs.iter().copied().max().unwrap_or_default();
@@ -116,19 +173,54 @@ fn write(arguments: &Deploy, image: &str) -> Result<(), Failure> {
     // replicated server survives, but allow at least one.
     let fewest = needs.iter().copied().filter(|count| *count > 1).min();
     let fewest = fewest.unwrap_or(HOSTS_MIN.into()).min(hosts.into());
+    let is_service = is_service || arguments.service;
+    check_main(is_service, &arguments.arguments)?;
+    let port = arguments.port.unwrap_or(PORT);
+    let metrics = arguments
+        .metrics
+        .as_ref()
+        .map_or(port.checked_add(1), |it| it.parse().ok());
+    let metrics = metrics
+        .filter(|it| ![0, port].contains(it))
+        .ok_or_else(|| {
+            Failure::Usage(
+                "with --write, --metrics takes only a port, which must differ from --port"
+                    .to_owned(),
+            )
+        })?;
+    let backup = arguments
+        .restore
+        .as_deref()
+        .and_then(Path::file_name)
+        .map(OsStr::to_string_lossy);
     let manifest = Manifest {
+        metrics,
+        main: is_service.then_some(&arguments.arguments),
+        backup: backup.as_deref(),
         program: &program,
         image,
         hosts,
-        port: arguments.port,
+        port,
         tolerance: (fewest.saturating_sub(1) / 2).max(1),
     };
-    say::print(&manifest.text())
+    if arguments.restore.is_some() && backup.is_none() {
+        return Err(Failure::Usage(
+            "--restore needs the name of a backup".to_owned(),
+        ));
+    }
+    say::print(&manifest.text()?)?;
+    if backup.is_none() {
+        say::note(
+            "once, before the first deployment",
+            manifest.secret_command(),
+        );
+    }
+    Ok(())
 }
 
-/// Returns the program's name, and the number of hosts that each `server` expression needs.
-/// Expressions for which that number is not known at compile time are omitted.
-fn hosts_needed(file: &Path) -> Result<(String, Vec<u32>), Failure> {
+/// Returns the program's name, the number of hosts that each `server` expression needs, and whether
+/// `main` is a service. Expressions for which that number is not known at compile time are omitted.
+fn hosts_needed(file: &Path) -> Result<(String, Vec<u32>, bool), Failure> {
     let project = Project::open(file)?;
     let generated = front::compile(&project, &Cache::open()?.runtime()?)?;
     check_kind_of_cluster(&generated, None)?;
@@ -136,11 +228,11 @@ fn hosts_needed(file: &Path) -> Result<(String, Vec<u32>), Failure> {
     let creations = origin.map(|origin| creations(origin.program()));
     let known = creations.into_iter().flatten();
     let known = known.filter_map(|creation| creation.hosts);
-    Ok((project.name, known.collect()))
+    Ok((project.name, known.collect(), project.service))
 }
 
 /// Returns the program's name if `file` is an executable. Fails if it is not a CMSL program that
-/// supports `kernel status --ready`.
+/// has the commands that a deployment uses.
 fn built(file: &Path) -> Result<Option<String>, Failure> {
     let metadata = file.metadata().ok();
     let is_executable = |file: &Metadata| file.is_file() && file.permissions().mode() & 0o111 != 0;
@@ -152,7 +244,7 @@ fn built(file: &Path) -> Result<Option<String>, Failure> {
     let path = path.map_err(|why| Failure::file("read", file, &why))?;
     let help = Command::new(path).args(["kernel", "--help"]).output();
     let help = help.map(|help| String::from_utf8_lossy(&help.stdout).into_owned());
-    if help.is_ok_and(|help| help.contains(" --ready ")) {
+    if help.is_ok_and(|help| help.contains(" kernel probe ")) {
         return Ok(Some(name.to_owned()));
     }
     Err(Failure::Usage(format!(
@@ -163,25 +255,21 @@ fn built(file: &Path) -> Result<Option<String>, Failure> {
 
 /// The program to deploy.
 enum Program {
-    /// A prebuilt executable, with the program's name.
-    Built(String),
+    /// A prebuilt executable.
+    Built,
     /// Source code that compiled without errors.
     Sources(Box<(Project, Cache, Generated)>),
 }
 
 impl Program {
-    fn compile(file: &Path) -> Result<Self, Failure> {
+    fn open(file: &Path) -> Result<Self, Failure> {
+        if built(file)?.is_some() {
+            return Ok(Self::Built);
+        }
         let project = Project::open(file)?;
         let cache = Cache::open()?;
         let generated = front::compile(&project, &cache.runtime()?)?;
         Ok(Self::Sources(Box::new((project, cache, generated))))
-    }
-
-    fn name(&self) -> &str {
-        match self {
-            Self::Built(name) => name,
-            Self::Sources(sources) => &sources.0.name,
-        }
     }
 
     /// Whether `cmsl.toml` asks to keep `main` running.
@@ -191,12 +279,12 @@ impl Program {
 
     /// Returns the executable for `architecture`, as printed by `uname -m`.
     fn executable(&self, file: &Path, architecture: &str) -> Result<PathBuf, Failure> {
-        let is_own = architecture == ARCH;
+        let is_own = architecture == ARCH && OS == "linux";
         match self {
-            Self::Built(_) if is_own => Ok(file.to_owned()),
-            Self::Built(_) => Err(Failure::world_with_help(
+            Self::Built if is_own => Ok(file.to_owned()),
+            Self::Built => Err(Failure::world_with_help(
                 format!(
-                    "a target machine is {architecture}, but `{}` was built for {ARCH}",
+                    "a target machine is {architecture} Linux, but `{}` was built for {ARCH} {OS}",
                     file.display()
                 ),
                 "pass the program's source instead, so that it is built for each architecture",
@@ -204,7 +292,27 @@ impl Program {
             Self::Sources(sources) => {
                 let (project, cache, generated) = &**sources;
                 let platform = (!is_own).then(|| Platform::of(architecture)).transpose()?;
-                build::executable_for(platform, generated, project, cache, Profile::Release)
+                let build = |linking| {
+                    build::executable_for(
+                        (platform, linking),
+                        generated,
+                        project,
+                        cache,
+                        Profile::Release,
+                    )
+                };
+                build(Linking::Static).or_else(|failure| {
+                    let Failure::World { what, help } = &failure else {
+                        return Err(failure);
+                    };
+                    // If the dynamic build fails too, linking was not the problem.
+                    let dynamic = build(Linking::Dynamic)?;
+                    say::warning(format_args!(
+                        "the executable needs the C library of this machine, or a later one; {what}"
+                    ));
+                    help.iter().for_each(say::help);
+                    Ok(dynamic)
+                })
             }
         }
     }

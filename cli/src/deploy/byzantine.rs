@@ -3,142 +3,117 @@
 //! No host may admit another, so this machine acts as the operator. It runs `kernel configure` with
 //! the operator key, which is never copied to a host, and must be able to reach the hosts' port.
 
-use super::readiness::POLL_INTERVAL;
-use super::{Deployment, Machine, Step};
+use super::checks::{begin_data_check, unreadable};
+use super::readiness::START_TIMEOUT;
+use super::upgrade::{RESTART, START};
+use super::{Deployment, Machine};
 use crate::failure::Failure;
 use crate::operator::Operator;
-use crate::say;
 use cmsl_runtime::identity::Configuration;
-use std::time::{Duration, Instant};
 
-/// Time limit for a host to create its key, or to answer after a start.
-const START_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// Prints a step with the name of its subject, and takes it unless the run is dry.
-type Report<'a> =
-    &'a mut dyn FnMut(&str, &str, &dyn Fn() -> Result<(), Failure>) -> Result<(), Failure>;
+const OPERATOR: &str = "operator";
 
 impl Deployment {
     /// Like `execute`, for a Byzantine cluster.
-    pub fn execute_byzantine(&self, operator: &Operator, is_dry: bool) -> Result<(), Failure> {
-        self.check_data(true)?;
+    pub fn execute_byzantine(&self, operator: &Operator) -> Result<(), Failure> {
+        self.check_folders(true)?;
         let known = operator.trust()?.and_then(|it| it.configuration);
         let known = known.map(|it| it.configuration);
         self.check_hosts(operator, known.as_deref())?;
-        let mut steps = 0;
-        let mut step = |who: &str, what: &str, take: &dyn Fn() -> Result<(), Failure>| {
-            steps += 1;
-            say::note(who, what);
-            if is_dry { Ok(()) } else { take() }
-        };
+        self.warn_of_dropped_options();
+        self.upload()?;
+        let (old, new): (Vec<&Machine>, Vec<&Machine>) =
+            self.machines.iter().partition(|it| it.is_configured());
+        for machine in old.iter().filter(|it| !it.is_running) {
+            self.step(machine, START, || self.start(machine))?;
+        }
+        let (mut running, mut failing) = (Vec::new(), Vec::new());
+        for machine in old {
+            match self.mode.is_dry || self.comes_up(machine)?.is_ok() {
+                true => running.push(machine),
+                false => failing.push(machine),
+            }
+        }
+        if !new.is_empty() {
+            self.check_ports(&running)?;
+        }
+        let is_new_build = known
+            .as_ref()
+            .map_or(Ok(false), |it| operator.has_build(it.build).map(|has| !has))?;
+        let health = self.settled_health(&running)?;
+        // Calls wait from the new configuration until enough hosts have been restarted.
+        if let Some(health) = health.as_ref().filter(|_| is_new_build) {
+            self.check_none_is_left_out(health)?;
+        }
+        if is_new_build && begin_data_check(health.as_ref()) {
+            operator
+                .verify()
+                .map_err(|why| unreadable(&why.to_string(), "no host was stopped"))?;
+        }
         if !operator.key.exists() {
             let what = format!(
                 "create the operator key {}; keep it safe",
                 operator.key.display()
             );
-            step("operator", &what, &|| operator.create_key())?;
+            self.step_of(OPERATOR, &what, || operator.create_key())?;
         }
-        for machine in self.machines.iter().filter(|it| !it.is_current()) {
-            step(
-                machine.remote.name(),
-                &self.describe(machine, Step::Copy),
-                &|| self.copy(machine),
-            )?;
-        }
-        let (old, new): (Vec<&Machine>, Vec<&Machine>) =
-            self.machines.iter().partition(|it| it.is_configured);
-        for machine in old.iter().filter(|it| !it.is_running) {
-            // The installed version finishes the methods that it has begun.
-            let start = format!("systemctl restart {}", self.service.name());
-            step(
-                machine.remote.name(),
-                &self.describe(machine, Step::Start),
-                &|| match machine.version {
-                    Some(_) => machine.remote.output(&start).map(drop),
-                    None => self.install(machine, "run"),
-                },
-            )?;
-        }
-        // No configuration can be ordered while the installed version keeps failing.
-        let (mut outdated, mut failed) = (Vec::new(), Vec::new());
-        let mut restart = |machine: &Machine, step: Report<'_>| {
-            let (name, what) = (machine.remote.name(), self.describe(machine, Step::Upgrade));
-            // The service is paused, so one bad machine must not keep the others waiting.
-            failed.extend(step(name, &what, &|| self.install(machine, "run")).err());
+        // The service is paused, so one bad machine must not keep the others waiting.
+        let restart = |machines: &[&Machine]| -> Vec<Failure> {
+            let outdated = machines.iter().filter(|it| self.is_outdated(it));
+            outdated
+                .filter_map(|it| self.step(it, RESTART, || self.install(it, "run")).err())
+                .collect()
         };
-        for machine in old.iter().filter(|it| !it.is_current()) {
-            match is_dry || self.comes_up(machine) {
-                true => outdated.push(machine),
-                false => restart(machine, &mut step),
-            }
-        }
+        // No configuration can be ordered while the installed version keeps failing.
+        let mut failed = restart(&failing);
         for machine in &new {
-            step(machine.remote.name(), "start a new host", &|| {
+            self.step(machine, "start a new host", || {
                 self.start_new(machine, operator)
             })?;
         }
-        // Only a host that was lost or replaced has a key that the first configuration lacks.
-        let is_listed = |machine: &&Machine| {
-            let line = self.introduction_now(machine).unwrap_or_default();
-            let first = known.iter().filter(|it| it.epoch == 1);
-            first
-                .flat_map(|it| &it.hosts)
-                .any(|it| line.ends_with(&it.key.to_string()))
-        };
-        let Some(known) = known.as_ref().filter(|_| !new.iter().any(is_listed)) else {
-            step("operator", "bootstrap the cluster", &|| {
-                self.bootstrap(operator)
+        if known
+            .as_ref()
+            .is_none_or(|known| self.awaits_first(known, &new))
+        {
+            self.step_of(OPERATOR, "bootstrap the cluster", || {
+                self.configure_first(operator)
             })?;
-            return self.wait_for_all(is_dry);
-        };
-        let configure = || operator.configure_build();
-        if !operator.has_build(known.build)? {
-            step(
-                "operator",
-                "configure the new build; calls wait until the hosts have restarted",
-                &configure,
-            )?;
-        } else if !is_dry {
+            return self.verify(&[]);
+        }
+        if is_new_build {
+            let what = "configure the new build; calls wait until the hosts have restarted";
+            self.step_of(OPERATOR, what, || operator.configure_build())?;
+        } else if !self.mode.is_dry {
             // This completes an interrupted command.
-            configure()?;
+            operator.configure_build()?;
         }
-        outdated
-            .into_iter()
-            .for_each(|machine| restart(machine, &mut step));
+        failed.extend(restart(&running));
         for machine in &new {
-            step(
-                "operator",
-                &format!("replace the host {}", machine.host),
-                &|| operator.replace(&self.introduction(machine)?),
-            )?;
-        }
-        if steps == 0 {
-            say::note("unchanged", "every machine already runs this version");
+            let what = format!("replace the host {}", machine.host);
+            self.step_of(OPERATOR, &what, || {
+                operator.replace(&self.introduction(machine)?)
+            })?;
         }
         failed
             .into_iter()
             .next()
-            .map_or_else(|| self.wait_for_all(is_dry), Err)
+            .map_or_else(|| self.verify(&[]), Err)
     }
 
-    fn wait_for_all(&self, is_dry: bool) -> Result<(), Failure> {
-        let mut machines = self.machines.iter().filter(|_| !is_dry);
-        machines.try_for_each(|machine| self.wait(machine))
-    }
-
-    /// Waits until a host answers, and returns false if it keeps failing instead.
-    fn comes_up(&self, machine: &Machine) -> bool {
-        let deadline = Instant::now() + START_TIMEOUT;
-        while !self
-            .health(machine)
-            .is_ok_and(|it| it.is_alive(&machine.host))
-        {
-            if Instant::now() > deadline || !self.is_trying(machine) {
-                return false;
-            }
-            std::thread::sleep(POLL_INTERVAL);
-        }
-        true
+    /// Whether one of the `new` hosts has yet to receive the first configuration. Only a host that was
+    /// lost or replaced has a key that this configuration lacks.
+    fn awaits_first(&self, known: &Configuration, new: &[&Machine]) -> bool {
+        let is_listed = |machine: &&Machine| {
+            let line = machine
+                .remote
+                .output(&self.kernel(machine, "introduce"))
+                .unwrap_or_default();
+            known
+                .hosts
+                .iter()
+                .any(|it| line.trim().ends_with(&it.key.to_string()))
+        };
+        known.epoch == 1 && new.iter().any(is_listed)
     }
 
     /// Fails unless the key, the tolerance and the machines belong to one cluster.
@@ -149,10 +124,10 @@ impl Deployment {
     ) -> Result<(), Failure> {
         let key = operator.key.display();
         let Some(known) = known else {
-            return match self.machines.iter().find(|it| it.is_configured) {
+            return match self.machines.iter().find(|it| it.is_configured()) {
                 Some(machine) => Err(Failure::Usage(format!(
                     "{} already belongs to a cluster, but `{key}` is not that cluster's operator key",
-                    machine.remote.name()
+                    machine.name()
                 ))),
                 None => Ok(()),
             };
@@ -183,12 +158,15 @@ impl Deployment {
 
     /// Starts a host that waits for its configuration.
     fn start_new(&self, machine: &Machine, operator: &Operator) -> Result<(), Failure> {
-        if machine.has_data {
+        if machine.has_data() {
             return self.install(machine, "run");
         }
         let public = operator.public_key()?;
-        let (tolerance, name, listen) =
-            (operator.tolerance, &machine.host, self.arguments(machine));
+        let (tolerance, name, listen) = (
+            operator.tolerance,
+            &machine.host,
+            Self::address_options(machine),
+        );
         self.install(
             machine,
             &format!("init --byzantine {tolerance} --operator {public} --name {name} {listen}"),
@@ -197,7 +175,7 @@ impl Deployment {
         self.switch_to_run(machine)
     }
 
-    fn bootstrap(&self, operator: &Operator) -> Result<(), Failure> {
+    fn configure_first(&self, operator: &Operator) -> Result<(), Failure> {
         let hosts: Result<Vec<String>, Failure> = self
             .machines
             .iter()
@@ -208,29 +186,13 @@ impl Deployment {
 
     /// Waits until a host has a key, and returns its `NAME=ADDRESS/KEY`.
     fn introduction(&self, machine: &Machine) -> Result<String, Failure> {
-        let deadline = Instant::now() + START_TIMEOUT;
-        loop {
-            match self.introduction_now(machine) {
-                Err(_) if Instant::now() < deadline && self.is_trying(machine) => {
-                    std::thread::sleep(POLL_INTERVAL)
-                }
-                Err(why) => return Err(self.not_ready(machine, &why)),
-                line => return line,
-            }
-        }
-    }
-
-    fn introduction_now(&self, machine: &Machine) -> Result<String, Failure> {
-        let (program, data) = (
-            self.service.executable(&machine.build.version),
-            self.service.data(),
-        );
-        let line = machine
-            .remote
-            .output(&format!("{program} kernel introduce --data {data}"))?;
+        let ask = || machine.remote.attempt(&self.kernel(machine, "introduce"));
+        let line = self
+            .poll(machine, START_TIMEOUT, ask)?
+            .map_err(|unready| unready.resumable())?;
         // The machine chooses only its key.
         let key = line.trim().rsplit('/').next().unwrap_or_default();
         let key: String = key.chars().take_while(char::is_ascii_hexdigit).collect();
-        Ok(format!("{}={}/{key}", machine.host, self.listens(machine)))
+        Ok(format!("{}={}/{key}", machine.host, machine.at()))
     }
 }

@@ -1,7 +1,8 @@
-//! Reads a cluster's status during `cmsl deploy`, to find out which hosts exist and whether a host
-//! can be stopped safely for an upgrade.
+//! Reads a cluster's status during `cmsl deploy`, to find out which hosts exist, whether one can be
+//! stopped safely, and whether the service is sound.
 
 use serde_json::Value;
+use std::time::Duration;
 
 /// The output of `kernel status --json` on one host.
 #[derive(Debug)]
@@ -35,14 +36,107 @@ impl Health {
         alive == Some(&Value::Bool(true))
     }
 
+    pub fn hosts(&self) -> impl Iterator<Item = &str> {
+        self.list("hosts").map(|host| text(host, "name"))
+    }
+
+    /// Whether the host has been told that it is no longer a member.
+    pub fn is_removed(&self, host: &str) -> bool {
+        self.host(host)
+            .is_some_and(|it| text(it, "absence").contains("was removed"))
+    }
+
+    /// Returns the fingerprint of the host's program, if the host answered.
+    pub fn program(&self, host: &str) -> Option<&str> {
+        self.host(host)?["program"].as_str()
+    }
+
+    /// Returns the time for which `main` has been running.
+    pub fn main_running(&self) -> Duration {
+        let times = self
+            .list("hosts")
+            .filter_map(|host| host["main"]["running_seconds"].as_f64());
+        Duration::try_from_secs_f64(times.fold(0.0, f64::max)).unwrap_or_default()
+    }
+
+    pub fn main_exits(&self, host: &str) -> u64 {
+        self.host(host)
+            .and_then(|it| it["main"]["exits"].as_u64())
+            .unwrap_or(0)
+    }
+
+    /// Whether the directory is available, so that the list of hosts is current.
+    pub fn has_directory(&self) -> bool {
+        self.list("servers")
+            .any(|server| server["id"] == 0 && is_available(server))
+    }
+
+    /// Whether replicas are being added to a host.
+    pub fn is_moving(&self) -> bool {
+        self.list("servers")
+            .any(|server| names(server, "coming").next().is_some())
+    }
+
+    /// Describes a durable server that is not available, among those with a replica on `host` if that is
+    /// given.
+    pub fn unavailable(&self, host: Option<&str>) -> Option<String> {
+        let is_there =
+            |server| host.is_none_or(|host| names(server, "hosts").any(|one| one == host));
+        let mut servers = self
+            .list("servers")
+            .filter(|it| it["durable"] == true && is_there(it));
+        let server = servers.find(|server| !is_available(server))?;
+        Some(format!(
+            "{} is not available{}",
+            title(server),
+            missing(server)
+        ))
+    }
+
+    /// Describes a server that would not survive as many failures as it was created to.
+    pub fn shortfall(&self) -> Option<String> {
+        self.unavailable(None).or_else(|| {
+            let mut servers = self
+                .list("servers")
+                .filter(|it| !never_recovers(it) && is_available(it));
+            let server =
+                servers.find(|it| it["effective_tolerance"].as_u64() < it["tolerance"].as_u64())?;
+            let (title, now, wanted) = (
+                title(server),
+                &server["effective_tolerance"],
+                &server["tolerance"],
+            );
+            Some(format!(
+                "{title} tolerates {now} failures instead of {wanted}{}",
+                missing(server)
+            ))
+        })
+    }
+
+    /// Returns the named servers that have no disk. Unnamed ones end with the program that created them.
+    pub fn in_memory(&self) -> impl Iterator<Item = String> {
+        let servers = self.list("servers");
+        servers
+            .filter(|it| it["durable"] == false && it["name"].is_string() && is_available(it))
+            .map(title)
+    }
+
+    /// Returns a server whose replica cannot move away from `host`.
+    pub fn pinned_to(&self, host: &str) -> Option<String> {
+        let mut servers = self.list("servers").filter(|it| never_recovers(it));
+        servers
+            .find(|it| names(it, "hosts").any(|one| one == host))
+            .map(title)
+    }
+
     /// If stopping `host` now would make a replicated server unavailable, returns a message that
-    /// explains why.
-    pub fn needs(&self, host: &str) -> Option<String> {
+    /// explains why, and the hosts that the server is missing.
+    pub fn needs(&self, host: &str) -> Option<(String, Vec<&str>)> {
         if !self.is_alive(host) {
             return None;
         }
         self.list("servers")
-            .filter(|server| !waits_for_upgrade(server))
+            .filter(|server| !waits_for_upgrade(server) && !never_recovers(server))
             .find_map(|server| {
                 let is_in = |list| names(server, list).any(|one| one == host);
                 let serves = is_in("hosts") && !is_in("missing");
@@ -50,16 +144,29 @@ impl Health {
                 // of waiting would make it safe to stop one of its hosts.
                 let has_others = names(server, "hosts").count() > 2;
                 let tolerates = server.get("effective_tolerance").and_then(Value::as_u64);
-                let is_available = text(server, "state") == "available";
-                (serves && is_available && has_others && tolerates == Some(0)).then(|| {
-                    let missing: Vec<&str> = names(server, "missing").collect();
-                    let missing = missing.join(", ");
-                    format!(
-                        "{} needs this host because its replicas on {missing} are missing",
-                        title(server)
-                    )
+                (serves && is_available(server) && has_others && tolerates == Some(0)).then(|| {
+                    let why = format!("{} needs this host{}", title(server), missing(server));
+                    (why, names(server, "missing").collect())
                 })
             })
+    }
+}
+
+fn is_available(server: &Value) -> bool {
+    server["state"] == "available"
+}
+
+/// Whether `server` is kept in memory under `protocol executive`, whose replicas neither return after a
+/// restart nor move.
+fn never_recovers(server: &Value) -> bool {
+    server["durable"] == false && server["protocol"] == "executive"
+}
+
+/// Returns the end of a sentence that names the missing replicas of a server, if there are any.
+fn missing(server: &Value) -> String {
+    match Vec::from_iter(names(server, "missing")).join(", ").as_str() {
+        "" => String::new(),
+        hosts => format!(", because its replicas on {hosts} are missing"),
     }
 }
 
@@ -114,8 +221,8 @@ mod tests {
     fn host_is_needed_when_no_tolerance_is_left() {
         let needed = status(true, "available", r#""b""#, 0);
         assert_eq!(
-            needed.needs("a").unwrap(),
-            r#"store "s" needs this host because its replicas on b are missing"#
+            needed.needs("a").unwrap().0,
+            r#"store "s" needs this host, because its replicas on b are missing"#
         );
         assert_eq!((needed.needs("b"), needed.needs("d")), (None, None));
         let down = status(false, "available", r#""b""#, 0);

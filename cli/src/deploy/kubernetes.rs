@@ -1,4 +1,56 @@
-//! Generates the Kubernetes manifests that run the hosts of a program.
+//! Generates the Kubernetes manifests of a program from the templates in `kubernetes/`.
+//!
+//! In a template, `<word>` stands for a value. The values that have several lines are indented like
+//! their placeholder.
+
+use crate::failure::Failure;
+use serde_json::Value;
+
+/// The number of hosts that bootstrap the cluster. The others join it, so that they can be scaled away.
+const FOUNDERS: u16 = 3;
+/// Kubernetes allows 52 characters for the name of a CronJob, which ends in `-backup`.
+const NAME_CHARACTERS_MAX: usize = 45;
+
+/// The settings of every pod. With a shared process namespace, the program is not process 1, which
+/// would ignore SIGTERM unless it has a handler.
+const POD: &str = "\
+shareProcessNamespace: true
+automountServiceAccountToken: false
+enableServiceLinks: false
+securityContext:
+  runAsNonRoot: true
+  runAsUser: 10000
+  runAsGroup: 10000
+  fsGroup: 10000
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}";
+
+/// The settings of every container. A template may add to the list at the end.
+const CONTAINER: &str = "\
+image: <image>
+resources:
+  requests: {cpu: 250m, memory: 256Mi}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+env:
+  - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+  - {name: NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}";
+
+const MOUNTS: &str = "\
+- {name: secret, mountPath: /secret, readOnly: true}
+- {name: temporary, mountPath: /tmp}";
+
+const VOLUMES: &str = "\
+- {name: secret, secret: {secretName: <name>}}
+- {name: temporary, emptyDir: {}}";
+
+/// Kubernetes refuses to change this in an existing StatefulSet.
+const CLAIM: &str = "\
+accessModes: [ReadWriteOnce]
+resources:
+  requests: {storage: 10Gi}";
 
 /// The parameters of the manifests.
 #[derive(Debug)]
@@ -8,128 +60,94 @@ pub struct Manifest<'a> {
     pub image: &'a str,
     pub hosts: u16,
     pub port: u16,
+    pub metrics: u16,
     /// The number of hosts that may be stopped at the same time.
     pub tolerance: u32,
+    /// The arguments of `main`, if it is to be kept running.
+    pub main: Option<&'a [String]>,
+    /// The name of a backup. If it is given, the manifests only restore it.
+    pub backup: Option<&'a str>,
 }
-
-const TEXT: &str = r#"# The hosts of <program>. Their names and volumes persist across restarts.
-apiVersion: v1
-kind: Service
-metadata:
-  name: <name>
-  labels: {app: <name>}
-spec:
-  clusterIP: None
-  # Hosts must resolve each other before they are ready.
-  publishNotReadyAddresses: true
-  selector: {app: <name>}
-  ports:
-    - {name: hosts, port: <port>}
----
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  name: <name>
-spec:
-  maxUnavailable: <tolerance>
-  selector:
-    matchLabels: {app: <name>}
----
-apiVersion: apps/v1
-kind: StatefulSet
-metadata:
-  name: <name>
-  labels: {app: <name>}
-spec:
-  serviceName: <name>
-  replicas: <hosts>
-  # The cluster bootstraps only when all hosts are running.
-  podManagementPolicy: Parallel
-  selector:
-    matchLabels: {app: <name>}
-  template:
-    metadata:
-      labels: {app: <name>}
-    spec:
-      terminationGracePeriodSeconds: 30
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 10000
-        runAsGroup: 10000
-        fsGroup: 10000
-        seccompProfile: {type: RuntimeDefault}
-      affinity:
-        podAntiAffinity:
-          requiredDuringSchedulingIgnoredDuringExecution:
-            - topologyKey: kubernetes.io/hostname
-              labelSelector:
-                matchLabels: {app: <name>}
-      containers:
-        - name: host
-          image: <image>
-          args:
-            - kernel
-            - --name
-            - $(HOST)
-            - --listen
-            - 0.0.0.0:<port>
-            - --data
-            - /data/host
-            - --peers
-            - <peers>
-          env:
-            - name: HOST
-              valueFrom: {fieldRef: {fieldPath: metadata.name}}
-          ports:
-            - {name: hosts, containerPort: <port>}
-          startupProbe:
-            tcpSocket: {port: hosts}
-            periodSeconds: 2
-            failureThreshold: 300
-          livenessProbe:
-            tcpSocket: {port: hosts}
-            periodSeconds: 10
-            failureThreshold: 6
-          # A rolling update continues only when this host's replicas have caught up.
-          readinessProbe:
-            exec:
-              command: [/<program>, kernel, status, --ready, --data, /data/host]
-            periodSeconds: 5
-            timeoutSeconds: 5
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
-          volumeMounts:
-            - {name: data, mountPath: /data}
-            - {name: temporary, mountPath: /tmp}
-      volumes:
-        - {name: temporary, emptyDir: {}}
-  volumeClaimTemplates:
-    - metadata:
-        name: data
-      spec:
-        accessModes: [ReadWriteOnce]
-        resources:
-          requests: {storage: 10Gi}
-"#;
 
 impl Manifest<'_> {
     /// Renders the manifests as YAML.
-    pub fn text(&self) -> String {
-        // Kubernetes names consist of lower-case letters, digits and dashes.
-        let name = self.program.to_lowercase().replace('_', "-");
-        let port = self.port;
-        let peers =
-            (0..self.hosts).map(|host| format!("{name}-{host}={name}-{host}.{name}:{port}"));
-        let peers: Vec<String> = peers.collect();
-        // Substitute the image last, because it may contain anything, even a placeholder.
-        TEXT.replace("<peers>", &peers.join(","))
-            .replace("<port>", &port.to_string())
-            .replace("<hosts>", &self.hosts.to_string())
-            .replace("<tolerance>", &self.tolerance.to_string())
-            .replace("<name>", &name)
-            .replace("<program>", self.program)
-            .replace("<image>", &serde_json::Value::from(self.image).to_string())
+    pub fn text(&self) -> Result<String, Failure> {
+        let name = self.name();
+        let is_valid =
+            name.starts_with(|first: char| first.is_ascii_lowercase()) && !name.ends_with('-');
+        if !is_valid || name.len() > NAME_CHARACTERS_MAX {
+            return Err(Failure::Usage(format!(
+                "on Kubernetes, the name of the program must begin with a letter, end with a letter or a \
+                 digit, and have at most {NAME_CHARACTERS_MAX} characters; `{}` does not",
+                self.program
+            )));
+        }
+        let hosts = include_str!("kubernetes/hosts.yaml");
+        Ok(match (self.backup, self.main) {
+            (Some(_), _) => self.fill(include_str!("kubernetes/restore.yaml")),
+            (None, Some(_)) => self.fill(hosts) + &self.fill(include_str!("kubernetes/main.yaml")),
+            (None, None) => self.fill(hosts),
+        })
+    }
+
+    /// Returns the command that creates the secret of the hosts.
+    pub fn secret_command(&self) -> String {
+        let name = self.name();
+        format!(
+            "openssl rand -hex 32 | kubectl create secret generic {name} --from-file=secret=/dev/stdin"
+        )
+    }
+
+    /// Kubernetes names consist of lower-case letters, digits and dashes.
+    fn name(&self) -> String {
+        self.program.to_lowercase().replace('_', "-")
+    }
+
+    /// Replaces the placeholders. The user's text is never searched for further ones.
+    fn fill(&self, template: &str) -> String {
+        let (mut text, mut rest) = (String::new(), template);
+        while let Some((before, after)) = rest.split_once('<')
+            && let Some((word, after)) = after.split_once('>')
+        {
+            text += before;
+            let indent = " ".repeat(text.rsplit('\n').next().unwrap_or_default().len());
+            text += &self.value(word).replace('\n', &format!("\n{indent}"));
+            rest = after;
+        }
+        text + rest
+    }
+
+    fn value(&self, word: &str) -> String {
+        // Kubernetes expands `$(NAME)` in arguments; doubling the sign escapes it.
+        let argument = |text: &str| Value::from(text.replace('$', "$$"));
+        match word {
+            "pod" => self.fill(POD),
+            "container" => self.fill(CONTAINER),
+            "mounts" => self.fill(MOUNTS),
+            "volumes" => self.fill(VOLUMES),
+            "claim" => self.fill(CLAIM),
+            // A shorter name could be sent to public name servers, as `auction-0.auction` would.
+            "service" => self.fill("<name>.$(NAMESPACE).svc:<port>"),
+            "peers" => {
+                let peer = |host| self.fill(&format!("<name>-{host}=<name>-{host}.<service>"));
+                Vec::from_iter((0..self.hosts.min(FOUNDERS)).map(peer)).join(",")
+            }
+            "arguments" => {
+                let given = self.main.unwrap_or_default().iter().map(String::as_str);
+                Value::from_iter(["--"].into_iter().chain(given).map(argument)).to_string()
+            }
+            "backup" => {
+                argument(&format!("/backups/{}", self.backup.unwrap_or_default())).to_string()
+            }
+            "image" => Value::from(self.image).to_string(),
+            "create-secret" => self.secret_command(),
+            "name" => self.name(),
+            "program" => self.program.to_owned(),
+            "hosts" => self.hosts.to_string(),
+            "port" => self.port.to_string(),
+            "metrics" => self.metrics.to_string(),
+            "tolerance" => self.tolerance.to_string(),
+            _ => unreachable!("the templates have no placeholder <{word}>"),
+        }
     }
 }

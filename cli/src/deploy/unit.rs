@@ -1,6 +1,8 @@
 //! The systemd service that runs a host on each machine, and the paths of its files.
 
+use crate::failure::Failure;
 use std::fmt::Write as _;
+use std::path::Path;
 
 /// The systemd service of a program.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -8,6 +10,8 @@ pub struct Service {
     program: String,
     /// Extra command-line options for each host, quoted for systemd.
     options: String,
+    /// The folders besides the data folder that the service may write to.
+    writable: Vec<String>,
 }
 
 const USER_CHARACTERS_MAX: usize = 32;
@@ -15,7 +19,6 @@ const USER_CHARACTERS_MAX: usize = 32;
 /// Sandboxing directives. The process needs only its data folder and the network.
 const LIMITS: [&str; 20] = [
     "NoNewPrivileges=yes",
-    "CapabilityBoundingSet=",
     "ProtectSystem=strict",
     "ProtectHome=yes",
     "PrivateTmp=yes",
@@ -34,7 +37,12 @@ const LIMITS: [&str; 20] = [
     "MemoryDenyWriteExecute=yes",
     "SystemCallArchitectures=native",
     "SystemCallFilter=@system-service",
+    // Otherwise an unusual call in `extern` code would kill the host.
+    "SystemCallErrorNumber=EPERM",
 ];
+
+/// The folders that the directives above hide or replace.
+const HIDDEN: [&str; 6] = ["/home", "/root", "/run/user", "/tmp", "/var/tmp", "/dev"];
 
 impl Service {
     /// `metrics` is the address at which the hosts serve metrics, if any. If `main` is given, the
@@ -54,13 +62,45 @@ impl Service {
         Self {
             program: program.to_owned(),
             options,
+            writable: Vec::new(),
         }
     }
 
-    /// Returns the hosts' extra command-line options. They are hashed together with the executable
-    /// to identify the deployed version.
-    pub fn options(&self) -> &str {
-        &self.options
+    /// Returns the service without options, which is enough to know its paths.
+    pub fn named(program: &str) -> Self {
+        Self::of(program, None, None)
+    }
+
+    /// Lets the service write to these folders.
+    pub fn with_writable(mut self, folders: &[String]) -> Result<Self, Failure> {
+        for given in folders {
+            let folder = given.trim_end_matches('/');
+            let is_usual =
+                |letter: char| letter.is_ascii_alphanumeric() || "-_.+@".contains(letter);
+            let is_part =
+                |part: &str| !["", ".", ".."].contains(&part) && part.chars().all(is_usual);
+            let parts = folder.strip_prefix('/').map(|rest| rest.split('/'));
+            if !parts.is_some_and(|mut parts| parts.all(is_part)) {
+                return Err(Failure::Usage(format!(
+                    "--writable {given}: expected an absolute path of letters, digits and `-_.+@`"
+                )));
+            }
+            if let Some(hidden) = HIDDEN.iter().find(|it| Path::new(folder).starts_with(it)) {
+                return Err(Failure::Usage(format!(
+                    "--writable {given}: the service cannot see the machine's {hidden}; use a folder under /run or /srv"
+                )));
+            }
+            self.writable.push(folder.to_owned());
+        }
+        Ok(self)
+    }
+
+    pub fn program(&self) -> &str {
+        &self.program
+    }
+
+    pub fn has_main(&self) -> bool {
+        has_option(&self.unit("run"), "--main")
     }
 
     pub fn name(&self) -> String {
@@ -93,6 +133,11 @@ impl Service {
         format!("{}/{version}/{}", self.programs(), self.program)
     }
 
+    /// Returns the path to which a dry run copies the executable.
+    pub fn trial_executable(&self) -> String {
+        format!("/opt/.cmsl-{}-dry-run", self.program)
+    }
+
     /// Returns the path of the data folder.
     pub fn data(&self) -> String {
         format!("/var/lib/cmsl/{}", self.program)
@@ -107,6 +152,17 @@ impl Service {
         )
     }
 
+    /// Returns shell commands that create the writable folders. systemd creates those under `/run`
+    /// itself, at every boot.
+    pub fn make_writable(&self) -> String {
+        let (user, folders) = (self.user(), self.writable.iter());
+        let make = |folder| format!("[ -d {folder} ] || install -d -m 755 -o {user} {folder}\n");
+        folders
+            .filter(|it| !it.starts_with("/run/"))
+            .map(make)
+            .collect()
+    }
+
     /// Returns the contents of the unit file for a host started with these `kernel` arguments.
     pub fn unit(&self, arguments: &str) -> String {
         let (name, data) = (self.user(), self.data());
@@ -114,7 +170,8 @@ impl Service {
             "[Unit]\n\
              Description=Host of {}\n\
              Wants=network-online.target\n\
-             After=network-online.target\n\
+             After=network-online.target time-sync.target\n\
+             RequiresMountsFor={data}\n\
              StartLimitIntervalSec=0\n\n\
              [Service]\n\
              User={name}\n\
@@ -128,12 +185,37 @@ impl Service {
             self.executable("current"),
             options = self.options,
         );
+        for folder in &self.writable {
+            let _ = match folder.strip_prefix("/run/") {
+                Some(inside) => writeln!(
+                    unit,
+                    "RuntimeDirectory={inside}\nRuntimeDirectoryPreserve=yes"
+                ),
+                None => writeln!(unit, "ReadWritePaths={folder}"),
+            };
+        }
+        // The only privilege is that of listening on ports below 1024.
+        let _ = writeln!(
+            unit,
+            "CapabilityBoundingSet=CAP_NET_BIND_SERVICE\nAmbientCapabilities=CAP_NET_BIND_SERVICE"
+        );
         for limit in LIMITS {
             let _ = writeln!(unit, "{limit}");
         }
         unit.push_str("\n[Install]\nWantedBy=multi-user.target\n");
         unit
     }
+}
+
+/// Whether the host of this unit file is started with `flag`. The arguments of `main` are quoted, so they
+/// do not match.
+pub(super) fn has_option(unit: &str, flag: &str) -> bool {
+    let command = unit.lines().find(|line| line.starts_with("ExecStart="));
+    command.is_some_and(|line| {
+        line.split(' ')
+            .take_while(|word| *word != "--")
+            .any(|word| word == flag)
+    })
 }
 
 /// Quotes an argument for `ExecStart`.
@@ -166,6 +248,20 @@ mod tests {
         assert_ne!(long, user("a-program-with-a-very-long-name-too"));
         assert_ne!(user("Auction"), user("auction"));
         assert!(user("Auction").starts_with("cmsl-auction-"));
+    }
+
+    #[test]
+    fn writable_folders_must_be_plain_and_visible() {
+        let with = |folder: &str| Service::named("atc").with_writable(&[folder.to_owned()]);
+        assert!(
+            with("/run/readsb/")
+                .unwrap()
+                .unit("run")
+                .contains("\nRuntimeDirectory=readsb\n")
+        );
+        for wrong in ["json", "/", "/srv/a b", "/srv/../etc", "/home/me", "/tmp"] {
+            assert!(with(wrong).is_err(), "{wrong}");
+        }
     }
 
     #[test]

@@ -1,28 +1,41 @@
-#!/bin/sh
-# Simulates a machine that runs only an ssh server, in the current network namespace.
+#!/bin/bash
+# A test machine: a container that boots systemd and sshd in a network namespace.
 #
-#   machine.sh FOLDER TOOLS     FOLDER holds its disk and its log; TOOLS has `systemctl`
-#
-# Everything is installed under FOLDER, so the real machine's users, services and programs are unchanged.
+#   machine.sh boot NAMESPACE FOLDER TREE     Runs it until it is killed. FOLDER/disk receives its changes to TREE.
+#   machine.sh kill NAMESPACE                 Kills all its processes at once, as a power failure would.
 set -eu
-folder=$1
-tools=$2
+action=$1 namespace=$2
 
-for part in etc opt lib; do mkdir -p "$folder/$part"; done
-[ -e "$folder/etc/passwd" ] || cp -a /etc/. "$folder/etc"
-mount --bind "$folder/etc" /etc
-mount --bind "$folder/opt" /opt
-mount --bind "$folder/lib" /var/lib
-mount -t tmpfs machine /run
-mkdir -p /run/sshd /run/services /etc/systemd/system
-[ -e /etc/machine_key ] || ssh-keygen -q -t ed25519 -N '' -f /etc/machine_key
+groups=()
+for hierarchy in /sys/fs/cgroup{,/unified,/systemd}; do
+    [ ! -e "$hierarchy/cgroup.procs" ] || groups+=("$hierarchy/$namespace")
+done
+processes() { find "${groups[@]}" -name cgroup.procs -exec cat {} + 2> /dev/null | sort -u; }
 
-cat > /run/sshd_config <<END
-HostKey /etc/machine_key
-AuthorizedKeysFile $folder/../key.pub
-StrictModes no
-UsePAM no
-PidFile none
-SetEnv PATH=$tools:/usr/sbin:/usr/bin:/sbin:/bin
-END
-exec /usr/sbin/sshd -D -e -f /run/sshd_config
+case $action in
+    boot) exec unshare --mount "$0" mounted "${@:2}" ;;
+    mounted)
+        folder=$3 tree=$4
+        mkdir -p "$folder"/{disk,work,root,run}
+        mount -t overlay machine -o "lowerdir=$tree,upperdir=$folder/disk,workdir=$folder/work" "$folder/root"
+        # systemd-nspawn keeps its own files in /run.
+        mount -t tmpfs machine "$folder/run"
+        touch "$folder/run/network"
+        mount --bind "/run/netns/$namespace" "$folder/run/network"
+        mount --rbind "$folder/run" /run
+        for group in "${groups[@]}"; do
+            mkdir -p "$group"
+            echo $$ > "$group/cgroup.procs"
+        done
+        exec systemd-nspawn --boot --directory "$folder/root" --machine "$namespace" --register=no --keep-unit \
+            --console=read-only --link-journal=no --resolv-conf=off --timezone=off \
+            --network-namespace-path=/run/network
+        ;;
+    kill)
+        while mapfile -t pids < <(processes) && [ "${#pids[@]}" -gt 0 ]; do
+            kill -KILL "${pids[@]}" 2> /dev/null || true
+            sleep 0.05
+        done
+        find "${groups[@]}" -depth -type d -exec rmdir {} + 2> /dev/null || true
+        ;;
+esac

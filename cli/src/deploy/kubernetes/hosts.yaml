@@ -1,0 +1,130 @@
+# The hosts of <program>. They need this secret, which must never change:
+#   <create-secret>
+# `kubectl delete -f` on this file also deletes the claim with the backups.
+apiVersion: v1
+kind: Service
+metadata:
+  name: <name>
+  labels: {app: <name>}
+spec:
+  clusterIP: None
+  # Hosts must resolve each other before they are ready.
+  publishNotReadyAddresses: true
+  selector: {app: <name>}
+  ports:
+    - {name: hosts, port: <port>}
+    - {name: metrics, port: <metrics>}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: <name>
+spec:
+  maxUnavailable: <tolerance>
+  selector:
+    matchLabels: {app: <name>}
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: <name>
+  labels: {app: <name>}
+spec:
+  serviceName: <name>
+  replicas: <hosts>
+  # The cluster bootstraps only when all hosts in --peers are running.
+  podManagementPolicy: Parallel
+  selector:
+    matchLabels: {app: <name>}
+  template:
+    metadata:
+      labels: {app: <name>}
+      annotations: {prometheus.io/scrape: "true", prometheus.io/port: "<metrics>"}
+    spec:
+      <pod>
+      terminationGracePeriodSeconds: 30
+      topologySpreadConstraints:
+        - topologyKey: kubernetes.io/hostname
+          maxSkew: 1
+          whenUnsatisfiable: DoNotSchedule
+          labelSelector:
+            matchLabels: {app: <name>}
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {app: <name>}
+      containers:
+        - name: host
+          <container>
+          args:
+            - kernel
+            - --name=$(POD)
+            - --listen=[::]:<port>
+            - --address=$(POD).<service>
+            - --data=/data/host
+            - --secret-file=/secret/secret
+            - --peers=<peers>
+            - --discover=<service>
+            - --replace-after=300
+            - --metrics=[::]:<metrics>
+          ports:
+            - {name: hosts, containerPort: <port>}
+            - {name: metrics, containerPort: <metrics>}
+          startupProbe:
+            tcpSocket: {port: hosts}
+            periodSeconds: 2
+            failureThreshold: 300
+          livenessProbe:
+            tcpSocket: {port: hosts}
+            periodSeconds: 10
+            failureThreshold: 6
+          # A rolling update continues only when this host's replicas have caught up.
+          readinessProbe:
+            exec:
+              command: [/<program>, kernel, status, --ready, --data, /data/host]
+            periodSeconds: 5
+            timeoutSeconds: 10
+          volumeMounts:
+            <mounts>
+            - {name: data, mountPath: /data}
+      volumes:
+        <volumes>
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        <claim>
+---
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  name: <name>-backups
+spec:
+  <claim>
+---
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  name: <name>-backup
+spec:
+  schedule: "17 3 * * *"
+  concurrencyPolicy: Forbid
+  jobTemplate:
+    spec:
+      template:
+        metadata:
+          labels: {app: <name>-backup}
+        spec:
+          <pod>
+          restartPolicy: Never
+          containers:
+            - name: backup
+              <container>
+              args: [kernel, backup, /backups, --keep=7, "--cluster=<service>", --secret-file=/secret/secret]
+              volumeMounts:
+                <mounts>
+                - {name: backups, mountPath: /backups}
+          volumes:
+            <volumes>
+            - {name: backups, persistentVolumeClaim: {claimName: <name>-backups}}
