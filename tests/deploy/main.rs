@@ -193,6 +193,11 @@ fn one_command_bootstraps_upgrades_and_repairs_a_byzantine_cluster() {
     deploy(&machines, &later, "operator: replace the host m3");
     machines.kill(0);
     assert_eq!(machines.says(&former, &["add"]), "11\n");
+    let mut delete = std::process::Command::new(&later);
+    delete.args(["kernel", "delete", "relay", "--yes", "--key"]);
+    delete.arg(machines.folder.path().join("operator.key"));
+    let _ = cmsl_tests::run(delete).expect_status(0);
+    assert!(machines.says(&later, &["add"]).starts_with("raised"));
 }
 
 #[test]

@@ -112,7 +112,8 @@ impl Deployment {
         // `cluster` goes first. With that file but without its logs, a host would forget its votes.
         let aside = machine.remote.output(&format!(
             "set -eu
-             aside=$(mktemp -d {data}.old-$(date -u +%Y%m%d-%H%M%S)-XXX)
+             aside={data}.old-$(date -u +%Y%m%d-%H%M%S)-$$
+             mkdir -m 700 $aside
              [ ! -e {data}/cluster ] || mv {data}/cluster $aside
              sync {data}
              find {data} -mindepth 1 -maxdepth 1 ! -name lost+found -exec mv -t $aside {{}} +

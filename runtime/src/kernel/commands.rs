@@ -22,7 +22,6 @@ use crate::identity::{HostId, JoinState, Secret};
 use crate::storage::{Folder, NodeIdentity, read_invitation};
 use arguments::{NotRun, is_set, required, value, values};
 use clap::ArgMatches;
-use clap::error::ErrorKind;
 pub use configure::{Configure, Introduced, configure, first_configuration};
 pub use error::CommandError;
 pub use operator::{Operator, keygen, renew};
@@ -161,15 +160,20 @@ pub(crate) fn parse(program: &str, arguments: &[String]) -> Result<Command, NotR
         Some(command) => (format!("kernel {}", command.get_name()), command),
         None => ("kernel".to_owned(), &kernel),
     };
-    let matches = arguments::matches(&kernel, arguments).map_err(|error| {
-        let mut not_run = NotRun::from_clap(&name, command, &error);
-        if let NotRun::Invalid { usage, .. } = &mut not_run
-            && error.kind() == ErrorKind::InvalidSubcommand
-        {
-            *usage = syntax::synopsis(&kernel);
-        }
-        not_run
-    })?;
+    let is_word = |first: &&String| !first.starts_with('-') && *first != "help";
+    if let Some(word) = arguments
+        .first()
+        .filter(is_word)
+        .filter(|_| subcommand.is_none())
+    {
+        return Err(NotRun::Invalid {
+            command: name,
+            message: format!("unknown command {word}"),
+            usage: syntax::synopsis(&kernel),
+        });
+    }
+    let matches = arguments::matches(&kernel, arguments);
+    let matches = matches.map_err(|error| NotRun::from_clap(&name, command, &error))?;
     convert(program, &matches).map_err(|message| NotRun::invalid(&name, command, message))
 }
 

@@ -55,7 +55,10 @@ fn overview_mentions_every_option() {
     for name in options.filter_map(clap::Arg::get_long) {
         assert!(text.contains(&format!("--{name}")), "{name}: {text}");
     }
-    assert!(text.contains(" --ready "), "`cmsl deploy` looks for it");
+    assert!(
+        text.contains(" kernel probe "),
+        "`cmsl deploy` looks for it"
+    );
 }
 
 #[test]
