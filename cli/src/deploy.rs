@@ -126,7 +126,7 @@ impl Deployment {
             .collect();
         if !(joins.is_empty() && outdated.is_empty() && failing.is_empty()) {
             self.check_ports(&running)?;
-            self.check_data(health.as_ref())?;
+            self.check_data(&[&running[..], &failing].concat(), health.as_ref())?;
         }
         // The cluster gets its tolerance back first, because an upgrade needs it.
         self.repair(&failing)?;

@@ -167,12 +167,16 @@ impl Deployment {
     }
 
     /// Checks that the new version can read the state of every durable server.
-    pub(super) fn check_data(&self, health: Option<&Health>) -> Result<(), Failure> {
+    pub(super) fn check_data(
+        &self,
+        members: &[&Machine],
+        health: Option<&Health>,
+    ) -> Result<(), Failure> {
         if self.mode.is_rollback {
             return Ok(());
         }
         let (installed, mut differs) = (self.service.executable("current"), None);
-        for machine in self.members() {
+        for machine in members {
             let same = format!("cmp -s {installed} {}", machine.tool);
             if differs.is_none() && machine.remote.attempt(&same)?.is_err() {
                 differs = Some(machine);
