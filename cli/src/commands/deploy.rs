@@ -248,7 +248,7 @@ fn built(file: &Path) -> Result<Option<String>, Failure> {
         return Ok(Some(name.to_owned()));
     }
     Err(Failure::Usage(format!(
-        "`{}` was not built by this release of `cmsl build`",
+        "`{}` was not built by this release of `cmsl build`; build it again, or pass its source",
         file.display()
     )))
 }

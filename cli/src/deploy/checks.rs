@@ -24,7 +24,8 @@ pub(super) fn adopt_addresses(machines: &mut [Machine], port: Option<u16>) -> Re
         (machine.host, machine.address, machine.port) = (host, address, own_port);
         if moves || port.is_some_and(|port| port != own_port) {
             return Err(Failure::Usage(format!(
-                "the host on {} is at {}, and a deployment cannot change its address or port",
+                "the host on {} is at {}, and a deployment cannot change its address or port; leave out --port \
+                 and `=ADDRESS`, or retire the machine with --remove and add it again",
                 machine.name(),
                 machine.at()
             )));

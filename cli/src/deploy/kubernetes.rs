@@ -147,7 +147,7 @@ impl Manifest<'_> {
             "port" => self.port.to_string(),
             "metrics" => self.metrics.to_string(),
             "tolerance" => self.tolerance.to_string(),
-            _ => unreachable!("the templates have no placeholder <{word}>"),
+            _ => format!("<{word}>"),
         }
     }
 }

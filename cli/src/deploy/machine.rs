@@ -254,7 +254,8 @@ fn check_systemd(version: Option<&str>) -> Result<(), String> {
         .and_then(|it| it.parse::<u32>().ok())
     {
         Some(number) if number < SYSTEMD_MIN => Err(format!(
-            "the service needs systemd {SYSTEMD_MIN} or later, but this is {number}"
+            "the service needs systemd {SYSTEMD_MIN} or later, but this is {number}; use a newer \
+             distribution, or deploy by hand"
         )),
         Some(_) | None => Ok(()),
     }

@@ -18,6 +18,8 @@
 //! to a cluster. The *first release* is 0.1.0, whose stored data is still accepted. A folder
 //! converted from that release also has a `classes` file.
 
+mod removed;
+
 use std::fs::{self, File, Metadata, TryLockError};
 use std::io::{self, Read};
 use std::os::unix::fs::MetadataExt;
@@ -238,38 +240,6 @@ impl Folder {
         self.store(join_state)
     }
 
-    /// Durably records that the cluster has removed this host.
-    ///
-    /// # Errors
-    /// Fails on an I/O error.
-    pub fn mark_removed(&self) -> Result<(), StorageError> {
-        self.write(REMOVED, "")
-    }
-
-    #[must_use]
-    pub fn is_removed(path: &Path) -> bool {
-        path.join(REMOVED).exists()
-    }
-
-    /// Renames the folder of a removed host to `PATH.removed`, in place of an earlier one of that name.
-    ///
-    /// # Errors
-    /// Fails if the folder is in use, or on an I/O error.
-    pub fn set_aside(path: &Path) -> Result<PathBuf, StorageError> {
-        let (_lock, aside) = (lock(path)?, path.with_added_extension(REMOVED));
-        if Self::is_removed(&aside) {
-            // The mark goes last, so that an interrupted deletion is resumed.
-            let files = fs::read_dir(&aside).into_iter().flatten().flatten();
-            for file in files.filter(|file| file.file_name() != REMOVED) {
-                let _ = fs::remove_file(file.path()).or_else(|_| fs::remove_dir_all(file.path()));
-            }
-            let _ = fs::remove_file(aside.join(REMOVED));
-        }
-        let renamed = fs::rename(path, &aside);
-        renamed.map_err(|error| StorageError::io("rename", path.display().to_string(), &error))?;
-        Ok(aside)
-    }
-
     /// Returns an id that distinguishes this folder from unrelated folders, but not from its
     /// copies.
     #[must_use]
@@ -447,8 +417,6 @@ const PROGRAMS: &str = "programs";
 /// Maximum number of ids in the `PROGRAMS` file. The oldest are dropped first.
 const PROGRAMS_MAX: usize = 1000;
 
-const REMOVED: &str = "removed";
-
 /// The file that identifies the owner of the folder.
 const OWNER_FILE: &str = "cluster";
 
@@ -463,7 +431,7 @@ fn is_ours(name: &str) -> bool {
             SHARED,
             CLASSES,
             PROGRAMS,
-            REMOVED,
+            removed::REMOVED,
             OWNER_FILE,
             BACKUP_FILE,
         ]

@@ -1,4 +1,4 @@
-//! What the decoder remembers about one aircraft between its messages. Times are in microseconds.
+//! The decoder's state for one aircraft, kept between its messages. Times are in microseconds.
 //!
 //! Position messages decide whether the aircraft is on the ground. The flags in other messages
 //! count only in the absence of positions, because a transponder without a ground sensor always
