@@ -110,27 +110,47 @@ fn a_host_with_a_stale_folder_catches_up_before_it_votes() {
     }
 }
 
-/// A replica whose folder is gone copies the state of the others, and has no vote.
+fn erase(cluster: &Cluster, host: usize, server: ServerId) {
+    fs::remove_dir_all(cluster.data(host).join(format!("server-{}", server.0))).unwrap();
+}
+
 #[test]
-fn a_replica_without_its_folder_has_no_vote() {
+fn replicas_without_their_folders_regain_their_votes_in_turn() {
     let (mut cluster, mut client, server) = with_ledger();
-    append(&mut client, server, 0);
-    cluster.kill(1);
-    let folder = cluster.data(1).join(format!("server-{}", server.0));
-    fs::remove_dir_all(folder).unwrap();
-    cluster.restart(1);
+    for host in 0..HOSTS {
+        append(&mut client, server, host as u64);
+        cluster.kill(host);
+        for server in [ServerId::DIRECTORY, server] {
+            erase(&cluster, host, server);
+        }
+        cluster.restart(host);
+        until("both votes to be recorded", || {
+            let text = fs::read_to_string(cluster.data(host).join("replicas")).ok()?;
+            let has_vote = |name: &str| {
+                let mut lines = text.lines().filter(|line| line.starts_with(name));
+                let is_lost = |line: &str| line.ends_with(" lost");
+                lines.clone().any(is_lost) && !lines.next_back().is_some_and(is_lost)
+            };
+            (has_vote("server-0 ") && has_vote("server-1 ")).then_some(())
+        });
+    }
+    assert_eq!(all(&mut client, server), [0, 1, 2]);
+}
+
+/// The two may have been the only ones with a command, as they are here.
+#[test]
+fn two_replicas_without_their_folders_do_not_vote() {
+    let (mut cluster, mut client, server) = with_ledger();
     cluster.converged(server, HOSTS);
-    let view = cluster.view(server).unwrap();
-    let (mut votes, spare) = (view.replicas, view.effective_tolerance);
-    votes.sort_by_key(|(host, _)| *host);
-    let votes: Vec<bool> = votes.iter().map(|(_, replica)| replica.votes).collect();
-    assert_eq!((votes, spare), (vec![true, false, true], 0));
-    // The other two replicas form a quorum only while both are up.
-    append(&mut client, server, 1);
     cluster.kill(2);
+    append(&mut client, server, 0);
+    for host in [0, 1] {
+        cluster.kill(host);
+        erase(&cluster, host, server);
+    }
+    (0..HOSTS).for_each(|host| cluster.restart(host));
+    cluster.wait_until_connected();
     assert!(is_silent(&cluster, server));
-    cluster.restart(2);
-    assert_eq!(all(&mut client, server), [0, 1]);
 }
 
 #[test]

@@ -180,6 +180,15 @@ fn messages() -> Vec<Message> {
         Message::Confirm { ballot, round: 9 },
         Message::Confirmed { ballot, round: 9 },
         heartbeat(),
+        Message::LostRecovery { nonce: 9 },
+        Message::Report {
+            nonce: 9,
+            state: PeerState {
+                promised: ballot,
+                votes: Vec::new(),
+                frontier,
+            },
+        },
         Message::StaleRecovery,
         Message::PeerState(PeerState {
             promised: ballot,

@@ -54,7 +54,8 @@
 //! - `election`: failure detection and election timers. `pre_vote`: permission to campaign.
 //!   `links`: adaptive timeouts. `handover`: leadership transfer.
 //! - `snapshot`: compaction. `transfer`: snapshot transfer. `recovery`: restart from stable
-//!   storage. `stale_recovery`: restart from stale storage. `members`: membership changes.
+//!   storage. `stale_recovery`, `lost_recovery`: restart from stale or empty storage. `members`:
+//!   membership changes.
 //!
 //! Leases are not implemented. `election` would grant them, and `reads` would use them to skip its
 //! confirmation round.
@@ -87,6 +88,7 @@ mod learner;
 mod links;
 mod local_reads;
 mod log;
+mod lost_recovery;
 mod members;
 mod message;
 #[cfg(feature = "sim")]
@@ -125,6 +127,7 @@ use self::leader::Leader;
 use self::learner::CatchUp;
 use self::local_reads::LocalReads;
 use self::log::Log;
+use self::lost_recovery::LostRecovery;
 use self::members::Members;
 use self::reads::Freshness;
 use self::snapshot::Snapshots;
@@ -168,6 +171,7 @@ pub struct Executive {
     catch_up: CatchUp,
     snapshots: Snapshots,
     stale_recovery: StaleRecovery,
+    lost_recovery: Option<LostRecovery>,
     /// The highest ballot that this replica or any peer had promised when this replica last
     /// recovered from stale storage. Persistent.
     peer_state: Ballot,
@@ -207,8 +211,11 @@ impl Executive {
     #[must_use]
     pub fn new(config: Config, seed: u64, now: Time) -> Executive {
         let election = Election::new(&config);
+        let mut random = Random::new(seed);
+        let has_lost_data = config.has_lost_data;
         let mut replica = Executive {
-            random: Random::new(seed),
+            lost_recovery: has_lost_data.then(|| LostRecovery::new(random.bits())),
+            random,
             now,
             last_tried: Ballot::ZERO,
             next_ballot: Ballot::ZERO,
@@ -372,6 +379,8 @@ impl Executive {
             Message::StaleRecovery => self.handle_state_request(from),
             Message::PeerState(peer_state) => self.handle_peer_state(from, peer_state, out),
             Message::Answered(answered) => self.check_for_stale_storage(answered, out),
+            Message::LostRecovery { nonce } => self.handle_report_request(from, nonce),
+            Message::Report { nonce, state } => self.handle_report(from, (nonce, state), out),
         }
     }
 

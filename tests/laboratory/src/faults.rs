@@ -57,7 +57,7 @@ pub struct Counts {
     pub pauses: u64,
     /// Disk stalls that delayed at least one write.
     pub stalls: u64,
-    /// Disks that reverted to an older copy while their replica was down.
+    /// Disks that reverted to an older copy, or were erased, while their replica was down.
     pub copies: u64,
     /// Committed membership changes.
     pub changes: u64,
@@ -83,11 +83,13 @@ impl Counts {
     }
 }
 
-/// Decides when a disk reverts to an older copy. Three out of four runs have no such fault.
+/// Decides when a disk reverts to an older copy, or is erased. Each happens in one run out of four.
 #[derive(Debug)]
 pub struct Copies {
     chance: Random,
     one_in: Option<u64>,
+    /// Whether this run erases disks instead of reverting them.
+    pub erases: bool,
 }
 
 impl Copies {
@@ -95,8 +97,14 @@ impl Copies {
     #[must_use]
     pub fn generate(seed: u64) -> Copies {
         let mut chance = Random::new(!seed);
-        let one_in = chance.one_in(4).then(|| 1 + chance.below(4));
-        Copies { chance, one_in }
+        let reverts = chance.one_in(4);
+        let erases = !reverts && chance.one_in(3);
+        let one_in = (reverts || erases).then(|| 1 + chance.below(4));
+        Copies {
+            chance,
+            one_in,
+            erases,
+        }
     }
 
     /// Decides randomly whether to inject the fault now.

@@ -44,6 +44,8 @@ pub struct Host {
     pub copy: Option<Disk>,
     /// Whether the disk has reverted to such a copy and the replica has not yet regained its vote.
     pub is_copied: bool,
+    /// Whether that copy is empty, and the replica knows it.
+    pub is_erased: bool,
     /// The time of the latest requested wake-up, which replaces all earlier ones.
     pub wake: Time,
 }
@@ -67,6 +69,7 @@ impl Host {
             past: VecDeque::new(),
             copy: None,
             is_copied: false,
+            is_erased: false,
             wake: Time::NEVER,
         }
     }

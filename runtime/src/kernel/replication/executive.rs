@@ -31,7 +31,7 @@ const PROPERTIES: Properties = Properties {
     clock_lead: CLOCK_LEAD,
     caller_clock_lead: CLOCK_LEAD,
     after_copy: "it does not vote until it has caught up with all other replicas",
-    after_data_loss: "it copies the state from the other replicas, and does not vote",
+    after_data_loss: "it does not vote until it has caught up with all other replicas",
     logs_votes: true,
     has_log: true,
     service: |class, _| (class.blank)(),
@@ -78,6 +78,7 @@ impl Policy for Record {
         let config = Config {
             contacts: start.contacts,
             voter: start.kept == Kept::All,
+            has_lost_data: start.kept == Kept::Lost,
             is_recovering: start.kept == Kept::Copy,
             settings: start.settings,
             ..Config::new(start.me, first)

@@ -26,9 +26,11 @@ pub struct Config {
     pub configuration: Configuration,
     /// Additional replicas to contact while this replica is not a member.
     pub contacts: Vec<ReplicaId>,
-    /// Whether the replica may vote. A replica that has lost its stable storage must not, because
-    /// it may have voted before. It only learns committed commands.
+    /// Whether the replica may vote. If not, it only learns committed commands.
     pub voter: bool,
+    /// Whether the replica has lost its stable storage. It may have voted before, so it must not be a
+    /// `voter` until it has recovered.
+    pub has_lost_data: bool,
     /// Whether stable storage may be older than the promises and votes that the replica has sent.
     /// If so, the replica must not vote until it has adopted the state of all its peers.
     pub is_recovering: bool,
@@ -60,6 +62,7 @@ impl Config {
             configuration,
             contacts: Vec::new(),
             voter: true,
+            has_lost_data: false,
             is_recovering: false,
             election_min: Duration::from_millis(150),
             election_max: Duration::from_millis(300),

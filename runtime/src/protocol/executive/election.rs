@@ -492,6 +492,7 @@ impl Executive {
             self.beat(out);
             self.stable.flush_lazy();
             self.resend_state_requests(out);
+            self.request_reports(out);
             self.resend_next_ballot(out);
             self.resend_proposals(out);
             self.resend_confirm(out);

@@ -124,7 +124,7 @@ impl Executive {
                     self.tell(replica_id, Advice::None, out);
                 }
             }
-        } else {
+        } else if self.lost_recovery.is_none() {
             for replica_id in self.known_peers() {
                 self.tell(replica_id, Advice::None, out);
             }

@@ -18,6 +18,6 @@ pub enum Held {
         ballot: Ballot,
         log_index: LogIndex,
     },
-    /// Resume voting after recovery from stale storage.
+    /// Resume voting after recovery from stale or lost storage.
     ResumeVoting,
 }

@@ -133,6 +133,8 @@ impl Executive {
                 offset,
                 sum,
             } => self.send_snapshot(from, (log_index, offset, sum), out),
+            Message::LostRecovery { nonce } => self.handle_report_request(from, nonce),
+            Message::Report { nonce, state } => self.handle_report(from, (nonce, state), out),
             Message::NextBallot { .. }
             | Message::BallotInfo { .. }
             | Message::MyNextBallot { .. }
@@ -293,7 +295,6 @@ impl Executive {
         leader
             .joined
             .retain(|replica_id| configuration.position(*replica_id).is_some());
-        leader.reads.reset_confirmations();
         let is_own = proposed_in == leader.ballot();
         let goes_on = is_own && leader.joined.len() >= configuration.quorum();
         let is_last = !leader.has_proposals();
@@ -306,5 +307,6 @@ impl Executive {
         } else if !goes_on {
             self.campaign(Reason::NewGroup, out);
         }
+        self.repeat_round(out);
     }
 }

@@ -111,6 +111,10 @@ pub enum Message {
     /// Reminds a replica of the highest promise and vote that it gave the sender. Sent when that
     /// replica appears to have lost them.
     Answered(Answered),
+    /// The sender has lost all its promises and votes, and requests the receiver's state.
+    LostRecovery { nonce: u64 },
+    /// Response to `LostRecovery`.
+    Report { nonce: u64, state: PeerState },
 }
 
 impl Message {
@@ -138,6 +142,8 @@ impl Message {
             Message::StaleRecovery => 14,
             Message::PeerState(_) => 15,
             Message::Answered(_) => 16,
+            Message::LostRecovery { .. } => 17,
+            Message::Report { .. } => 18,
         }
     }
 }
@@ -243,6 +249,11 @@ impl Wire for Message {
             Message::StaleRecovery => {}
             Message::PeerState(peer_state) => peer_state.write(to),
             Message::Answered(answered) => answered.write(to),
+            Message::LostRecovery { nonce } => to.u64(*nonce),
+            Message::Report { nonce, state } => {
+                to.u64(*nonce);
+                state.write(to);
+            }
         }
     }
 
@@ -304,6 +315,11 @@ impl Wire for Message {
             14 => Message::StaleRecovery,
             15 => Message::PeerState(PeerState::read(from)?),
             16 => Message::Answered(Answered::read(from)?),
+            17 => Message::LostRecovery { nonce: from.u64()? },
+            18 => Message::Report {
+                nonce: from.u64()?,
+                state: PeerState::read(from)?,
+            },
             _ => return Err(WireError::BadTag("message")),
         })
     }
@@ -457,7 +473,12 @@ mod tests {
         let ballot = promised;
         vec![
             Message::StaleRecovery,
-            Message::PeerState(peer_state),
+            Message::PeerState(peer_state.clone()),
+            Message::LostRecovery { nonce: 9 },
+            Message::Report {
+                nonce: 9,
+                state: peer_state,
+            },
             Message::Answered(Answered { ballot, log_index }),
         ]
     }

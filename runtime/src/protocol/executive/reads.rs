@@ -136,12 +136,6 @@ impl Reads {
         self.arrived_bytes
     }
 
-    /// Discards the confirmations of the round in progress, because the membership has changed.
-    pub(super) fn reset_confirmations(&mut self) {
-        self.by = ReplicaSet::default();
-        self.asked = Time::ZERO;
-    }
-
     /// Whether a read is waiting for a round that has not started, and no round is in progress.
     fn wants_round(&self) -> bool {
         self.begun == self.confirmed && self.wanted > self.begun
@@ -317,6 +311,20 @@ impl Executive {
 
     /// Starts the round that reads are waiting for, unless a round is in progress.
     fn begin_round(&mut self, out: &mut Vec<Output>) {
+        if matches!(&self.role, RoleState::Leading(leader) if leader.reads.wants_round()) {
+            self.send_round(out);
+        }
+    }
+
+    /// Replaces the round in progress, whose confirmations came from the previous membership.
+    pub(super) fn repeat_round(&mut self, out: &mut Vec<Output>) {
+        if matches!(&self.role, RoleState::Leading(it) if it.reads.begun > it.reads.confirmed) {
+            self.send_round(out);
+            self.answer_reads(out);
+        }
+    }
+
+    fn send_round(&mut self, out: &mut Vec<Output>) {
         let (me, now) = (self.self_set(), self.now);
         let alone = self.is_quorum(me);
         let RoleState::Leading(leader) = &mut self.role else {
@@ -324,9 +332,6 @@ impl Executive {
         };
         let ballot = leader.ballot();
         let reads = &mut leader.reads;
-        if !reads.wants_round() {
-            return;
-        }
         reads.begun += 1;
         reads.by = me;
         reads.asked = now;

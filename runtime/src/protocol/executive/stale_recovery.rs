@@ -136,12 +136,15 @@ impl Executive {
         if !self.config.voter && !self.config.is_recovering {
             return;
         }
-        let peer_state = PeerState {
+        self.send_when_durable(from, &Message::PeerState(self.own_state()));
+    }
+
+    pub(super) fn own_state(&self) -> PeerState {
+        PeerState {
             promised: self.next_ballot,
             votes: self.prev_vote.values().cloned().collect(),
             frontier: self.log.frontier(),
-        };
-        self.send_when_durable(from, &Message::PeerState(peer_state));
+        }
     }
 
     pub(super) fn handle_peer_state(
@@ -195,7 +198,7 @@ impl Executive {
 
     /// Adopts a peer's vote as this replica's own, unless this replica has a vote for that index in
     /// the same or a higher ballot.
-    fn adopt(&mut self, vote: Vote) {
+    pub(super) fn adopt(&mut self, vote: Vote) {
         let log_index = vote.command.log_index();
         let cast = self.prev_vote.get(&log_index);
         let is_later = cast.is_none_or(|cast| cast.ballot < vote.ballot);

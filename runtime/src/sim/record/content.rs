@@ -138,10 +138,12 @@ fn text_of(message: &Message) -> Option<String> {
         }
         Message::CatchUp { first } => format!("request for committed commands from {first}"),
         Message::StaleRecovery => "request for state, to recover from stale storage".to_owned(),
-        Message::PeerState(peer_state) => format!(
-            "state for recovery, promised ballot {}",
-            peer_state.promised
-        ),
+        Message::LostRecovery { .. } => {
+            "request for state, to recover from lost storage".to_owned()
+        }
+        Message::PeerState(state) | Message::Report { state, .. } => {
+            format!("state for recovery, promised ballot {}", state.promised)
+        }
         Message::Answered(Answered { ballot, .. }) => {
             format!("the receiver once promised ballot {ballot}")
         }

@@ -32,7 +32,7 @@ pub(super) fn stale_copy(operator: &mut Operator) -> Step {
     Ok(())
 }
 
-/// A host restarts without the folder of one replica. It is replaced unless the replica rejoins.
+/// A host restarts without the folder of one replica, which must rejoin by itself.
 pub(super) fn lost_replica(operator: &mut Operator) -> Step {
     let machines = operator.machines_of(JOURNAL);
     let victim = machines[operator.random.below(machines.len() as u64) as usize];
@@ -50,11 +50,7 @@ pub(super) fn lost_replica(operator: &mut Operator) -> Step {
     world::sleep(SECOND);
     // Other servers do not count: one that is still catching up may have its only copy on the victim.
     let has_rejoined = || operator.has_its_tolerance(JOURNAL);
-    if operator.within(SECOND * 6, has_rejoined).is_err() {
-        operator.stop(victim);
-        operator.invite(victim, Invitation::Replace)?;
-    }
-    Ok(())
+    operator.insist("the replica to rejoin", has_rejoined)
 }
 
 /// All hosts lose their data some time after a backup, from which a new cluster is restored.

@@ -60,7 +60,7 @@ impl World {
             }
             Output::Votes { again } => {
                 if let Some(host) = self.hosts.get_mut(index) {
-                    host.is_copied = !again;
+                    (host.is_copied, host.is_erased) = (!again, false);
                 }
             }
             Output::Journaled { ticket } => {

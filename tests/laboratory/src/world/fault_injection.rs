@@ -1,6 +1,7 @@
 //! Crashes, restarts, random fault injection, and the end of the faults.
 
 use super::*;
+use crate::disk::Disk;
 use crate::faults::Cut;
 use crate::scenario::Unsynced;
 
@@ -12,7 +13,11 @@ impl World {
         let members = members::first(&self.plan);
         let mut config = Config::new(ReplicaId(index as u16), Configuration::new(members)?);
         let is_copied = self.hosts.get(index).is_some_and(|host| host.is_copied);
-        (config.voter, config.is_recovering) = (!is_copied, is_copied);
+        config.has_lost_data = self.hosts.get(index).is_some_and(|host| host.is_erased);
+        (config.voter, config.is_recovering) = (!is_copied, is_copied && !config.has_lost_data);
+        if config.has_lost_data {
+            config.contacts = (0..self.hosts.len() as u16).map(ReplicaId).collect();
+        }
         config.window = self.swarm.window;
         config.settings.batch_max = self.swarm.batch_max;
         config.settings.snapshot_bytes = self.swarm.snapshot_bytes;
@@ -84,13 +89,14 @@ impl World {
         if host.crash(unsynced, &mut self.random) {
             self.faults.writes_lost += 1;
         }
-        if self.scripted.is_none() {
+        // A group of fewer than three members need not survive a loss of data.
+        if self.scripted.is_none() && !(self.members.shrinks && index < 2) {
             self.maybe_revert_disk(index);
         }
         self.at(self.now + down, Event::Restart { host: index });
     }
 
-    /// May revert a crashed replica's disk to an older copy, or take a copy for later. Only one
+    /// May revert a crashed replica's disk to an older copy, erase it, or take a copy for later. Only one
     /// replica at a time has stale storage, because data that two replicas lose may be
     /// unrecoverable.
     fn maybe_revert_disk(&mut self, index: usize) {
@@ -98,6 +104,16 @@ impl World {
         let Some(host) = self.hosts.get_mut(index) else {
             return;
         };
+        if self.copies.erases {
+            let is_due = !others && self.plan.replica_count > 1 && self.copies.should_inject();
+            // As in a kernel, the data of an unfinished recovery is dropped.
+            if is_due || host.is_erased {
+                host.replica.disk.revert_to(Disk::default());
+                (host.is_copied, host.is_erased) = (true, true);
+                self.faults.copies += 1;
+            }
+            return;
+        }
         match host.copy.take() {
             Some(copy) if !others && self.copies.should_inject() => {
                 host.replica.disk.revert_to(copy);

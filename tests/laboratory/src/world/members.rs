@@ -15,6 +15,8 @@ pub(super) struct Members {
     /// A separate random generator, so that runs without membership changes are unaffected.
     chance: Random,
     wanted: BTreeSet<ReplicaId>,
+    /// Whether the group may also shrink to replicas 0 and 1, or to replica 0 alone.
+    pub shrinks: bool,
 }
 
 /// Returns the initial members of a plan's group.
@@ -30,6 +32,7 @@ impl Members {
         Members {
             chance: Random::new(seed.rotate_left(32)),
             wanted: first(plan).into_iter().collect(),
+            shrinks: plan.changing.is_some() && seed % 4 == 3,
         }
     }
 
@@ -38,10 +41,13 @@ impl Members {
     fn generate(&mut self, replica_count: usize) {
         let size = if self.chance.one_in(4) {
             replica_count
+        } else if self.shrinks {
+            1 + self.chance.below(3) as usize
         } else {
             3
         };
-        let mut wanted = BTreeSet::new();
+        let fixed = if size < 3 { size as u16 } else { 0 };
+        let mut wanted: BTreeSet<ReplicaId> = (0..fixed).map(ReplicaId).collect();
         while wanted.len() < size.min(replica_count) {
             let replica_id = ReplicaId(self.chance.below(replica_count as u64) as u16);
             wanted.insert(replica_id);

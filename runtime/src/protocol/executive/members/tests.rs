@@ -4,9 +4,11 @@
 
 use super::*;
 use crate::protocol::executive::Role;
-use crate::protocol::executive::bench::{Harness, command, frontier, proposals, receivers, up_to};
+use crate::protocol::executive::bench::{
+    Harness, command, frontier, proposals, read, receivers, reply, up_to,
+};
 use crate::protocol::executive::{Advice, Candidacy, Heartbeat, Timing, Vote};
-use crate::protocol::{Input, Protocol};
+use crate::protocol::{Input, Protocol, Verdict};
 use std::time::Duration;
 
 fn group(replica_ids: &[u16]) -> Configuration {
@@ -137,4 +139,13 @@ fn non_members_get_committed_commands_but_no_promise() {
         [7]
     );
     assert_eq!(told.len(), 1);
+}
+
+#[test]
+fn read_that_spans_a_change_counts_the_leader_itself() {
+    let mut bench = Harness::leading();
+    let asked = bench.ask(read(1));
+    bench.executed(&asked, "", Verdict::Completed);
+    let proposed = wants(&mut bench, &[0]);
+    assert!(voted(&mut bench, 1, &proposed).contains(&reply(read(1), "answer")));
 }
