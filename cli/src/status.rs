@@ -97,6 +97,7 @@ mod tests {
             dns_name: None,
             alive: true,
             key: None,
+            next_key: None,
         };
         let status = ClusterStatus {
             hosts: (0..3).map(host).collect(),

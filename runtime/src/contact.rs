@@ -15,7 +15,7 @@
 
 #[cfg(feature = "host")]
 use crate::client::Connector;
-use crate::identity::{Known, Secret, SignedConfiguration, Trust, read_keys};
+use crate::identity::{Facts, Known, Secret, SignedConfiguration, Trust, read_key_file, read_keys};
 use crate::transport::{Access, Endpoint, Listed, Seeds};
 use std::net::{SocketAddr, ToSocketAddrs as _};
 use std::path::Path;
@@ -54,6 +54,9 @@ pub struct Contact {
     /// again for each connection.
     #[doc(hidden)]
     pub seeds: Seeds,
+    /// Whether the key file says that `key` may only read.
+    #[doc(hidden)]
+    pub is_read_only: bool,
 }
 
 impl Contact {
@@ -105,7 +108,8 @@ impl Contact {
     }
 
     pub(crate) fn of_file(path: &Path) -> Result<Self, String> {
-        match read_keys(path, "kernel invite --client NAME")? {
+        const COMMAND: &str = "kernel invite --client NAME";
+        match read_keys(path, COMMAND)? {
             (
                 Some(key),
                 _,
@@ -121,7 +125,11 @@ impl Contact {
             (key, hosts, None) => {
                 let endpoints = hosts.iter().map(|host| Endpoint::parse(&host.address));
                 let seeds = Seeds::resolved(endpoints.collect(), LOOKUP_TIMEOUT);
-                Ok(Self::of(u16::MAX, &hosts, key).through(seeds))
+                let text = read_key_file(path, COMMAND)?;
+                Ok(Self {
+                    is_read_only: Facts::of(&text).is_some_and(Facts::is_read_only),
+                    ..Self::of(u16::MAX, &hosts, key).through(seeds)
+                })
             }
         }
     }
@@ -145,7 +153,11 @@ impl Contact {
         let endpoint = |host: &Known| Endpoint::parse(&host.address);
         let plain = known.iter().filter(|host| host.key.is_none());
         let listed = Listed {
-            hosts: known.iter().filter_map(|host| host.key).collect(),
+            hosts: known
+                .iter()
+                .flat_map(|host| [host.key, host.next_key])
+                .flatten()
+                .collect(),
             plain: plain.map(|host| endpoint(host).to_string()).collect(),
             ..Listed::default()
         };
@@ -168,10 +180,14 @@ impl Contact {
     /// Returns the credentials for connections to the cluster.
     #[must_use]
     pub fn access(&self) -> Access {
-        match self.key.clone().zip(self.configuration.clone()) {
+        let access = match self.key.clone().zip(self.configuration.clone()) {
             Some((key, configuration)) => Access::byzantine(key, configuration),
             None => Access::new(self.key.clone(), self.listed.clone(), None)
                 .with_seeds(self.seeds.clone()),
+        };
+        match self.is_read_only {
+            true => access.read_only(),
+            false => access,
         }
     }
 }
@@ -204,7 +220,6 @@ pub fn address(text: &str) -> Result<SocketAddr, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::identity::Facts;
 
     #[test]
     fn contact_is_parsed_from_addresses() {

@@ -12,13 +12,15 @@ mod session;
 mod shared_secret;
 mod signature;
 mod trust;
+mod version;
 
 pub use configuration::{CONFIGURED_HOSTS_MAX, Configuration, ConfiguredHost, SignedConfiguration};
 pub use key_file::read_key_file;
 pub use keys::{InvalidKey, NoRandomness, PublicKey, Secret};
-pub use known::{FORMAT, Facts, Known};
+pub use known::{Facts, Known, READ_ONLY};
 pub use signature::{Signature, Signer};
 pub use trust::{Keys, Trust, read_keys};
+pub use version::{VERSION_MAX, VERSION_MIN};
 
 pub use session::{Caller, generation_of, random_bits_of};
 
@@ -151,4 +153,6 @@ pub struct HostInfo {
     pub alive: bool,
     /// The host's public key, or `None` if it uses unencrypted connections.
     pub key: Option<PublicKey>,
+    /// The key that is registered to replace `key`. Both are accepted until the host uses it.
+    pub next_key: Option<PublicKey>,
 }

@@ -20,7 +20,7 @@ pub use crate::transport::{FROM_CLIENT, TO_CLIENT};
 
 use crate::identity::{HostId, HostInfo, JoinState, RequestId, ServerId, SignedConfiguration};
 use crate::protocol::Endorsement;
-use crate::status::{DiskSpace, HostStatus};
+use crate::status::{DiskSpace, HostStatus, Versions};
 use crate::transport::KIND_MIN;
 use crate::wire::{Reader, Wire, WireError, Writer};
 
@@ -286,6 +286,8 @@ pub enum Refusal {
     NeedsCommand,
     /// The client is not authorized to make this request.
     NotAllowed,
+    /// Like `NotAllowed`, for a client whose key may only read.
+    ReadOnly,
     /// The program on this host cannot read the server's state. This is not final: a redirect
     /// follows, because another host may be able to read it.
     Unreadable,
@@ -334,6 +336,7 @@ pub enum ToPeer<'a> {
         short_disk: Option<DiskSpace>,
         /// The sender's address, if the host announces its own address.
         at: Option<String>,
+        versions: Versions,
     },
     /// Another process with the receiver's host name is already connected. The connection is
     /// closed.
@@ -368,6 +371,7 @@ impl<'a> ToPeer<'a> {
                 stop,
                 short_disk,
                 at,
+                versions,
             } => {
                 to.u8(0);
                 to.u64(incarnation);
@@ -379,6 +383,7 @@ impl<'a> ToPeer<'a> {
                 to.u8(stop as u8);
                 short_disk.write(to);
                 at.write(to);
+                versions.write(to);
             }
             Self::Configuration(signed) => {
                 to.u8(6);
@@ -437,6 +442,7 @@ impl<'a> ToPeer<'a> {
                 },
                 short_disk: from.value()?,
                 at: from.value()?,
+                versions: from.value()?,
             },
             6 => Self::Configuration(from.value()?),
             2 => Self::NameTaken,

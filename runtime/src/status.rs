@@ -240,6 +240,21 @@ pub struct HostStatus {
     pub initial_hosts: Vec<String>,
     /// `None` unless the host was started with `--main`.
     pub main: Option<MainStatus>,
+    /// The host's cluster versions.
+    pub versions: Versions,
+}
+
+/// A host's progress in an upgrade to a later release.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Versions {
+    /// The latest cluster version that the host's release supports.
+    pub supported: u16,
+    /// The finalized version in its data folder. Only a release that supports it can run the host.
+    pub stored: u16,
+    /// The version whose messages and formats the host uses.
+    pub active: u16,
+    /// Whether the host has run long enough to let `supported` be finalized automatically.
+    pub may_finalize: bool,
 }
 
 /// The state of `main` on a host that keeps it running.
@@ -291,6 +306,8 @@ pub struct HostView {
     pub initial_hosts: Vec<String>,
     /// `None` unless the host was started with `--main`.
     pub main: Option<MainStatus>,
+    /// The host's cluster versions.
+    pub versions: Versions,
 }
 
 /// The state of a host's cluster clock, which supplies the time for methods.
@@ -390,6 +407,16 @@ impl ServerView {
 }
 
 impl ClusterStatus {
+    /// Returns the cluster version that all answering hosts use, or `None` if no member answered.
+    #[must_use]
+    pub fn cluster_version(&self) -> Option<u16> {
+        let members = self
+            .answered
+            .iter()
+            .filter(|(id, _)| self.absence(*id).is_none());
+        members.map(|(_, host)| host.versions.active).min()
+    }
+
     /// Returns the name of a host, or `?` for an unknown id.
     #[must_use]
     pub fn host_name(&self, id: HostId) -> &str {

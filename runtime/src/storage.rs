@@ -38,7 +38,7 @@ pub use commit::{Completed, GroupCommit, StoreId};
 pub use error::StorageError;
 pub use folder::{BACKUP_FILE, Folder, invitation, owner_file, read_invitation};
 pub use log::Log;
-pub use owner::{FORMAT, NodeIdentity};
+pub use owner::NodeIdentity;
 pub use replicas::Kept;
 pub use room::Room;
 #[cfg(feature = "sim")]

@@ -89,6 +89,8 @@ pub struct Peer {
     pub is_near: bool,
     /// The requests that the peer is allowed to make.
     pub rights: Rights,
+    /// The latest cluster version whose messages both ends can read.
+    pub version: u16,
 }
 
 /// The side that opened a connection.

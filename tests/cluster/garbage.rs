@@ -33,8 +33,10 @@ pub fn hello(
         // The host id, which is 1 for host2.
         to.u16(1);
         to.u32(*hosts);
-        // No secret.
+        // No finalized version, and no secret.
+        to.u16(0);
         to.u8(0);
+        to.u16(version);
     })
     .unwrap()
 }

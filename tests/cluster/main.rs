@@ -27,7 +27,9 @@ mod private;
 mod prometheus;
 mod reads;
 mod register;
+mod releases;
 mod rollback;
+mod rotation;
 mod rude;
 mod secret;
 mod seeing;
@@ -36,6 +38,7 @@ mod sessions;
 mod shortages;
 mod slow;
 mod space;
+mod tolerance;
 mod unknown;
 mod upgrades;
 

@@ -55,7 +55,11 @@ static PROGRAM: Program = Program {
             unreplicable: false,
             blank: || Box::new(Ledger::default()),
             queries: &[],
-            calls: &[("append", APPEND), ("append_slowly", APPEND_SLOWLY)],
+            calls: &[
+                ("append", APPEND),
+                ("append_slowly", APPEND_SLOWLY),
+                ("all", ALL),
+            ],
             first_calls: &[],
         },
         ServerClass {

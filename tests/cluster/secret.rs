@@ -13,10 +13,10 @@ use std::io::{Read as _, Write as _};
 use std::net::SocketAddr;
 use std::process::Command;
 
-const SECRET: &str = "0123456789abcdef0123456789abcdef\n";
-const OTHER: &str = "another secret, of the same length or more";
+pub const SECRET: &str = "0123456789abcdef0123456789abcdef\n";
+pub const OTHER: &str = "another secret, of the same length or more";
 
-fn command(hosts: &Hosts, host: usize, secret: &str) -> Command {
+pub fn command(hosts: &Hosts, host: usize, secret: &str) -> Command {
     let file = hosts.folder.path().join(format!("secret{host}"));
     fs::write(&file, secret).unwrap();
     let mut command = hosts.command(host, &beside_tests("cluster-program"));
@@ -24,13 +24,13 @@ fn command(hosts: &Hosts, host: usize, secret: &str) -> Command {
     command
 }
 
-fn start(hosts: &mut Hosts, which: &[usize]) {
+pub fn start(hosts: &mut Hosts, which: &[usize]) {
     for &host in which {
         hosts.spawn(host, &mut command(hosts, host, SECRET));
     }
 }
 
-fn lose(hosts: &mut Hosts, host: usize) {
+pub fn lose(hosts: &mut Hosts, host: usize) {
     hosts.kill(host);
     fs::remove_dir_all(hosts.data(host)).unwrap();
 }
@@ -40,7 +40,7 @@ fn client(hosts: &Hosts) -> Client {
 }
 
 /// Starts three hosts with a ledger that contains 1.
-fn with_ledger(replicas: u32) -> (Hosts, ServerId) {
+pub fn with_ledger(replicas: u32) -> (Hosts, ServerId) {
     let mut hosts = Hosts::new(3);
     start(&mut hosts, &[0, 1, 2]);
     (0..3).for_each(|host| wait_until_ready(&hosts, host));
@@ -54,7 +54,7 @@ fn with_ledger(replicas: u32) -> (Hosts, ServerId) {
     (hosts, server)
 }
 
-fn wait_until_ready(hosts: &Hosts, host: usize) {
+pub fn wait_until_ready(hosts: &Hosts, host: usize) {
     let data = hosts.data(host);
     until("a ready host", || {
         let ready = output(&["status", "--ready", "--data", data.to_str().unwrap()]);

@@ -241,6 +241,7 @@ fn peers() -> Vec<Vec<u8>> {
             is_full: true,
         }),
         at: Some("a.example:4000".to_owned()),
+        versions: Default::default(),
     });
     let state = encoded(ToPeer::State(Box::new(StateMark {
         server: ServerId(3),
@@ -279,6 +280,7 @@ fn hosts() -> Vec<HostInfo> {
         dns_name: None,
         alive: id == 0,
         key: None,
+        next_key: None,
     };
     vec![host(0, "127.0.0.1:4000"), host(1, "[::1]:4001")]
 }
@@ -455,6 +457,20 @@ fn directory() -> Vec<Vec<u8>> {
         DirectoryCall::Remove("a".to_owned()),
         DirectoryCall::RequireKeys,
         DirectoryCall::Left(HostId(0)),
+        DirectoryCall::AdmitReader("viewer".to_owned(), PublicKey([4; 32])),
+        DirectoryCall::RotateClient("viewer".to_owned(), PublicKey([5; 32])),
+        DirectoryCall::Rotate {
+            old: PublicKey([6; 32]),
+            next: PublicKey([7; 32]),
+        },
+        DirectoryCall::Keys,
+        DirectoryCall::SetTolerance {
+            server: ServerId(1),
+            tolerance: 0,
+            replicas: Some(1),
+        },
+        DirectoryCall::Finalize(4),
+        DirectoryCall::Activate(4),
         DirectoryCall::Move {
             server: ServerId(1),
             hosts: vec![HostId(3)],

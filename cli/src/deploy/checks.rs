@@ -5,7 +5,7 @@ use super::remote::quoted;
 use super::{Deployment, Machine};
 use crate::failure::Failure;
 use crate::say;
-use cmsl_runtime::identity::FORMAT;
+use cmsl_runtime::identity::VERSION_MIN;
 use std::collections::BTreeMap;
 
 /// Gives each machine the name and the address that its host already has, and new machines the port of
@@ -90,7 +90,7 @@ impl Deployment {
         {
             Some(machine) => Err(Failure::world_with_help(
                 format!(
-                    "{} runs an earlier release of CMSL, whose hosts cannot work with those of this one",
+                    "{} runs release 0.2.0 of CMSL or an earlier one, whose hosts cannot work with those of this one",
                     machine.name()
                 ),
                 format!(
@@ -239,7 +239,7 @@ pub(super) fn has_earlier_release(machine: &Machine) -> bool {
     machine
         .data
         .as_ref()
-        .is_some_and(|data| data.format < FORMAT)
+        .is_some_and(|data| data.format < VERSION_MIN.into())
 }
 
 /// Starts a process that listens where the host will, and returns its pid.

@@ -1,9 +1,12 @@
 //! Requests to the directory, which is the replicated list of servers and hosts, and its replies.
 
+mod keys;
+
 use crate::identity::{HostId, PublicKey, ServerId, SignedConfiguration};
 use crate::wire::{Reader, Wire, WireError, Writer};
 
 pub use crate::identity::{Reads, Replication};
+pub use keys::{Holder, ListedKey};
 
 /// The failure model of a server's replicas: the `model` property of a `server` expression.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
@@ -115,6 +118,25 @@ pub enum DirectoryCall {
     Place(ServerId, Vec<HostId>),
     /// Sets the first or the next configuration of a Byzantine cluster.
     Configure(SignedConfiguration),
+    /// Changes the tolerance of a server, and with it the number of its replicas.
+    SetTolerance {
+        server: ServerId,
+        tolerance: u32,
+        /// The number of replicas, if the operator has given one.
+        replicas: Option<u32>,
+    },
+    /// Lists the keys of hosts and clients.
+    Keys,
+    /// Like `Admit`, for a client that may only read.
+    AdmitReader(String, PublicKey),
+    /// Replaces the key of the client with this name.
+    RotateClient(String, PublicKey),
+    /// Registers the next key of all hosts that have the key `old`.
+    Rotate { old: PublicKey, next: PublicKey },
+    /// Commits a cluster version that all hosts support.
+    Finalize(u16),
+    /// Puts a finalized version to use, once all hosts have stored it.
+    Activate(u16),
 }
 
 impl DirectoryCall {
@@ -161,6 +183,21 @@ impl DirectoryCall {
                 to.u8(6);
                 host.write(to);
             }
+            Self::Keys => to.u8(15),
+            Self::AdmitReader(name, key) => {
+                to.u8(16);
+                to.str(name);
+                key.write(to);
+            }
+            Self::RotateClient(name, key) => {
+                to.u8(17);
+                to.str(name);
+                key.write(to);
+            }
+            Self::Rotate { old, next } => {
+                to.u8(18);
+                (*old, *next).write(to);
+            }
             // `Wire::write`, which calls this function, encodes these variants itself.
             Self::Create { .. }
             | Self::Find { .. }
@@ -168,7 +205,10 @@ impl DirectoryCall {
             | Self::Move { .. }
             | Self::Moved { .. }
             | Self::Regroup(..)
-            | Self::Place(..) => {}
+            | Self::Place(..)
+            | Self::SetTolerance { .. }
+            | Self::Finalize(_)
+            | Self::Activate(_) => {}
         }
     }
 
@@ -199,6 +239,9 @@ pub enum DirectoryReply {
     Invited(HostId),
     /// The command succeeded.
     Done,
+    /// The number of replicas that the server is to have.
+    Replicas(u16),
+    Keys(Vec<ListedKey>),
 }
 
 /// The protocol is encoded in the upper four bits of the model's byte. It has no
@@ -318,6 +361,17 @@ impl Wire for DirectoryCall {
                 server.write(to);
                 hosts.write(to);
             }
+            Self::SetTolerance {
+                server,
+                tolerance,
+                replicas,
+            } => {
+                to.u8(14);
+                (*server, *tolerance).write(to);
+                replicas.write(to);
+            }
+            Self::Finalize(version) => (19_u8, *version).write(to),
+            Self::Activate(version) => (20_u8, *version).write(to),
             members => members.write_members(to),
         }
     }
@@ -363,6 +417,20 @@ impl Wire for DirectoryCall {
             13 => Ok(Self::Configure(from.value()?)),
             11 => Ok(Self::Regroup(from.value()?, from.bytes()?.to_vec())),
             12 => Ok(Self::Place(from.value()?, from.value()?)),
+            14 => Ok(Self::SetTolerance {
+                server: from.value()?,
+                tolerance: from.u32()?,
+                replicas: from.value()?,
+            }),
+            15 => Ok(Self::Keys),
+            16 => Ok(Self::AdmitReader(from.value()?, from.value()?)),
+            17 => Ok(Self::RotateClient(from.value()?, from.value()?)),
+            18 => Ok(Self::Rotate {
+                old: from.value()?,
+                next: from.value()?,
+            }),
+            19 => Ok(Self::Finalize(from.u16()?)),
+            20 => Ok(Self::Activate(from.u16()?)),
             _ => Err(WireError::BadTag("directory call")),
         }
     }
@@ -395,6 +463,11 @@ impl Wire for DirectoryReply {
                 host.write(to);
             }
             Self::Done => to.u8(7),
+            Self::Replicas(count) => (8_u8, *count).write(to),
+            Self::Keys(keys) => {
+                to.u8(9);
+                keys.write(to);
+            }
         }
     }
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
@@ -407,6 +480,8 @@ impl Wire for DirectoryReply {
             5 => Ok(Self::Wait),
             6 => Ok(Self::Invited(from.value()?)),
             7 => Ok(Self::Done),
+            8 => Ok(Self::Replicas(from.u16()?)),
+            9 => Ok(Self::Keys(from.value()?)),
             _ => Err(WireError::BadTag("directory reply")),
         }
     }

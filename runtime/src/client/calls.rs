@@ -398,10 +398,17 @@ impl Client {
     }
 
     pub(crate) fn tell_directory(&mut self, call: &DirectoryCall) -> Result<(), CallError> {
-        match self.ask_directory(call)? {
-            DirectoryReply::Done => Ok(()),
-            reply => Err(unexpected(&reply)),
-        }
+        self.ask_directory_for(call, |reply| (*reply == DirectoryReply::Done).then_some(()))
+    }
+
+    /// Calls the directory. A reply that `pick` does not accept becomes an error.
+    pub(crate) fn ask_directory_for<T>(
+        &mut self,
+        call: &DirectoryCall,
+        pick: impl FnOnce(&DirectoryReply) -> Option<T>,
+    ) -> Result<T, CallError> {
+        let reply = self.ask_directory(call)?;
+        pick(&reply).ok_or_else(|| unexpected(&reply))
     }
 
     /// Keeps an idle session connected if it owns servers, which would otherwise be deleted.
@@ -459,6 +466,8 @@ fn unexpected(reply: &DirectoryReply) -> CallError {
         | DirectoryReply::Deleted
         | DirectoryReply::Invited(_)
         | DirectoryReply::Done
+        | DirectoryReply::Replicas(_)
+        | DirectoryReply::Keys(_)
         | DirectoryReply::Wait => {
             CallError::Invalid("the directory answered another question".to_owned())
         }

@@ -77,6 +77,7 @@ impl Voting {
             dns_name: None,
             alive: self.is_host || self.ballots.connected.contains(&host.id),
             key: Some(host.key),
+            next_key: None,
         };
         self.ballots.configuration.hosts.iter().map(info).collect()
     }

@@ -192,6 +192,7 @@ impl Configuration {
             name: host.name.clone(),
             address: host.address.clone(),
             key: Some(host.key),
+            next_key: None,
         };
         self.hosts.iter().map(known).collect()
     }

@@ -1,6 +1,6 @@
 //! The binary form of ids and of the description of a host.
 
-use super::{HostId, HostInfo, JoinState, ServerId};
+use super::{HostId, HostInfo, JoinState, PublicKey, ServerId};
 use crate::wire::{Reader, Wire, WireError, Writer};
 
 impl Wire for ServerId {
@@ -59,7 +59,12 @@ impl Wire for HostInfo {
             None => self.address.to_string(),
         });
         to.bool(self.alive);
-        self.key.write(to);
+        // The count is also the tag of the optional key in those journals.
+        let keys = self
+            .key
+            .iter()
+            .flat_map(|key| [Some(key), self.next_key.as_ref()]);
+        to.sequence(Vec::from_iter(keys.flatten()), |to, key| key.write(to));
     }
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
         let (id, name, place) = (HostId::read(from)?, from.value()?, from.str()?);
@@ -67,6 +72,10 @@ impl Wire for HostInfo {
             Some((address, name)) => (address, Some(name.to_owned())),
             None => (place, None),
         };
+        let (alive, keys): (bool, Vec<PublicKey>) = from.value()?;
+        if keys.len() > 2 {
+            return Err(WireError::BadValue("the keys of a host"));
+        }
         Ok(Self {
             id,
             name,
@@ -74,8 +83,9 @@ impl Wire for HostInfo {
                 .parse()
                 .map_err(|_| WireError::BadValue("address"))?,
             dns_name,
-            alive: from.bool()?,
-            key: from.value()?,
+            alive,
+            key: keys.first().copied(),
+            next_key: keys.get(1).copied(),
         })
     }
 }

@@ -1,13 +1,13 @@
 //! The text format of the files that list hosts with their addresses and keys, such as key files
 //! and invitations. Each line is a name, a space and a value, and the last line is a checksum.
 
-use super::{PublicKey, Secret};
+use super::{PublicKey, Secret, VERSION_MAX};
 use crate::wire::checksum;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-/// Format version of these files, and of the data folder and all its contents.
-pub const FORMAT: u32 = 3;
+/// The value of the field `rights` in the key file of a client that may only read.
+pub const READ_ONLY: &str = "read-only";
 
 /// A host's entry in a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,6 +19,8 @@ pub struct Known {
     pub address: String,
     /// The host's public key, or `None` if it uses unencrypted connections.
     pub key: Option<PublicKey>,
+    /// The key that is registered to replace `key`.
+    pub next_key: Option<PublicKey>,
 }
 
 /// The fields of a file whose checksum has been verified. Each line is a name, a space and a value.
@@ -34,11 +36,17 @@ impl<'a> Facts<'a> {
         (sum == Ok(checksum(&[facts.as_bytes()]))).then_some(Self(facts))
     }
 
-    /// Returns the file's format version if it is newer than [`FORMAT`].
+    /// Returns the file's format version if it is newer than [`VERSION_MAX`].
     #[must_use]
     pub fn newer(self) -> Option<u32> {
         let format = self.one("format")?.parse().ok()?;
-        (format > FORMAT).then_some(format)
+        (format > VERSION_MAX.into()).then_some(format)
+    }
+
+    /// Whether this is the key file of a client that may only read. The hosts do not rely on this.
+    #[must_use]
+    pub fn is_read_only(self) -> bool {
+        self.one("rights") == Some(READ_ONLY)
     }
 
     /// Appends the checksum line, and returns the complete contents of the file.
@@ -72,11 +80,7 @@ impl<'a> Facts<'a> {
     /// Returns the listed hosts, or `None` if one of their lines is malformed.
     #[must_use]
     pub fn hosts(self) -> Option<Vec<Known>> {
-        let keys = self.all("key").map(|known| {
-            let (number, key) = known.split_once(' ')?;
-            Some((number.parse::<u16>().ok()?, key.parse().ok()?))
-        });
-        let keys: BTreeMap<u16, PublicKey> = keys.collect::<Option<_>>()?;
+        let (keys, next_keys) = (self.keys("key")?, self.keys("next")?);
         let hosts = self.all("at").map(|known| {
             let mut parts = known.splitn(3, ' ');
             let number = parts.next()?.parse().ok()?;
@@ -86,9 +90,19 @@ impl<'a> Facts<'a> {
                 name: parts.next()?.to_owned(),
                 address,
                 key: keys.get(&number).copied(),
+                next_key: next_keys.get(&number).copied(),
             })
         });
         hosts.collect()
+    }
+
+    /// Returns the keys in the fields with this name, by host id.
+    fn keys(self, name: &'static str) -> Option<BTreeMap<u16, PublicKey>> {
+        let keys = self.all(name).map(|known| {
+            let (number, key) = known.split_once(' ')?;
+            Some((number.parse().ok()?, key.parse().ok()?))
+        });
+        keys.collect()
     }
 }
 
@@ -99,6 +113,9 @@ impl Known {
         let _ = writeln!(facts, "at {number} {address} {name}");
         if let Some(key) = self.key {
             let _ = writeln!(facts, "key {number} {key}");
+        }
+        if let Some(key) = self.next_key {
+            let _ = writeln!(facts, "next {number} {key}");
         }
     }
 }

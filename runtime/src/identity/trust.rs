@@ -4,7 +4,9 @@
 use std::fmt::Write as _;
 use std::path::Path;
 
-use super::{FORMAT, Facts, Known, PublicKey, Secret, SignedConfiguration, read_key_file};
+use super::{
+    Facts, Known, PublicKey, Secret, SignedConfiguration, VERSION_MAX, VERSION_MIN, read_key_file,
+};
 
 /// The root of trust in a Byzantine cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -66,7 +68,7 @@ impl Trust {
     /// Returns the contents of the key file of the operator or of a client.
     #[must_use]
     pub fn key_file(&self, key: &Secret) -> String {
-        let mut facts = format!("format {FORMAT}\nsecret {}\n", key.reveal());
+        let mut facts = format!("format {VERSION_MIN}\nsecret {}\n", key.reveal());
         self.write(&mut facts);
         Facts::text(facts)
     }
@@ -86,7 +88,7 @@ pub fn read_keys(path: &Path, command: &str) -> Result<Keys, String> {
     let facts = Facts::of(&text).ok_or_else(none)?;
     if let Some(format) = facts.newer() {
         return Err(format!(
-            "{shown} has format {format}, but this program supports formats up to {FORMAT}; \
+            "{shown} has format {format}, but this program supports formats up to {VERSION_MAX}; \
              rebuild it with a later release"
         ));
     }

@@ -9,9 +9,12 @@ pub(crate) mod arguments;
 mod byzantine;
 mod configure;
 mod error;
+mod finalize;
+mod keys;
 mod operator;
 mod running;
 mod syntax;
+mod tolerance;
 
 use super::host::Peer;
 use super::options::{KernelOptions, REPLACE_AFTER};
@@ -24,17 +27,18 @@ use arguments::{NotRun, is_set, required, value, values};
 use clap::ArgMatches;
 pub use configure::{Configure, Introduced, configure, first_configuration};
 pub use error::CommandError;
+pub use finalize::finalize;
+pub use keys::{ClientKey, admit, list as list_keys, rotate};
 pub use operator::{Operator, keygen, renew};
 use running::contact;
 pub(crate) use running::register;
-pub use running::{
-    admit, introduce, invite, own_contact, remove, require_keys, status, status_with,
-};
+pub use running::{introduce, invite, own_contact, remove, require_keys, status, status_with};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::num::NonZero;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+pub use tolerance::{Tolerance, set_tolerance};
 
 /// The output of `kernel status`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,6 +69,8 @@ pub enum Command {
     Admit {
         /// The name of the client.
         name: String,
+        /// Whether the client is new, and may change data.
+        change: ClientKey,
         /// The data folder of a running host on this machine.
         data: PathBuf,
     },
@@ -111,6 +117,14 @@ pub enum Command {
     VerifyCluster(Box<Contact>),
     /// Delete the server with this name, class or id.
     Delete(String, Box<Contact>, Confirmation),
+    /// Change the tolerance of a server.
+    Tolerance(Tolerance, Box<Contact>),
+    /// List the keys of hosts and clients.
+    Keys(Box<Contact>, Shown),
+    /// Register the next key of the host with this data folder: the given one, or a generated one.
+    Rotate(PathBuf, Option<Secret>),
+    /// Raise the cluster version to the latest that all hosts support.
+    Finalize(Box<Contact>),
     /// Hold this address open, for `ProbeConnect` on another machine.
     ProbeListen(String),
     /// Check that these addresses can be reached.
@@ -133,7 +147,7 @@ pub enum Command {
     Keygen(PathBuf),
     /// Sign a configuration of a Byzantine cluster.
     Configure(Box<Configure>),
-    /// Update the configuration in this key file.
+    /// Update the hosts in this key file.
     Renew(PathBuf),
     /// Print the name, the address and the key of the host with this data folder.
     Introduce(PathBuf),
@@ -236,6 +250,11 @@ fn convert(program: &str, matches: &ArgMatches) -> Result<Command, String> {
             let server = positional(matches, "SERVER")?.to_owned();
             Command::Delete(server, cluster(matches)?, confirmation(matches))
         }
+        "tolerance" => Command::Tolerance(tolerance_options(matches)?, cluster(matches)?),
+        "keys" if is_set(matches, "json") => Command::Keys(cluster(matches)?, Shown::Json),
+        "keys" => Command::Keys(cluster(matches)?, Shown::Text),
+        "rotate" => rotate_command(matches)?,
+        "finalize" => Command::Finalize(cluster(matches)?),
         "probe" => match value(matches, "listen") {
             Some(address) => Command::ProbeListen(address.to_owned()),
             None => Command::ProbeConnect(values(matches, "ADDRESS")),
@@ -255,6 +274,38 @@ fn positional<'a>(matches: &'a ArgMatches, name: &str) -> Result<&'a str, String
     value(matches, name).ok_or_else(|| format!("{name} is missing"))
 }
 
+fn tolerance_options(matches: &ArgMatches) -> Result<Tolerance, String> {
+    let number = |what: &str, text: &str| {
+        let why = |_| format!("{what} {text}: not a whole number of 0 or more");
+        text.parse().map_err(why)
+    };
+    let replicas = value(matches, "replicas").map(|text| number("--replicas", text));
+    Ok(Tolerance {
+        server: positional(matches, "SERVER")?.to_owned(),
+        tolerance: number("tolerance", positional(matches, "T")?)?,
+        replicas: replicas.transpose()?,
+    })
+}
+
+fn rotate_command(matches: &ArgMatches) -> Result<Command, String> {
+    if value(matches, "key").is_some() {
+        return Err(
+            "in a Byzantine cluster, replace a host with `configure --replace`, and a client with \
+                    `invite --client` and `remove`"
+                .to_owned(),
+        );
+    }
+    let data = required(matches, "data")?.into();
+    Ok(match value(matches, "client") {
+        Some(name) => Command::Admit {
+            name: name.to_owned(),
+            change: ClientKey::Rotated,
+            data,
+        },
+        None => Command::Rotate(data, shared_key(matches)?),
+    })
+}
+
 fn status_command(matches: &ArgMatches) -> Result<Command, String> {
     let shown = match (is_set(matches, "json"), is_set(matches, "ready")) {
         (true, _) => Shown::Json,
@@ -272,7 +323,11 @@ fn status_command(matches: &ArgMatches) -> Result<Command, String> {
 }
 
 fn invite_command(matches: &ArgMatches) -> Result<Command, String> {
+    let is_read_only = is_set(matches, "read-only");
     if let Some(operator) = byzantine::operator(matches)? {
+        if is_read_only {
+            return Err("a Byzantine cluster has no read-only keys".to_owned());
+        }
         let host = value(matches, "NAME").or(value(matches, "replaces"));
         let name = value(matches, "client").filter(|_| host.is_none()).ok_or(
             "--key needs --client NAME; a host joins a Byzantine cluster with `kernel configure`",
@@ -282,6 +337,7 @@ fn invite_command(matches: &ArgMatches) -> Result<Command, String> {
     let data = required(matches, "data")?.into();
     let replaces = value(matches, "replaces").map(str::to_owned);
     match (value(matches, "client"), value(matches, "NAME")) {
+        (None, _) if is_read_only => Err("--read-only needs --client NAME".to_owned()),
         (None, _) => Ok(Command::Invite {
             name: positional(matches, "NAME")?.to_owned(),
             replaces,
@@ -291,6 +347,10 @@ fn invite_command(matches: &ArgMatches) -> Result<Command, String> {
         (Some(_), Some(name)) => Err(format!("unknown argument {name}")),
         (Some(name), None) => Ok(Command::Admit {
             name: name.to_owned(),
+            change: match is_read_only {
+                true => ClientKey::NewReadOnly,
+                false => ClientKey::New,
+            },
             data,
         }),
     }
@@ -494,10 +554,7 @@ fn host(
     let me = HostId(node_identity.number);
     let known = node_identity.known.iter();
     let mut peers: BTreeMap<HostId, Peer> = known
-        .map(|host| {
-            let peer = Peer::new(&host.name, &host.address).with_key(host.key);
-            (HostId(host.number), peer)
-        })
+        .map(|host| (HostId(host.number), Peer::listed(host, &host.address)))
         .collect();
     let moves = value(matches, "listen")
         .or(value(matches, "address"))
@@ -525,7 +582,7 @@ fn host(
     }
     // A host of an unencrypted cluster has no key yet, so generate one. The key takes effect once
     // the directory has recorded it.
-    let key = node_identity.key.clone().map_or_else(new_key, Ok)?;
+    let key = node_identity.key_at_start(&data).map_or_else(new_key, Ok)?;
     let is_known = node_identity.key.is_some() || joins.is_some();
     let known = is_known.then(|| key.public());
     peers.insert(me, Peer::new(&node_identity.host, &at).with_key(known));

@@ -14,12 +14,15 @@ mod catalogue;
 
 mod members;
 mod placement;
+mod tolerance;
+mod version;
 
 pub use byzantine::Roster;
 pub(super) use byzantine::privilege;
 pub use catalogue::{Catalogue, Change, Entry};
 pub use members::{Member, Members, Moves, PendingMove};
 pub use placement::{HostLoad, PlacementRequest, TooFewHosts, place};
+pub use version::ClusterVersion;
 
 use super::replication::{ProtocolRecord, Requirements, requirements};
 use crate::call::directory::{DirectoryCall, DirectoryReply, ServerSpec};
@@ -168,6 +171,22 @@ impl Directory {
             }
             DirectoryCall::Regroup(server, proposal) => done(self.regroup(*server, proposal)),
             DirectoryCall::Place(server, hosts) => done(self.place_group(*server, hosts)),
+            DirectoryCall::SetTolerance {
+                server,
+                tolerance,
+                replicas,
+            } => (self.set_tolerance(*server, *tolerance, *replicas))
+                .unwrap_or_else(|reply| (reply, nothing)),
+            DirectoryCall::Keys => (DirectoryReply::Keys(self.keys()), nothing),
+            DirectoryCall::AdmitReader(name, key) => {
+                self.change_members(self.admit_reader(name, *key))
+            }
+            DirectoryCall::RotateClient(name, key) => {
+                self.change_members(self.rotate_client(name, *key))
+            }
+            DirectoryCall::Rotate { old, next } => self.change_members(self.rotate(*old, *next)),
+            DirectoryCall::Finalize(version) => self.finalize(*version),
+            DirectoryCall::Activate(version) => self.activate(*version),
         }
     }
 

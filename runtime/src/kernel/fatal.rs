@@ -27,6 +27,8 @@ pub enum Fatal {
     /// The local directory replica differs from the majority. Holds the description of the
     /// difference.
     DirectoryDiverged(String),
+    /// The cluster has finalized this version, which is later than this release supports.
+    LaterVersion(u16),
 }
 
 impl fmt::Display for Fatal {
@@ -48,6 +50,11 @@ impl fmt::Display for Fatal {
                 write!(f, "{}. {ROLLBACK_ADVICE}", unknown_class(*server, class))
             }
             Self::DirectoryDiverged(difference) => f.write_str(difference),
+            Self::LaterVersion(version) => write!(
+                f,
+                "the cluster has finalized version {version}, which this release does not support; \
+                 start this host with the later release"
+            ),
         }
     }
 }

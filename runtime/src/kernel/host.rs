@@ -23,11 +23,13 @@ mod programs;
 mod refused;
 mod relay;
 mod replicas;
+mod rights;
 mod space;
 mod stopping;
 #[cfg(test)]
 mod testing;
 mod time;
+mod version;
 
 use super::bootstrap::Bootstrap;
 use super::clocks::Clocks;
@@ -55,6 +57,8 @@ use orphans::Presence;
 use programs::Record;
 use space::Space;
 use stopping::Stopping;
+pub use version::FINALIZE_AFTER;
+use version::Upgrade;
 
 pub use crate::storage::{Kept, Recovered as Stored};
 use std::collections::{BTreeMap, BTreeSet};
@@ -82,6 +86,11 @@ pub struct HostOptions {
     pub volatile: bool,
     /// The join state stored in the data folder.
     pub join_state: JoinState,
+    /// The finalized cluster version stored in the data folder.
+    pub version: u16,
+    /// The running time after which this host lets a later cluster version be finalized. `None` leaves
+    /// that to the operator.
+    pub finalize_after: Option<Duration>,
     /// The cluster id to use if this host bootstraps a cluster.
     pub new_cluster: u128,
     /// Random value chosen at each start. It identifies this run of the host and seeds its
@@ -149,6 +158,7 @@ pub struct Host {
     stopping: Stopping,
     space: Space,
     disks: Disks,
+    upgrade: Upgrade,
     byzantine: Option<Byzantine>,
 }
 
@@ -180,6 +190,7 @@ impl Host {
         let mut host = Self {
             byzantine: Byzantine::new(&options),
             record: Record::of(program, &options),
+            upgrade: Upgrade::new(&options),
             options,
             peers,
             servers_changing_members: BTreeSet::new(),
@@ -321,6 +332,10 @@ impl Host {
                 self.bootstrapped(effects);
                 Ok(())
             }
+            Event::VersionStored(version) => {
+                self.version_stored(version, effects);
+                Ok(())
+            }
             Event::Resolved { host, address } => self.resolved(host, address, now, effects),
         }
     }
@@ -391,7 +406,9 @@ impl Host {
                 stop,
                 short_disk,
                 at,
+                versions,
             } => {
+                self.upgrade.peers.insert(from, versions);
                 self.stopping.heard(from, stop);
                 self.disks.heard(from, short_disk);
                 self.clocks
@@ -424,6 +441,7 @@ impl Host {
         let (beat, changed) = self.membership.tick(now);
         if beat {
             effects.push(Effect::Heartbeat(self.heartbeat()));
+            self.follow_version(effects)?;
             self.end_orphans(now, effects)?;
             match self.byzantine {
                 Some(_) => self.tend_configuration(now, effects)?,

@@ -199,30 +199,37 @@ impl KernelOptions {
             return Ok(self);
         };
         let is_member = matches!(join_state, JoinState::Member(_));
-        if !self.has_secret {
+        let has_joined = usize::from(owner.number) >= owner.hosts.len();
+        let is_next = self.key.as_ref().is_some_and(|key| owner.awaits(key));
+        if let Some(data) = data.filter(|_| !self.has_secret && has_joined) {
+            self.key = owner.key_at_start(data);
+        } else if !self.has_secret {
             self.key.clone_from(&owner.key);
         } else if !is_member {
             return Ok(self);
-        } else if owner.key.is_some() && owner.key != self.key {
+        } else if owner.key.is_some() && owner.key != self.key && !is_next {
             return Err(format!(
-                "the secret differs from the one that host {} was first started with; use that one, \
-                 or none if the host got its key from `init` or `join`",
+                "the secret differs from the one that host {} last used; use that one, or none if the \
+                 host got its key from `init` or `join`. To change the secret, run `kernel rotate` first",
                 owner.host
             ));
         }
-        let has_joined = usize::from(owner.number) >= owner.hosts.len();
         if is_member && (self.has_secret || has_joined) {
             let me = HostId(owner.number);
             let mut member = self.into_member(me, owner.hosts, &owner.known);
-            // A first key takes effect once the directory has recorded it.
             if let Some(own) = member.peers.get_mut(&me) {
-                own.key = owner.key.as_ref().map(Secret::public);
+                // A first key takes effect once the directory has recorded it.
+                own.key = owner.key.and(member.key.as_ref().map(Secret::public));
+                let stored = owner.known.iter().find(|host| host.number == me.0);
+                own.next_key = stored
+                    .and_then(|it| it.next_key)
+                    .filter(|it| Some(*it) != own.key);
             }
             return Ok(member);
         }
         for host in owner.known {
             if let Some(peer) = self.peers.get_mut(&HostId(host.number)) {
-                peer.key = host.key;
+                (peer.key, peer.next_key) = (host.key, host.next_key);
             }
         }
         Ok(self)
@@ -238,10 +245,7 @@ impl KernelOptions {
         let listed = |name: &str| self.peers.values().find(|peer| peer.name == name);
         let peer = |host: &Known| {
             let at = listed(&host.name).map_or(&host.address, |peer| &peer.at);
-            (
-                HostId(host.number),
-                Peer::new(&host.name, at).with_key(host.key),
-            )
+            (HostId(host.number), Peer::listed(host, at))
         };
         let own = listed(&self.name).map(|own| (me, own.clone()));
         Self {

@@ -19,11 +19,11 @@ use crate::transport::Access;
 use crate::world::{self, Clock};
 use std::time::Duration;
 
-/// Timeout for an abandoned method to stop, and for the servers to reset their time.
+/// Time for which a command waits for its effect.
 const TIMEOUT: Duration = Duration::from_secs(20);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Timeout for a host to acknowledge a message.
-const ANSWER: Duration = Duration::from_secs(2);
+pub(super) const ANSWER: Duration = Duration::from_secs(2);
 
 pub(super) fn status_of(cluster: &Contact, access: &Access) -> Result<ClusterStatus, CommandError> {
     match world::here() {
@@ -32,8 +32,26 @@ pub(super) fn status_of(cluster: &Contact, access: &Access) -> Result<ClusterSta
     }
 }
 
+/// Polls until the condition holds. Returns false if that takes too long.
+pub(super) fn wait_for(
+    mut condition: impl FnMut() -> Result<bool, CommandError>,
+) -> Result<bool, CommandError> {
+    let clock = Clock::here();
+    let deadline = clock.now() + TIMEOUT;
+    while !condition()? {
+        if clock.now() >= deadline {
+            return Ok(false);
+        }
+        world::sleep(POLL_INTERVAL);
+    }
+    Ok(true)
+}
+
 /// Finds the server with this name or, failing that, with this class or id.
-fn named<'a>(status: &'a ClusterStatus, name: &str) -> Result<&'a ServerView, CommandError> {
+pub(super) fn named<'a>(
+    status: &'a ClusterStatus,
+    name: &str,
+) -> Result<&'a ServerView, CommandError> {
     let all = || status.servers.iter();
     let mut found: Vec<&ServerView> = all()
         .filter(|view| view.about.name.as_deref() == Some(name))

@@ -173,8 +173,15 @@ pub(super) trait Policy {
     /// the evidence of this one.
     fn is_outdated(&self, status: &Status) -> bool;
 
-    /// Returns the call with which the directory's leader replaces a lost or leaving host, or adds
-    /// missing replicas, if either is needed and possible.
+    /// Returns the record of the server with another tolerance, or the reason why it cannot change.
+    fn with_tolerance(&self, entry: &Entry, tolerance: u32) -> Result<ProtocolRecord, String>;
+
+    /// Returns a substitute for a request of the protocol itself, with which a read-only client can
+    /// complete a read although it may store nothing.
+    fn for_reader(&self, call: &[u8]) -> Option<Vec<u8>>;
+
+    /// Returns the call with which the directory's leader replaces a lost or leaving host, or adds or
+    /// removes replicas, if that is needed and possible.
     fn next_move(&self, entry: &Entry, cluster: &ClusterView<'_>) -> Option<DirectoryCall>;
 
     /// Returns the membership that the local replica should establish for a pending move.
@@ -306,6 +313,21 @@ impl ClusterView<'_> {
     /// Whether `host` has been unreachable for so long that it counts as lost.
     pub(super) fn is_lost(&self, host: HostId) -> bool {
         self.silent_for(host) > self.replace_after
+    }
+
+    /// Returns the host that should give up its replica, if a server has more than its target number.
+    fn surplus(&self, entry: &Entry) -> Option<HostId> {
+        let has_surplus = entry.hosts.len() > self.catalogue.replicas(entry).into();
+        // Among equals, `max_by_key` takes the last, which is the least preferred.
+        let hosts = entry.hosts.iter().copied().filter(|_| has_surplus);
+        hosts.max_by_key(|host| (!self.is_reachable(*host), !self.stays(*host)))
+    }
+
+    /// Returns the call that removes a surplus replica, if the directory decides the membership.
+    fn place_without_surplus(&self, entry: &Entry) -> Option<DirectoryCall> {
+        let (surplus, mut hosts) = (self.surplus(entry)?, entry.hosts.clone());
+        hosts.retain(|host| *host != surplus);
+        Some(DirectoryCall::Place(entry.id, hosts))
     }
 
     /// Whether `host` belongs to the cluster and is not leaving.

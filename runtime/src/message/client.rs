@@ -17,6 +17,7 @@ impl Wire for Refusal {
             Self::NeedsCommand => 5,
             Self::Interrupted => 6,
             Self::NotAllowed => 7,
+            Self::ReadOnly => 9,
             Self::Unreadable => 8,
         });
     }
@@ -30,6 +31,7 @@ impl Wire for Refusal {
             5 => Ok(Self::NeedsCommand),
             6 => Ok(Self::Interrupted),
             7 => Ok(Self::NotAllowed),
+            9 => Ok(Self::ReadOnly),
             8 => Ok(Self::Unreadable),
             _ => Err(WireError::BadTag("refusal")),
         }

@@ -7,7 +7,7 @@ use crate::contact::{CLUSTER_VARIABLE, Contact};
 use crate::identity::{HostId, Secret};
 use crate::kernel::commands::CommandError;
 use crate::kernel::commands::arguments::NotRun;
-use crate::kernel::commands::{self, Command};
+use crate::kernel::commands::{self, ClientKey, Command};
 use crate::kernel::compact::compact;
 use crate::kernel::driver;
 use crate::kernel::host::build_of;
@@ -122,8 +122,26 @@ fn kernel(program: &'static Program, arguments: &[String]) -> i32 {
             let invitation = commands::invite(&data, &name, replaces.as_deref());
             finish("kernel invite", invitation.map(secret))
         }
-        Command::Admit { name, data } => {
-            finish("kernel invite", commands::admit(&data, &name).map(secret))
+        Command::Admit { name, change, data } => {
+            let command = match change {
+                ClientKey::New | ClientKey::NewReadOnly => "kernel invite",
+                ClientKey::Rotated => "kernel rotate",
+            };
+            finish(command, commands::admit(&data, &name, change).map(secret))
+        }
+        Command::Tolerance(wanted, cluster) => {
+            let summary = commands::set_tolerance(&cluster, &wanted);
+            finish("kernel tolerance", summary.map(line))
+        }
+        Command::Keys(cluster, shown) => {
+            let keys = commands::list_keys(&cluster, shown);
+            finish("kernel keys", keys.map(|text| help::print(&text)))
+        }
+        Command::Rotate(data, shared) => {
+            finish("kernel rotate", commands::rotate(&data, shared).map(line))
+        }
+        Command::Finalize(cluster) => {
+            finish("kernel finalize", commands::finalize(&cluster).map(line))
         }
         Command::RequireKeys { data } => {
             finish("kernel remove", commands::require_keys(&data).map(|()| 0))

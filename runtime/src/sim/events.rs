@@ -123,6 +123,8 @@ pub(super) enum ForKernel {
     Hashed(Hashed),
     /// This join state has become durable.
     Stored(JoinState),
+    /// This cluster version has become durable.
+    VersionStored(u16),
     /// Continues a graceful shutdown.
     ShutDown,
 }

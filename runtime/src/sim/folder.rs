@@ -49,6 +49,7 @@ pub(super) fn known(id: HostId, machine: HostId) -> Known {
         name: name(machine),
         address: address(machine).to_string(),
         key: None,
+        next_key: None,
     }
 }
 

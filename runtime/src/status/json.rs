@@ -27,6 +27,10 @@ impl ClusterStatus {
             ("hosts", Json::array(hosts)),
             ("servers", Json::array(servers)),
             ("byzantine", byzantine.into()),
+            (
+                "cluster_version",
+                self.cluster_version().map(u32::from).into(),
+            ),
         ])
         .render(Layout::Compact)
     }
@@ -68,6 +72,10 @@ impl ClusterStatus {
             ("dns_name", host.dns_name.as_deref().into()),
             ("cluster", cluster.map(|id| format!("{id:032x}")).into()),
             ("main", main.map(main_json).into()),
+            (
+                "supported_version",
+                answer.map(|it| u32::from(it.versions.supported)).into(),
+            ),
         ])
     }
 

@@ -58,6 +58,7 @@ impl ClusterStatus {
                 cluster: report.cluster,
                 initial_hosts: report.initial_hosts.clone(),
                 main: report.main.clone(),
+                versions: report.versions,
             };
             self.absent
                 .extend(report.absence.clone().map(|why| (*id, why)));

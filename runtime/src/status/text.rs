@@ -82,11 +82,34 @@ fn render(status: &ClusterStatus) -> String {
         };
         let _ = writeln!(text, "  {name:width$}  {address}  {state}{program}");
     }
+    text.extend(pending_upgrade(status));
     text.push_str("servers\n");
     for view in &status.servers {
         render_server(status, view, width, &mut text);
     }
     text
+}
+
+/// Returns a line about a later cluster version that some host supports.
+fn pending_upgrade(status: &ClusterStatus) -> Option<String> {
+    let versions = || status.answered.iter().map(|(id, it)| (*id, it.versions));
+    let latest = versions().map(|(_, it)| it.supported).max()?;
+    let active = status.cluster_version().filter(|active| *active < latest)?;
+    let ready = Vec::from_iter(
+        versions()
+            .filter(|(_, it)| it.supported == latest)
+            .map(|(id, _)| id),
+    );
+    let progress = if versions().any(|(_, it)| it.stored == latest) {
+        "is finalized, and takes effect once all hosts have stored it".to_owned()
+    } else if ready.len() == status.hosts.len() {
+        "is not finalized yet, so hosts can still go back to the earlier release".to_owned()
+    } else {
+        format!("is supported only by {}", status.names(&ready))
+    };
+    Some(format!(
+        "  cluster version {active}; version {latest} {progress}\n"
+    ))
 }
 
 /// Describes a host that answered, including any problems.
@@ -353,9 +376,11 @@ mod tests {
                 dns_name: None,
                 alive: true,
                 key: None,
+                next_key: None,
             })
             .collect();
         let report = |me: HostId| HostStatus {
+            versions: Default::default(),
             cluster: 1,
             initial_hosts: Vec::new(),
             main: None,

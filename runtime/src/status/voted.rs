@@ -35,6 +35,7 @@ impl ClusterStatus {
             dns_name: None,
             alive: reports.iter().any(|(id, _)| *id == host.id),
             key: Some(host.key),
+            next_key: None,
         };
         let mut servers: Vec<&ServerStatus> =
             reports.iter().flat_map(|(_, it)| &it.servers).collect();

@@ -2,7 +2,7 @@
 
 use super::{
     AuditStatus, DiskSpace, HostStatus, MainStatus, ReplicaStatus, Running, ServerStatus,
-    Unreadable, WriteTimes,
+    Unreadable, Versions, WriteTimes,
 };
 use crate::identity::{Reads, Replication, RequestId};
 use crate::protocol::Finding;
@@ -49,6 +49,24 @@ impl Wire for MainStatus {
         Ok(Self {
             running: from.option(read_duration)?,
             exits: from.u64()?,
+        })
+    }
+}
+
+impl Wire for Versions {
+    const BYTES_MIN: usize = 7;
+    fn write(&self, to: &mut Writer) {
+        for version in [self.supported, self.stored, self.active] {
+            to.u16(version);
+        }
+        to.bool(self.may_finalize);
+    }
+    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
+        Ok(Self {
+            supported: from.u16()?,
+            stored: from.u16()?,
+            active: from.u16()?,
+            may_finalize: from.bool()?,
         })
     }
 }
@@ -221,6 +239,7 @@ impl Wire for HostStatus {
         to.u128(self.cluster);
         self.initial_hosts.write(to);
         self.main.write(to);
+        self.versions.write(to);
     }
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
         Ok(Self {
@@ -243,6 +262,7 @@ impl Wire for HostStatus {
             cluster: from.u128()?,
             initial_hosts: from.value()?,
             main: from.value()?,
+            versions: from.value()?,
         })
     }
 }

@@ -7,6 +7,7 @@
 //! | `replicas` | the replicas that have voted |
 //! | `programs` | the programs that have run here |
 //! | `removed` | present if the cluster has removed the host |
+//! | `next-key` | a new private key, until the host's next start |
 //! | `shared` | the [log that the replicas share](super::shared) |
 //! | `server-N` | the log of one replica |
 //!
@@ -18,6 +19,7 @@
 //! to a cluster. The *first release* is 0.1.0, whose stored data is still accepted. A folder
 //! converted from that release also has a `classes` file.
 
+mod next_key;
 mod removed;
 
 use std::fs::{self, File, Metadata, TryLockError};
@@ -34,7 +36,7 @@ use super::owner::{self, NodeIdentity, Stored};
 use super::replicas::{Kept, Replicas};
 use super::{Log, Owner, Recovered, Room, StorageError, log_name};
 use super::{private, shared};
-use crate::identity::{Facts, JoinState, Known, read_key_file};
+use crate::identity::{Facts, JoinState, Known, VERSION_MAX, VERSION_MIN, read_key_file};
 
 /// A data folder that this process has locked for exclusive use.
 #[derive(Debug)]
@@ -60,7 +62,7 @@ impl Folder {
     /// cluster or host.
     pub fn open(
         path: &Path,
-        node_identity: NodeIdentity,
+        mut node_identity: NodeIdentity,
     ) -> Result<(Self, JoinState), StorageError> {
         let failed = |action, at: &Path| {
             let at = at.display().to_string();
@@ -76,6 +78,8 @@ impl Folder {
             Descriptors::reserve().map_err(failed("reserve descriptors for", path))?;
         let logs = logs(path, &descriptors)?;
         let found = read_owner(path, &node_identity, !logs.is_empty())?;
+        let format = stored_format(path);
+        node_identity.version = node_identity.version.max(format);
         for log in &logs {
             // An unfinished snapshot is useless, and may occupy disk space that startup needs.
             let _ = fs::remove_file(path.join(log).join(UNFINISHED_SNAPSHOT));
@@ -118,7 +122,7 @@ impl Folder {
         }
         // Upgrade the format version, so that earlier releases reject the data that this one is
         // about to store.
-        if converts || (join_state != JoinState::New && has_earlier_format(path)) {
+        if converts || (join_state != JoinState::New && format < VERSION_MIN) {
             folder.store(join_state)?;
         }
         Ok((folder, join_state))
@@ -180,12 +184,32 @@ impl Folder {
     /// # Errors
     /// Fails on an I/O error.
     pub fn store(&self, join_state: JoinState) -> Result<(), StorageError> {
-        let text = self.node_identity().text(Stored {
+        // The lock is held during the write, so that an older text cannot replace a newer one.
+        let node_identity = self.node_identity();
+        let text = node_identity.text(Stored {
             join_state,
             fingerprint: Some(self.fingerprint),
             began: Some(self.began),
         });
         self.write(OWNER_FILE, &text)
+    }
+
+    /// Returns the finalized cluster version.
+    #[must_use]
+    pub fn version(&self) -> u16 {
+        self.node_identity().version
+    }
+
+    /// Durably raises the finalized cluster version.
+    ///
+    /// # Errors
+    /// Fails on an I/O error.
+    pub fn store_version(&self, cluster: u128, version: u16) -> Result<(), StorageError> {
+        {
+            let mut node_identity = self.node_identity();
+            node_identity.version = node_identity.version.max(version);
+        }
+        self.store(JoinState::Member(cluster))
     }
 
     /// Durably stores the identity that a host of a Byzantine cluster gets with its configuration.
@@ -211,21 +235,15 @@ impl Folder {
     /// # Errors
     /// Fails on an I/O error.
     pub fn listens(&self, join_state: JoinState) -> Result<(), StorageError> {
-        let before = Self::owner(&self.path)?;
-        match before {
-            Some((before, _)) => {
-                let is_so = {
-                    let node_identity = self.node_identity();
-                    (&before.listen, &before.key) == (&node_identity.listen, &node_identity.key)
-                };
-                if is_so {
-                    Ok(())
-                } else {
-                    self.store(join_state)
-                }
-            }
-            None => Ok(()),
+        let Some((before, _)) = Self::owner(&self.path)? else {
+            return Ok(());
+        };
+        let now = self.node_identity().clone();
+        if (before.listen, before.key) != (now.listen, now.key) {
+            self.store(join_state)?;
         }
+        self.remove_used_key();
+        Ok(())
     }
 
     /// Durably stores the list of known hosts, if it has changed.
@@ -432,6 +450,7 @@ fn is_ours(name: &str) -> bool {
             CLASSES,
             PROGRAMS,
             removed::REMOVED,
+            next_key::NEXT_KEY,
             OWNER_FILE,
             BACKUP_FILE,
         ]
@@ -466,7 +485,7 @@ pub fn read_invitation(path: &Path) -> Result<(NodeIdentity, u128), String> {
     let shown = path.display().to_string();
     let text = read_key_file(path, "kernel invite NAME")?;
     if let Some(found) = Facts::of(&text).and_then(Facts::newer) {
-        let (path, known) = (shown, owner::FORMAT);
+        let (path, known) = (shown, VERSION_MAX.into());
         return Err(StorageError::Newer { path, found, known }.to_string());
     }
     match NodeIdentity::parse(&text)
@@ -490,7 +509,7 @@ pub fn owner_file(path: &Path) -> Result<Option<(NodeIdentity, JoinState)>, Stor
         Err(error) => return Err(StorageError::io("read", shown, &error)),
     };
     if let Some(found) = Facts::of(&text).and_then(Facts::newer) {
-        let (path, known) = (shown, owner::FORMAT);
+        let (path, known) = (shown, VERSION_MAX.into());
         return Err(StorageError::Newer { path, found, known });
     }
     match NodeIdentity::parse(&text) {
@@ -531,10 +550,11 @@ fn logs(path: &Path, descriptors: &Descriptors) -> Result<Vec<String>, StorageEr
     Ok(names)
 }
 
-/// Whether the `cluster` file was written by an earlier release.
-fn has_earlier_format(folder: &Path) -> bool {
+/// Returns the format that the `cluster` file names, or 0 if there is none.
+fn stored_format(folder: &Path) -> u16 {
     let text = fs::read_to_string(folder.join(OWNER_FILE)).unwrap_or_default();
-    !text.starts_with(&format!("format {}\n", owner::FORMAT))
+    let format = Facts::of(&text).and_then(|facts| facts.one("format")?.parse().ok());
+    format.unwrap_or(0)
 }
 
 /// Whether a replica's folder contains a log. An empty folder counts as no log. An unreadable

@@ -8,10 +8,10 @@
 //! *fingerprint* is a hash that differs between the folder and its copies.
 
 use super::StorageError;
-use crate::identity::{Facts, JoinState, Known, Secret, Trust};
+use crate::identity::{
+    Facts, JoinState, Known, READ_ONLY, Secret, Trust, VERSION_MAX, VERSION_MIN,
+};
 use std::fmt::Write as _;
-
-pub use crate::identity::FORMAT;
 
 /// Maximum size of the file, in bytes.
 pub(super) const BYTES_MAX: u64 = 1 << 20;
@@ -19,6 +19,8 @@ pub(super) const BYTES_MAX: u64 = 1 << 20;
 /// The identity of the host that owns a data folder, as configured at startup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeIdentity {
+    /// The format of the file. For a data folder, it is the finalized cluster version.
+    pub version: u16,
     /// The name of the program.
     pub program: String,
     /// The name of the host.
@@ -35,6 +37,8 @@ pub struct NodeIdentity {
     pub key: Option<Secret>,
     /// The secret that admits a new host, if the file is an invitation.
     pub invitation: Option<Secret>,
+    /// Whether the file is that of a client that may only read.
+    pub is_read_only: bool,
     /// `None` unless the host belongs to a Byzantine cluster.
     pub byzantine: Option<Trust>,
     /// The cluster id that the first release would have derived for this configuration.
@@ -79,9 +83,9 @@ impl NodeIdentity {
         };
         let fingerprint = stored.fingerprint.unwrap_or(0);
         let mut text = format!(
-            "format {FORMAT}\ncluster {cluster:032x}\nstanding {join_state}\nplace {fingerprint:016x}\n\
+            "format {}\ncluster {cluster:032x}\nstanding {join_state}\nplace {fingerprint:016x}\n\
              program {}\nhost {}\n",
-            self.program, self.host
+            self.version, self.program, self.host
         );
         for host in &self.hosts {
             let _ = writeln!(text, "of {host}");
@@ -95,6 +99,9 @@ impl NodeIdentity {
             if let Some(secret) = secret {
                 let _ = writeln!(text, "{name} {}", secret.reveal());
             }
+        }
+        if self.is_read_only {
+            let _ = writeln!(text, "rights {READ_ONLY}");
         }
         self.byzantine
             .iter()
@@ -112,11 +119,11 @@ impl NodeIdentity {
             return self.read_first_format(text, path);
         };
         let format = rest.lines().next().and_then(|format| format.parse().ok());
-        if let Some(format) = format.filter(|format| *format > FORMAT) {
+        if let Some(format) = format.filter(|format| *format > VERSION_MAX.into()) {
             return Err(StorageError::Newer {
                 path: path.to_owned(),
                 found: format,
-                known: FORMAT,
+                known: VERSION_MAX.into(),
             });
         }
         let damaged = || {
@@ -172,6 +179,8 @@ impl NodeIdentity {
             None => u16::try_from(place_of_host).ok()?,
         };
         let owner = Self {
+            version: VERSION_MIN.max(fact("format")?.parse().ok()?),
+            is_read_only: facts.is_read_only(),
             program: text("program"),
             host,
             number,

@@ -29,6 +29,8 @@ pub enum Rights {
     All,
     /// The requests that client programs make, but none that changes the set of hosts.
     Calls,
+    /// Only those of `Calls` that change nothing.
+    Reads,
     /// Only the request to join as this host.
     Joins(HostId),
 }
@@ -49,6 +51,8 @@ pub struct Listed {
     pub hosts: BTreeSet<PublicKey>,
     /// Keys of programs on other machines.
     pub programs: BTreeSet<PublicKey>,
+    /// The keys among `programs` that may only read.
+    pub readers: BTreeSet<PublicKey>,
     /// Unused invitations, by the digest of their secret.
     pub invited: BTreeMap<[u8; 32], Invited>,
     /// Addresses (HOST:PORT) of the hosts that have no key.
@@ -77,7 +81,11 @@ impl Listed {
         let is_plain = |host: &&HostInfo| host.key.is_none();
         let plain = hosts.iter().filter(is_plain);
         Self {
-            hosts: hosts.iter().filter_map(|host| host.key).collect(),
+            hosts: hosts
+                .iter()
+                .flat_map(|host| [host.key, host.next_key])
+                .flatten()
+                .collect(),
             plain: plain
                 .flat_map(|host| {
                     host.dns_name
@@ -115,6 +123,8 @@ pub struct Access {
     seeds: Seeds,
     /// The only cluster whose hosts this client accepts, or 0 for any.
     cluster: u128,
+    /// Whether the key is meant to have fewer rights than the local socket would give.
+    is_read_only: bool,
 }
 
 impl Access {
@@ -134,6 +144,7 @@ impl Access {
             configuration: Mutex::default(),
             seeds: Seeds::default(),
             cluster: 0,
+            is_read_only: false,
         }
     }
 
@@ -147,6 +158,20 @@ impl Access {
     #[must_use]
     pub fn only_in(self, cluster: u128) -> Self {
         Self { cluster, ..self }
+    }
+
+    /// Marks the key as one that may only read.
+    #[must_use]
+    pub fn read_only(self) -> Self {
+        Self {
+            is_read_only: true,
+            ..self
+        }
+    }
+
+    /// Whether to avoid the local socket, on which a host does not check keys.
+    pub(super) fn must_show_key(&self) -> bool {
+        self.is_read_only || self.is_byzantine()
     }
 
     pub(super) fn check_cluster(&self, peer: &Identity) -> Result<(), Closed> {
@@ -358,6 +383,11 @@ impl Access {
         invitation: Option<&Secret>,
     ) -> Result<Rights, Closed> {
         let refused = |why: &str| Err(Closed::Refused(why.to_owned()));
+        if key.is_some_and(|key| self.listed().readers.contains(&key))
+            && identity.role != Role::Kernel
+        {
+            return Ok(Rights::Reads);
+        }
         if self.is_open() {
             return Ok(Rights::All);
         }

@@ -1,12 +1,17 @@
 //! The handshake messages, in which the two ends of a connection exchange identities.
 //!
 //! The dialer sends first. Frame kinds below [`KIND_MIN`] are reserved for the handshake.
+//!
+//! Each end names the cluster versions that it supports, and the connection uses the latest common one.
+//! The layout of these frames must never change, except that fields may be appended.
 
 #[cfg(feature = "host")]
 use super::Access;
 use super::Closed;
-use crate::identity::Secret;
+use crate::identity::{Secret, VERSION_MAX, VERSION_MIN};
 use crate::wire::{self, Frame, Reader, Wire, WireError, Writer};
+#[cfg(feature = "host")]
+use std::sync::atomic::{AtomicU16, Ordering};
 #[cfg(feature = "host")]
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -21,8 +26,8 @@ pub(super) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
 const HELLO: u8 = 1;
 const REFUSED: u8 = 2;
-/// Version of all messages that follow the handshake.
-const PROTOCOL_VERSION: u16 = 3;
+/// The first version whose handshake has this layout.
+const FIRST_NEGOTIATED: u16 = 3;
 const NAME_BYTES_MAX: usize = 1024;
 
 /// The kind of process at one end of a connection.
@@ -51,6 +56,9 @@ pub struct Identity {
     pub number: u16,
     /// Checksum of the host names that a host was started with. 0 for other roles.
     pub hosts: u32,
+    /// The cluster version that a host has finalized, and that other hosts must support. 0 for other
+    /// roles.
+    pub finalized: u16,
 }
 
 impl Identity {
@@ -64,6 +72,7 @@ impl Identity {
             program: String::new(),
             number: 0,
             hosts: 0,
+            finalized: 0,
         }
     }
 }
@@ -75,6 +84,7 @@ impl Identity {
 pub struct Introduction {
     identity: Identity,
     bootstrapped: Arc<OnceLock<u128>>,
+    finalized: Arc<AtomicU16>,
     pub(super) access: Arc<Access>,
 }
 
@@ -84,18 +94,25 @@ impl Introduction {
     #[must_use]
     pub fn new(identity: Identity, bootstrapped: Arc<OnceLock<u128>>, access: Arc<Access>) -> Self {
         Self {
+            finalized: Arc::new(identity.finalized.into()),
             identity,
             bootstrapped,
             access,
         }
     }
 
-    /// Returns the identity with the current cluster id.
+    /// Makes later handshakes refuse the hosts that do not support this cluster version.
+    pub fn finalize(&self, version: u16) {
+        self.finalized.fetch_max(version, Ordering::Relaxed);
+    }
+
+    /// Returns the identity with the current cluster id and version.
     pub(super) fn now(&self) -> Identity {
         let mut identity = self.identity.clone();
         if let Some(cluster) = self.bootstrapped.get() {
             identity.cluster = *cluster;
         }
+        identity.finalized = self.finalized.load(Ordering::Relaxed);
         identity
     }
 }
@@ -127,7 +144,7 @@ impl Wire for Role {
 }
 
 impl Wire for Identity {
-    const BYTES_MIN: usize = 25;
+    const BYTES_MIN: usize = 27;
     fn write(&self, to: &mut Writer) {
         to.u128(self.cluster);
         to.value(&self.role);
@@ -135,6 +152,7 @@ impl Wire for Identity {
         to.str(&self.program);
         to.u16(self.number);
         to.u32(self.hosts);
+        to.u16(self.finalized);
     }
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
         let identity = Self {
@@ -144,6 +162,7 @@ impl Wire for Identity {
             program: from.value()?,
             number: from.u16()?,
             hosts: from.u32()?,
+            finalized: from.u16()?,
         };
         for name in [&identity.host, &identity.program] {
             if name.len() > NAME_BYTES_MAX || name.chars().any(char::is_control) {
@@ -161,14 +180,17 @@ impl Wire for Identity {
 pub(super) struct Hello {
     pub(super) identity: Identity,
     pub(super) secret: Option<Secret>,
+    /// The latest cluster version that the sender supports.
+    pub(super) latest: u16,
 }
 
 /// Encodes the handshake frame.
 pub(super) fn hello(identity: &Identity, secret: Option<&Secret>) -> Vec<u8> {
     short_frame(HELLO, |to| {
-        to.u16(PROTOCOL_VERSION);
+        to.u16(VERSION_MIN);
         to.value(identity);
         to.option(secret, |to, secret| to.raw(secret.bytes()));
+        to.u16(VERSION_MAX);
     })
 }
 
@@ -189,17 +211,20 @@ fn introduction(first: &Frame) -> Result<Hello, Closed> {
     match first.kind {
         HELLO => {
             let version = reader.u16().map_err(garbage)?;
-            if version != PROTOCOL_VERSION {
+            // Releases before version 3 send other fields, and support a single version.
+            if !(FIRST_NEGOTIATED..=VERSION_MAX).contains(&version) {
                 return Err(Closed::Refused(format!(
                     "the peer speaks version {version} of the protocol, but this program speaks \
-                     version {PROTOCOL_VERSION}"
+                     version {VERSION_MAX}"
                 )));
             }
             let identity = reader.value().map_err(garbage)?;
             let secret = reader.option(Reader::array).map_err(garbage)?;
-            reader.finish().map_err(garbage)?;
-            let secret = secret.map(Secret::of);
-            Ok(Hello { identity, secret })
+            Ok(Hello {
+                identity,
+                secret: secret.map(Secret::of),
+                latest: reader.u16().map_err(garbage)?,
+            })
         }
         REFUSED => {
             let why = reader.str().map_err(garbage)?;
@@ -215,8 +240,27 @@ fn introduction(first: &Frame) -> Result<Hello, Closed> {
 /// Decodes the peer's first frame, and checks that the two ends are compatible.
 pub(super) fn meet(own: &Identity, first: &Frame) -> Result<Hello, Closed> {
     let hello = introduction(first)?;
+    check_version(own, VERSION_MAX, &hello.identity)?;
+    check_version(&hello.identity, hello.latest, own)?;
     admit(own, &hello.identity)?;
     Ok(hello)
+}
+
+/// Checks that one end, given with its latest version, supports the version that the other needs. Clients
+/// and tools need not support the finalized version, because they store nothing.
+fn check_version(one: &Identity, latest: u16, other: &Identity) -> Result<(), Closed> {
+    let needed = match one.role {
+        Role::Kernel => other.finalized.max(VERSION_MIN),
+        Role::Client | Role::Status => VERSION_MIN,
+    };
+    if latest >= needed {
+        return Ok(());
+    }
+    Err(Closed::Refused(format!(
+        "the cluster has version {needed}, but {} supports only versions up to {latest}; build it with \
+         the later release",
+        one.host
+    )))
 }
 
 /// Checks that the two ends are compatible.
@@ -274,8 +318,33 @@ mod tests {
         for secret in [None, Some(Secret::of([7; 32]))] {
             let first = first(&hello(&identity, secret.as_ref()));
             let identity = identity.clone();
-            assert_eq!(introduction(&first), Ok(Hello { identity, secret }));
+            let expected = Hello {
+                identity,
+                secret,
+                latest: VERSION_MAX,
+            };
+            assert_eq!(introduction(&first), Ok(expected));
         }
+    }
+
+    #[test]
+    fn later_release_is_accepted_until_its_version_is_finalized() {
+        let later = |finalized| {
+            let identity = Identity {
+                finalized,
+                ..identity(1, Role::Kernel)
+            };
+            let mut frame = first(&hello(&identity, None));
+            frame.payload.truncate(frame.payload.len() - 2);
+            frame.payload.extend((VERSION_MAX + 1).to_le_bytes());
+            frame.payload.extend(b"a field of the later release");
+            frame
+        };
+        let (host, client) = (identity(1, Role::Kernel), identity(0, Role::Client));
+        assert!(meet(&host, &later(VERSION_MAX)).is_ok());
+        assert!(meet(&client, &later(VERSION_MAX + 1)).is_ok());
+        let why = meet(&host, &later(VERSION_MAX + 1)).unwrap_err();
+        assert!(why.to_string().contains("with the later release"), "{why}");
     }
 
     #[test]
@@ -317,7 +386,7 @@ mod tests {
         assert!(matches!(introduction(&frame), Err(Closed::Garbage(_))));
         let short = Frame {
             kind: HELLO,
-            payload: vec![PROTOCOL_VERSION.to_le_bytes()[0], 0, 3],
+            payload: vec![VERSION_MIN.to_le_bytes()[0], 0, 3],
         };
         assert!(matches!(introduction(&short), Err(Closed::Garbage(_))));
     }

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use super::handshake::{self, FIRST_FRAME_BYTES_MAX, HANDSHAKE_TIMEOUT, Hello, Identity};
 use super::tls::{FIRST_BYTE, RECORDS, Tls};
 use super::{Access, Closed, Origin, Peer, Rights, Role};
-use crate::identity::Secret;
+use crate::identity::{Secret, VERSION_MAX};
 use crate::wire::{FRAME_BYTES_MAX, FrameDecoder};
 
 /// Read buffer size, which is enough for any one step of the handshake.
@@ -167,7 +167,11 @@ impl<'a> HandshakeState<'a> {
         let Some(first) = first.map_err(|why| Closed::Garbage(why.to_string()))? else {
             return Ok(None);
         };
-        let Hello { identity, secret } = handshake::meet(self.own, &first)?;
+        let Hello {
+            identity,
+            secret,
+            latest,
+        } = handshake::meet(self.own, &first)?;
         self.access.check_cluster(&identity)?;
         let key = self.tls.as_ref().and_then(Tls::peer);
         // A client that dials checks the key itself, because it knows which host it wants.
@@ -191,6 +195,7 @@ impl<'a> HandshakeState<'a> {
                 key,
                 is_near: self.way == SocketKind::Local,
                 rights,
+                version: latest.min(VERSION_MAX),
             },
             decoder,
             tls: self.tls.take().map(Arc::new),

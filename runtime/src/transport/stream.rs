@@ -126,7 +126,7 @@ fn try_addresses<T>(
 /// another user. A process with a key also checks who owns the socket, because any user could have
 /// bound that name.
 fn dial_local(name: &str, own: &Identity, access: &Access) -> Option<(Stream, Established)> {
-    if access.is_byzantine() {
+    if access.must_show_key() {
         return None;
     }
     let is_safe = |stream: &UnixStream| !access.is_encrypted() || is_trusted_listener(stream);

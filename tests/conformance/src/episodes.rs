@@ -111,6 +111,7 @@ const ORDINARY: &[Episode] = &[
     ),
     episode("stale copy of a folder", always, folders::stale_copy),
     episode("folder of a replica lost", always, folders::lost_replica),
+    episode("tolerance changed", always, hosts::change_tolerance),
     episode("rolling upgrade", runs_first_version, upgrades::rolling),
     episode(
         "upgrade of killed hosts",

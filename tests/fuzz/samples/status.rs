@@ -14,6 +14,7 @@ use super::{hosts, request};
 
 pub(super) fn status() -> HostStatus {
     HostStatus {
+        versions: Default::default(),
         byzantine: None,
         cluster: 7,
         initial_hosts: vec!["a".to_owned()],

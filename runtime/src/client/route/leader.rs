@@ -188,6 +188,7 @@ mod tests {
             dns_name: None,
             alive: id.0 == 0,
             key: None,
+            next_key: None,
         });
         let mut route = FindLeader::new(HostId(0));
         assert_eq!(

@@ -121,6 +121,10 @@ pub(super) fn refused(request: ServerRequest, why: Refusal, unknown: Option<u64>
         Refusal::Reentrant => return CallError::Reentrant(request.server),
         Refusal::Unreadable => UNREADABLE.to_owned(),
         Refusal::Forgotten => format!("{server} has forgotten this call"),
+        Refusal::ReadOnly => {
+            let why = format!("the key is read-only, and this call to {server} may change data");
+            return CallError::Invalid(why);
+        }
         Refusal::NotAllowed => {
             let why = "a program's key is not enough for this operation; run it on a host";
             return CallError::Invalid(why.to_owned());

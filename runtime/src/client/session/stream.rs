@@ -405,7 +405,8 @@ impl Stream {
             | Refusal::TooLarge
             | Refusal::NeedsCommand
             | Refusal::Unreadable
-            | Refusal::NotAllowed => false,
+            | Refusal::NotAllowed
+            | Refusal::ReadOnly => false,
         };
         unknown.then_some(first)
     }

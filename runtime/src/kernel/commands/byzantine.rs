@@ -41,7 +41,7 @@ pub(super) fn subcommands() -> [clap::Command; 5] {
     let about = "Create the operator key of a Byzantine cluster, and print its public key";
     let keygen = admin_command("keygen", about, &["BIN kernel keygen FILE"])
         .arg(file("The file to create. Keep it off the hosts"));
-    let about = "Update the list of hosts in a key file of a Byzantine cluster";
+    let about = "Update the hosts and their keys in a key file";
     let renew = admin_command("renew", about, &["BIN kernel renew FILE"])
         .arg(file("The key file of a client or of the operator"));
     let about = "Print the id of this build, and the name of the program";

@@ -116,13 +116,15 @@ pub fn keygen(path: &Path) -> Result<String, CommandError> {
     Ok(operator.key.public().to_string())
 }
 
-/// Updates the configuration in the key file of a client or of the operator.
+/// Updates the hosts, or the configuration, in the key file of a client or of the operator.
 ///
 /// # Errors
 /// Fails if too few of the hosts in the file answer, or the file cannot be replaced.
 pub fn renew(path: &Path) -> Result<String, CommandError> {
-    let keys =
-        read_keys(path, "kernel invite --client NAME --key FILE").map_err(CommandError::Refused)?;
+    let keys = read_keys(path, "kernel invite --client NAME").map_err(CommandError::Refused)?;
+    if keys.2.is_none() {
+        return super::keys::renew_hosts(path);
+    }
     let (
         Some(key),
         _,
@@ -133,11 +135,7 @@ pub fn renew(path: &Path) -> Result<String, CommandError> {
         }),
     ) = keys
     else {
-        let why = format!(
-            "{} is not a key file of a Byzantine cluster",
-            path.display()
-        );
-        return Err(CommandError::Refused(why));
+        return Err(CommandError::NotConfigured);
     };
     let latest = latest(&Contact::byzantine(key.clone(), known), |_| Ok(()))?;
     let epoch = latest.configuration.epoch;

@@ -33,7 +33,7 @@ pub(super) fn contact(node_identity: &NodeIdentity) -> Result<Contact, CommandEr
 }
 
 /// Sends a request to the directory of a host's cluster.
-fn ask<T>(
+pub(super) fn ask<T>(
     node_identity: &NodeIdentity,
     question: impl FnOnce(&mut Client) -> Result<T, CallError>,
 ) -> Result<T, CommandError> {
@@ -43,7 +43,7 @@ fn ask<T>(
 
 /// Waits until the folder belongs to a member of a cluster. Returns the host's identity and the
 /// cluster id.
-fn member(data: &Path) -> Result<(NodeIdentity, u128), CommandError> {
+pub(super) fn member(data: &Path) -> Result<(NodeIdentity, u128), CommandError> {
     let deadline = Instant::now() + BOOTSTRAP_TIMEOUT;
     loop {
         // A host that has just started may not have recorded its membership yet.
@@ -62,12 +62,13 @@ fn member(data: &Path) -> Result<(NodeIdentity, u128), CommandError> {
 }
 
 /// Converts the directory's list of hosts, which may be newer than the list in the data folder.
-fn known(hosts: Vec<HostInfo>) -> Vec<Known> {
+pub(super) fn known(hosts: Vec<HostInfo>) -> Vec<Known> {
     let known = |host: HostInfo| Known {
         number: host.id.0,
         address: Endpoint::from(&host).to_string(),
         name: host.name,
         key: host.key,
+        next_key: host.next_key,
     };
     hosts.into_iter().map(known).collect()
 }
@@ -120,38 +121,15 @@ pub(crate) fn register(
 }
 
 /// Updates the stored hosts (`known`) from the current ones (`now`). Keeps the stored addresses.
-fn merged(mut known: Vec<Known>, now: Vec<Known>) -> Vec<Known> {
+pub(super) fn merged(mut known: Vec<Known>, now: Vec<Known>) -> Vec<Known> {
     known.retain(|host| now.iter().any(|other| other.number == host.number));
     for host in now {
         match known.iter_mut().find(|other| other.number == host.number) {
-            Some(other) => other.key = host.key,
+            Some(other) => (other.key, other.next_key) = (host.key, host.next_key),
             None => known.push(host),
         }
     }
     known
-}
-
-/// Registers a key for a client on another machine, and returns the contents of its key file.
-///
-/// # Errors
-/// Fails if the cluster is unreachable or rejects the request.
-pub fn admit(data: &Path, name: &str) -> Result<String, CommandError> {
-    let (node_identity, cluster) = member(data)?;
-    let key = Secret::generate().map_err(CommandError::NoRandomness)?;
-    let hosts = ask(&node_identity, |client| {
-        client.admit(name, key.public())?;
-        client.hosts()
-    })?;
-    let program = NodeIdentity {
-        host: name.to_owned(),
-        number: u16::MAX,
-        listen: String::new(),
-        known: merged(node_identity.known.clone(), known(hosts)),
-        key: Some(key),
-        invitation: None,
-        ..node_identity
-    };
-    Ok(invitation(&program, cluster))
 }
 
 /// Returns the status of the cluster that a data folder belongs to.

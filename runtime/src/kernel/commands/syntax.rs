@@ -72,6 +72,7 @@ pub(super) fn kernel() -> Command {
         .arg(with_parent())
         .subcommands([init(), run(), invite(), join(), remove(), status()])
         .subcommands([backup(), verify(), restore(), delete(), probe()])
+        .subcommands([tolerance(), keys(), rotate(), finalize()])
         .subcommands(maintenance())
         .subcommands(byzantine::subcommands());
     let synopsis = synopsis(&kernel);
@@ -228,7 +229,7 @@ fn invite() -> Command {
     let about = "Print an invitation for a new host, or a key for a remote client";
     let forms = [
         "BIN kernel invite NAME --data FOLDER [--replaces NAME] > FILE",
-        "BIN kernel invite --client NAME (--data FOLDER | --key FILE) > FILE",
+        "BIN kernel invite --client NAME (--data FOLDER [--read-only] | --key FILE) > FILE",
     ];
     let client = "Admit a program on another machine, which then runs with\nCMSL_CLUSTER=FILE";
     let replaces = "The lost host that the new one replaces";
@@ -237,6 +238,10 @@ fn invite() -> Command {
         .args([data(), byzantine::operator_key()])
         .arg(option("replaces", "NAME", replaces))
         .arg(option("client", "NAME", client))
+        .arg(switch(
+            "read-only",
+            "Let the client call only methods that change nothing",
+        ))
         .after_help("With --data, run it on a machine whose host is running.")
 }
 
@@ -296,6 +301,59 @@ fn delete() -> Command {
         server(),
         switch("yes", "Delete it. Without this, only name the server"),
     ])
+}
+
+fn tolerance() -> Command {
+    let about = "Change the number of host failures that a server survives";
+    let form = "BIN kernel tolerance SERVER T (--data FOLDER | --cluster CLUSTER) [--replicas N]";
+    let replicas = "The number of replicas. By default, a lower tolerance gets as few\n\
+                    as it needs, and any other keeps at least the current number";
+    let tolerance = Arg::new("T").required(true).allow_negative_numbers(true);
+    cluster_command("tolerance", about, form).args([
+        server(),
+        tolerance.help("The new tolerance"),
+        option("replicas", "N", replicas),
+    ])
+}
+
+fn keys() -> Command {
+    let form = "BIN kernel keys (--data FOLDER | --cluster CLUSTER | --key FILE) [--json]";
+    cluster_command(
+        "keys",
+        "List the public keys of the hosts and clients",
+        form,
+    )
+    .arg(switch("json", "Print the list as JSON"))
+}
+
+fn rotate() -> Command {
+    let about = "Replace the key of a host, the shared secret, or the key of a client";
+    let forms = [
+        "BIN kernel rotate --data FOLDER [--secret-file FILE]",
+        "BIN kernel rotate --client NAME --data FOLDER > FILE",
+    ];
+    let secret = "The new secret of all hosts that share the key of this one";
+    let client = "Print a new key file for this client, and revoke its old key";
+    admin_command("rotate", about, &forms)
+        .args([
+            data(),
+            secret_file(secret),
+            byzantine::operator_key().hide(true),
+        ])
+        .arg(option("client", "NAME", client).conflicts_with("secret-file"))
+        .after_help(
+            "Run it on a machine whose host is running. A host keeps its old key until it is\n\
+             restarted. Before that, update the clients' key files with `renew`.",
+        )
+}
+
+fn finalize() -> Command {
+    let about = "End an upgrade to a new release of CMSL, after which no host can go back";
+    let form = "BIN kernel finalize (--data FOLDER | --cluster CLUSTER | --key FILE)";
+    cluster_command("finalize", about, form).after_help(
+        "Without this command, the hosts finalize once each has run the new release for an hour.\n\
+         CMSL_FINALIZE_SECONDS on a host sets another time, or `never`.",
+    )
 }
 
 fn server() -> Arg {

@@ -122,6 +122,8 @@ fn backup_and_restore_are_parsed() {
 #[test]
 fn loopback_address_is_rejected_when_peers_are_remote() {
     let known = |at: &str| NodeIdentity {
+        version: crate::identity::VERSION_MIN,
+        is_read_only: false,
         byzantine: None,
         program: "store".to_owned(),
         host: "b".to_owned(),
@@ -133,6 +135,7 @@ fn loopback_address_is_rejected_when_peers_are_remote() {
             name: "a".to_owned(),
             address: at.to_owned(),
             key: None,
+            next_key: None,
         }],
         key: None,
         invitation: None,
@@ -179,7 +182,8 @@ fn arguments_after_the_separator_go_to_main() {
 fn invite_takes_a_host_or_a_client() {
     let (name, data) = ("scope".to_owned(), PathBuf::from("f"));
     let line = "invite --client scope --data f";
-    assert_eq!(parsed(line), Ok(Command::Admit { name, data }));
+    let change = ClientKey::New;
+    assert_eq!(parsed(line), Ok(Command::Admit { name, change, data }));
     for (line, why) in [
         ("invite --data f", "NAME is missing"),
         ("invite a --client b --data f", "unknown argument a"),

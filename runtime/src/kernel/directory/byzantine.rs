@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::{Change, Directory, Entry};
-use crate::call::directory::{DirectoryCall, DirectoryReply, Model, ServerSpec};
+use crate::call::directory::{DirectoryCall, DirectoryReply, Holder, ListedKey, Model, ServerSpec};
 use crate::call::{Call, REFUSE, RESET_CLOCK, ROLL_BACK, SETTLE};
 use crate::identity::{Configuration, PublicKey, Reads, ServerId, SignedConfiguration};
 use crate::kernel::replication::{ProtocolRecord, byzantine_obstacle, is_byzantine_protocol};
@@ -34,6 +34,15 @@ impl Roster {
     #[must_use]
     pub fn current(&self) -> Option<&Arc<Configuration>> {
         self.configurations.last().map(|it| &it.configuration)
+    }
+
+    fn keys(&self, operator: PublicKey) -> Vec<ListedKey> {
+        let hosts = self.current().into_iter().flat_map(|it| &it.hosts);
+        let hosts = hosts.map(|host| ListedKey::new(&host.name, Holder::Host, host.key));
+        let clients = self.clients.iter();
+        let clients = clients.map(|(name, key)| ListedKey::new(name, Holder::Client, *key));
+        let operator = ListedKey::new("operator", Holder::Operator, operator);
+        [operator].into_iter().chain(hosts).chain(clients).collect()
     }
 }
 
@@ -67,7 +76,17 @@ impl Directory {
     ) -> Option<(DirectoryReply, Change)> {
         let roster = || Roster::clone(&self.live.roster);
         let changed = match call {
-            DirectoryCall::Find { .. } | DirectoryCall::Delete(_) => return None,
+            DirectoryCall::Find { .. }
+            | DirectoryCall::Delete(_)
+            | DirectoryCall::Finalize(_)
+            | DirectoryCall::Activate(_) => return None,
+            DirectoryCall::Keys => {
+                let keys = self.live.roster.keys(operator);
+                return Some((DirectoryReply::Keys(keys), Change::default()));
+            }
+            DirectoryCall::SetTolerance { .. } => invalid(
+                "in a Byzantine cluster, every server runs on all hosts and tolerates as many faults as the cluster",
+            ),
             DirectoryCall::Create { spec, owner, .. } => {
                 return Some(
                     match self.create_everywhere(spec, *owner, &self.live.roster) {

@@ -4,8 +4,8 @@
 //! The catalogue also lists the hosts of the cluster (`Members`). For each server whose replicas
 //! have moved to other hosts or are about to move, it has a *move record* (`Moves`).
 
-use super::Roster;
 use super::members::{Members, Moves};
+use super::{ClusterVersion, Roster};
 use crate::identity::{HostId, Reads, Replication, ServerId};
 use crate::kernel::replication::{Policy, Properties, ProtocolRecord};
 use crate::protocol::Quorum;
@@ -89,6 +89,8 @@ pub struct Change {
     pub members: Option<Members>,
     /// The new roster of a Byzantine cluster, if it changes.
     pub roster: Option<Arc<Roster>>,
+    /// The new cluster version, if it changes.
+    pub version: Option<ClusterVersion>,
 }
 
 impl Change {
@@ -104,7 +106,7 @@ impl Change {
     #[must_use]
     pub fn is_empty(&self) -> bool {
         let servers = self.begin.len() + self.end.len() + self.moves.len();
-        servers == 0 && self.members.is_none() && self.roster.is_none()
+        servers == 0 && self.members.is_none() && self.roster.is_none() && self.version.is_none()
     }
 }
 
@@ -119,6 +121,7 @@ pub struct Catalogue {
     members: Members,
     /// Empty unless the cluster is Byzantine.
     pub(in crate::kernel) roster: Arc<Roster>,
+    pub(in crate::kernel) version: ClusterVersion,
 }
 
 impl Default for Catalogue {
@@ -130,6 +133,7 @@ impl Default for Catalogue {
             moves: BTreeMap::new(),
             members: Members::default(),
             roster: Arc::default(),
+            version: ClusterVersion::default(),
         }
     }
 }
@@ -227,6 +231,9 @@ impl Catalogue {
         if let Some(roster) = &change.roster {
             inverse.roster = Some(std::mem::replace(&mut self.roster, Arc::clone(roster)));
         }
+        if let Some(version) = change.version {
+            inverse.version = Some(std::mem::replace(&mut self.version, version));
+        }
         inverse
     }
 
@@ -290,15 +297,17 @@ impl Wire for Change {
         self.end.write(to);
         // The format of release 0.1.0 ends here. The newer fields are written only if they are in
         // use.
-        if self.members.is_some() || !self.moves.is_empty() || self.roster.is_some() {
+        let has_more = self.roster.is_some() || self.version.is_some();
+        if self.members.is_some() || !self.moves.is_empty() || has_more {
             to.sequence(&self.moves, |to, (id, moves)| {
                 id.write(to);
                 moves.write(to);
             });
             self.members.write(to);
         }
-        if let Some(roster) = &self.roster {
-            roster.write(to);
+        if has_more {
+            self.roster.write(to);
+            self.version.write(to);
         }
     }
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
@@ -309,12 +318,15 @@ impl Wire for Change {
             moves = from.sequence(9, |from| Ok((from.value()?, from.value()?)))?;
             members = from.value()?;
         }
+        let more = (from.remaining() > 0).then(|| from.value()).transpose()?;
+        let (roster, version) = more.unwrap_or((None, None));
         Ok(Self {
             begin,
             end,
             moves,
             members,
-            roster: (from.remaining() > 0).then(|| from.value()).transpose()?,
+            roster,
+            version,
         })
     }
 }
@@ -326,7 +338,8 @@ impl Wire for Catalogue {
         to.sequence(self.entries.values(), |to, entry| entry.write(to));
         // The format of release 0.1.0 ends here. The newer fields are written only if they are in
         // use.
-        let has_roster = *self.roster != Roster::default();
+        let has_version = self.version != ClusterVersion::default();
+        let has_roster = *self.roster != Roster::default() || has_version;
         if !self.members.has_initial_members() || !self.moves.is_empty() || has_roster {
             to.sequence(&self.moves, |to, (id, moves)| {
                 id.write(to);
@@ -336,6 +349,9 @@ impl Wire for Catalogue {
         }
         if has_roster {
             self.roster.write(to);
+        }
+        if has_version {
+            self.version.write(to);
         }
     }
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
@@ -364,6 +380,9 @@ impl Wire for Catalogue {
         }
         if from.remaining() > 0 {
             catalogue.roster = from.value()?;
+        }
+        if from.remaining() > 0 {
+            catalogue.version = from.value()?;
         }
         Ok(catalogue)
     }

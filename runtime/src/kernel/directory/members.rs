@@ -8,12 +8,13 @@
 //! membership that the replicas themselves have committed. Servers that were restored on a single
 //! host gain their other replicas in the same way.
 
+mod keys;
 mod layout;
 
 use super::{Catalogue, Change, Directory, Entry};
 use crate::call::directory::{Admission, DirectoryReply};
 use crate::identity::{HostId, PublicKey, ServerId};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// Maximum length of the name of a host or a client program.
@@ -34,6 +35,10 @@ pub struct Member {
     pub leaves: bool,
     /// The host's key, or `None` if it uses plaintext connections.
     pub key: Option<PublicKey>,
+    /// The key that is registered to replace `key`.
+    pub next_key: Option<PublicKey>,
+    /// The keys that the host has replaced.
+    pub former_keys: Vec<PublicKey>,
     /// The pending invitation. Cleared when the host joins.
     pub admission: Option<Admission>,
 }
@@ -46,6 +51,8 @@ pub struct Members {
     hosts: BTreeMap<HostId, Member>,
     /// The keys of client programs on other machines, by name.
     programs: BTreeMap<String, PublicKey>,
+    /// The names of those programs that may only read.
+    readers: BTreeSet<String>,
     /// Whether connections without a key are accepted, as they were before the hosts had keys.
     open: bool,
 }
@@ -60,10 +67,10 @@ pub struct Moves {
     pub coming: Option<PendingMove>,
 }
 
-/// A pending move or addition of replicas.
+/// A pending move, addition or removal of replicas.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PendingMove {
-    /// The hosts that will receive a replica.
+    /// The hosts that will receive a replica. Empty if a replica is only removed.
     pub hosts: Vec<HostId>,
     /// The host that gives up its replica, or `None` if replicas are only added.
     pub instead_of: Option<HostId>,
@@ -159,6 +166,8 @@ impl Directory {
                 replaces: None,
                 leaves: false,
                 key: host.key,
+                next_key: None,
+                former_keys: Vec::new(),
                 admission: None,
             };
             (host.id, member)
@@ -167,6 +176,7 @@ impl Directory {
             next,
             hosts: hosts.into_iter().map(member).collect(),
             programs: BTreeMap::new(),
+            readers: BTreeSet::new(),
             open,
         }
     }
@@ -233,34 +243,12 @@ impl Directory {
             replaces,
             leaves: false,
             key: None,
+            next_key: None,
+            former_keys: Vec::new(),
             admission,
         };
         members.hosts.insert(id, member);
         Ok((DirectoryReply::Invited(id), members))
-    }
-
-    /// Admits the key of a client program on another machine.
-    pub(super) fn admit(&self, name: &str, key: PublicKey) -> Decided {
-        let mut members = self.members();
-        check_name(name, &members)?;
-        if members.named(name).is_some() {
-            return invalid(format!("a host named {name} already exists"));
-        }
-        members.programs.insert(name.to_owned(), key);
-        Ok((DirectoryReply::Done, members))
-    }
-
-    /// Stops accepting connections without a key.
-    pub(super) fn require_keys(&self) -> Decided {
-        let mut members = self.members();
-        if let Some((_, plain)) = members.joined().find(|(_, member)| member.key.is_none()) {
-            return invalid(format!(
-                "{} has no key yet: start it with `kernel run`, without --peers",
-                plain.name
-            ));
-        }
-        members.open = false;
-        Ok((DirectoryReply::Done, members))
     }
 
     /// Records that an invited host has joined, or that a known host has a new address or its first
@@ -283,6 +271,7 @@ impl Directory {
             // Keep the record empty while nothing has changed.
             return Ok((DirectoryReply::Done, Members::default()));
         }
+        member.adopt_next_key(key);
         let has_other_key = member.key.is_some() && key.is_some() && member.key != key;
         if has_other_key || member.folder != 0 && member.folder != folder {
             return invalid(format!(
@@ -306,6 +295,7 @@ impl Directory {
     pub(super) fn remove_host(&self, name: &str) -> Decided {
         let mut members = self.members();
         if members.programs.remove(name).is_some() {
+            members.readers.remove(name);
             return Ok((DirectoryReply::Done, members));
         }
         let Some(id) = members.named(name) else {
@@ -355,10 +345,10 @@ impl Directory {
         };
         let is_here = |host: &HostId| entry.hosts.contains(host);
         let goes = coming.instead_of.as_ref().is_none_or(is_here);
-        let comes = !coming.hosts.is_empty() && !coming.hosts.iter().any(is_here);
-        let mut moves = match self.live.moves(server) {
-            Some(before) => before.clone(),
-            None => Moves::begin(entry.hosts.clone()),
+        let mut moves = self.live.moves_or_first(entry);
+        let comes = match coming.hosts[..] {
+            [] => coming.instead_of.is_some() && entry.hosts.len() > moves.replicas.into(),
+            _ => !coming.hosts.iter().any(is_here),
         };
         if !goes || !comes || moves.coming.as_ref() == Some(&coming) {
             return Change::default();
@@ -383,6 +373,7 @@ impl Directory {
             return Change::default();
         }
         let mut moves = moves.clone();
+        // This also ends a pending removal, which is decided again for the new membership.
         let has_come =
             |coming: &mut PendingMove| coming.hosts.iter().all(|host| hosts.contains(host));
         moves.coming.take_if(has_come);
@@ -448,7 +439,13 @@ impl Catalogue {
     pub fn replicas(&self, entry: &Entry) -> u16 {
         let moves = self.moves(entry.id);
         let now = u16::try_from(entry.hosts.len()).unwrap_or(u16::MAX);
-        moves.map_or(now, |moves| moves.replicas.max(now))
+        moves.map_or(now, |moves| moves.replicas)
+    }
+
+    /// Returns the move record of a server, or the one with which it would begin.
+    pub(super) fn moves_or_first(&self, entry: &Entry) -> Moves {
+        let moves = self.moves(entry.id).cloned();
+        moves.unwrap_or_else(|| Moves::begin(entry.hosts.clone()))
     }
 
     /// Returns the hosts on which a server was created.

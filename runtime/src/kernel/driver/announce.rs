@@ -34,7 +34,7 @@ pub(super) fn listed(options: &KernelOptions) -> Listed {
     let peers = options.peers.values();
     let plain = peers.clone().filter(|peer| peer.key.is_none());
     Listed {
-        hosts: peers.filter_map(|peer| peer.key).chain(shared).collect(),
+        hosts: peers.flat_map(Peer::keys).chain(shared).collect(),
         open: plain.clone().next().is_some(),
         plain: plain.map(|peer| peer.at.clone()).collect(),
         ..Listed::default()

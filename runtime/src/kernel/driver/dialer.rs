@@ -54,6 +54,11 @@ impl Dialer {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// See [`Introduction::finalize`]. It applies to incoming connections too.
+    pub(super) fn finalize(&self, version: u16) {
+        self.identity.finalize(version);
+    }
+
     /// Replaces the set of hosts to connect to.
     pub(super) fn follow(&self, driver: &Arc<Driver>, peers: &BTreeMap<HostId, Peer>) {
         let mut state = self.state();
@@ -167,6 +172,7 @@ pub(crate) fn known(peers: &BTreeMap<HostId, Peer>) -> Vec<Known> {
         name: peer.name.clone(),
         address: peer.at.clone(),
         key: peer.key,
+        next_key: peer.next_key,
     };
     peers.iter().map(known).collect()
 }

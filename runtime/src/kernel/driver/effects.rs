@@ -105,6 +105,7 @@ impl Driver {
                 Effect::Votes { server, again } => self.votes(server, again),
                 Effect::RecordProgram(id) => self.store(move |folder| folder.record_program(id)),
                 Effect::StoreJoinState(join_state) => self.store_join_state(join_state),
+                Effect::StoreVersion(version) => self.store_version(sender.cluster, version),
                 Effect::Note(line) => self.note(line),
                 Effect::Log(level, line) => self.say(level, line),
                 Effect::Hash(job) => self.hash(job),
@@ -234,6 +235,25 @@ impl Driver {
             driver.dispatch(|host, now, effects| host.handle(Event::Bootstrapped, now, effects));
             Ok(())
         });
+    }
+
+    /// Stores the finalized cluster version durably, and then notifies the core.
+    fn store_version(self: &Arc<Self>, cluster: u128, version: u16) {
+        let driver = Arc::clone(self);
+        let stored = move || {
+            driver
+                .dialer
+                .get()
+                .inspect(|dialer| dialer.finalize(version));
+            let event = move || Event::VersionStored(version);
+            driver.dispatch(move |host, now, effects| host.handle(event(), now, effects));
+        };
+        match self.folder {
+            Some(_) => {
+                self.store(move |folder| folder.store_version(cluster, version).map(|()| stored()))
+            }
+            None => self.in_background(stored),
+        }
     }
 
     /// Runs a write to the data folder on another thread. A failure stops the kernel.

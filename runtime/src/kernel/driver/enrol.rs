@@ -9,8 +9,9 @@
 use super::logger::Logger;
 use super::start::{StartError, identity, node_identity};
 use crate::contact::Contact;
-use crate::identity::{HostId, JoinState, Secret};
+use crate::identity::{HostId, JoinState, Secret, VERSION_MAX};
 use crate::kernel::commands::register;
+use crate::kernel::fatal::Fatal;
 use crate::kernel::log::Level;
 use crate::kernel::options::{Discovery, KernelOptions};
 use crate::object::Program;
@@ -199,9 +200,17 @@ fn enrol(
     if !status
         .hosts
         .iter()
-        .any(|host| host.key == Some(key.public()))
+        .any(|host| [host.key, host.next_key].contains(&Some(key.public())))
     {
         return Err("the other hosts have a different secret, or none".to_owned());
+    }
+    let finalized = status
+        .answered
+        .iter()
+        .map(|(_, it)| it.versions.stored)
+        .max();
+    if let Some(version) = finalized.filter(|version| *version > VERSION_MAX) {
+        return Err(Fatal::LaterVersion(version).to_string());
     }
     let former = status.hosts.iter().find(|host| host.name == options.name);
     if let Some(why) = former.and_then(|former| obstacle(&status, former.id)) {

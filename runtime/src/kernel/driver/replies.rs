@@ -120,6 +120,7 @@ mod tests {
             key: None,
             is_near: true,
             rights: Rights::All,
+            version: crate::identity::VERSION_MAX,
         };
         let writes = Arc::new(Writes::default());
         let connection = Connection::new(ConnectionId(1), peer, Arc::clone(&writes) as _);

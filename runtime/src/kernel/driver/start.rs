@@ -16,8 +16,8 @@ use super::turns::Turns;
 use super::{BLOCKING_THREADS_MAX, Core, Driver};
 use crate::clock::Time;
 use crate::contact::address;
-use crate::identity::{HostId, JoinState, ServerId};
-use crate::kernel::host::{Host, HostOptions, Peer};
+use crate::identity::{HostId, JoinState, ServerId, VERSION_MIN};
+use crate::kernel::host::{FINALIZE_AFTER, Host, HostOptions, Peer};
 use crate::kernel::log::Level;
 use crate::kernel::options::KernelOptions;
 use crate::kernel::replication::ProtocolRecord;
@@ -213,6 +213,7 @@ fn start(
         Arc::clone(&bootstrapped),
         Arc::clone(&access),
     );
+    identity.finalize(folder.as_ref().map_or(0, Folder::version));
     let late = Arc::new(DeferredHandler::default());
     let listening = tcp
         .listen(&options.listen, identity.clone(), Arc::clone(&late) as _)
@@ -283,6 +284,8 @@ pub(crate) fn host_options(
         programs: Vec::new(),
         volatile: options.data.is_none(),
         join_state,
+        version: VERSION_MIN,
+        finalize_after: Some(FINALIZE_AFTER),
         new_cluster,
         incarnation: random | 1,
         orphan_after: ORPHAN_AFTER,
@@ -313,6 +316,8 @@ fn host(
             assumes_unchanged: is_set("CMSL_ASSUME_UNCHANGED"),
             programs: programs(folder)?,
             orphan_after: orphan_after(),
+            version: folder.map_or(VERSION_MIN, Folder::version),
+            finalize_after: finalize_after()?,
             receive_packets: crate::transport::udp::receive_packets(),
             ..host_options(program, &options, join_state, random)
         },
@@ -414,6 +419,10 @@ impl Driver {
                  data; give all hosts the same --secret-file, or .secret() in Rust",
             );
         }
+        let own = options.peers.get(&options.me);
+        if options.has_secret && own.is_some_and(|own| own.next_key.is_some()) {
+            self.note("`kernel rotate` has registered a new key, but this host was started with the old secret");
+        }
         let Some(address) = options.watching.metrics else {
             return Ok(());
         };
@@ -454,6 +463,21 @@ fn orphan_after() -> Duration {
         .unwrap_or(ORPHAN_AFTER)
 }
 
+/// Returns `CMSL_FINALIZE_SECONDS`, or the default.
+fn finalize_after() -> Result<Option<Duration>, StartError> {
+    let text = std::env::var("CMSL_FINALIZE_SECONDS").unwrap_or_default();
+    let seconds = |text: &str| Duration::try_from_secs_f64(text.parse().ok()?).ok();
+    match text.trim() {
+        "" => Ok(Some(FINALIZE_AFTER)),
+        never if never.eq_ignore_ascii_case("never") => Ok(None),
+        text => seconds(text).map(Some).ok_or_else(|| {
+            StartError::Setting(format!(
+                "CMSL_FINALIZE_SECONDS={text}: not a number of seconds, or `never`"
+            ))
+        }),
+    }
+}
+
 /// Generates the id of a new cluster. It is never 0, which means "no cluster".
 pub(in crate::kernel) fn new_cluster() -> u128 {
     (u128::from(random_bits()) << 64 | u128::from(random_bits())).max(1)
@@ -469,6 +493,8 @@ pub(in crate::kernel) fn node_identity(
     let own = program.classes.first();
     let own = || own.map_or(Vec::new(), |class| (class.blank)().classes());
     Ok(NodeIdentity {
+        version: VERSION_MIN,
+        is_read_only: false,
         program: program.name.to_owned(),
         host: options.name.clone(),
         number: options.me.0,

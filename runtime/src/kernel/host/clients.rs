@@ -3,8 +3,7 @@
 
 use super::elsewhere::Asked;
 use super::{Effect, Host};
-use crate::call::directory::DirectoryCall;
-use crate::call::{Call, RESET_CLOCK, ROLL_BACK};
+use crate::call::Call;
 use crate::clock::Time;
 use crate::identity::{PublicKey, Replication, ServerId};
 use crate::kernel::fatal::Fatal;
@@ -78,11 +77,11 @@ impl Host {
         now: Time,
         effects: &mut Vec<Effect>,
     ) -> Result<(), Fatal> {
-        let Ok(message) = ToKernel::from_bytes(message) else {
+        let Ok(mut message) = ToKernel::from_bytes(message) else {
             effects.push(Effect::DropClient(client));
             return Ok(());
         };
-        if let Some(refused) = self.is_refused(client, &message) {
+        if let Some(refused) = self.restrict(client, &mut message) {
             effects.push(refused);
             return Ok(());
         }
@@ -204,43 +203,6 @@ impl Host {
         })
     }
 
-    /// Returns the rejection for a message that exceeds the client's rights, or `None` if the
-    /// message is allowed.
-    fn is_refused(&self, client: ClientId, message: &ToKernel) -> Option<Effect> {
-        if let Some(byzantine) = &self.byzantine {
-            return byzantine.refuses(client, message);
-        }
-        let rights = *self.limited.get(&client)?;
-        let not_allowed = |request| {
-            let why = Refusal::NotAllowed;
-            to(client, ToClient::Refused { request, why })
-        };
-        let (request, call) = match message {
-            ToKernel::Request { request, call, .. } => (*request, call),
-            ToKernel::Probe { .. } => return None,
-            ToKernel::Abandon { request } => return Some(not_allowed(*request)),
-            _ if rights == Rights::Calls => return None,
-            _ => return Some(Effect::DropClient(client)),
-        };
-        let asked = || {
-            let call = Call::decode(call).ok()?;
-            DirectoryCall::from_bytes(call.body).ok()
-        };
-        let may = match (rights, request.server) {
-            (Rights::All, _) => true,
-            (Rights::Calls, ServerId::DIRECTORY) => {
-                asked().is_none_or(|call| call.is_allowed_for_programs())
-            }
-            (Rights::Calls, _) => !Call::decode(call)
-                .is_ok_and(|call| [RESET_CLOCK, ROLL_BACK].contains(&call.method())),
-            (Rights::Joins(own), ServerId::DIRECTORY) => {
-                matches!(asked(), Some(DirectoryCall::Join { host, .. }) if host == own)
-            }
-            (Rights::Joins(_), _) => false,
-        };
-        (!may).then(|| not_allowed(request))
-    }
-
     /// Sends a client one chunk of a server's backup snapshot.
     fn back_up(
         &mut self,
@@ -333,6 +295,7 @@ impl Host {
             hosts: self.hosts(),
             servers,
             cluster: self.cluster(),
+            versions: self.versions(),
             // The driver fills in these four fields.
             initial_hosts: Vec::new(),
             main: None,

@@ -83,6 +83,8 @@ pub enum Event<'a> {
     },
     /// The join state of an [`Effect::StoreJoinState`] is durable.
     Bootstrapped,
+    /// The write that [`Effect::StoreVersion`] requested is durable.
+    VersionStored(u16),
     /// The DNS name of a host was resolved.
     Resolved { host: HostId, address: SocketAddr },
     /// An [`Effect::Hash`] finished, or one of the jobs of an [`Effect::Status`].
@@ -165,6 +167,8 @@ pub enum Effect {
     },
     /// Store this host's join state durably, then deliver [`Event::Bootstrapped`].
     StoreJoinState(JoinState),
+    /// Durably store the finalized cluster version, and then deliver [`Event::VersionStored`].
+    StoreVersion(u16),
     /// Durably record that the program version with this id has run on this host's data folder.
     RecordProgram(u64),
     /// Replace the set of hosts: connect to these, and disconnect from all others.

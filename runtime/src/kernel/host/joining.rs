@@ -159,6 +159,7 @@ impl Host {
             stop: self.stopping.own,
             short_disk: self.disks.own(),
             at: self.announced_address(),
+            versions: self.versions(),
         }
         .write(&mut bytes);
         bytes.into_bytes()

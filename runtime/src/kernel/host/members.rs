@@ -8,7 +8,7 @@ use crate::call::Call;
 use crate::call::directory::Admission;
 use crate::client::Connector;
 use crate::clock::Time;
-use crate::identity::{Caller, HostId, HostInfo, PublicKey, ServerId};
+use crate::identity::{Caller, HostId, HostInfo, Known, PublicKey, ServerId};
 use crate::kernel::directory::Member;
 use crate::kernel::fatal::Fatal;
 use crate::kernel::replica::Replica;
@@ -46,6 +46,8 @@ pub struct Peer {
     pub is_announced: bool,
     /// The host's key, or `None` if it uses plaintext connections or its key is not known yet.
     pub key: Option<PublicKey>,
+    /// The key that is registered to replace `key`.
+    pub next_key: Option<PublicKey>,
 }
 
 impl Peer {
@@ -58,6 +60,7 @@ impl Peer {
             address: at.parse().unwrap_or(NOWHERE),
             is_announced: false,
             key: None,
+            next_key: None,
         }
     }
 
@@ -71,8 +74,38 @@ impl Peer {
         Endpoint::known(Endpoint::parse(&self.at).name(), self.address)
     }
 
-    fn of(member: &Member) -> Self {
-        Self::new(&member.name, &member.address).with_key(member.key)
+    /// Returns a host that a file lists, at the address `at`.
+    #[must_use]
+    pub fn listed(host: &Known, at: &str) -> Self {
+        Self {
+            key: host.key,
+            next_key: host.next_key,
+            ..Self::new(&host.name, at)
+        }
+    }
+
+    /// Returns the keys that the host may present.
+    pub fn keys(&self) -> impl Iterator<Item = PublicKey> + use<> {
+        self.key.into_iter().chain(self.next_key)
+    }
+
+    /// Returns a host as the directory has it, unless `known` is more recent. That is so if the host has
+    /// announced its address, or if the local directory replica is still catching up with its keys.
+    fn of(member: &Member, known: Option<&Self>) -> Self {
+        let announced = known.filter(|peer| peer.is_announced).cloned();
+        let peer = announced.unwrap_or_else(|| Self::new(&member.name, &member.address));
+        let (key, next_key) = match known.and_then(|it| Some((it.key?, it.next_key))) {
+            Some((key, next)) if member.key == Some(key) => (member.key, member.next_key.or(next)),
+            Some((key, next)) if member.key.is_some() && !member.former_keys.contains(&key) => {
+                (Some(key), next)
+            }
+            Some(_) | None => (member.key, member.next_key),
+        };
+        Self {
+            key,
+            next_key,
+            ..peer
+        }
     }
 }
 
@@ -84,10 +117,8 @@ impl Host {
         let Some(peer) = self.peers.get(&host) else {
             return false;
         };
-        let has_its_key = peer
-            .key
-            .zip(key)
-            .is_none_or(|(known, shown)| known == shown);
+        let shown = key.filter(|_| peer.key.is_some());
+        let has_its_key = shown.is_none_or(|shown| peer.keys().any(|known| known == shown));
         peer.name == name && has_its_key
     }
 
@@ -102,8 +133,9 @@ impl Host {
         let plain = self.peers.values().filter(|peer| peer.key.is_none());
         let invited = members.invited();
         Listed {
-            hosts: self.peers.values().filter_map(|peer| peer.key).collect(),
+            hosts: self.peers.values().flat_map(Peer::keys).collect(),
             programs: members.programs().collect(),
+            readers: members.readers().collect(),
             invited: invited
                 .map(|(host, Admission { digest, until })| (digest, Invited { host, until }))
                 .collect(),
@@ -238,7 +270,11 @@ impl Host {
         };
         let is_news = peer.at != at;
         if is_news {
-            *peer = Peer::new(&peer.name, at).with_key(peer.key);
+            *peer = Peer {
+                key: peer.key,
+                next_key: peer.next_key,
+                ..Peer::new(&peer.name, at)
+            };
         }
         peer.is_announced = true;
         self.has_moved |= is_news;
@@ -281,16 +317,12 @@ impl Host {
                 return false;
             }
             let joined = shared.committed.members().joined();
-            let peer = |(id, member): (HostId, &Member)| {
-                let is_announced = self.peers.get(&id).filter(|peer| peer.is_announced);
-                let peer = is_announced.cloned().unwrap_or_else(|| Peer::of(member));
-                (id, peer.with_key(member.key))
-            };
+            let peer = |(id, member)| (id, Peer::of(member, self.peers.get(&id)));
             joined.map(peer).collect()
         };
         let is_known = |(id, peer): (&HostId, &Peer)| {
             let known = self.peers.get(id);
-            let of = |peer: &Peer| (peer.name.clone(), peer.at.clone(), peer.key);
+            let of = |peer: &Peer| (peer.name.clone(), peer.at.clone(), peer.key, peer.next_key);
             known.is_some_and(|known| of(known) == of(peer))
         };
         if joined.len() == self.peers.len() && joined.iter().all(is_known) {
@@ -368,6 +400,7 @@ impl Host {
             dns_name: peer.endpoint().name().map(str::to_owned),
             alive: self.membership.is_alive(*id),
             key: peer.key,
+            next_key: peer.next_key,
         };
         self.peers.iter().map(info).collect()
     }

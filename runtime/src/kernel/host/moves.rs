@@ -2,7 +2,7 @@
 //!
 //! The host that leads the directory moves replicas off hosts that were replaced, have been
 //! unreachable for a long time, or are leaving. It moves one replica per server at a time. It also
-//! adds replicas to servers that have too few. The policy of the server's protocol chooses the
+//! adds replicas to servers that have too few, and removes surplus ones. The policy of the server's protocol chooses the
 //! hosts, and determines how the replicas learn of the move.
 
 use super::{Effect, Host};
@@ -87,6 +87,9 @@ impl Host {
     /// Returns the reports and requests that this host needs to send to the directory.
     fn directory_calls_due(&self, now: Time) -> Vec<DirectoryCall> {
         let mut calls = Vec::new();
+        if self.leads_directory() {
+            calls.extend(self.next_version_call());
+        }
         let shared = self.shared();
         let catalogue = &shared.committed;
         for entry in catalogue.moving().filter_map(|id| catalogue.entry(id)) {

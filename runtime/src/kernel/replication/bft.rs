@@ -145,6 +145,14 @@ impl Policy for Record {
         false
     }
 
+    fn with_tolerance(&self, _entry: &Entry, _tolerance: u32) -> Result<ProtocolRecord, String> {
+        Err("it has the tolerance of its Byzantine cluster".to_owned())
+    }
+
+    fn for_reader(&self, _call: &[u8]) -> Option<Vec<u8>> {
+        None
+    }
+
     fn next_move(&self, _entry: &Entry, _cluster: &ClusterView<'_>) -> Option<DirectoryCall> {
         None
     }

@@ -111,9 +111,38 @@ impl Policy for Record {
         false
     }
 
+    fn with_tolerance(&self, entry: &Entry, _tolerance: u32) -> Result<ProtocolRecord, String> {
+        match entry.durable {
+            true => Ok(ProtocolRecord::Executive(self.clone())),
+            false => {
+                Err("it is not durable, so its replicas cannot be added or removed".to_owned())
+            }
+        }
+    }
+
+    fn for_reader(&self, _call: &[u8]) -> Option<Vec<u8>> {
+        None
+    }
+
     fn next_move(&self, entry: &Entry, cluster: &ClusterView<'_>) -> Option<DirectoryCall> {
         let catalogue = cluster.catalogue;
         let is_gone = |host: &HostId| !cluster.stays(*host) || cluster.is_lost(*host);
+        let comes =
+            |coming: &PendingMove| !coming.hosts.is_empty() && !coming.hosts.iter().any(is_gone);
+        let pending = catalogue.coming(entry.id);
+        if pending.is_some_and(comes) {
+            return None;
+        }
+        if let Some(surplus) = cluster.surplus(entry) {
+            let (hosts, instead_of) = (Vec::new(), Some(surplus));
+            let is_pending =
+                pending.is_some_and(|it| it.hosts == hosts && it.instead_of == instead_of);
+            return (!is_pending).then_some(DirectoryCall::Move {
+                server: entry.id,
+                hosts,
+                instead_of,
+            });
+        }
         let instead_of = entry.hosts.iter().copied().find(is_gone);
         let wanted = match instead_of {
             Some(_) => 1,
@@ -125,8 +154,7 @@ impl Policy for Record {
         let mut classes = cluster.classes.iter();
         let class = classes.find(|class| class.is_called(&entry.class));
         let is_bound = !entry.durable || class.is_none_or(|class| class.unreplicable);
-        let comes = |coming: &PendingMove| !coming.hosts.iter().any(is_gone);
-        if is_bound || catalogue.coming(entry.id).is_some_and(comes) {
+        if is_bound {
             return None;
         }
         let is_reachable = |host: &&HostId| cluster.is_reachable(**host);

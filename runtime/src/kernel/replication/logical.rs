@@ -177,7 +177,18 @@ impl Policy for Record {
         status.round > self.group.active.number
     }
 
+    fn with_tolerance(&self, _entry: &Entry, _tolerance: u32) -> Result<ProtocolRecord, String> {
+        Ok(ProtocolRecord::Logical(self.clone()))
+    }
+
+    fn for_reader(&self, _call: &[u8]) -> Option<Vec<u8>> {
+        None
+    }
+
     fn next_move(&self, entry: &Entry, cluster: &ClusterView<'_>) -> Option<DirectoryCall> {
+        if let Some(call) = cluster.place_without_surplus(entry) {
+            return Some(call);
+        }
         let (catalogue, members) = (cluster.catalogue, self.members());
         let is_gone = |&host: &HostId| {
             !cluster.stays(host)

@@ -12,7 +12,7 @@ use crate::identity::{HostId, Reads, RequestId};
 use crate::kernel::directory::{Catalogue, Entry};
 use crate::kernel::fatal::Fatal;
 use crate::object::{Cells, ServerClass};
-use crate::protocol::register::{self, Config, Group, Member, Origin, Proposal, Register};
+use crate::protocol::register::{self, Config, Group, Member, Origin, Proposal, Register, Store};
 use crate::protocol::{Output, Protocol, ReplicaId, Status};
 use crate::status::ReplicaStatus;
 use crate::storage::Kept;
@@ -123,7 +123,25 @@ impl Policy for Record {
         false
     }
 
+    fn with_tolerance(&self, _entry: &Entry, tolerance: u32) -> Result<ProtocolRecord, String> {
+        self.0.with_tolerance(tolerance).map(Self).map(ProtocolRecord::Register).ok_or_else(|| {
+            let before = self.0.tolerance;
+            format!(
+                "a higher tolerance would change the quorums of its current replicas; first set tolerance \
+                 {before} with --replicas {}",
+                2 * u64::from(before) + 1
+            )
+        })
+    }
+
+    fn for_reader(&self, call: &[u8]) -> Option<Vec<u8>> {
+        Store::in_call(call).map(|store| store.to_check())
+    }
+
     fn next_move(&self, entry: &Entry, cluster: &ClusterView<'_>) -> Option<DirectoryCall> {
+        if let Some(call) = cluster.place_without_surplus(entry) {
+            return Some(call);
+        }
         let catalogue = cluster.catalogue;
         let is_gone = |host: &HostId| !cluster.stays(*host) || cluster.is_lost(*host);
         let is_spare = |host: &HostId| {

@@ -59,9 +59,13 @@ impl Table {
         self.cells.get(self.changes.get(name)?)
     }
 
+    pub fn tag(&self, name: &str) -> Tag {
+        self.find(name).map_or(Tag::default(), |it| it.0.tag)
+    }
+
     /// Enters a cell if its tag is higher than the known one. Returns the rise of its count if so.
     pub fn merge(&mut self, cell: &Cell) -> Option<u64> {
-        let known = self.find(&cell.name).map_or(Tag::default(), |it| it.0.tag);
+        let known = self.tag(&cell.name);
         if cell.tag <= known {
             return None;
         }

@@ -36,7 +36,7 @@ pub struct Base {
 /// The directory's record of a server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Group {
-    /// The declared tolerance.
+    /// The highest tolerance that the server has had.
     pub tolerance: u32,
     pub base: Option<Base>,
     pub active: Epoch,
@@ -87,6 +87,21 @@ impl Group {
     #[must_use]
     pub fn quorums(&self) -> Quorums {
         Quorums::of(self.active.members.len(), self.tolerance)
+    }
+
+    /// Returns the record with at least this tolerance, or `None` if that would change the quorums of an
+    /// existing epoch. The tolerance is never lowered, because that would change them too.
+    #[must_use]
+    pub fn with_tolerance(&self, tolerance: u32) -> Option<Self> {
+        let tolerance = tolerance.max(self.tolerance);
+        let is_same = |epoch: &Epoch| {
+            let members = epoch.members.len();
+            Quorums::of(members, tolerance) == Quorums::of(members, self.tolerance)
+        };
+        (is_same(&self.active) && is_same(self.latest())).then(|| Self {
+            tolerance,
+            ..self.clone()
+        })
     }
 
     pub(super) fn latest(&self) -> &Epoch {

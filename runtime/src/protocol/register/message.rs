@@ -66,6 +66,9 @@ pub struct Page {
 /// The first bytes of the call that stores a cell: an empty call chain, and a reserved method number.
 pub const STORE_PREFIX: [u8; 9] = [0, 0xf7, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff];
 
+/// Like [`STORE_PREFIX`], for a store that only succeeds if the replica has the cell already.
+const CHECK_PREFIX: [u8; 9] = [0, 0xf6, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff];
+
 /// A client's request to store a cell.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Store {
@@ -123,6 +126,17 @@ impl Store {
     #[must_use]
     pub fn to_call(&self) -> Vec<u8> {
         [&STORE_PREFIX[..], &self.to_bytes()].concat()
+    }
+
+    /// Returns the call that replaces this store for a client that may only read. The client waits until
+    /// the replicas have copied the cell from each other.
+    #[must_use]
+    pub fn to_check(&self) -> Vec<u8> {
+        [&CHECK_PREFIX[..], &self.to_bytes()].concat()
+    }
+
+    pub(super) fn in_check(call: &[u8]) -> Option<Self> {
+        Self::from_bytes(call.strip_prefix(&CHECK_PREFIX)?).ok()
     }
 
     /// Returns `None` if the call is not a store.

@@ -59,6 +59,8 @@ impl Register {
             out.push(refused(id, Refusal::Busy));
         } else if let Some(store) = store {
             self.handle_store(id, &store, out);
+        } else if let Some(store) = Store::in_check(&request.call) {
+            self.handle_check(id, store, out);
         } else if bytes > limits.command_bytes_max {
             out.push(refused(id, Refusal::TooLarge));
         } else {
@@ -100,6 +102,15 @@ impl Register {
         // Even an outdated store must wait, because the higher tag may not be durable yet.
         let stored = self.respond(id, Answer::Stored);
         self.stable.hold(Pending::Emit(stored));
+    }
+
+    /// Acknowledges a store only if it would change nothing.
+    fn handle_check(&mut self, id: RequestId, mut store: Store, out: &mut Vec<Output>) {
+        store.is_complete = false;
+        match store.cell.tag <= self.table.tag(&store.cell.name) {
+            true => self.handle_store(id, &store, out),
+            false => out.push(refused(id, Refusal::Busy)),
+        }
     }
 
     /// Stores a cell if its tag is higher than the known one.

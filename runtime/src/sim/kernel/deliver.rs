@@ -79,6 +79,7 @@ impl SimulatedHost {
                 self.folder.store(join_state);
                 tell(core, KernelEvent::Bootstrapped);
             }
+            ForKernel::VersionStored(version) => tell(core, KernelEvent::VersionStored(version)),
             ForKernel::ShutDown => {
                 let shutdown = self.shutdown.as_mut();
                 if shutdown.is_some_and(|shutdown| shutdown.advance(core, clock, effects)) {
@@ -186,6 +187,7 @@ impl SimulatedHost {
             | ForKernel::BackgroundTask(_)
             | ForKernel::Hashed(_)
             | ForKernel::Stored(_)
+            | ForKernel::VersionStored(_)
             | ForKernel::ShutDown
             | ForKernel::Rejected { .. }
             | ForKernel::Journal { .. } => {}

@@ -115,6 +115,10 @@ impl SimulatedHost {
                 let done = now + self.write_time(inner);
                 inner.for_kernel(done, place, ForKernel::Stored(join_state));
             }
+            Effect::StoreVersion(version) => {
+                let done = now + self.write_time(inner);
+                inner.for_kernel(done, place, ForKernel::VersionStored(version));
+            }
             Effect::Note(line) | Effect::Log(_, line) => inner.log(self.machine, line),
             Effect::Fail(why) => return Err(Stop::Fault(why.to_string())),
         }

@@ -15,9 +15,11 @@ pub(in crate::status) fn report(me: u16, hears: &[u16], leads: bool) -> HostStat
         dns_name: None,
         alive: id == me || hears.contains(&id),
         key: None,
+        next_key: None,
     });
     let hears: Vec<HostId> = [me].iter().chain(hears).map(|id| HostId(*id)).collect();
     HostStatus {
+        versions: Default::default(),
         cluster: 1,
         initial_hosts: Vec::new(),
         main: None,

@@ -1,7 +1,9 @@
-//! Episodes that change the set of hosts.
+//! Episodes that change the set of hosts, or of the replicas of a server.
 
+use crate::clients::{GATE, JOURNAL};
 use crate::operator::{MACHINES, Operator, SECOND, Step};
 use cmsl_runtime::identity::HostId;
+use cmsl_runtime::kernel::commands::{Tolerance, set_tolerance};
 use cmsl_runtime::sim::{Cluster, Invitation};
 use cmsl_runtime::status::Availability;
 
@@ -127,5 +129,28 @@ pub(super) fn abandon(operator: &mut Operator) -> Step {
     operator.maybe_start_noise();
     operator.start(machine, operator.version);
     operator.pause(SECOND * 2);
+    Ok(())
+}
+
+/// A server gets another tolerance, and then its own again.
+pub(super) fn change_tolerance(operator: &mut Operator) -> Step {
+    let is_raised = operator.members.len() >= 5 && operator.random.one_in(2);
+    let server = match operator.protocol.has_turns() {
+        true => GATE,
+        false => JOURNAL,
+    };
+    operator.maybe_start_noise();
+    for tolerance in [2 * u32::from(is_raised), 1] {
+        let wanted = Tolerance {
+            server: server.to_owned(),
+            tolerance,
+            replicas: None,
+        };
+        operator.note(format!("kernel tolerance {server} {tolerance}"));
+        operator.insist("kernel tolerance", || {
+            set_tolerance(&operator.cluster.contact()?, &wanted).map_err(|why| why.to_string())
+        })?;
+        operator.pause(SECOND * 2);
+    }
     Ok(())
 }

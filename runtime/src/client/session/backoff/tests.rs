@@ -46,6 +46,7 @@ fn session_in(configuration: Arc<Configuration>) -> Session {
         dns_name: None,
         alive: true,
         key: None,
+        next_key: None,
     };
     session.update_hosts(&(0..7).map(host).collect::<Vec<_>>());
     session.configuration = Some(configuration);

@@ -4,6 +4,12 @@
 use super::{Member, Members, Moves, PendingMove};
 use crate::identity::{HostId, PublicKey};
 use crate::wire::{Reader, Wire, WireError, Writer};
+use std::collections::BTreeSet;
+
+/// The flags that follow the lists of hosts and clients. Release 0.2.0 knew only the first.
+const OPEN: u8 = 1;
+/// Set if the read-only clients, and the next and former keys of each host, follow.
+const MORE_KEYS: u8 = 2;
 
 impl Wire for Member {
     const BYTES_MIN: usize = 14;
@@ -25,6 +31,8 @@ impl Wire for Member {
             leaves: from.bool()?,
             key: from.value()?,
             admission: from.value()?,
+            next_key: None,
+            former_keys: Vec::new(),
         })
     }
 }
@@ -41,7 +49,16 @@ impl Wire for Members {
             to.str(name);
             key.write(to);
         });
-        to.bool(self.open);
+        let is_rotated = |it: &Member| it.next_key.is_some() || !it.former_keys.is_empty();
+        let has_more = !self.readers.is_empty() || self.hosts.values().any(is_rotated);
+        to.u8((u8::from(self.open) * OPEN) | (u8::from(has_more) * MORE_KEYS));
+        if has_more {
+            to.sequence(&self.readers, |to, name| to.str(name));
+            for member in self.hosts.values() {
+                member.next_key.write(to);
+                member.former_keys.write(to);
+            }
+        }
     }
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
         let next = from.u16()?;
@@ -56,12 +73,23 @@ impl Wire for Members {
         let programs = from.sequence(1 + PublicKey::BYTES_MIN, |from| {
             Ok((String::read(from)?, PublicKey::read(from)?))
         })?;
-        let members = Self {
+        let flags = from.u8()?;
+        if flags > OPEN | MORE_KEYS {
+            return Err(WireError::BadValue("the flags of the host list"));
+        }
+        let mut members = Self {
             next,
             hosts: hosts.into_iter().collect(),
             programs: programs.into_iter().collect(),
-            open: from.bool()?,
+            readers: BTreeSet::new(),
+            open: flags & OPEN != 0,
         };
+        if flags & MORE_KEYS != 0 {
+            members.readers.extend(from.value::<Vec<String>>()?);
+            for member in members.hosts.values_mut() {
+                (member.next_key, member.former_keys) = from.value()?;
+            }
+        }
         if members.has_initial_members() && members != Self::default() {
             return Err(WireError::BadValue("the host list"));
         }

@@ -1,0 +1,195 @@
+//! Listing and rotating keys, and keys that may only read. Such a key never uses the local socket, so
+//! these hosts check it although they run on this machine.
+
+use crate::compiled::output_of;
+use crate::members::{invite, kernel, start_host, voters};
+use crate::secret::{self, OTHER, SECRET};
+use crate::tolerance::DIAL;
+use cmsl_harness::{Hosts, Process, free_addresses, until};
+use cmsl_runtime::call::{method, read_only};
+use cmsl_runtime::client::Client;
+use cmsl_runtime::contact::Contact;
+use cmsl_runtime::identity::ServerId;
+use cmsl_runtime::status;
+use cmsl_tests::{Outcome, run};
+use std::fs;
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::sync::Arc;
+use tempfile::TempDir;
+
+fn operate(data: &Path, words: &[&str]) -> Outcome {
+    let mut command = kernel(words);
+    command.arg("--data").arg(data);
+    run(command)
+}
+
+fn renew(file: &Path) {
+    let _ = run(kernel(&["renew", file.to_str().unwrap()])).expect_status(0);
+}
+
+fn contact(file: &Path) -> Contact {
+    Contact::named(file.to_str().unwrap()).unwrap()
+}
+
+fn connect(file: &Path) -> Client {
+    let contact = contact(file);
+    Client::connect_with(&contact.addresses, Arc::new(contact.access())).unwrap()
+}
+
+/// Returns the reason why no host answers a client with this key file.
+fn refusal(file: &Path) -> String {
+    let contact = contact(file);
+    let answer = || status::ask_with(&contact.addresses, &contact.access());
+    until("a refusal", || answer().err()).to_string()
+}
+
+/// Returns the words of each line of `kernel keys`.
+fn keys(data: &Path) -> Vec<Vec<String>> {
+    let text = operate(data, &["keys"]).expect_status(0).stdout;
+    let words = |line: &str| line.split_whitespace().map(str::to_owned).collect();
+    text.lines().map(words).collect()
+}
+
+fn await_rotation(data: &Path, before: &[Vec<String>]) {
+    until("three new keys", || {
+        let is_new = |line: &Vec<String>| line.len() == 3 && !before.contains(line);
+        keys(data)[..3].iter().all(is_new).then_some(())
+    });
+}
+
+#[test]
+fn shared_secret_is_rotated_while_a_client_reads() {
+    let (mut hosts, server) = secret::with_ledger(3);
+    let (data, at) = (hosts.data(0), hosts.folder.path().to_owned());
+    let file = invite(&data, &["--client", "scope", "--read-only"], at.join("key"));
+    fs::copy(&file, at.join("outdated")).unwrap();
+    let (mut client, before) = (connect(&file), keys(&data));
+    let new = at.join("new");
+    fs::write(&new, OTHER).unwrap();
+    let rotate = ["rotate", "--secret-file", new.to_str().unwrap()];
+    let refused = |words: &[&str], why: &str| {
+        let said = operate(&data, words).expect_status(125).stderr;
+        assert!(said.contains(why), "{said}");
+    };
+    refused(&["rotate"], "share a secret");
+    hosts.kill(2);
+    refused(&rotate, "host3 does not answer");
+    secret::start(&mut hosts, &[2]);
+    secret::wait_until_ready(&hosts, 2);
+
+    let said = operate(&data, &rotate).expect_status(0).stdout;
+    assert!(said.contains("key files of: scope"), "{said}");
+    renew(&file);
+    for host in 0..3 {
+        hosts.kill(host);
+        hosts.spawn(host, &mut secret::command(&hosts, host, OTHER));
+        secret::wait_until_ready(&hosts, host);
+        assert_eq!(crate::harness::all(&mut client, server), [1]);
+    }
+    await_rotation(&data, &before);
+    assert_eq!(crate::harness::all(&mut connect(&file), server), [1]);
+    assert!(refusal(&at.join("outdated")).contains("not authorized"));
+
+    // The old secret neither opens a connection nor can return.
+    fs::write(&new, SECRET).unwrap();
+    refused(&rotate, "had it before");
+    let remote = format!("[::ffff:127.0.0.1]:{}", hosts.addresses[0].port());
+    let old = ["keys", "--cluster", &remote, "--secret-file", rotate[2]];
+    let _ = run(kernel(&old)).expect_status(125);
+
+    secret::lose(&mut hosts, 1);
+    hosts.spawn(1, &mut secret::command(&hosts, 1, OTHER));
+    voters(&hosts.addresses, server, &[0, 2, 3]);
+}
+
+#[test]
+fn keys_of_hosts_and_clients_are_rotated() {
+    let (folder, addresses) = (TempDir::new().unwrap(), free_addresses(3));
+    let at = |name: &str| folder.path().join(name);
+    let names = ["a", "b", "c"];
+    let mut running = vec![start_host(&["init", "--name", "a"], &at("a"), addresses[0])];
+    for (host, name) in names.into_iter().enumerate().skip(1) {
+        let file = invite(&at("a"), &[name], at(name).with_extension("join"));
+        running.push(start_host(
+            &["join", file.to_str().unwrap()],
+            &at(name),
+            addresses[host],
+        ));
+    }
+    voters(&addresses, ServerId::DIRECTORY, &[0, 1, 2]);
+    let file = invite(
+        &at("a"),
+        &["--client", "scope", "--read-only"],
+        at("old.key"),
+    );
+    let before = keys(&at("a"));
+    assert_eq!(before[3][..2], ["scope", "read-only"]);
+    // The directory's snapshot has the old keys, and a replica that catches up from it must not use them.
+    let _ = operate(&at("a"), &["compact"]).expect_status(0);
+    for name in names {
+        let _ = operate(&at(name), &["rotate"]).expect_status(0);
+    }
+    renew(&file);
+    for (host, name) in names.into_iter().enumerate() {
+        drop(running.remove(0));
+        running.push(start_host(&["run"], &at(name), addresses[host]));
+        voters(&addresses, ServerId::DIRECTORY, &[0, 1, 2]);
+    }
+    await_rotation(&at("a"), &before);
+    assert!(!at("a/next-key").exists());
+    drop(running.remove(0));
+    fs::remove_dir_all(at("a/server-0")).unwrap();
+    running.push(start_host(&["run"], &at("a"), addresses[0]));
+    voters(&addresses, ServerId::DIRECTORY, &[0, 1, 2]);
+
+    assert_eq!(connect(&file).find(&["ledger"], "none").unwrap(), None);
+    let rotated = operate(&at("b"), &["rotate", "--client", "scope"]).expect_status(0);
+    fs::write(at("new.key"), rotated.stdout).unwrap();
+    assert!(refusal(&file).contains("the key is not authorized"));
+    let why = connect(&at("new.key")).delete(&[ServerId(1)]).unwrap_err();
+    assert!(why.to_string().contains("read-only"), "{why}");
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn read_only_key_changes_nothing_under_any_protocol() {
+    let mut hosts = Hosts::new(3);
+    let [secret, file] = ["secret", "key"].map(|name| hosts.folder.path().join(name));
+    fs::write(&secret, SECRET).unwrap();
+    for host in 0..3 {
+        hosts.spawn(
+            host,
+            hosts.command(host, &DIAL).arg("--secret-file").arg(&secret),
+        );
+    }
+    let says = |cluster: &str, words: &str| {
+        let mut client = Command::new(&*DIAL);
+        client.args(words.split(' ')).env("CMSL_CLUSTER", cluster);
+        output_of(Process::spawn(client.stdout(Stdio::piped())))
+    };
+    let (writer, reader) = (&hosts.address_list(), file.to_str().unwrap());
+    assert_eq!(says(writer, "create"), "");
+    invite(
+        &hosts.data(0),
+        &["--client", "scope", "--read-only"],
+        file.clone(),
+    );
+    assert!(says(reader, "create").contains("the key is read-only"));
+    let mut client = connect(&file);
+    for name in ["executive", "logical", "register", "any"] {
+        assert_eq!(says(writer, &format!("{name} old")), "old");
+        let said = says(reader, &format!("{name} new"));
+        assert!(said.contains("the key is read-only"), "{name}: {said}");
+        // A client may claim that any method is read-only.
+        let (_, server) = client.find(&["dial"], name).unwrap().unwrap();
+        let set = read_only(method("void set(string)"));
+        let ticket = client.invoke(server, set, b"\x03new").unwrap();
+        let why = client.reply(ticket).unwrap_err();
+        assert!(why.to_string().contains("read-only"), "{name}: {why}");
+        until("the value", || (says(reader, name) == "old").then_some(()));
+    }
+    for words in [&["compact"][..], &["keys"], &["tolerance", "logical", "0"]] {
+        let _ = run(kernel(&[words, &["--cluster", reader]].concat())).expect_status(125);
+    }
+}
