@@ -151,8 +151,28 @@ fn the_manifests_survive_upgrades_lost_volumes_scaling_and_a_restore() {
     );
     ledger.book();
 
+    rotate_the_secret(&mut ledger);
     scale_in_both_directions(&mut ledger);
     back_up_and_restore(&mut ledger);
+}
+
+fn rotate_the_secret(ledger: &mut Ledger) {
+    let (node, new) = (&ledger.node, "fedcba9876543210fedcba9876543210\n");
+    let before = ledger.kernel(0, "keys").unwrap();
+    let rotate = "kernel rotate --data /data/host --secret-file /dev/stdin";
+    node.feed(&format!("exec -i ledger-0 -- /ledger {rotate}"), new);
+    let patch = format!(r#"{{"stringData":{{"secret":"{}"}}}}"#, new.trim());
+    node.kubectl(&format!("patch secret ledger --patch {patch}"));
+    for workload in ["statefulset ledger", "deployment ledger-main"] {
+        node.kubectl(&format!("rollout restart {workload}"));
+        node.kubectl(&format!("rollout status {workload} --timeout 4m"));
+    }
+    let (after, old) = (
+        ledger.kernel(0, "keys").unwrap(),
+        before.split_whitespace().nth(2),
+    );
+    assert!(!after.contains(old.unwrap()), "{after}");
+    ledger.book();
 }
 
 fn scale_in_both_directions(ledger: &mut Ledger) {

@@ -102,3 +102,17 @@ fn clock_reset_works_under_every_protocol() {
         }
     }
 }
+
+#[test]
+#[ignore = "takes long"]
+fn replicas_are_added_removed_and_recovered_under_every_protocol() {
+    for protocol in PROTOCOLS.into_iter().filter(|it| !it.is_byzantine()) {
+        for seed in 0..10 {
+            let episode = ["tolerance changed", "folder of a replica lost"][seed as usize % 2];
+            let run = run_episode(protocol, seed, episode).expect("threads can be started");
+            if let Some(failure) = run.failure {
+                panic!("{failure}");
+            }
+        }
+    }
+}

@@ -1,4 +1,4 @@
-# The hosts of <program>. They need this secret, which must never change:
+# The hosts of <program>. They need this secret, which changes only after `kernel rotate`:
 #   <create-secret>
 # `kubectl delete -f` on this file also deletes the claim with the backups.
 apiVersion: v1

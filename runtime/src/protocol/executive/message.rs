@@ -493,7 +493,7 @@ mod tests {
                 assert!(Message::from_bytes(&bytes[..cut]).is_err(), "{message:?}");
             }
         }
-        let unknown = [17, 0, 0, 0];
+        let unknown = [19, 0, 0, 0];
         assert_eq!(
             Message::from_bytes(&unknown),
             Err(WireError::BadTag("message"))

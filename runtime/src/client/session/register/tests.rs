@@ -7,7 +7,7 @@ use super::operation::{Next, Operation, Writer};
 use crate::clock::Time;
 use crate::identity::HostId;
 use crate::protocol::register::{
-    Base, Group, Member, Proposal, Quorums, Response, State, Store, Tag,
+    Base, Cell, Group, Member, Proposal, Quorums, Response, State, Store, Tag,
 };
 use crate::protocol::{Bytes, Input, Output, Protocol, ReplicaId, Request, RequestId};
 use crate::random::Random;
@@ -45,6 +45,7 @@ struct Call {
     phase: u64,
     /// Its index in the history.
     index: usize,
+    is_read: bool,
 }
 
 /// A call as its client saw it. Times are counted in steps.
@@ -196,11 +197,19 @@ impl World {
                     operation,
                     phase,
                     index,
+                    is_read: value.is_none(),
                 },
             );
         }
         let call = &self.calls[&client];
-        self.request(client, call.phase, call.operation.request());
+        let mut request = call.operation.request();
+        // Every other read comes from a client with a read-only key.
+        let event = &self.history[call.index];
+        let is_reader = call.is_read && event.invoked.is_multiple_of(2);
+        if let Some(store) = Store::in_call(&request).filter(|_| is_reader) {
+            request = store.to_check();
+        }
+        self.request(client, call.phase, request);
     }
 
     fn handle_reply(&mut self, (host, client): (u16, u16), phase: u64, response: Response) {
@@ -448,4 +457,39 @@ fn query_that_outlasts_its_epoch_is_not_answered() {
         matches!(outputs[..], [Output::Refused { .. }]),
         "{outputs:?}"
     );
+}
+
+#[test]
+fn store_of_a_read_only_client_changes_nothing() {
+    let mut world = World::new(0);
+    let store = Store {
+        base: crate::wire::checksum(&[&[]]),
+        cell: Cell {
+            name: "cell".into(),
+            tag: Tag {
+                count: 1,
+                ..Tag::default()
+            },
+            value: 1_u64.to_bytes().into(),
+        },
+        is_complete: false,
+    };
+    let mut is_written = |sequence: u64, call: Vec<u8>| {
+        let id = RequestId {
+            session: 9,
+            sequence: RequestId::READS + sequence,
+        };
+        let (acknowledged, call, now) = (0, call.into(), world.now());
+        let request = Request {
+            id,
+            acknowledged,
+            call,
+        };
+        let outputs = world.hosts[0].step(Input::Request(request), now);
+        outputs
+            .iter()
+            .any(|it| matches!(it, Output::Persist { .. }))
+    };
+    assert!(!is_written(1, store.to_check()));
+    assert!(is_written(2, store.to_call()));
 }
