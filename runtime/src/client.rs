@@ -27,7 +27,7 @@ mod voting;
 
 use crate::call::RESULT;
 use crate::clock::Time;
-use crate::identity::{Caller, HostId, HostInfo, ServerId};
+use crate::identity::{Caller, HostId, HostInfo, ServerId, marked};
 use crate::message::{ToClient, session_name};
 use crate::transport::{Access, Endpoint, Identity, Role, find_key};
 use crate::wire::checksum;
@@ -193,7 +193,7 @@ impl Client {
         let clock = Clock::here();
         let now = clock.now();
         let unavailable_after = unavailable_after();
-        let id = Caller::Program.session(0, random_bits());
+        let id = Caller::Program.session(0, marked(random_bits(), access.is_read_only()));
         let (voting, endpoints) = (voting::Voting::new(&access), access.endpoints(addresses));
         let links: Box<dyn Links> = match &clock {
             Clock::World(world) => world.links(&session_name(id)),

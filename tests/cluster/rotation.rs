@@ -72,7 +72,7 @@ fn shared_secret_is_rotated_while_a_client_reads() {
         let said = operate(&data, words).expect_status(125).stderr;
         assert!(said.contains(why), "{said}");
     };
-    refused(&["rotate"], "share a secret");
+    refused(&["rotate"], "pass the new one with --secret-file");
     hosts.kill(2);
     refused(&rotate, "host3 does not answer");
     secret::start(&mut hosts, &[2]);
@@ -81,6 +81,10 @@ fn shared_secret_is_rotated_while_a_client_reads() {
     let said = operate(&data, &rotate).expect_status(0).stdout;
     assert!(said.contains("key files of: scope"), "{said}");
     renew(&file);
+    // A host that is replaced now still has the old secret.
+    secret::lose(&mut hosts, 2);
+    secret::start(&mut hosts, &[2]);
+    voters(&hosts.addresses, server, &[0, 1, 3]);
     for host in 0..3 {
         hosts.kill(host);
         hosts.spawn(host, &mut secret::command(&hosts, host, OTHER));
@@ -100,7 +104,7 @@ fn shared_secret_is_rotated_while_a_client_reads() {
 
     secret::lose(&mut hosts, 1);
     hosts.spawn(1, &mut secret::command(&hosts, 1, OTHER));
-    voters(&hosts.addresses, server, &[0, 2, 3]);
+    voters(&hosts.addresses, server, &[0, 3, 4]);
 }
 
 #[test]
@@ -189,7 +193,34 @@ fn read_only_key_changes_nothing_under_any_protocol() {
         assert!(why.to_string().contains("read-only"), "{name}: {why}");
         until("the value", || (says(reader, name) == "old").then_some(()));
     }
-    for words in [&["compact"][..], &["keys"], &["tolerance", "logical", "0"]] {
-        let _ = run(kernel(&[words, &["--cluster", reader]].concat())).expect_status(125);
-    }
+    assert!(client.remove_host("host1").is_err());
+    let _ = run(kernel(&["compact", "--cluster", reader])).expect_status(2);
+    let backup = hosts.folder.path().join("backup");
+    let _ = run(kernel(&[
+        "backup",
+        backup.to_str().unwrap(),
+        "--cluster",
+        reader,
+    ]))
+    .expect_status(0);
+}
+
+#[test]
+fn unencrypted_cluster_offers_no_read_only_key() {
+    let cluster = crate::harness::Cluster::start(1);
+    let words = ["invite", "--client", "scope", "--read-only"];
+    let refused = operate(&cluster.data(0), &words).expect_status(125);
+    assert!(refused.stderr.contains("enable encryption"), "{refused:?}");
+}
+
+#[test]
+fn key_that_cannot_be_written_is_an_error() {
+    let cluster = crate::harness::Cluster::start(1);
+    let mut command = kernel(&["invite", "--client", "scope", "--data"]);
+    command
+        .arg(cluster.data(0))
+        .stdout(fs::File::create("/dev/full").unwrap());
+    let output = command.output().unwrap();
+    assert_eq!(output.status.code(), Some(125));
+    assert!(String::from_utf8_lossy(&output.stderr).contains("registered but lost"));
 }

@@ -1,11 +1,12 @@
 //! `kernel tolerance` adds and removes the replicas of running servers.
 
 use crate::compiled::{CompiledCluster, output_of};
-use crate::harness::{Cluster, ledger};
-use crate::members::output;
+use crate::harness::{Cluster, all, append, ledger, with_ledger};
+use crate::members::{kernel, output};
 use cmsl_harness::{Process, until};
 use cmsl_runtime::client::ServerSpec;
-use cmsl_tests::build;
+use cmsl_tests::{build, run};
+use std::fs;
 use std::path::PathBuf;
 use std::process::Stdio;
 use std::sync::LazyLock;
@@ -80,4 +81,27 @@ fn impossible_tolerance_is_refused_with_the_reason() {
         let said = String::from_utf8(output(&line).stderr).unwrap();
         assert!(said.contains(why), "{words}: {said}");
     }
+}
+
+#[test]
+fn replicas_return_to_hosts_whose_old_folders_were_deleted() {
+    let (mut cluster, mut client, server) = with_ledger();
+    append(&mut client, server, 1);
+    let data = cluster.data(0);
+    let set = |tolerance, replicas| {
+        let mut command = kernel(&["tolerance", "ledger", tolerance, "--replicas", replicas]);
+        command.arg("--data").arg(&data);
+        let _ = run(command).expect_status(0);
+    };
+    set("0", "1");
+    let kept = usize::from(cluster.view(server).unwrap().about.hosts[0].0);
+    for host in (0..3).filter(|host| *host != kept) {
+        cluster.kill(host);
+        fs::remove_dir_all(cluster.data(host).join(format!("server-{}", server.0))).unwrap();
+        cluster.restart(host);
+    }
+    cluster.wait_until_connected();
+    set("1", "3");
+    cluster.kill(kept);
+    assert_eq!(all(&mut client, server), [1]);
 }

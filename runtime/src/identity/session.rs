@@ -10,6 +10,10 @@
 /// The bits of an id's upper half that hold the generation.
 const GENERATION_MASK: u64 = (1 << 62) - 1;
 
+/// The random bits that are all set in the sessions of read-only clients, and in no other session of a
+/// program. Such a client can therefore not disturb a session that writes.
+const READER_MARK: u64 = 0xffff << 48;
+
 /// The kind of caller that a session belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Caller {
@@ -57,4 +61,21 @@ pub const fn generation_of(session: u128) -> u64 {
 #[must_use]
 pub const fn random_bits_of(session: u128) -> u64 {
     session as u64
+}
+
+/// Adapts the random bits of a program's session to whether its key is read-only.
+#[must_use]
+pub const fn marked(random: u64, is_reader: bool) -> u64 {
+    match is_reader {
+        true => random | READER_MARK,
+        false if random & READER_MARK == READER_MARK => random >> 1,
+        false => random,
+    }
+}
+
+/// Whether a session is that of a read-only client.
+#[must_use]
+pub const fn is_of_reader(session: u128) -> bool {
+    matches!(Caller::of(session), Caller::Program)
+        && random_bits_of(session) & READER_MARK == READER_MARK
 }

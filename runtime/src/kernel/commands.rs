@@ -220,14 +220,18 @@ fn convert(program: &str, matches: &ArgMatches) -> Result<Command, String> {
             let keep = keep
                 .parse()
                 .map_err(|_| format!("--keep {keep}: not a number above 0"))?;
-            Command::BackupInto(positional(matches, "FILE")?.into(), keep, cluster(matches)?)
+            Command::BackupInto(
+                positional(matches, "FILE")?.into(),
+                keep,
+                cluster_to_read(matches)?,
+            )
         }
         "backup" => {
             let servers = value(matches, "servers").into_iter();
             let servers = servers.flat_map(|list| list.split(','));
             Command::Backup {
                 file: positional(matches, "FILE")?.into(),
-                cluster: cluster(matches)?,
+                cluster: cluster_to_read(matches)?,
                 servers: servers.map(str::to_owned).collect(),
             }
         }
@@ -244,7 +248,7 @@ fn convert(program: &str, matches: &ArgMatches) -> Result<Command, String> {
         "rollback" => Command::Rollback(cluster(matches)?, confirmation(matches)),
         "verify" => match value(matches, "FILE") {
             Some(file) => Command::VerifyFile(file.into()),
-            None => Command::VerifyCluster(cluster(matches)?),
+            None => Command::VerifyCluster(cluster_to_read(matches)?),
         },
         "delete" => {
             let server = positional(matches, "SERVER")?.to_owned();
@@ -387,6 +391,16 @@ fn owner_here(data: &Path) -> Result<(NodeIdentity, JoinState), CommandError> {
 
 /// Returns the cluster that `--data` or `--cluster` names.
 fn cluster(matches: &ArgMatches) -> Result<Box<Contact>, String> {
+    match cluster_to_read(matches)? {
+        cluster if cluster.is_read_only => {
+            Err("--cluster: a read-only key permits only `backup` and `verify`".to_owned())
+        }
+        cluster => Ok(cluster),
+    }
+}
+
+/// Like `cluster`, but accepts a read-only key.
+fn cluster_to_read(matches: &ArgMatches) -> Result<Box<Contact>, String> {
     if let Some(operator) = byzantine::operator(matches)? {
         return operator
             .contact()

@@ -1,11 +1,14 @@
 //! Prints help, usage errors and results of the built-in commands `kernel`, `inspect` and `sim`.
 
+use super::run::{RUNTIME_FAILURE, fail};
 use crate::object::Program;
 use std::fs::{File, Permissions};
-use std::io::Write as _;
+use std::io::{self, Write as _};
 use std::os::fd::AsFd as _;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
+
+const CANNOT_WRITE: &str = "cannot write to standard output";
 
 /// Prints a secret. If standard output is a file, first makes it readable by its owner only.
 pub(super) fn print_secret(text: &str) -> i32 {
@@ -16,14 +19,33 @@ pub(super) fn print_secret(text: &str) -> i32 {
         // Some file systems have no permissions.
         let _ = file.set_permissions(Permissions::from_mode(0o600));
     }
-    print(text)
+    match write(text) {
+        Ok(()) => 0,
+        Err(why) => {
+            let why = format!(
+                "{why}; the key is registered but lost, so repeat `invite` for a host, or run `rotate \
+                 --client` for a client"
+            );
+            fail(CANNOT_WRITE, &why, RUNTIME_FAILURE)
+        }
+    }
 }
 
-/// Prints to standard output, and returns exit status 0.
+/// Prints to standard output, and returns the exit status.
 pub(super) fn print(text: &str) -> i32 {
-    // A closed pipe is not an error: the reader may be `head`.
-    let _ = std::io::stdout().write_all(text.as_bytes());
-    0
+    match write(text) {
+        // A closed pipe is not an error: the reader may be `head`.
+        Err(why) if why.kind() != io::ErrorKind::BrokenPipe => {
+            fail(CANNOT_WRITE, &why.to_string(), RUNTIME_FAILURE)
+        }
+        Ok(()) | Err(_) => 0,
+    }
+}
+
+fn write(text: &str) -> io::Result<()> {
+    let mut output = io::stdout();
+    output.write_all(text.as_bytes())?;
+    output.flush()
 }
 
 /// Replaces the placeholder `BIN` in a help or usage text by the name of the executable.

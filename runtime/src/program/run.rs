@@ -25,7 +25,7 @@ const USAGE: i32 = 2;
 /// The exit status when extern Rust code panics in `main`.
 const PANICKED: i32 = 101;
 /// The exit status for a failure outside of `main`.
-const RUNTIME_FAILURE: i32 = 125;
+pub(super) const RUNTIME_FAILURE: i32 = 125;
 
 /// Runs the executable and exits the process.
 ///
@@ -283,7 +283,7 @@ fn explain(program: &Program, not_run: NotRun) -> i32 {
     }
 }
 
-fn fail(who: &str, why: &str, status: i32) -> i32 {
+pub(super) fn fail(who: &str, why: &str, status: i32) -> i32 {
     // If stderr is closed, the exit status still reports the failure.
     let _ = writeln!(std::io::stderr(), "{who}: {why}");
     status

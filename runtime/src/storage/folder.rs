@@ -239,7 +239,7 @@ impl Folder {
             return Ok(());
         };
         let now = self.node_identity().clone();
-        if (before.listen, before.key) != (now.listen, now.key) {
+        if (before.listen, before.key, before.has_secret) != (now.listen, now.key, now.has_secret) {
             self.store(join_state)?;
         }
         self.remove_used_key();

@@ -35,6 +35,8 @@ pub struct NodeIdentity {
     pub known: Vec<Known>,
     /// The private key of the host, or of a client program that uses a file of this format.
     pub key: Option<Secret>,
+    /// Whether the host was last started with a shared secret, from which `key` is derived.
+    pub has_secret: bool,
     /// The secret that admits a new host, if the file is an invitation.
     pub invitation: Option<Secret>,
     /// Whether the file is that of a client that may only read.
@@ -99,6 +101,9 @@ impl NodeIdentity {
             if let Some(secret) = secret {
                 let _ = writeln!(text, "{name} {}", secret.reveal());
             }
+        }
+        if self.has_secret {
+            text.push_str("derived yes\n");
         }
         if self.is_read_only {
             let _ = writeln!(text, "rights {READ_ONLY}");
@@ -180,6 +185,7 @@ impl NodeIdentity {
         };
         let owner = Self {
             version: VERSION_MIN.max(fact("format")?.parse().ok()?),
+            has_secret: fact("derived").is_some(),
             is_read_only: facts.is_read_only(),
             program: text("program"),
             host,

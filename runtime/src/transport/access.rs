@@ -169,6 +169,11 @@ impl Access {
         }
     }
 
+    #[must_use]
+    pub fn is_read_only(&self) -> bool {
+        self.is_read_only
+    }
+
     /// Whether to avoid the local socket, on which a host does not check keys.
     pub(super) fn must_show_key(&self) -> bool {
         self.is_read_only || self.is_byzantine()
@@ -383,11 +388,6 @@ impl Access {
         invitation: Option<&Secret>,
     ) -> Result<Rights, Closed> {
         let refused = |why: &str| Err(Closed::Refused(why.to_owned()));
-        if key.is_some_and(|key| self.listed().readers.contains(&key))
-            && identity.role != Role::Kernel
-        {
-            return Ok(Rights::Reads);
-        }
         if self.is_open() {
             return Ok(Rights::All);
         }
@@ -400,6 +400,8 @@ impl Access {
             // For a kernel, the caller checks against the cluster's hosts that the peer is the host
             // it claims to be.
             Ok(Rights::All)
+        } else if listed.readers.contains(&key) {
+            Ok(Rights::Reads)
         } else if listed.programs.contains(&key) {
             Ok(Rights::Calls)
         } else if let Some(invited) = invited {

@@ -230,7 +230,7 @@ fn closed(error: &Error) -> Closed {
         Error::InvalidCertificate(CertificateError::ApplicationVerificationFailure) => {
             Closed::Refused(
                 "the remote host's key is not authorized: the host was removed, belongs to \
-                 another cluster, or has another secret"
+                 another cluster, or has another key or secret"
                     .to_owned(),
             )
         }

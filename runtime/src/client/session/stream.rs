@@ -19,7 +19,9 @@ use crate::client::route::{AllHosts, FindLeader, Resend, Route};
 use crate::client::voting::ALL_HOSTS;
 use crate::client::{Bookmarks, Ticket};
 use crate::clock::Time;
-use crate::identity::{Caller, HostId, HostInfo, ServerId, generation_of, random_bits_of};
+use crate::identity::{
+    Caller, HostId, HostInfo, ServerId, generation_of, is_of_reader, marked, random_bits_of,
+};
 use crate::message::{Refusal, ServerRequest, ToKernel};
 use crate::protocol::RequestId;
 use std::collections::BTreeMap;
@@ -318,6 +320,7 @@ impl Stream {
         let random = random_bits_of(self.session)
             .wrapping_mul(0x5851_f42d_4c95_7f2d)
             .wrapping_add(1);
+        let random = marked(random, is_of_reader(self.session));
         (self.session, self.next, self.sent) = (Caller::Program.session(generation, random), 1, 0);
     }
 

@@ -208,7 +208,7 @@ impl Hosts {
             }
         }
         Err(Failed::new(format_args!(
-            "no host leads {server}; check `kernel status`"
+            "{server} is not available; check `kernel status`, or back up the others with --servers"
         )))
     }
 

@@ -15,9 +15,10 @@ pub fn finalize(cluster: &Contact) -> Result<String, CommandError> {
     let status = status_of(cluster, &access)?;
     let latest = status.answered.iter().map(|(_, it)| it.versions.supported);
     let version = latest.max().unwrap_or(0);
-    let done = format!("the cluster version is {version}, the latest that its hosts support");
     if status.cluster_version() == Some(version) {
-        return Ok(done);
+        return Ok(format!(
+            "nothing to finalize: the cluster version is {version}, and no host supports a later one"
+        ));
     }
     let behind = without(&status, |it| it.supported == version);
     if !behind.is_empty() {
@@ -44,7 +45,9 @@ pub fn finalize(cluster: &Contact) -> Result<String, CommandError> {
     };
     step(DirectoryCall::Finalize(version), &|it| it.stored >= version)?;
     step(DirectoryCall::Activate(version), &|it| it.active >= version)?;
-    Ok(done)
+    Ok(format!(
+        "the cluster version is {version} now; no host can go back to an earlier release"
+    ))
 }
 
 /// Names the hosts that do not answer, or lack a property.

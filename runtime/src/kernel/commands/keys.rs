@@ -93,6 +93,7 @@ pub fn admit(data: &Path, name: &str, change: ClientKey) -> Result<String, Comma
         listen: String::new(),
         known: merged(node_identity.known.clone(), known(hosts)),
         key: Some(key),
+        has_secret: false,
         invitation: None,
         is_read_only,
         // A client of an earlier release can use the file too.
@@ -112,7 +113,16 @@ pub(super) fn renew_hosts(path: &Path) -> Result<String, CommandError> {
     program.known = known(hosts);
     replace(path, &invitation(&program, cluster))?;
     let names = Vec::from_iter(program.known.iter().map(|host| host.name.as_str()));
-    Ok(format!("{} lists {}", path.display(), names.join(", ")))
+    let rotating = program.known.iter().filter(|host| host.next_key.is_some());
+    let next = match Vec::from_iter(rotating.map(|host| host.name.as_str())) {
+        names if names.is_empty() => "no new keys are registered".to_owned(),
+        names => format!("it also has the new keys of {}", names.join(", ")),
+    };
+    Ok(format!(
+        "{} lists {}; {next}",
+        path.display(),
+        names.join(", ")
+    ))
 }
 
 /// Registers the next key of the host in `data`, and of all hosts that share its key. `shared` is the key
@@ -135,13 +145,19 @@ pub fn rotate(data: &Path, shared: Option<Secret>) -> Result<String, CommandErro
             down.name
         ));
     }
+    if let Some(late) = hosts.iter().find(|host| host.next_key == Some(old)) {
+        return refused(format!(
+            "the last rotation is not complete; restart host {} with this host's secret first",
+            late.name
+        ));
+    }
     let holders = hosts.iter().filter(|host| host.key == Some(old));
     let holders = Vec::from_iter(holders.map(|host| host.name.as_str()));
-    if holders.len() > 1 && shared.is_none() {
-        return refused(format!(
-            "hosts {} share a secret; pass the new one with --secret-file",
-            holders.join(", ")
-        ));
+    if (own.has_secret || holders.len() > 1) && shared.is_none() {
+        return refused(
+            "this host has its key from a shared secret; pass the new one with --secret-file"
+                .to_owned(),
+        );
     }
     let how = shared.as_ref().map_or("", |_| " with the new secret");
     let key = shared.map_or_else(Secret::generate, Ok);

@@ -101,6 +101,7 @@ pub fn invite(data: &Path, name: &str, replaces: Option<&str>) -> Result<String,
         listen: String::new(),
         known,
         key: None,
+        has_secret: false,
         invitation: Some(secret),
         ..node_identity
     };

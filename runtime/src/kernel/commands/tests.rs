@@ -124,6 +124,7 @@ fn loopback_address_is_rejected_when_peers_are_remote() {
     let known = |at: &str| NodeIdentity {
         version: crate::identity::VERSION_MIN,
         is_read_only: false,
+        has_secret: false,
         byzantine: None,
         program: "store".to_owned(),
         host: "b".to_owned(),

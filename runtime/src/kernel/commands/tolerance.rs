@@ -19,7 +19,7 @@ pub struct Tolerance {
 /// Records the tolerance, and waits some time for the replicas to be added or removed.
 ///
 /// # Errors
-/// Fails if the server cannot have this tolerance, or the directory is unavailable.
+/// Fails if the server cannot have this tolerance, is unavailable, or has not reached it in time.
 pub fn set_tolerance(cluster: &Contact, wanted: &Tolerance) -> Result<String, CommandError> {
     let access = cluster.access();
     let status = status_of(cluster, &access)?;
@@ -28,6 +28,11 @@ pub fn set_tolerance(cluster: &Contact, wanted: &Tolerance) -> Result<String, Co
     if server == ServerId::DIRECTORY {
         let why = "the tolerance of the directory follows from the number of hosts";
         return Err(CommandError::Refused(why.to_owned()));
+    }
+    if view.availability == Availability::Unavailable {
+        let why =
+            format!("{title} is unavailable, so its replicas cannot change; check `kernel status`");
+        return Err(CommandError::Refused(why));
     }
     let call = DirectoryCall::SetTolerance {
         server,
@@ -44,18 +49,31 @@ pub fn set_tolerance(cluster: &Contact, wanted: &Tolerance) -> Result<String, Co
     let is_done = |view: &ServerView| {
         let about = &view.about;
         (about.server, about.tolerance, about.hosts.len()) == (server, tolerance, replicas)
+            && about.coming.is_empty()
             && view.availability == Availability::Available
             && view.effective_tolerance >= tolerance
     };
     let plural = if replicas == 1 { "" } else { "s" };
     let target = format!("tolerance {tolerance} and {replicas} replica{plural}");
-    Ok(
-        match wait_for(|| Ok(status_of(cluster, &access)?.servers.iter().any(is_done)))? {
-            true => format!("{title} has {target}"),
-            false => format!(
-                "{title} is to have {target}, but does not yet. The cluster continues by itself once \
-             enough hosts are up and have copied the state; see `kernel status`."
-            ),
-        },
-    )
+    let mut latest = status.clone();
+    let has_finished = wait_for(|| {
+        latest = status_of(cluster, &access)?;
+        Ok(latest.servers.iter().any(is_done))
+    })?;
+    if has_finished {
+        return Ok(format!("{title} has {target}"));
+    }
+    let down = Vec::from_iter(latest.hosts.iter().filter(|it| !it.alive).map(|it| it.id));
+    let cause = match down[..] {
+        [] => "the state is still being copied".to_owned(),
+        _ => format!(
+            "it may be waiting for {}, which must be up",
+            latest.names(&down)
+        ),
+    };
+    let report = format!(
+        "{title} does not have {target} yet: {cause}. The cluster continues by itself; repeat this \
+         command to wait for it."
+    );
+    Err(CommandError::Incomplete { report })
 }

@@ -260,6 +260,7 @@ impl Directory {
         (address, key): (&str, Option<PublicKey>),
     ) -> Decided {
         let mut members = self.members();
+        let successor = members.successor_of(key);
         let Some(member) = members.hosts.get_mut(&host) else {
             return invalid(
                 "this invitation is not valid: a newer one replaced it, or the host was removed"
@@ -281,7 +282,10 @@ impl Directory {
             ));
         }
         member.folder = folder;
-        member.key = member.key.or(key);
+        if member.key.is_none() {
+            // A host that joins during the rotation of a shared secret takes part in it.
+            (member.key, member.next_key) = (key, successor);
+        }
         member.admission = None;
         address.clone_into(&mut member.address);
         if let Some(gone) = member.replaces.take() {

@@ -3,7 +3,6 @@
 //! The directory records only the new tolerance and the target number of replicas. The host that leads
 //! it then adds or removes replicas, as it does when it moves them.
 
-use super::members::Moves;
 use super::{Change, Directory, Entry, TooFewHosts, exhausted};
 use crate::call::directory::{DirectoryReply, ServerSpec};
 use crate::identity::ServerId;
@@ -46,10 +45,10 @@ impl Directory {
             return Err(exhausted(&spec, TooFewHosts { needed, available }));
         }
         let replicas = u16::try_from(target).unwrap_or(u16::MAX);
-        let moves = Moves {
-            replicas,
-            ..self.live.moves_or_first(entry)
-        };
+        let mut moves = self.live.moves_or_first(entry);
+        moves.replicas = replicas;
+        // A pending addition must finish, because the new replicas may already be needed for a quorum.
+        moves.coming.take_if(|coming| coming.hosts.is_empty());
         let entry = Entry {
             tolerance,
             protocol,

@@ -495,6 +495,7 @@ pub(in crate::kernel) fn node_identity(
     Ok(NodeIdentity {
         version: VERSION_MIN,
         is_read_only: false,
+        has_secret: options.has_secret,
         program: program.name.to_owned(),
         host: options.name.clone(),
         number: options.me.0,

@@ -174,10 +174,11 @@ impl Host {
             .byzantine
             .as_ref()
             .is_some_and(|it| it.trusts_copy);
+        let is_alone = entry.all_hosts() == [self.options.me];
         if kept != Kept::Copy || !trusts_copy {
-            note_kept(&entry, kept, effects);
+            note_kept(&entry, (kept, is_alone), effects);
         }
-        if kept == Kept::Lost && entry.all_hosts().len() == 1 {
+        if kept == Kept::Lost && is_alone {
             self.lost.insert(server);
             return Ok(());
         }
@@ -306,7 +307,7 @@ impl Host {
 }
 
 /// Logs how a replica with missing or possibly stale data recovers.
-fn note_kept(entry: &Entry, kept: Kept, effects: &mut Vec<Effect>) {
+fn note_kept(entry: &Entry, (kept, is_alone): (Kept, bool), effects: &mut Vec<Effect>) {
     let server = entry.id;
     let what = match kept {
         Kept::All => return,
@@ -314,7 +315,7 @@ fn note_kept(entry: &Entry, kept: Kept, effects: &mut Vec<Effect>) {
             "the data of this replica was copied or moved; {}",
             entry.properties().after_copy
         ),
-        Kept::Lost if entry.hosts.len() == 1 => {
+        Kept::Lost if is_alone => {
             "the data of this replica is missing, and there is no other replica: the server's \
              state is lost"
         }

@@ -3,11 +3,14 @@
 use super::{Effect, Host};
 use crate::call::directory::DirectoryCall;
 use crate::call::{Call, REFRESH, RESET_CLOCK, ROLL_BACK, SETTLE, is_read_only};
-use crate::identity::ServerId;
+use crate::identity::{Caller, ServerId, generation_of, is_of_reader};
 use crate::kernel::replica::ClientId;
-use crate::message::{Question, Refusal, ToClient, ToKernel};
+use crate::message::{Question, Refusal, ServerRequest, ToClient, ToKernel};
 use crate::transport::Rights;
 use crate::wire::Wire;
+
+/// Distance by which the session of a read-only client may be ahead of the known generations.
+const GENERATION_LEAD_MAX: u64 = 1 << 16;
 
 impl Host {
     /// Returns the rejection for a message that exceeds the client's rights, or `None` if the message is
@@ -22,6 +25,19 @@ impl Host {
             Rights::All | Rights::Calls | Rights::Joins(_) => Refusal::NotAllowed,
         };
         let request = match (message, rights) {
+            (ToKernel::Request { request, .. } | ToKernel::Ask { request, .. }, Rights::Reads)
+                if !is_of_reader(request.id.session) =>
+            {
+                *request
+            }
+            (ToKernel::Request { request, .. }, Rights::Reads) if self.is_far_ahead(*request) => {
+                // An honest client may be ahead of a host that is catching up, so it is to try again.
+                let message = ToClient::Unknown { request: *request };
+                return Some(Effect::ToClient {
+                    to: client,
+                    message,
+                });
+            }
             (ToKernel::Request { request, call, .. }, _) => {
                 (!self.may_call(rights, request.server, call)).then_some(*request)?
             }
@@ -41,6 +57,17 @@ impl Host {
             to: client,
             message,
         })
+    }
+
+    /// Whether a session's generation is so high that it could use up the generations of other clients.
+    fn is_far_ahead(&self, request: ServerRequest) -> bool {
+        let replicas = [ServerId::DIRECTORY, request.server].map(|it| self.replicas.get(&it));
+        let known = replicas
+            .iter()
+            .flatten()
+            .map(|it| it.next_generation(Caller::Program));
+        let lead = generation_of(request.id.session).saturating_sub(known.max().unwrap_or(0));
+        lead > GENERATION_LEAD_MAX && self.replicas.contains_key(&request.server)
     }
 
     fn may_call(&self, rights: Rights, server: ServerId, call: &mut Vec<u8>) -> bool {
@@ -78,5 +105,44 @@ impl Host {
         call.map(|call| call.method()).is_some_and(|method| {
             [SETTLE, REFRESH].contains(&method) || (is_read_only(method) && is_known(method))
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::clock::Time;
+    use crate::identity::{RequestId, marked};
+    use crate::kernel::host::testing::first_of_four;
+    use crate::kernel::host::{Kept, Stored};
+
+    #[test]
+    fn reader_can_use_neither_another_session_nor_a_distant_generation() {
+        let (mut host, client, server) = (first_of_four(), ClientId(1), ServerId::DIRECTORY);
+        let stored = (Stored::default(), Kept::All);
+        host.opened(server, stored, Time::ZERO, &mut Vec::new())
+            .unwrap();
+        host.limited.insert(client, Rights::Reads);
+        let is_allowed = |session| {
+            let id = RequestId {
+                session,
+                sequence: 1,
+            };
+            let mut message = ToKernel::Request {
+                request: ServerRequest { server, id },
+                acknowledged: 0,
+                call: Call::encode(&[], &[&SETTLE.to_le_bytes()]),
+                bookmark: None,
+            };
+            host.restrict(client, &mut message).is_none()
+        };
+        assert!(is_allowed(Caller::Program.session(1, marked(7, true))));
+        assert!(!is_allowed(
+            Caller::Program.session(1, marked(u64::MAX, false))
+        ));
+        assert!(!is_allowed(Caller::Server.session(1, marked(7, true))));
+        assert!(!is_allowed(
+            Caller::Program.session(u64::MAX, marked(7, true))
+        ));
     }
 }

@@ -33,7 +33,7 @@ pub(super) struct Upgrade {
 
 impl Upgrade {
     pub fn new(options: &HostOptions) -> Self {
-        // A new host has no earlier release to go back to.
+        // A host that bootstraps its cluster, or stores nothing, has no earlier release to go back to.
         let is_new = options.join_state == JoinState::New || options.volatile;
         Self {
             stored: options.version,

@@ -457,6 +457,7 @@ impl Executive {
 
     /// Handles a hint from the host's failure detector.
     pub(super) fn handle_reachable(&mut self, replica_ids: &BTreeSet<ReplicaId>) {
+        self.retain_learners(replica_ids);
         let leader = self.election.leader.map(|(leader, _)| leader);
         for replica_id in self.config.configuration.replica_ids() {
             if *replica_id == self.config.replica_id || replica_ids.contains(replica_id) {

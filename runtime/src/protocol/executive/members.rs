@@ -96,6 +96,12 @@ impl Executive {
             .map(|(replica_id, _)| *replica_id)
     }
 
+    /// Forgets the progress of the learners whose hosts are unreachable. They may return without it.
+    pub(super) fn retain_learners(&mut self, reachable: &BTreeSet<ReplicaId>) {
+        let learners = &mut self.members.learners;
+        learners.retain(|replica_id, _| reachable.contains(replica_id));
+    }
+
     /// Handles a message from a replica that is not in the local configuration: a new replica, a
     /// removed one, or a member of a later configuration. Committed commands are exchanged with any
     /// replica, but promises and votes only between members.

@@ -9,6 +9,7 @@ fn node_identity(host: &str) -> NodeIdentity {
     NodeIdentity {
         version: VERSION_MIN,
         is_read_only: false,
+        has_secret: false,
         byzantine: None,
         number: 0,
         listen: "127.0.0.1:4000".to_owned(),

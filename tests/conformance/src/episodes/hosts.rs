@@ -3,7 +3,7 @@
 use crate::clients::{GATE, JOURNAL};
 use crate::operator::{MACHINES, Operator, SECOND, Step};
 use cmsl_runtime::identity::HostId;
-use cmsl_runtime::kernel::commands::{Tolerance, set_tolerance};
+use cmsl_runtime::kernel::commands::{CommandError, Tolerance, set_tolerance};
 use cmsl_runtime::sim::{Cluster, Invitation};
 use cmsl_runtime::status::Availability;
 
@@ -148,7 +148,10 @@ pub(super) fn change_tolerance(operator: &mut Operator) -> Step {
         };
         operator.note(format!("kernel tolerance {server} {tolerance}"));
         operator.insist("kernel tolerance", || {
-            set_tolerance(&operator.cluster.contact()?, &wanted).map_err(|why| why.to_string())
+            match set_tolerance(&operator.cluster.contact()?, &wanted) {
+                Ok(_) | Err(CommandError::Incomplete { .. }) => Ok(()),
+                Err(why) => Err(why.to_string()),
+            }
         })?;
         operator.pause(SECOND * 2);
     }

@@ -14,6 +14,15 @@ impl Members {
         let keys = self.readers.iter().map(|name| self.programs.get(name));
         keys.flatten().copied()
     }
+
+    /// Returns the key that is registered to replace this one, which several hosts may share.
+    pub(super) fn successor_of(&self, key: Option<PublicKey>) -> Option<PublicKey> {
+        let holders = self
+            .hosts
+            .values()
+            .filter(|it| key.is_some() && it.key == key);
+        holders.filter_map(|it| it.next_key).next()
+    }
 }
 
 impl Member {
@@ -39,6 +48,10 @@ impl Directory {
 
     pub(in crate::kernel::directory) fn admit_reader(&self, name: &str, key: PublicKey) -> Decided {
         let (reply, mut members) = self.admit(name, key)?;
+        if members.open {
+            return invalid("the cluster accepts connections without a key, so it cannot limit a client to reading; \
+                 enable encryption first".to_owned());
+        }
         members.readers.insert(name.to_owned());
         Ok((reply, members))
     }
