@@ -37,11 +37,13 @@ fn connect(file: &Path) -> Client {
     Client::connect_with(&contact.addresses, Arc::new(contact.access())).unwrap()
 }
 
-/// Returns the reason why no host answers a client with this key file.
-fn refusal(file: &Path) -> String {
+/// Waits until all hosts turn away a client with this key file, for this reason.
+fn await_refusal(file: &Path, why: &str) {
     let contact = contact(file);
     let answer = || status::ask_with(&contact.addresses, &contact.access());
-    until("a refusal", || answer().err()).to_string()
+    until(why, || {
+        answer().err().filter(|it| it.to_string().contains(why))
+    });
 }
 
 /// Returns the words of each line of `kernel keys`.
@@ -93,7 +95,7 @@ fn shared_secret_is_rotated_while_a_client_reads() {
     }
     await_rotation(&data, &before);
     assert_eq!(crate::harness::all(&mut connect(&file), server), [1]);
-    assert!(refusal(&at.join("outdated")).contains("not authorized"));
+    await_refusal(&at.join("outdated"), "host's key is not authorized");
 
     // The old secret neither opens a connection nor can return.
     fs::write(&new, SECRET).unwrap();
@@ -150,7 +152,7 @@ fn keys_of_hosts_and_clients_are_rotated() {
     assert_eq!(connect(&file).find(&["ledger"], "none").unwrap(), None);
     let rotated = operate(&at("b"), &["rotate", "--client", "scope"]).expect_status(0);
     fs::write(at("new.key"), rotated.stdout).unwrap();
-    assert!(refusal(&file).contains("the key is not authorized"));
+    await_refusal(&file, "the key is not authorized");
     let why = connect(&at("new.key")).delete(&[ServerId(1)]).unwrap_err();
     assert!(why.to_string().contains("read-only"), "{why}");
 }
