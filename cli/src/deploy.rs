@@ -104,6 +104,7 @@ impl Deployment {
         self.check_folders(false)?;
         self.warn_of_dropped_options();
         self.upload()?;
+        self.check_release()?;
         let Some(first) = self.machines.first() else {
             return Ok(());
         };

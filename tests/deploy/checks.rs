@@ -2,6 +2,7 @@
 
 use crate::machines::{ALL, Machines, PORT};
 use crate::{build, expect, versions};
+use cmsl_runtime::identity::Facts;
 use cmsl_tests::Cmsl;
 use cmsl_tests::cluster::harness::ledger;
 use std::fs;
@@ -60,6 +61,23 @@ fn a_version_that_cannot_read_the_data_stops_no_host() {
         !machines
             .ask(0, "systemctl cat cmsl-program")
             .contains("PREVIOUS")
+    );
+
+    // A later release has finalized its version.
+    let file = "/var/lib/cmsl/program/cluster";
+    let text = machines.ask(1, &format!("cat {file}"));
+    let (_, facts) = text
+        .rsplit_once("checksum ")
+        .unwrap()
+        .0
+        .split_once('\n')
+        .unwrap();
+    let text = Facts::text(format!("format 99\n{facts}"));
+    machines.ask(1, &format!("printf %s '{text}' > {file}"));
+    expect(
+        &machines.deploy(&later, ALL, &[]),
+        125,
+        "has finalized version 99",
     );
 }
 

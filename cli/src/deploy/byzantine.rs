@@ -22,6 +22,7 @@ impl Deployment {
         self.check_hosts(operator, known.as_deref())?;
         self.warn_of_dropped_options();
         self.upload()?;
+        self.check_release()?;
         let (old, new): (Vec<&Machine>, Vec<&Machine>) =
             self.machines.iter().partition(|it| it.is_configured());
         for machine in old.iter().filter(|it| !it.is_running) {

@@ -102,6 +102,28 @@ impl Deployment {
         }
     }
 
+    /// Fails if the cluster has finalized a version that the executable's release does not support. The
+    /// executable must be asked, because it may come from another release than this command.
+    pub(super) fn check_release(&self) -> Result<(), Failure> {
+        let format = |it: &&Machine| it.data.as_ref().map_or(0, |data| data.format);
+        let latest = self.members().max_by_key(format);
+        let Some(machine) = latest.filter(|it| format(it) > VERSION_MIN.into()) else {
+            return Ok(());
+        };
+        let version = format(&machine);
+        match machine.remote.attempt(&self.kernel(machine, "status"))? {
+            Err(why) if why.contains(&format!("has format {version},")) => {
+                Err(Failure::world_with_help(
+                    format!(
+                        "the cluster has finalized version {version}, which this executable's release of CMSL does not support"
+                    ),
+                    "no host was stopped; build the program with the release that the hosts run, or a later one",
+                ))
+            }
+            Ok(_) | Err(_) => Ok(()),
+        }
+    }
+
     pub(super) fn check_kind(&self, is_byzantine: bool) -> Result<(), Failure> {
         let is_other = |it: &&Machine| {
             it.data

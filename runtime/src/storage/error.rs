@@ -121,6 +121,7 @@ impl fmt::Display for StorageError {
             } => {
                 write!(f, "{path} belongs to {found}, not to {expected}")
             }
+            // `cmsl deploy` recognises this error by its first words.
             Self::Newer { path, found, known } => write!(
                 f,
                 "{path} has format {found}, but this program supports formats up to {known}; use \
