@@ -1,6 +1,8 @@
 //! Tests of the `kernel` command line: commands, help texts and errors.
 
+use super::hosts::host;
 use super::*;
+use crate::identity::HostId;
 use crate::identity::Known;
 
 fn words(line: &str) -> Vec<String> {
