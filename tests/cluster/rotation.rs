@@ -91,6 +91,9 @@ fn shared_secret_is_rotated_while_a_client_reads() {
         hosts.kill(host);
         hosts.spawn(host, &mut secret::command(&hosts, host, OTHER));
         secret::wait_until_ready(&hosts, host);
+        if host == 0 {
+            refused(&rotate, "the last rotation is not complete");
+        }
         assert_eq!(crate::harness::all(&mut client, server), [1]);
     }
     await_rotation(&data, &before);
@@ -225,4 +228,14 @@ fn key_that_cannot_be_written_is_an_error() {
     let output = command.output().unwrap();
     assert_eq!(output.status.code(), Some(125));
     assert!(String::from_utf8_lossy(&output.stderr).contains("registered but lost"));
+}
+
+/// A generated key would be ignored at the next start, so the old one would stay valid.
+#[test]
+fn single_host_with_a_secret_needs_a_new_secret() {
+    let mut hosts = Hosts::new(1);
+    secret::start(&mut hosts, &[0]);
+    secret::wait_until_ready(&hosts, 0);
+    let refused = operate(&hosts.data(0), &["rotate"]).expect_status(125);
+    assert!(refused.stderr.contains("--secret-file"), "{refused:?}");
 }

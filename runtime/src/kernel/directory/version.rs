@@ -52,6 +52,9 @@ impl Wire for ClusterVersion {
     }
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
         let (finalized, active) = (from.u16()?, from.u16()?);
+        if active > finalized {
+            return Err(WireError::BadValue("the cluster version"));
+        }
         Ok(Self { finalized, active })
     }
 }
