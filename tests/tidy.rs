@@ -28,7 +28,7 @@ const CRATES: [(&str, &[&str]); 10] = [
 ];
 
 /// The top-level modules of the runtime, lowest first. A module may use only those before it.
-const LAYERS: [&str; 27] = [
+const LAYERS: [&str; 28] = [
     "clock",
     "wire",
     "json",
@@ -44,6 +44,7 @@ const LAYERS: [&str; 27] = [
     "transport",
     "protocol",
     "call",
+    "blob",
     "status",
     "message",
     "world",
@@ -103,7 +104,7 @@ const PROTOCOL_SPECIFIC: [&str; 11] = [
 const REEXPORTS: [(&str, &str); 2] = [("value", "object"), ("Outside", "outside")];
 
 /// The modules that may use only some of the modules before them.
-const RESTRICTED: [(&str, &[&str]); 8] = [
+const RESTRICTED: [(&str, &[&str]); 9] = [
     ("wire", &[]),
     ("thread", &[]),
     ("identity", &["wire"]),
@@ -111,6 +112,7 @@ const RESTRICTED: [(&str, &[&str]); 8] = [
     ("transport", &["clock", "wire", "thread", "identity"]),
     ("protocol", &["clock", "wire", "random", "identity"]),
     ("call", &["clock", "wire", "identity"]),
+    ("blob", &["clock", "wire", "random", "identity", "call"]),
     (
         "client",
         &[
@@ -123,6 +125,7 @@ const RESTRICTED: [(&str, &[&str]); 8] = [
             "transport",
             "protocol",
             "call",
+            "blob",
             "message",
             "world",
         ],
@@ -491,7 +494,7 @@ fn runtime_raises_no_exception_inside_a_closure() {
 fn protocols_use_no_clock_network_disk_or_random_order() {
     let mut found = Vec::new();
     for file in source_files("runtime/src/") {
-        if !["clock", "wire", "protocol"].contains(&file.module.as_str()) {
+        if !["clock", "wire", "protocol", "blob"].contains(&file.module.as_str()) {
             continue;
         }
         for (number, line) in file.code.lines().enumerate() {

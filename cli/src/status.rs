@@ -82,6 +82,7 @@ mod tests {
             issued: 0,
             availability: Availability::Available,
             effective_tolerance: 1,
+            store: None,
             missing: Vec::new(),
             leader_changes: 0,
             replicas: Vec::new(),

@@ -106,7 +106,8 @@ impl VersionFile {
     /// Whether the compiler has supplied the file, so that an editor cannot show it.
     #[must_use]
     pub fn is_predefined(&self) -> bool {
-        self.path == Path::new(crate::predefined::turns::FILE)
+        let mut classes = crate::predefined::classes::ALL.iter();
+        classes.any(|class| self.path == Path::new(class.file))
     }
 }
 

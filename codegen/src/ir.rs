@@ -24,7 +24,7 @@ mod stored;
 mod types;
 mod visit;
 
-pub use builtin::Builtin;
+pub use builtin::{BlobMethod, Builtin};
 pub use effects::Effects;
 pub use expr::{
     Accept, BinaryOp, CallTarget, Comparison, Conversion, Dispatch, Expr, ExprKind, FaultModel,

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::path::{Component, Path, PathBuf};
 
 use crate::codes::names::{IMPORT_CYCLE, IMPORT_MISSING};
-use crate::predefined::turns;
+use crate::predefined::classes;
 
 /// Maximum nesting depth of imports.
 const DEPTH_MAX: usize = 256;
@@ -60,14 +60,18 @@ pub(crate) fn load_with(
         diagnostics: Vec::new(),
         known: BTreeSet::new(),
         open: Vec::new(),
-        uses_turns: false,
+        used_classes: BTreeSet::new(),
         read,
         parse,
     };
     loader.file(normal(root), bytes);
-    if loader.uses_turns && !turns::is_declared_in(&loader.files) {
-        let (file, _) = (loader.parse)(Path::new(turns::FILE), turns::SOURCE.into());
-        loader.files.insert(0, file);
+    for class in classes::ALL {
+        if loader.used_classes.contains(class.name)
+            && !classes::is_declared_in(&loader.files, class.name)
+        {
+            let (file, _) = (loader.parse)(Path::new(class.file), class.source.into());
+            loader.files.insert(0, file);
+        }
     }
     (loader.files, loader.diagnostics)
 }
@@ -79,7 +83,8 @@ struct Loader<'r, 'p> {
     known: BTreeSet<PathBuf>,
     /// The chain of imports from the root to the current file.
     open: Vec<PathBuf>,
-    uses_turns: bool,
+    /// The names of the predefined classes that some file uses.
+    used_classes: BTreeSet<&'static str>,
     read: &'r mut dyn FnMut(&Path) -> std::io::Result<Vec<u8>>,
     parse: &'r mut Parse<'p>,
 }
@@ -87,7 +92,9 @@ struct Loader<'r, 'p> {
 impl Loader<'_, '_> {
     fn file(&mut self, path: PathBuf, bytes: Vec<u8>) {
         self.known.insert(path.clone());
-        self.uses_turns |= turns::is_used_in(&bytes);
+        let names = classes::ALL.iter().map(|class| class.name);
+        self.used_classes
+            .extend(names.filter(|name| classes::is_used_in(&bytes, name)));
         let (file, diagnostics) = (self.parse)(&path, bytes);
         self.diagnostics.extend(diagnostics);
         let folder = path.parent().unwrap_or(Path::new("")).to_path_buf();

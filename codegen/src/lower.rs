@@ -8,6 +8,7 @@
 //! to its callers.
 
 mod accept;
+mod blob_store;
 mod body;
 mod budget;
 mod builtin;

@@ -2,15 +2,17 @@
 //!
 //! Name resolution, lowering and the language server all read these tables.
 
+pub(crate) mod classes;
 mod documentation;
-pub(crate) mod turns;
 
-use crate::ir::{Builtin, Type, Types};
+use crate::ir::{BlobMethod, Builtin, Type, Types};
 
 pub(crate) use documentation::{described, function, method};
 
 /// The predefined types whose names are not keywords.
-pub(crate) const PREDEFINED_TYPES: [(&str, Type); 6] = [
+pub(crate) const PREDEFINED_TYPES: [(&str, Type); 8] = [
+    ("blob", Type::Blob),
+    ("bytes", Type::Bytes),
     ("date", Type::Date),
     ("error", Type::Error),
     ("host", Type::Host),
@@ -119,7 +121,8 @@ pub(crate) const FUNCTIONS: &[(&str, Builtin, &[Type], Type)] = &[
 
 /// Functions that do not fit into `FUNCTIONS`, because their types depend on their arguments or
 /// because they return a list, whose type must first be interned.
-pub(crate) const GENERIC: [&str; 8] = [
+pub(crate) const GENERIC: [&str; 9] = [
+    "bytes",
     "hosts",
     "args",
     "length",
@@ -181,6 +184,70 @@ pub(crate) const METHODS: &[(Type, &str, Builtin, &[Type], Type)] = &[
         Builtin::StringLower,
         &[],
         Type::String,
+    ),
+    (
+        Type::Bytes,
+        "slice",
+        Builtin::BytesSlice,
+        &[Type::Long, Type::Long],
+        Type::Bytes,
+    ),
+    (
+        Type::Bytes,
+        "find",
+        Builtin::BytesFind,
+        &[Type::Bytes],
+        Type::Int,
+    ),
+    (Type::Bytes, "text", Builtin::BytesText, &[], Type::String),
+    (
+        Type::Blob,
+        "size",
+        Builtin::Blob(BlobMethod::Size),
+        &[],
+        Type::Long,
+    ),
+    (
+        Type::Blob,
+        "read",
+        Builtin::Blob(BlobMethod::Read),
+        &[Type::Long, Type::Long],
+        Type::Bytes,
+    ),
+    (
+        Type::Blob,
+        "write",
+        Builtin::Blob(BlobMethod::Write),
+        &[Type::Long, Type::Bytes],
+        Type::Void,
+    ),
+    (
+        Type::Blob,
+        "flip",
+        Builtin::Blob(BlobMethod::Flip),
+        &[Type::Long, Type::Bytes],
+        Type::Void,
+    ),
+    (
+        Type::Blob,
+        "append",
+        Builtin::Blob(BlobMethod::Append),
+        &[Type::Bytes],
+        Type::Long,
+    ),
+    (
+        Type::Blob,
+        "append_at",
+        Builtin::Blob(BlobMethod::AppendAt),
+        &[Type::Long, Type::Bytes],
+        Type::Void,
+    ),
+    (
+        Type::Blob,
+        "resize",
+        Builtin::Blob(BlobMethod::Resize),
+        &[Type::Long],
+        Type::Void,
     ),
     (Type::Host, "name", Builtin::HostName, &[], Type::String),
     (Type::Date, "year", Builtin::DateYear, &[], Type::Int),
@@ -263,6 +330,7 @@ pub(crate) fn method_names(ty: Type) -> Vec<&'static str> {
             .filter(|(owner, ..)| *owner == ty)
             .map(|(_, name, ..)| *name)
             .chain((ty == Type::String).then_some("split"))
+            .chain((ty == Type::Bytes).then_some("octets"))
             .collect(),
     }
 }

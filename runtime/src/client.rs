@@ -12,6 +12,7 @@
 //! call with an unknown outcome is to find out whether it was executed, and to prevent its
 //! execution if it was not.
 
+mod blob;
 mod bookmarks;
 mod calls;
 mod connector;
@@ -42,6 +43,7 @@ use std::time::Duration;
 
 pub use crate::call::directory::{Model, ServerSpec};
 pub use crate::world::{LinkEvent, LinkId, Links};
+pub use blob::{BlobError, BlobId, Scrubbed};
 pub(crate) use bookmarks::Bookmarks;
 pub use connector::{Connector, Reached};
 pub(crate) use methods::{Batch, Executed, Methods, offer_methods};
@@ -172,6 +174,9 @@ pub struct Client {
     nested: Option<Nested>,
     /// `None` unless the cluster is Byzantine.
     voting: Option<voting::Voting>,
+    keepers: blob::Keepers,
+    /// The epoch in each blob store to which the client has written.
+    epochs: BTreeMap<ServerId, blob::OwnEpoch>,
 }
 
 impl Client {
@@ -221,6 +226,8 @@ impl Client {
             owned: Vec::new(),
             nested: None,
             voting,
+            keepers: blob::Keepers::default(),
+            epochs: BTreeMap::new(),
         };
         match client.voting {
             Some(_) => client.meet_hosts()?,
@@ -333,6 +340,7 @@ impl Client {
         let now = self.clock.now();
         for (link, event) in self.links.take() {
             let Some(host) = self.by_link.get(&link).copied() else {
+                self.keepers.handle(link, event, now);
                 continue;
             };
             match event {

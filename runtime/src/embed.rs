@@ -25,6 +25,7 @@
 //! ```
 
 mod backend;
+mod blob;
 mod call;
 mod cluster;
 mod convert;
@@ -41,6 +42,7 @@ pub mod testing;
 
 pub use crate::call::directory::{Reads, Replication};
 pub use crate::client::Model;
+pub use blob::{Blob, BlobReader, BlobWriter};
 pub use call::Call;
 pub use cluster::{Cluster, Connect, Settled};
 pub use creation::Creation;
@@ -50,7 +52,7 @@ pub use served::{Client, client, find};
 
 /// Items that every included module re-exports, unless the program defines the same name.
 pub mod common {
-    pub use super::{Cluster, Failure, HostError, Model, Node, Reads, Replication, Settled};
+    pub use super::{Blob, Cluster, Failure, HostError, Model, Node, Reads, Replication, Settled};
 }
 
 /// Items for generated code only.

@@ -7,6 +7,7 @@
 
 pub mod backup;
 pub mod bootstrap;
+pub mod caretaker;
 mod clocks;
 pub mod commands;
 pub mod compact;
@@ -16,6 +17,7 @@ pub mod driver;
 pub mod fatal;
 pub mod host;
 pub mod job;
+pub mod keeper;
 mod link;
 pub mod log;
 

@@ -13,6 +13,9 @@
 
 #[cfg(feature = "host")]
 #[doc(hidden)]
+pub mod blob;
+#[cfg(feature = "host")]
+#[doc(hidden)]
 pub mod call;
 #[cfg(feature = "host")]
 #[doc(hidden)]

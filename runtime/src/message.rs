@@ -18,6 +18,7 @@ pub use piece::{BackupPiece, StatePiece};
 
 pub use crate::transport::{FROM_CLIENT, TO_CLIENT};
 
+use crate::blob;
 use crate::identity::{HostId, HostInfo, JoinState, RequestId, ServerId, SignedConfiguration};
 use crate::protocol::Endorsement;
 use crate::status::{DiskSpace, HostStatus, Versions};
@@ -121,6 +122,14 @@ pub enum ToKernel {
     Abandon {
         request: ServerRequest,
     },
+    /// A request to the keeper of blob fragments. It is valid only on a data connection.
+    Fragment {
+        /// The host for which the request is meant.
+        to: HostId,
+        /// Identifies the request in the answer.
+        tag: u64,
+        request: blob::Request,
+    },
 }
 
 /// The content of a [`ToKernel::Ask`].
@@ -142,8 +151,15 @@ impl ToKernel {
             .first()
             .is_some_and(|tag| INSPECTION_TAGS.contains(tag))
     }
+
+    /// Whether an encoded message is a `Fragment`.
+    #[must_use]
+    pub fn is_for_keeper(message: &[u8]) -> bool {
+        message.first() == Some(&FRAGMENT_TAG)
+    }
 }
 
+const FRAGMENT_TAG: u8 = 10;
 /// The tags of the inspection and administration messages.
 const INSPECTION_TAGS: std::ops::RangeInclusive<u8> = 2..=7;
 
@@ -212,6 +228,11 @@ pub enum ToClient {
         request: ServerRequest,
     },
     Status(Box<HostStatus>),
+    /// The response to [`ToKernel::Fragment`].
+    Fragment {
+        tag: u64,
+        answer: blob::Answer,
+    },
     /// A piece of the committed state of this host's replica. If the requested state is no longer
     /// kept, this is the first piece of a newer one.
     ReplicaState {
@@ -256,6 +277,7 @@ impl ToClient {
             | Self::Unknown { request }
             | Self::TooLarge { request, .. } => Some(*request),
             Self::Hosts { .. }
+            | Self::Fragment { .. }
             | Self::Configuration(_)
             | Self::Configured(_)
             | Self::Status(_)

@@ -27,6 +27,7 @@
 
 mod access;
 mod arena;
+mod blob_store;
 mod call;
 mod cells;
 mod class;
@@ -62,6 +63,8 @@ mod unknown;
 pub mod value;
 mod warnings;
 
+pub use blob_store::{BLOB_STORE, DEFAULT_CONSTRUCTOR, blob_error_text, layout_of};
+pub(crate) use blob_store::{map_in, with_map};
 pub use call::{Answer, Arguments, Call, Many, Parameters, answer};
 pub(crate) use call::{decode_reply, decode_reply_with, exhausted, is_refusal, raised};
 pub(crate) use cells::{Arrival, Cells};
@@ -106,6 +109,7 @@ pub use tracer::Tracer;
 pub use unknown::OutcomeUnknown;
 pub(crate) use unknown::settle;
 
+use crate::blob::{Census, Coder};
 use crate::client::Connector;
 use crate::identity::{HostId, ServerId};
 use crate::limits::CallLimits;
@@ -259,6 +263,19 @@ pub trait Service: Send {
     /// stored class numbers without definitions.
     fn set_legacy_classes(&mut self, classes: &[String]) {
         let _ = classes;
+    }
+
+    /// Tells the service the tolerance of its server, before any call.
+    fn set_tolerance(&mut self, _tolerance: u32) {}
+
+    /// Returns the erasure code, if this is a blob store.
+    fn coder(&self) -> Option<&'static Coder> {
+        None
+    }
+
+    /// Returns the census of the committed state, if this is a blob store that has been constructed.
+    fn census(&self) -> Option<Census> {
+        None
     }
 
     /// Runs one call on the live state. `call` is the method number (u64, little-endian) followed

@@ -16,6 +16,7 @@ mod ask;
 mod json;
 mod merge;
 mod serving;
+mod stores;
 mod text;
 mod voted;
 mod wire;
@@ -33,6 +34,7 @@ use std::time::Duration;
 #[cfg(feature = "host")]
 pub(crate) use ask::ask_rounds;
 pub use ask::{NoAnswer, ask, ask_with};
+pub use stores::{Care, StoreReport, StoreStatus};
 
 /// The status of one replica, as reported by its own host.
 ///
@@ -242,6 +244,8 @@ pub struct HostStatus {
     pub main: Option<MainStatus>,
     /// The host's cluster versions.
     pub versions: Versions,
+    /// The blob stores. Empty if the host's program uses no blobs.
+    pub stores: Vec<StoreReport>,
 }
 
 /// A host's progress in an upgrade to a later release.
@@ -308,6 +312,8 @@ pub struct HostView {
     pub main: Option<MainStatus>,
     /// The host's cluster versions.
     pub versions: Versions,
+    /// The host's progress with its fragments of each blob store.
+    pub stores: Vec<(ServerId, Care)>,
 }
 
 /// The state of a host's cluster clock, which supplies the time for methods.
@@ -355,6 +361,8 @@ pub struct ServerView {
     pub replicas: Vec<(HostId, ReplicaStatus)>,
     /// `None` unless the cluster is Byzantine.
     pub verdict: Option<Verdict>,
+    /// `None` unless the server is a blob store.
+    pub store: Option<StoreStatus>,
 }
 
 impl ServerView {

@@ -110,6 +110,13 @@ pub trait Outlet: Send + Sync {
     /// Fails if the connection is closed or its send queue is full.
     fn send(&self, frames: &[u8]) -> Result<(), SendError>;
 
+    /// See [`Connection::send_and_wait`].
+    fn send_and_wait(&self, frames: &[u8]) {
+        if self.send(frames).is_err() {
+            self.close();
+        }
+    }
+
     /// See [`Connection::close`].
     fn close(&self);
 }
@@ -141,6 +148,12 @@ impl Connection {
     /// that case.
     pub fn send(&self, frames: &[u8]) -> Result<(), SendError> {
         self.outlet.send(frames)
+    }
+
+    /// Sends frames, and blocks until the socket has taken them. The connection is closed if that fails. This is
+    /// only for connections with the role `Data`, whose handler has its own thread and is their only sender.
+    pub fn send_and_wait(&self, frames: &[u8]) {
+        self.outlet.send_and_wait(frames);
     }
 
     /// Closes the connection, which notifies the handler. Closing twice is harmless.
@@ -216,7 +229,7 @@ impl fmt::Display for Closed {
 }
 
 /// Receives the events of connections. The methods run in the transport's tasks, so they must not
-/// block. Calls for the same connection never overlap.
+/// block, except on a connection with the role `Data`. Calls for the same connection never overlap.
 pub trait Handler: Send + Sync + 'static {
     /// Called when the handshake is complete.
     fn connected(&self, connection: &Connection);

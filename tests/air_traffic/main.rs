@@ -18,6 +18,7 @@ mod kills;
 mod landings;
 mod page;
 mod peer;
+mod recordings;
 mod replies;
 mod residue;
 mod run;

@@ -2,6 +2,7 @@
 
 mod backoff;
 mod backup;
+mod blobs;
 mod byzantine;
 mod cables;
 mod campaign;

@@ -27,7 +27,7 @@ pub struct Target {
 }
 
 /// All fuzz targets.
-pub const TARGETS: [Target; 13] = [
+pub const TARGETS: [Target; 14] = [
     Target::new("frames", targets::frames, 3_000),
     Target::new("peers", targets::peers, 3_000),
     Target::new("carriers", targets::carriers, 3_000),
@@ -36,6 +36,7 @@ pub const TARGETS: [Target; 13] = [
     Target::new("register", targets::register, 3_000),
     Target::new("clients", targets::clients, 3_000),
     Target::new("directory", targets::directory, 3_000),
+    Target::new("blobs", targets::blobs, 1_000),
     Target::new("log", targets::log, 300),
     Target::new("recovery", targets::recovery, 3_000),
     Target::new("service", service::run, 1_000),

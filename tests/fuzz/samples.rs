@@ -1,6 +1,7 @@
 //! Valid inputs for the fuzz targets. The files in `seeds` are generated from these.
 
 mod backoff;
+pub(super) mod blobs;
 mod carriers;
 mod logical;
 mod register;
@@ -54,6 +55,7 @@ pub fn samples(target: &str) -> Vec<(String, Vec<u8>)> {
         "register" => numbered(register()).collect(),
         "clients" => numbered([clients(), status::about_space().into()].concat()).collect(),
         "directory" => numbered(directory()).collect(),
+        "blobs" => numbered(blobs::blobs()).collect(),
         "log" => numbered(vec![log()]).collect(),
         "recovery" => numbered(recovery()).collect(),
         "service" => numbered(service()).collect(),

@@ -4,6 +4,7 @@ use std::fmt::Debug;
 use std::path::Path;
 
 use cmsl_parser::{Diagnostic, Sources};
+use cmsl_runtime::blob::{self, HostStates, Map};
 use cmsl_runtime::call::Call;
 use cmsl_runtime::call::directory::{DirectoryCall, DirectoryReply};
 use cmsl_runtime::clock::Time;
@@ -145,6 +146,24 @@ pub(super) fn directory(bytes: &[u8]) {
     assert_round_trip::<Entry>(bytes);
     assert_round_trip::<Change>(bytes);
     assert_round_trip::<Catalogue>(bytes);
+}
+
+/// Decodes the calls, replies and state of a blob store, and the messages of its keepers. A call is also run.
+pub(super) fn blobs(bytes: &[u8]) {
+    assert_round_trip::<blob::Reply>(bytes);
+    assert_round_trip::<Map>(bytes);
+    clients(bytes);
+    let mut map = super::samples::blobs::map();
+    if let Ok(command) = blob::Command::from_bytes(bytes) {
+        let (updates, _) = map.decide(&command, Time::ZERO, 9);
+        updates.into_iter().for_each(|update| map.apply(update));
+        let _ = map.census().health(&HostStates::default());
+        assert_eq!(Map::from_bytes(&map.to_bytes()).as_ref(), Ok(&map));
+    }
+    if let Ok(query) = blob::Query::from_bytes(bytes) {
+        let reply = map.answer(&query, Time::ZERO);
+        assert_eq!(blob::Reply::from_body(&reply.to_body()), Ok(reply));
+    }
 }
 
 /// Opens the bytes as a log segment after a crash. If the log opens, it must accept a new record

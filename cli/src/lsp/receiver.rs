@@ -104,6 +104,7 @@ impl<'p> Scope<'p> {
                 Some(match whole {
                     Type::Class(_) => whole,
                     Type::String => Type::Char,
+                    Type::Bytes => Type::Octet,
                     other => self.program.types.element(other)?,
                 })
             }

@@ -64,7 +64,11 @@ pub(super) fn check(checker: &mut Checker<'_>) {
                 .any(|it| it.protocol == Some(Protocol::Timed) && it.logical == Some(protocol)),
         };
         let calls = rust.and_then(|node| server.calls_rust(&reach, node));
-        match server.holds_rust().or(calls) {
+        match server
+            .holds_rust()
+            .or(calls)
+            .or_else(|| server.uses_blobs(&graph, &reach))
+        {
             Some(error) => found.push(error),
             None if server.is_byzantine => found.extend(server.asks_for_hosts(&graph, &reach)),
             None => found.extend(server.warnings(&graph)),
@@ -110,6 +114,20 @@ impl Server<'_> {
         let diagnostic = Diagnostic::new(servers::BYZANTINE_HOST, span, message)
             .help("the result may differ between hosts: pass it as an argument");
         let note = format!("{} calls `{function}`", self.name(node));
+        Some(self.with_chain(diagnostic, &reach.chain(node), note))
+    }
+
+    fn uses_blobs(&self, graph: &Graph<'_, '_>, reach: &Reach) -> Option<Diagnostic> {
+        let first = |node| Some((node, *graph.facts(node)?.blobs.first()?));
+        let (node, span) = reach.nodes().find_map(first)?;
+        let name = &self.program.class(self.class).name;
+        let message = format!(
+            "`{name}` uses the content of a blob, so it cannot use `{}`",
+            self.property()
+        );
+        let diagnostic = Diagnostic::new(servers::REPLICAS_USE_BLOBS, span, message)
+            .help("return the `blob`, and read or write it in the caller");
+        let note = format!("{} uses a blob", self.name(node));
         Some(self.with_chain(diagnostic, &reach.chain(node), note))
     }
 

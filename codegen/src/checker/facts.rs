@@ -89,6 +89,8 @@ pub(crate) struct Facts {
     pub varying: Vec<(Nondeterminism, Span)>,
     /// The calls of functions that ask for hosts or arguments, each with the function's name.
     pub surroundings: Vec<(&'static str, Span)>,
+    /// The calls of methods of `blob`.
+    pub blobs: Vec<Span>,
 }
 
 impl Facts {
@@ -97,6 +99,7 @@ impl Facts {
         self.effects = self.effects.union(other.effects);
         self.calls.extend(&other.calls);
         self.globals.extend(&other.globals);
+        self.blobs.extend(&other.blobs);
     }
 
     /// Replaces every `Receiver::Local` with `Fresh` if the local only ever refers to objects

@@ -222,6 +222,20 @@ rules! {
     /// This warning is reported once per class.
     REGISTER_CLOCK = "W0513" Warning "now () can move backwards in a register";
 
+    /// A `blob_store` must be created with `server`. It is always durable, and its map of blobs uses the default
+    /// protocol with `reads latest`. It cannot tolerate Byzantine faults, because its fragments have checksums but no
+    /// signatures.
+    ///
+    /// The optional argument is the number of data fragments in a stripe, from 1 to 8.
+    BAD_BLOB_STORE = "E0521" Error "a blob store cannot be created this way";
+
+    /// Under `protocol logical`, `protocol timed` and `model byzantine`, every replica runs every method. Each of them
+    /// would transfer the bytes of a blob, and they could see different content.
+    ///
+    /// Such a server may store and return `blob` references. Read and write the blobs in the calling program, or in a
+    /// server with the default protocol.
+    REPLICAS_USE_BLOBS = "E0522" Error "a server that runs on all replicas reads or writes a blob";
+
     /// Only programs can contend for a turn. If a method or constructor of a server calls `contend ()`
     /// on a server of class `turns`, the call raises `resource_exhausted`.
     ///

@@ -230,6 +230,7 @@ fn argument(segment: &syn::PathSegment) -> Option<&syn::Type> {
 fn parameter(program: &Program, ty: Type) -> TokenStream {
     match ty {
         Type::String => quote!(&str),
+        Type::Bytes => quote!(&[u8]),
         Type::List(id) => {
             let item = value(program, program.types.at(id));
             quote!(&[#item])
@@ -257,6 +258,8 @@ fn value(program: &Program, ty: Type) -> TokenStream {
         Type::Float => quote!(f32),
         Type::Double => quote!(f64),
         Type::String => quote!(String),
+        Type::Bytes => quote!(Vec<u8>),
+        Type::Blob => quote!(cmsl_runtime::value::Blob),
         Type::List(id) | Type::Array(id) => {
             let item = value(program, program.types.at(id));
             quote!(Vec<#item>)

@@ -5,7 +5,7 @@ use quote::quote;
 
 use super::body::BodyEmitter;
 use super::code::{Code, Cx, Level};
-use crate::ir::{Builtin, Expr, PredefinedClass, Type};
+use crate::ir::{BlobMethod, Builtin, Expr, PredefinedClass, Type};
 
 impl BodyEmitter<'_> {
     pub(super) fn builtin(&mut self, builtin: Builtin, arguments: &[Expr]) -> Code {
@@ -30,6 +30,16 @@ impl BodyEmitter<'_> {
                 Code::fallible(quote!(host(#name, cx)), Cx::Writes)
             }
             B::Settle => self.settle(object),
+            B::Blob(method) => self.of_a_blob(method, object, rest),
+            B::MakeBytes => {
+                let value = self.borrowed(object);
+                let (cx, value) = (value.cx, value.value());
+                let function = match object.ty {
+                    Type::String => quote!(of_text),
+                    _ => quote!(of_octets),
+                };
+                Code::atom(quote!(cmsl_runtime::value::Bytes::#function(#value)), cx)
+            }
             // The full path lets programs have their own variable named `refresh`.
             B::Refresh => {
                 let server = self.borrowed_from_outside(object).value();
@@ -93,6 +103,21 @@ impl BodyEmitter<'_> {
             B::MakeInterval => self.construction(quote!(Interval), object, rest),
             _ => self.of_an_object(builtin, object, rest),
         }
+    }
+
+    fn of_a_blob(&mut self, method: BlobMethod, blob: &Expr, rest: &[Expr]) -> Code {
+        let name = super::name::ident(match method {
+            BlobMethod::Size => "size",
+            BlobMethod::Read => "read",
+            BlobMethod::Write => "write",
+            BlobMethod::Flip => "flip",
+            BlobMethod::Append => "append",
+            BlobMethod::AppendAt => "append_at",
+            BlobMethod::Resize => "resize",
+        });
+        let blob = self.owned(blob).receiver();
+        let (arguments, _) = self.arguments(rest);
+        Code::fallible(quote!(#blob.#name(#(#arguments,)* cx)), Cx::Writes)
     }
 
     fn settle(&mut self, object: &Expr) -> Code {
@@ -177,7 +202,10 @@ fn method(builtin: Builtin) -> Option<(&'static str, Takes, bool)> {
         B::StringStartsWith => ("starts_with", Str, false),
         B::StringEndsWith => ("ends_with", Str, false),
         B::StringSubstring => ("substring", Value, true),
-        B::StringFind => ("find", Reference, false),
+        B::BytesSlice => ("slice", Value, true),
+        B::BytesText => ("text", Value, true),
+        B::BytesOctets => ("octets", Value, false),
+        B::StringFind | B::BytesFind => ("find", Reference, false),
         B::StringSplit => ("split", Reference, false),
         B::StringTrim => ("trimmed", Value, false),
         B::StringUpper => ("upper", Value, false),

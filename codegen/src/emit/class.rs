@@ -59,7 +59,8 @@ impl Emitter<'_> {
             .map(|&id| self.method(class, id))
             .collect();
         let invariants = self.invariants(class);
-        let served = (class.kind == ClassKind::Server).then(|| self.served(id));
+        let served =
+            (class.kind == ClassKind::Server && !class.is_blob_store).then(|| self.served(id));
         quote! {
             #docs
             #[derive(Clone, Default)]
@@ -182,7 +183,16 @@ impl Emitter<'_> {
         let constructor = self.program.constructor(id);
         let class = self.program.stored_class_name(constructor.class);
         let name = class.rsplit("::").next().unwrap_or_default();
-        format!("{name}({})", self.parameter_types(&constructor.body))
+        // A host recognises a blob store by this signature, which a program's own class cannot have.
+        let prefix = if self.program.class(constructor.class).is_blob_store {
+            "predefined "
+        } else {
+            ""
+        };
+        format!(
+            "{prefix}{name}({})",
+            self.parameter_types(&constructor.body)
+        )
     }
 
     /// Returns the signature that identifies a method in remote calls, and whether the method and
@@ -197,7 +207,10 @@ impl Emitter<'_> {
         let result = self.program.called_type(first.result);
         let parameters = self.parameter_types(&first.body);
         let signature = format!("{result} {}({parameters})", first.name);
-        (signature, first.reads_only())
+        match self.program.class(first.class).is_blob_store {
+            true => (signature, first.is_const),
+            false => (signature, first.reads_only()),
+        }
     }
 
     fn parameter_types(&self, body: &Body) -> String {
@@ -360,7 +373,11 @@ impl Emitter<'_> {
         let name = self.names.method(id);
         let class_name = self.names.class(method.class);
         let result = &body.ty(method.result);
-        let code = method_code(&mut body, class, method);
+        let code = match class.is_blob_store {
+            // The object is always a server, whose methods the runtime implements.
+            true => quote!(Err(Raised::unreachable())),
+            false => method_code(&mut body, class, method),
+        };
         let (this, cx) = (this_of(&code), cx_of(&code));
         if !self.has_entry(id) {
             return quote! {

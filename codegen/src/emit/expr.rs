@@ -181,6 +181,7 @@ impl BodyEmitter<'_> {
             }
             Literal::Null => match ty {
                 Type::Class(id) if self.emitter.is_external(id) => quote!(Extern::null()),
+                Type::Blob => quote!(cmsl_runtime::value::Blob::default()),
                 _ => quote!(Ref::null()),
             },
             Literal::Ok => quote!(Error::ok()),
@@ -242,7 +243,7 @@ impl BodyEmitter<'_> {
     pub(super) fn binary(&self, op: BinaryOp, a: (Code, Type), b: (Code, Type)) -> Code {
         let ((a, left), (b, right)) = (a, b);
         let cx = a.cx.max(b.cx);
-        if left == Type::String {
+        if matches!(left, Type::String | Type::Bytes) {
             let (receiver, part) = (a.receiver(), b.reference());
             return Code::fallible(quote!(#receiver.join(#part)), cx);
         }

@@ -93,6 +93,7 @@ impl BodyEmitter<'_> {
                 before.extend(quote!(let #name = #data;));
                 match argument.ty {
                     Type::String
+                    | Type::Bytes
                     | Type::List(_)
                     | Type::Set(_)
                     | Type::Bag(_)
@@ -181,6 +182,7 @@ impl Emitter<'_> {
         let inner = |id| self.data_type(self.program.types.at(id));
         match ty {
             Type::String => quote!(String),
+            Type::Bytes => quote!(Vec<u8>),
             Type::Timestamp | Type::Interval | Type::Time => quote!(i64),
             Type::Date => quote!(i32),
             // In a crate that includes the program, Rust code can use the generated enums. The
@@ -213,6 +215,7 @@ impl Emitter<'_> {
         let items = &ident(&format!("items_{level}"));
         match ty {
             Type::String => quote!(#value.to_string()),
+            Type::Bytes => quote!(#value.to_vec()),
             Type::Timestamp | Type::Interval | Type::Time | Type::Date => quote!(#value.0),
             Type::Enum(_) if self.module.is_none() => quote!((#value) as i32),
             Type::List(id) => {
@@ -248,7 +251,7 @@ impl Emitter<'_> {
             Type::Map(key, item_type) => {
                 let key_name = &ident(&format!("key_{level}"));
                 let owned = |id, name: &Ident| match self.program.types.at(id) {
-                    Type::String => quote!(#name),
+                    Type::String | Type::Bytes => quote!(#name),
                     ty if is_copy(ty) => quote!(*#name),
                     _ => quote!(#name.clone()),
                 };
@@ -275,6 +278,7 @@ impl Emitter<'_> {
         let inner = |id, item: TokenStream| self.of_data(self.program.types.at(id), item);
         match ty {
             Type::String => quote!(Text::from(#value)),
+            Type::Bytes => quote!(cmsl_runtime::value::Bytes::from(#value)),
             Type::Timestamp => quote!(Timestamp(#value)),
             Type::Interval => quote!(Interval(#value)),
             Type::Time => quote!(Time(#value)),
@@ -416,14 +420,14 @@ impl Emitter<'_> {
             Type::Map(key, value) => {
                 self.is_plain_key(key) && self.is_plain(self.program.types.at(value))
             }
-            Type::Array(_) | Type::Future(_) | Type::Host | Type::Error => false,
+            Type::Array(_) | Type::Future(_) | Type::Host | Type::Error | Type::Blob => false,
             _ => true,
         }
     }
 
     /// Whether the plain Rust type can be a key of a `BTreeMap` or `BTreeSet`. Objects and hosts
     /// cannot, because they are compared by identity.
-    fn is_plain_key(&self, key: TypeId) -> bool {
+    pub(super) fn is_plain_key(&self, key: TypeId) -> bool {
         let key = self.program.types.at(key);
         self.is_plain(key)
             && !matches!(

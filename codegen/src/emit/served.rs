@@ -96,6 +96,9 @@ impl Emitter<'_> {
     /// Generates the `ServerClass` that registers a server class with the runtime.
     pub(super) fn registration(&self, id: ClassId) -> TokenStream {
         let class = self.program.class(id);
+        if class.is_blob_store {
+            return quote!(cmsl_runtime::object::BLOB_STORE);
+        }
         let source = string(&self.source_name(&class.name, class.module));
         let path = &self.class_path(id, ModuleId::at(0));
         let calls_servers = class.calls_servers;

@@ -126,7 +126,7 @@ impl BodyEmitter<'_> {
             ExprKind::Call(..)
                 | ExprKind::CallMethod { .. }
                 | ExprKind::Template(..)
-                | ExprKind::Builtin(Builtin::Sleep, _)
+                | ExprKind::Builtin(Builtin::Sleep | Builtin::Blob(_), _)
         );
         if expr.ty == Type::Void || (is_call && is_fallible) {
             quote!(#tokens;)

@@ -71,6 +71,9 @@ impl Emitter<'_> {
             Type::Float => quote!(f32),
             Type::Double => quote!(f64),
             Type::String => quote!(Text),
+            // With the full paths, programs can have their own classes of these names.
+            Type::Bytes => quote!(cmsl_runtime::value::Bytes),
+            Type::Blob => quote!(cmsl_runtime::value::Blob),
             Type::Date => quote!(Date),
             Type::Time => quote!(Time),
             Type::Timestamp => quote!(Timestamp),
@@ -121,6 +124,7 @@ pub(super) fn is_copy(ty: Type) -> bool {
             Type::Void
                 | Type::Boolean
                 | Type::Char
+                | Type::Blob
                 | Type::Date
                 | Type::Time
                 | Type::Timestamp

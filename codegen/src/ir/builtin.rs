@@ -123,6 +123,18 @@ pub enum Builtin {
     ParseInteger,
     /// `parse_double (string) : double`
     ParseDouble,
+    /// `bytes (string) : bytes` or `bytes (list<octet>) : bytes`
+    MakeBytes,
+    /// `bytes.slice (long from, long count) : bytes`
+    BytesSlice,
+    /// `bytes.find (bytes) : int`: the index of the first occurrence, or -1.
+    BytesFind,
+    /// `bytes.text () : string`
+    BytesText,
+    /// `bytes.octets () : list<octet>`
+    BytesOctets,
+    /// A method of `blob`. Each calls the blob's store.
+    Blob(BlobMethod),
     /// `host.name () : string`
     HostName,
     /// `date (int year, int month, int day) : date`
@@ -155,4 +167,23 @@ pub enum Builtin {
     TimestampNanoseconds,
     /// `interval.nanoseconds () : long`
     IntervalNanoseconds,
+}
+
+/// A method of `blob`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BlobMethod {
+    /// `size () : long`
+    Size,
+    /// `read (long offset, long count) : bytes`
+    Read,
+    /// `write (long offset, bytes)`
+    Write,
+    /// `flip (long offset, bytes mask)`
+    Flip,
+    /// `append (bytes) : long`
+    Append,
+    /// `append_at (long size, bytes)`
+    AppendAt,
+    /// `resize (long size)`
+    Resize,
 }

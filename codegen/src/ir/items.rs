@@ -168,6 +168,8 @@ pub struct Class {
     pub protocols: BTreeSet<Protocol>,
     /// Whether this is the predefined class `turns`, whose method `contend` the runtime implements.
     pub is_turns: bool,
+    /// Whether this is the predefined class `blob_store`, which the runtime implements.
+    pub is_blob_store: bool,
     /// Whether any of its methods may call, create, find or delete servers.
     pub calls_servers: bool,
     /// Whether a server of this class may run the Rust code behind an `extern` declaration. Rust

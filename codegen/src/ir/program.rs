@@ -173,6 +173,8 @@ impl Program {
             Type::Float => "float".to_owned(),
             Type::Double => "double".to_owned(),
             Type::String => "string".to_owned(),
+            Type::Bytes => "bytes".to_owned(),
+            Type::Blob => "blob".to_owned(),
             Type::Date => "date".to_owned(),
             Type::Time => "time".to_owned(),
             Type::Timestamp => "timestamp".to_owned(),

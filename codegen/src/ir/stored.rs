@@ -135,6 +135,8 @@ impl Program {
             Type::List(id) => format!("list<{}>", inner(id)),
             Type::Map(key, value) => format!("map<{}, {}>", inner(key), inner(value)),
             Type::Array(id) => format!("{}[{}]", inner(id), length.unwrap_or(0)),
+            // A class may have one of these names.
+            Type::Bytes | Type::Blob => format!("::{}", self.show(ty)),
             Type::Future(_) => "future<void>".to_owned(),
             _ => self.show(ty),
         }

@@ -75,6 +75,10 @@ pub enum Type {
     /// A 64-bit IEEE floating-point number.
     Double,
     String,
+    /// An immutable sequence of octets.
+    Bytes,
+    /// A nullable reference to a blob in a blob store.
+    Blob,
     Date,
     /// A time of day.
     Time,

@@ -70,6 +70,7 @@ impl Lower<'_, '_> {
             Builtin::Settle | Builtin::Refresh => {
                 (effects.calls_servers, effects.waits) = (true, true)
             }
+            Builtin::Blob(_) => effects.calls_servers = true,
             _ => {}
         }
     }
@@ -115,6 +116,7 @@ impl Lower<'_, '_> {
                 let fits = matches!(
                     ty,
                     Type::String
+                        | Type::Bytes
                         | Type::List(_)
                         | Type::Set(_)
                         | Type::Bag(_)
@@ -123,6 +125,14 @@ impl Lower<'_, '_> {
                         | Type::Class(_)
                 );
                 (Builtin::Length, fits, Type::Int)
+            }
+            "bytes" => {
+                let is_octets = matches!(ty, Type::List(id) if self.checker.program.types.at(id) == Type::Octet);
+                (
+                    Builtin::MakeBytes,
+                    is_octets || ty == Type::String,
+                    Type::Bytes,
+                )
             }
             "refresh" => return self.refresh(value, span),
             "to_string" => (Builtin::ToString, is_printable(ty), Type::String),
@@ -199,7 +209,13 @@ impl Lower<'_, '_> {
             self.unknown_value_method(ty, name, span);
             return poison(span);
         };
-        let access = (access, ast::MemberAccess::Dot);
+        let access = match ty {
+            Type::Blob => {
+                self.facts.blobs.push(span);
+                (access, ast::MemberAccess::Arrow)
+            }
+            _ => (access, ast::MemberAccess::Dot),
+        };
         let method = (builtin, parameters.as_slice(), result);
         self.predefined_method(object, access, name, arguments, method, span)
     }
@@ -251,6 +267,11 @@ impl Lower<'_, '_> {
             }
             (Type::Map(key, _), "keys") => (Builtin::MapKeys, vec![], Type::List(key)),
             (Type::Map(_, value), "values") => (Builtin::MapValues, vec![], Type::List(value)),
+            (Type::Bytes, "octets") => (
+                Builtin::BytesOctets,
+                vec![],
+                Type::List(types.intern(Type::Octet)),
+            ),
             (Type::String, "split") => {
                 let list = Type::List(types.intern(Type::String));
                 (Builtin::StringSplit, vec![Type::String], list)
@@ -278,7 +299,9 @@ impl Lower<'_, '_> {
         let counts = matches!(name.as_str(), "length" | "size" | "count")
             || nearest(name.as_str(), ["length"]).is_some();
         let unknown = names::unknown_member(&owner, name.as_str(), name.span, method_names(ty));
-        self.report(if counts {
+        self.report(if counts && ty == Type::Blob {
+            unknown.help("write `->size ()`")
+        } else if counts {
             unknown.help("write `length (x)`")
         } else {
             unknown
@@ -294,6 +317,8 @@ pub(super) fn is_printable(ty: Type) -> bool {
             Type::Boolean
                 | Type::Char
                 | Type::String
+                | Type::Bytes
+                | Type::Blob
                 | Type::Enum(_)
                 | Type::Date
                 | Type::Time

@@ -134,7 +134,7 @@ impl<'a> Lower<'_, 'a> {
     fn converts(&self, from: Type, to: Type) -> bool {
         let program = &self.checker.program;
         match (from, to) {
-            (Type::Null, Type::Class(_)) => true,
+            (Type::Null, Type::Class(_) | Type::Blob) => true,
             (Type::Class(from), Type::Class(to)) => program.derives_from(from, to),
             (Type::Array(from), Type::Class(_)) => {
                 let from = program.types.at(from);
@@ -180,6 +180,12 @@ impl<'a> Lower<'_, 'a> {
                 .help(format!("add a cast: `({expected}) …`")),
             (Type::Enum(_), _) if to.is_integer() => types::mismatch(span, &expected, &found, note)
                 .help(format!("add a cast: `({expected}) …`")),
+            (Type::Bytes, Type::String) => types::mismatch(span, &expected, &found, note)
+                .help("decode the bytes with `.text ()`"),
+            (Type::String | Type::List(_), Type::Bytes) => {
+                types::mismatch(span, &expected, &found, note)
+                    .help("`bytes (…)` converts a string or a `list<octet>`")
+            }
             (_, Type::String) if from != Type::Null => {
                 types::mismatch(span, &expected, &found, note)
                     .help("strings need an explicit conversion: write `format (\"{}\", …)`")

@@ -45,6 +45,7 @@ impl<'a> Lower<'_, 'a> {
             return poison(span);
         };
         self.note_creation(class, span);
+        self.check_local_store(class, span);
         let ty = Type::Class(class);
         let Some((constructor, arguments)) =
             self.constructor(class, values, span.to(new.class.span))
@@ -252,6 +253,9 @@ impl<'a> Lower<'_, 'a> {
             (Some(mut creation), Some((constructor, arguments))) => {
                 creation.constructor = constructor;
                 creation.arguments = arguments;
+                if self.checker.program.class(class).is_blob_store {
+                    self.complete_store(&mut creation, &server.properties, span);
+                }
                 typed(ExprKind::Server(Box::new(creation)), ty, span)
             }
             _ => typed(poison(span).kind, ty, span),

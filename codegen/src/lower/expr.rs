@@ -307,6 +307,7 @@ impl<'a> Lower<'_, 'a> {
         let (ty, key) = match object.ty {
             Type::List(id) | Type::Array(id) => (types.at(id), None),
             Type::String => (Type::Char, None),
+            Type::Bytes => (Type::Octet, None),
             Type::Class(_) => (object.ty, None),
             Type::Map(key, value) => (types.at(value), Some(types.at(key))),
             ty => {

@@ -91,6 +91,7 @@ impl<'a> Lower<'_, 'a> {
             Type::List(id) | Type::Set(id) | Type::Bag(id) | Type::Array(id) => Some(types.at(id)),
             Type::Map(key, _) => Some(types.at(key)),
             Type::String => Some(Type::Char),
+            Type::Bytes => Some(Type::Octet),
             Type::Class(_) => Some(collection.ty),
             Type::Poison => Some(Type::Poison),
             _ => None,

@@ -179,8 +179,8 @@ impl<'a> Lower<'_, 'a> {
             };
             return build(left, right, ty);
         }
-        if a == Type::String && b == Type::String && op == BinaryOp::Add {
-            return build(left, right, Type::String);
+        if matches!(a, Type::String | Type::Bytes) && a == b && op == BinaryOp::Add {
+            return build(left, right, a);
         }
         let bitwise = matches!(op, BinaryOp::BitAnd | BinaryOp::BitOr | BinaryOp::BitXor);
         if a == Type::Boolean && b == Type::Boolean && bitwise {
@@ -237,7 +237,10 @@ impl<'a> Lower<'_, 'a> {
             .label(left.span, format!("`{a}`"))
             .label(right.span, format!("`{b}`"));
         let either = |ty: Type| left.ty == ty || right.ty == ty;
-        if either(Type::String) && symbol.starts_with('+') {
+        if either(Type::String) && either(Type::Bytes) {
+            diagnostic = diagnostic
+                .help("convert the string with `bytes (…)`, or the bytes with `.text ()`");
+        } else if either(Type::String) && symbol.starts_with('+') {
             diagnostic = diagnostic
                 .help("`+` does not convert its operands to strings: write `format (\"{}\", …)`");
         } else if either(Type::Char) {
@@ -279,6 +282,7 @@ pub(super) fn is_ordered(ty: Type) -> bool {
             ty,
             Type::Char
                 | Type::String
+                | Type::Bytes
                 | Type::Enum(_)
                 | Type::Date
                 | Type::Time

@@ -14,8 +14,8 @@ use super::access::{Accesses, Collector};
 use super::conflict::RemainingAccesses;
 use super::server_call;
 use crate::ir::{
-    CallTarget, ClassId, Effects, Expr, ExprKind, Label, LocalId, MethodId, Obstacle, Program,
-    Stmt, StmtKind, Template, Type,
+    Builtin, CallTarget, ClassId, Effects, Expr, ExprKind, Label, LocalId, MethodId, Obstacle,
+    Program, Stmt, StmtKind, Template, Type,
 };
 
 /// A plan for splitting a loop.
@@ -223,6 +223,12 @@ fn callee(
         let message = "each iteration must run within its own turn";
         return Err(obstacle(span, message));
     }
+    if program.class(owner).is_blob_store {
+        return Err(obstacle(
+            span,
+            "a failed call to a blob store must prevent the later ones",
+        ));
+    }
     let related =
         |class: ClassId| program.derives_from(class, owner) || program.derives_from(owner, class);
     if this.is_some_and(related) && effects.writes_state() {
@@ -280,6 +286,7 @@ fn touches_servers(program: &Program, stmt: &Stmt) -> Option<Obstacle> {
         expr.each(&mut |expr| {
             let message = match &expr.kind {
                 ExprKind::Server(_) | ExprKind::Find(..) => "servers are created or found here",
+                ExprKind::Builtin(Builtin::Blob(_), _) => "a blob is used here",
                 ExprKind::Invoke { .. } | ExprKind::Accept(_) | ExprKind::FutureResult(_) => {
                     "this expression uses futures"
                 }

@@ -28,6 +28,7 @@ const ALL: &[Predefined] = predefined! {
         print "void print (string template, …)" "Prints the template, replacing each `{}` with the next argument.";
         println "void println (string template, …)" "Prints the template and a newline, replacing each `{}` with the next argument.";
         format "string format (string template, …)" "Returns the template with each `{}` replaced by the next argument.";
+        bytes "bytes bytes (string text)" "The UTF-8 encoding of a string, or the octets of a `list<octet>`.";
         to_string "string to_string (T x)" "Formats a number, string, boolean, enum, date or time as `print` does.";
         parse_int "long parse_int (string s)" "Parses an integer. Raises `arithmetic_error` if `s` is not a valid integer.";
         parse_double "double parse_double (string s)" "Parses a floating-point number. Raises `arithmetic_error` if `s` is not a valid number.";
@@ -133,6 +134,21 @@ const ALL: &[Predefined] = predefined! {
         seconds "double interval::seconds () const" "The length in seconds.";
         nanoseconds "long interval::nanoseconds () const" "The length in nanoseconds.";
     }
+    "bytes" {
+        slice "bytes bytes::slice (long from, long count) const" "`count` octets, starting at index `from`.";
+        find "int bytes::find (bytes part) const" "The index of the first occurrence of `part`, or -1.";
+        text "string bytes::text () const" "The octets as UTF-8. Raises `bad_cast` if they are not valid.";
+        octets "list<octet> bytes::octets () const" "The octets as a list.";
+    }
+    "blob" {
+        size "long blob::size () const" "The number of bytes.";
+        read "bytes blob::read (long offset, long count) const" "`count` bytes from `offset` on, or as many as there are.";
+        write "void blob::write (long offset, bytes data)" "Replaces the bytes at `offset`, and extends the blob if necessary.";
+        flip "void blob::flip (long offset, bytes mask)" "Inverts the bits at `offset` that are set in `mask`.";
+        append "long blob::append (bytes data)" "Adds bytes at the end, and returns their offset.";
+        append_at "void blob::append_at (long size, bytes data)" "Appends, or raises `precondition_failed` if the blob has another size.";
+        resize "void blob::resize (long size)" "Cuts the blob off, or extends it with zeros.";
+    }
     "host" {
         name "string host::name () const" "The name of the host.";
     }
@@ -156,6 +172,8 @@ pub(crate) fn method(ty: Type, name: &str) -> Option<usize> {
         Type::Timestamp => "timestamp",
         Type::Interval => "interval",
         Type::Host => "host",
+        Type::Bytes => "bytes",
+        Type::Blob => "blob",
         _ => return None,
     };
     place(of, name)
@@ -191,6 +209,8 @@ mod tests {
             Type::Timestamp,
             Type::Interval,
             Type::Host,
+            Type::Bytes,
+            Type::Blob,
         ];
         let mut known: Vec<Option<usize>> =
             function_names().chain(FORMATTING).map(function).collect();

@@ -15,7 +15,7 @@ use crate::ir::{
     Body, Class, ClassId, ClassKind, Effects, EnumId, Enumeration, Function, FunctionId, Global,
     GlobalId, ModuleId, Program, Type, Typedef, Variant,
 };
-use crate::predefined::turns;
+use crate::predefined::classes::{BLOB_STORE, TURNS};
 
 impl<'a> Checker<'a> {
     /// Declares the predefined classes and the items of all files.
@@ -122,7 +122,8 @@ impl<'a> Checker<'a> {
         );
         if let Some(class) = self.program.classes.get_mut(id.index()) {
             class.documentation = documentation(doc);
-            class.is_turns = self.sources.source(scope.file).name() == turns::FILE;
+            let file = self.sources.source(scope.file).name();
+            (class.is_turns, class.is_blob_store) = (file == TURNS.file, file == BLOB_STORE.file);
         }
         self.bind(&class.name, scope, Symbol::Class(id));
     }
@@ -154,6 +155,7 @@ impl<'a> Checker<'a> {
             is_created_as_server: false,
             protocols: std::collections::BTreeSet::new(),
             is_turns: false,
+            is_blob_store: false,
             calls_servers: false,
             calls_rust: false,
             holds_rust: false,

@@ -105,7 +105,8 @@ impl<'a> Checker<'a> {
             let class = program.class(id);
             for name in &class.was {
                 let owner = *owners.entry(name.clone()).or_insert(id);
-                let user = if PREDEFINED_TYPES.iter().any(|(known, _)| known == name) {
+                let is_stored_alike = |ty| program.stored_type(ty, None) == *name;
+                let user = if PREDEFINED_TYPES.iter().any(|(_, ty)| is_stored_alike(*ty)) {
                     "a predefined type".to_owned()
                 } else if owner != id {
                     format!("class `{}`", program.class_name(owner))

@@ -96,6 +96,9 @@ impl Checker<'_> {
         if self.program.class(base).is_turns {
             return Some("the predefined class `turns` cannot have subclasses");
         }
+        if self.program.class(base).is_blob_store {
+            return Some("the predefined class `blob_store` cannot have subclasses");
+        }
         if self.program.ancestry(base).nth(BASES_MAX - 1).is_some() {
             return Some("a class can have at most 256 direct and indirect base classes");
         }

@@ -7,6 +7,7 @@ use super::Found;
 use crate::checker::{Checker, Scope, Symbol, TypedefState};
 use crate::codes::{names, types};
 use crate::ir::{ClassId, Type};
+use crate::predefined::classes::BLOB_STORE;
 use crate::predefined::{PREDEFINED_TYPES, predefined_type};
 
 impl<'a> Checker<'a> {
@@ -120,6 +121,10 @@ impl<'a> Checker<'a> {
     }
 
     fn named_type(&mut self, path: &ast::Path, scope: Scope) -> Type {
+        // The only named type in that file is `blob`, which the program may have declared for itself.
+        if self.sources.source(scope.file).name() == BLOB_STORE.file {
+            return Type::Blob;
+        }
         match self.find_path(path, scope) {
             Found::Symbol(Symbol::Class(id)) => Type::Class(id),
             Found::Symbol(Symbol::Enum(id)) => Type::Enum(id),

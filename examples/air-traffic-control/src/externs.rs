@@ -37,6 +37,7 @@ mod spool;
 mod squitter;
 mod survey;
 mod system;
+mod tap;
 mod timeline;
 mod unpack;
 mod web;
@@ -49,6 +50,7 @@ pub use scratch::{journal_folder, remove_folder};
 pub use spool::shared_place;
 pub use survey::place_elsewhere;
 pub use system::{is_up, leader_of};
+pub use tap::Tap;
 pub use web::Publisher;
 
 use cmsl_runtime::Outside;
@@ -99,7 +101,7 @@ pub fn feed_trouble(outside: &mut Outside, place: &str, format: &str) -> String 
             format!("`{place}` has no port; write tcp://HOST:PORT")
         };
     }
-    if place == source::SAMPLE || spool::is_pipe(place) {
+    if place == source::SAMPLE || place.starts_with(source::BLOB) || spool::is_pipe(place) {
         return String::new();
     }
     let why = outside.open(place).err();

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use cmsl_runtime::blob::{Layout, TUNED};
 use cmsl_runtime::client::{Client, Model, ServerSpec};
 use cmsl_runtime::identity::{Reads, Replication, ServerId};
 use cmsl_runtime::status::ask;
@@ -27,7 +28,7 @@ pub struct Hosts {
     kernels: Vec<Running>,
     addresses: Vec<SocketAddr>,
     best: Carrier,
-    _folder: TempDir,
+    folder: TempDir,
 }
 
 impl Hosts {
@@ -82,7 +83,7 @@ impl Hosts {
             kernels,
             addresses,
             best,
-            _folder: folder,
+            folder,
         })
     }
 
@@ -108,6 +109,26 @@ impl Hosts {
             ..ServerSpec::default()
         };
         Ok(self.client.create(&spec).map_err(text)?[0])
+    }
+
+    /// Creates a blob store with these numbers of data and check fragments.
+    pub fn create_blob_store(&mut self, name: &str, data: u32, check: u32) -> Result<(), String> {
+        let layout = Layout::new(data as usize, check as usize);
+        let spec = ServerSpec {
+            class: "blob_store".to_owned(),
+            args: [&TUNED.to_le_bytes()[..], &layout.to_bytes()].concat(),
+            tolerance: check,
+            model: Model::Crash,
+            name: Some(name.to_owned()),
+            durable: true,
+            ..ServerSpec::default()
+        };
+        self.client.create(&spec).map(drop).map_err(text)
+    }
+
+    pub fn data_folders(&self) -> impl Iterator<Item = PathBuf> {
+        let names = ('a'..).map(String::from).take(self.kernels.len());
+        names.map(|name| self.folder.path().join(name))
     }
 
     pub fn addresses(&self) -> &[SocketAddr] {

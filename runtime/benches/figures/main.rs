@@ -10,6 +10,7 @@
 //! itself with different arguments.
 
 mod backoff;
+mod blobs;
 mod byzantine;
 mod cluster;
 mod compare;
@@ -100,6 +101,9 @@ fn measure(options: &Options) -> Result<(), String> {
     }
     if options.wants("byzantine") {
         byzantine::measure(options, folder.path(), &mut report)?;
+    }
+    if options.wants("blobs") {
+        blobs::measure(options, folder.path(), &mut report)?;
     }
     report.print();
     Ok(())

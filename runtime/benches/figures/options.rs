@@ -16,7 +16,7 @@ pub struct Options {
     pub data: Option<PathBuf>,
 }
 
-const PARTS: [&str; 13] = [
+const PARTS: [&str; 14] = [
     "raw",
     "stores",
     "latency",
@@ -30,6 +30,7 @@ const PARTS: [&str; 13] = [
     "logical",
     "byzantine",
     "backoff",
+    "blobs",
 ];
 
 impl Options {

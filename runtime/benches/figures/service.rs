@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
 use cmsl_runtime::call::{CONTEND, method, read_only};
+use cmsl_runtime::object::{BLOB_STORE, Program, ServerClass, Start};
 use cmsl_runtime::object::{
     CellAccess, CellAttributes, Damaged, Environment, Execution, Service, Verdict,
 };
-use cmsl_runtime::object::{Program, ServerClass, Start};
 use cmsl_runtime::wire::{Wire, Writer};
 
 /// The name of the server class.
@@ -47,6 +47,7 @@ pub static PROGRAM: Program = Program {
     fingerprint: "figures",
     classes: &[
         STORE,
+        BLOB_STORE,
         ServerClass {
             name: TURNS,
             calls: &[("contend", CONTEND)],

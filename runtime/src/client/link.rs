@@ -76,6 +76,10 @@ impl Links for Sockets {
         self.open(Target::Any(endpoint))
     }
 
+    fn dial_keeper(&mut self, endpoint: Endpoint) -> LinkId {
+        self.open(Target::Keeper(endpoint))
+    }
+
     fn dial_pinned(&mut self, target: Pinned) -> LinkId {
         self.open(Target::Pinned(target))
     }
@@ -170,7 +174,11 @@ impl Sockets {
     }
 
     fn start_dialer(&mut self, id: LinkId, link: &Link) {
-        let identity = Identity::outside(Role::Client, &self.name);
+        let role = match link.target {
+            Target::Any(_) | Target::Pinned(_) => Role::Client,
+            Target::Keeper(_) => Role::Data,
+        };
+        let identity = Identity::outside(role, &self.name);
         let (dialers, bell) = (self.dialers.clone(), Arc::clone(&self.bell.1));
         let tell = move |dialed: Dialed| {
             // Ignore errors: the client may be gone, and if the `bell` socket is full, a wake-up is

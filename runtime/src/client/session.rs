@@ -471,6 +471,7 @@ impl Session {
                 }
             }
             ToClient::Hosts { .. }
+            | ToClient::Fragment { .. }
             | ToClient::Answer { .. }
             | ToClient::Configuration(_)
             | ToClient::Configured(_)

@@ -137,6 +137,8 @@ impl Client {
         self.session.forget(ticket);
         self.session.end_settling();
         Ok(match outcome {
+            // The commit of a write to a blob was executed, but the write did not take effect.
+            Ok(reply) if !reply.raised && crate::blob::is_rejection(&reply.body) => Settled::Never,
             Ok(reply) => {
                 self.session.mark_settled(call.request, &reply);
                 Settled::Executed(reply)

@@ -56,7 +56,7 @@ macro_rules! decoded_as {
         }
     };
 }
-use decoded_as;
+pub(super) use decoded_as;
 
 /// The state for copying CMSL objects into Rust values.
 pub struct Copying<'a> {

@@ -6,6 +6,7 @@
 //! and includes every call that was acknowledged before the backup began. A restore creates a new
 //! cluster: an ordinary one with one host, or a Byzantine one.
 
+mod blobs;
 mod byzantine;
 mod fetch;
 mod file;
@@ -26,9 +27,14 @@ use super::driver::StartError;
 use crate::identity::ServerId;
 use crate::wire::Part;
 use std::fmt;
+use std::ops::Range;
 
-/// A backup that is being written. It has one *part* for each server, the directory first.
+/// A backup that is being written. It has one *part* for each server, the directory first, and a
+/// second one for each blob store.
 trait Sink {
+    /// Whether it takes the content of blob stores, and not only their maps.
+    const WANTS_BLOBS: bool = true;
+
     /// Starts the part of `server`, which is `bytes` long.
     fn begin(&mut self, server: ServerId, bytes: u64) -> Result<(), Failed>;
     fn append(&mut self, bytes: &[u8]) -> Result<(), Failed>;
@@ -38,7 +44,14 @@ trait Sink {
 trait Source {
     /// Returns the servers that have a part, including the directory.
     fn servers(&self) -> Vec<ServerId>;
-    fn read(&self, server: ServerId) -> Result<Part, Failed>;
+    /// Returns the length of a part, or `None` if the backup lacks it.
+    fn length(&self, part: ServerId) -> Option<u64>;
+    /// Reads a range of a part.
+    fn read_range(&self, part: ServerId, range: Range<u64>) -> Result<Part, Failed>;
+
+    fn read(&self, server: ServerId) -> Result<Part, Failed> {
+        self.read_range(server, 0..self.length(server).unwrap_or(0))
+    }
 }
 
 /// The error of a failed backup or restore.

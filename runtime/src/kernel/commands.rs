@@ -6,6 +6,7 @@
 //! running cluster.
 
 pub(crate) mod arguments;
+mod blob;
 mod byzantine;
 mod configure;
 mod error;
@@ -23,6 +24,7 @@ use crate::contact::Contact;
 use crate::identity::{JoinState, Secret};
 use crate::storage::{Folder, NodeIdentity};
 use arguments::{NotRun, is_set, required, value, values};
+pub use blob::{BlobAction, BlobCommand, blob};
 use clap::ArgMatches;
 pub use configure::{Configure, Introduced, configure, first_configuration};
 pub use error::CommandError;
@@ -117,6 +119,8 @@ pub enum Command {
     Delete(String, Box<Contact>, Confirmation),
     /// Change the tolerance of a server.
     Tolerance(Tolerance, Box<Contact>),
+    /// Store, fetch, list or remove blobs.
+    Blob(BlobCommand, Box<Contact>),
     /// List the keys of hosts and clients.
     Keys(Box<Contact>, Shown),
     /// Register the next key of the host with this data folder: the given one, or a generated one.
@@ -255,6 +259,7 @@ fn convert(program: &str, matches: &ArgMatches) -> Result<Command, String> {
         "tolerance" => Command::Tolerance(tolerance_options(matches)?, cluster(matches)?),
         "keys" if is_set(matches, "json") => Command::Keys(cluster(matches)?, Shown::Json),
         "keys" => Command::Keys(cluster(matches)?, Shown::Text),
+        "blob" => blob::convert(matches)?,
         "rotate" => rotate_command(matches)?,
         "finalize" => Command::Finalize(cluster(matches)?),
         "probe" => match value(matches, "listen") {
@@ -391,7 +396,7 @@ fn owner_here(data: &Path) -> Result<(NodeIdentity, JoinState), CommandError> {
 fn cluster(matches: &ArgMatches) -> Result<Box<Contact>, String> {
     match cluster_to_read(matches)? {
         cluster if cluster.is_read_only => {
-            Err("--cluster: a read-only key permits only `backup` and `verify`".to_owned())
+            Err("--cluster: a read-only key permits only `backup`, `verify`, `blob get` and `blob list`".to_owned())
         }
         cluster => Ok(cluster),
     }

@@ -14,6 +14,7 @@ mod catalogue;
 
 mod members;
 mod placement;
+mod stores;
 mod tolerance;
 mod version;
 
@@ -201,6 +202,7 @@ impl Directory {
             needs_incarnations: alive_only,
         } = self.check(spec)?;
         let hosts = self.shared().hosts.clone();
+        stores::check_width(spec, hosts.len())?;
         // A host can be reachable before its incarnation is known. It must then not be chosen for a
         // server that records incarnations, or it would treat the server as belonging to an earlier
         // one.
@@ -244,6 +246,7 @@ impl Directory {
     /// Validates `spec`, and returns what the server needs from its hosts.
     fn check(&self, spec: &ServerSpec) -> Result<Requirements, DirectoryReply> {
         let (class, about) = (&spec.class, self.class_of(spec)?);
+        self.check_store(spec)?;
         let needs = requirements(spec, about, self.shared().hosts.len())?;
         let replicas = needs.replicas;
         if replicas > 1 && about.unreplicable {

@@ -24,6 +24,7 @@ mod embedded;
 mod ending;
 mod enrol;
 mod event_queue;
+mod fragments;
 mod greedy;
 mod limits;
 mod logger;
@@ -57,6 +58,7 @@ pub(crate) use {
 
 use super::host::{Effect, Event, Host};
 use super::job::{Finished, Job};
+use super::keeper::Keeper;
 use super::log::Level;
 use super::replica::ClientId;
 use crate::clock::Time;
@@ -104,6 +106,7 @@ pub(super) struct Driver {
     /// `folder`, so that it finishes its writes before the folder's lock is released.
     commit: OnceLock<GroupCommit>,
     folder: Option<Folder>,
+    keeper: Arc<Keeper>,
     /// The cluster id, if the bootstrap completed after this process started.
     bootstrapped: Arc<OnceLock<u128>>,
     /// Completed once the log shared by all replicas is open.

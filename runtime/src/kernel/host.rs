@@ -26,6 +26,7 @@ mod replicas;
 mod rights;
 mod space;
 mod stopping;
+mod stores;
 #[cfg(test)]
 mod testing;
 mod time;
@@ -57,6 +58,7 @@ use orphans::Presence;
 use programs::Record;
 use space::Space;
 use stopping::Stopping;
+use stores::Stores;
 pub use version::FINALIZE_AFTER;
 use version::Upgrade;
 
@@ -158,6 +160,8 @@ pub struct Host {
     stopping: Stopping,
     space: Space,
     disks: Disks,
+    /// `None` unless the program uses blobs.
+    stores: Option<Stores>,
     upgrade: Upgrade,
     byzantine: Option<Byzantine>,
 }
@@ -191,6 +195,7 @@ impl Host {
             byzantine: Byzantine::new(&options),
             record: Record::of(program, &options),
             upgrade: Upgrade::new(&options),
+            stores: Stores::of(options.classes),
             options,
             peers,
             servers_changing_members: BTreeSet::new(),
@@ -451,6 +456,7 @@ impl Host {
             self.notice(now, effects);
             self.tend_clocks(now, effects)?;
             self.tend_space(now, effects)?;
+            self.tend_stores(now, effects);
         }
         if changed {
             self.hosts_changed(now, effects)?;

@@ -2,6 +2,7 @@
 
 use super::counters::{BUCKET_BOUNDS, Counters, Times};
 use super::host::ListedReplica;
+use super::keeper::Traffic;
 
 use crate::status::{DiskSpace, WriteTimes};
 use std::collections::BTreeMap;
@@ -34,6 +35,8 @@ pub struct SystemMetrics {
     pub dropped_log_lines: u64,
     /// Number of `print` and `println` calls of methods that were dropped for the same reason.
     pub dropped_prints: u64,
+    /// `None` unless the program uses blobs.
+    pub fragments: Option<Traffic>,
 }
 
 impl SystemMetrics {
@@ -52,6 +55,29 @@ impl SystemMetrics {
             metric("cmsl_disk_total_bytes", "gauge", help, disk.total_bytes);
             let help = "Free space below which the host rejects calls that change data.";
             metric("cmsl_disk_reserve_bytes", "gauge", help, disk.reserve_bytes);
+        }
+        if let Some(traffic) = self.fragments {
+            let help = "Bytes of blob fragments that this host was sent.";
+            metric(
+                "cmsl_fragment_received_bytes_total",
+                "counter",
+                help,
+                traffic.received_bytes,
+            );
+            let help = "Bytes of blob fragments that this host has served.";
+            metric(
+                "cmsl_fragment_sent_bytes_total",
+                "counter",
+                help,
+                traffic.sent_bytes,
+            );
+            let help = "Reads that have found a corrupt fragment on this host.";
+            metric(
+                "cmsl_fragment_corruptions_total",
+                "counter",
+                help,
+                traffic.corruptions,
+            );
         }
         let (lines, prints) = (self.dropped_log_lines, self.dropped_prints);
         let help = "Log lines dropped because their reader did not keep up.";
@@ -139,7 +165,11 @@ const GAUGES: [Gauge; 10] = [
                 .quorum()
                 .survivors_min(listed.hosts, listed.tolerance);
             let spare = listed.replica.hears.len().saturating_sub(quorum);
-            listed.replica.leads.then_some(spare as u64)
+            let of_data = listed
+                .store
+                .as_ref()
+                .map_or(u64::MAX, |it| it.survives.into());
+            listed.replica.leads.then_some(of_data.min(spare as u64))
         },
     ),
 ];
@@ -173,6 +203,43 @@ const READS: [Gauge; 2] = [
         "counter",
         "Reads that this replica has refused, for example because it was behind the client.",
         |listed| Some(listed.reads?.refused),
+    ),
+];
+
+/// The metrics of blob stores. Every replica of a store's map reports them.
+const STORES: [Gauge; 6] = [
+    ("cmsl_blobs", "gauge", "Blobs in the store.", |listed| {
+        Some(listed.store.as_ref()?.blobs)
+    }),
+    (
+        "cmsl_blob_bytes",
+        "gauge",
+        "Sum of the sizes of the store's blobs.",
+        |listed| Some(listed.store.as_ref()?.bytes),
+    ),
+    (
+        "cmsl_blob_survives",
+        "gauge",
+        "Number of further hosts whose loss all data in the store survives.",
+        |listed| Some(listed.store.as_ref()?.survives.into()),
+    ),
+    (
+        "cmsl_blob_unreadable_stripes",
+        "gauge",
+        "Stripes with too few fragments on reachable hosts.",
+        |listed| Some(listed.store.as_ref()?.unreadable_stripes),
+    ),
+    (
+        "cmsl_blob_pending_fragments",
+        "gauge",
+        "Fragments that have yet to be rebuilt or moved.",
+        |listed| Some(listed.store.as_ref()?.pending_fragments),
+    ),
+    (
+        "cmsl_blob_rebuilt_fragments",
+        "gauge",
+        "Fragments that the current rebuild has finished.",
+        |listed| Some(listed.store.as_ref()?.rebuilt_fragments),
     ),
 ];
 
@@ -275,6 +342,11 @@ impl Metrics {
                 self.servers(&mut text, gauge);
             }
         }
+        if self.replicas.iter().any(|it| it.store.is_some()) {
+            for gauge in &STORES {
+                self.servers(&mut text, gauge);
+            }
+        }
         if self.replicas.iter().any(|it| it.replica.audit.is_some()) {
             self.audit(&mut text);
         }
@@ -361,6 +433,7 @@ mod tests {
             tolerance: 1,
             hosts: 3,
             behind: 4,
+            store: None,
             replica: ReplicaStatus {
                 server: ServerId(server),
                 leads,

@@ -51,6 +51,7 @@ use super::directory::Entry;
 use super::fatal::Fatal;
 use super::host::Effect;
 use super::job::Incarnation;
+use crate::blob::Census;
 use crate::client::Connector;
 use crate::clock::Time;
 use crate::identity::{Caller, HostId, ServerId};
@@ -129,6 +130,8 @@ pub struct Replica {
     frozen_until: Option<Time>,
     /// The latest bound on `now ()`. A busy service is away with a job at almost every heartbeat.
     time_bound: Option<i64>,
+    /// The latest census of a blob store, for the same reason.
+    census: Option<Census>,
     /// The offset and the skew of the cluster clock, as the state machine knows them.
     told_clock: Option<(i64, std::time::Duration)>,
 }
@@ -164,6 +167,7 @@ impl Replica {
             space: Space::default(),
             frozen_until: None,
             time_bound: None,
+            census: None,
             told_clock: None,
         }
     }
@@ -298,6 +302,10 @@ impl Replica {
     /// Whether other replicas have reported a later membership than the one in `entry`.
     pub(super) fn is_ahead_of(&self, entry: &Entry) -> bool {
         entry.policy().is_outdated(&self.machine.status())
+    }
+
+    pub(super) fn census(&self) -> Option<&Census> {
+        self.census.as_ref()
     }
 
     pub(super) fn may_call_servers(&self) -> bool {

@@ -1,6 +1,6 @@
 //! The encoding of the messages between a client and a kernel.
 
-use super::{Question, Refusal, ToClient, ToKernel};
+use super::{FRAGMENT_TAG, Question, Refusal, ToClient, ToKernel};
 use crate::identity::ServerId;
 use crate::status::HostStatus;
 use crate::wire::{Reader, Wire, WireError, Writer};
@@ -102,6 +102,15 @@ impl Wire for ToKernel {
                 to.u64(*offset);
             }
             Self::Compact => to.u8(5),
+            Self::Fragment {
+                to: host,
+                tag,
+                request,
+            } => {
+                tagged(to, FRAGMENT_TAG, host);
+                to.u64(*tag);
+                request.write(to);
+            }
             Self::Ask { request, question } => {
                 tagged(to, 9, request);
                 question.write(to);
@@ -149,6 +158,11 @@ impl Wire for ToKernel {
                 offset: from.u64()?,
             }),
             5 => Ok(Self::Compact),
+            FRAGMENT_TAG => Ok(Self::Fragment {
+                to: from.value()?,
+                tag: from.u64()?,
+                request: from.value()?,
+            }),
             9 => Ok(Self::Ask {
                 request: from.value()?,
                 question: from.value()?,
@@ -224,6 +238,10 @@ impl Wire for ToClient {
             Self::Answer { request, answer } => {
                 tagged(to, 14, request);
                 to.bytes(answer);
+            }
+            Self::Fragment { tag, answer } => {
+                tagged(to, 15, tag);
+                answer.write(to);
             }
             Self::Configuration(signed) => tagged(to, 12, signed),
             Self::Configured(refusal) => tagged(to, 13, refusal),
@@ -308,6 +326,10 @@ impl Wire for ToClient {
             11 => Ok(Self::Expired {
                 request: from.value()?,
                 generation: from.varint()?,
+            }),
+            15 => Ok(Self::Fragment {
+                tag: from.u64()?,
+                answer: from.value()?,
             }),
             12 => Ok(Self::Configuration(from.value()?)),
             13 => Ok(Self::Configured(from.value()?)),

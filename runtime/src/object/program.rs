@@ -1,6 +1,7 @@
 //! The description of a compiled program: its name, server classes and `main`.
 
 use super::Service;
+use crate::blob::{COMMAND, Coder};
 use crate::call::CONTEND;
 use crate::client::Connector;
 use std::fmt;
@@ -60,6 +61,13 @@ impl ServerClass {
         self.calls.iter().any(|(_, number)| *number == CONTEND)
     }
 
+    /// Returns the erasure code if this is the predefined class `blob_store`.
+    #[must_use]
+    pub fn coder(&self) -> Option<&'static Coder> {
+        let is_store = self.calls.iter().any(|(_, number)| *number == COMMAND);
+        is_store.then(|| (self.blank)().coder()).flatten()
+    }
+
     /// Whether `name` is the current name or a former one.
     #[must_use]
     pub fn is_called(&self, name: &str) -> bool {
@@ -74,6 +82,12 @@ impl fmt::Debug for Program {
 }
 
 impl Program {
+    /// Returns the erasure code if the program uses blobs.
+    #[must_use]
+    pub fn coder(&self) -> Option<&'static Coder> {
+        self.classes.iter().find_map(ServerClass::coder)
+    }
+
     /// Returns the server class with this current or former name.
     #[must_use]
     pub fn class(&self, name: &str) -> Option<&'static ServerClass> {

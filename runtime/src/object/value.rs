@@ -18,6 +18,8 @@
 //! ```
 
 mod array;
+mod blob;
+mod bytes;
 pub mod cast;
 mod collection;
 mod each;
@@ -33,6 +35,9 @@ mod text;
 pub mod time;
 
 pub use array::Array;
+pub use blob::Blob;
+pub(crate) use blob::{raise_failure, with_blobs};
+pub use bytes::Bytes;
 pub use cast::{Enumeration, cast};
 pub use collection::{Edit, Key, Lineage};
 pub use each::{Each, each};

@@ -133,6 +133,10 @@ fn kernel(program: &'static Program, arguments: &[String]) -> i32 {
             let summary = commands::set_tolerance(&cluster, &wanted);
             finish("kernel tolerance", summary.map(line))
         }
+        Command::Blob(command, cluster) => {
+            let text = commands::blob(program, &cluster, &command);
+            finish("kernel blob", text.map(|text| help::print(&text)))
+        }
         Command::Keys(cluster, shown) => {
             let keys = commands::list_keys(&cluster, shown);
             finish("kernel keys", keys.map(|text| help::print(&text)))

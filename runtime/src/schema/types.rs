@@ -34,7 +34,10 @@ pub enum Kind {
     Array(usize),
 }
 
-const PLAIN: [&str; 19] = [
+/// The names with `::` cannot be those of classes. Earlier releases allowed classes named `bytes` and `blob`.
+const PLAIN: [&str; 21] = [
+    "::bytes",
+    "::blob",
     "boolean",
     "octet",
     "short",

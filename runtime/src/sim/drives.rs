@@ -22,6 +22,8 @@ pub(super) const LAST_OPERATIONS: u64 = 6;
 #[derive(Default)]
 pub(super) struct Drives {
     drives: BTreeMap<ServerId, Drive>,
+    /// The folder for fragments of blobs, once it has been used.
+    fragments: Option<Simulated>,
     /// Size of a log segment.
     segment_bytes: usize,
 }
@@ -94,6 +96,7 @@ impl Drives {
         };
         Self {
             drives: BTreeMap::new(),
+            fragments: None,
             segment_bytes,
         }
     }
@@ -112,15 +115,26 @@ impl Drives {
         };
         Self {
             drives: self.drives.iter().map(copy).collect(),
+            fragments: self.fragments.as_ref().map(Simulated::copy),
             segment_bytes: self.segment_bytes,
         }
     }
 
+    pub(super) fn fragments(&mut self) -> Simulated {
+        self.fragments.get_or_insert_default().clone()
+    }
+
+    /// Returns the folders of the replicas, and that of the fragments.
+    fn disks(&self) -> impl Iterator<Item = &Simulated> {
+        let logs = self.drives.values().map(|drive| &drive.disk);
+        logs.chain(&self.fragments)
+    }
+
     /// Returns the total size of all files.
     pub(super) fn bytes(&self) -> u64 {
-        let files = self.drives.values().flat_map(|drive| {
-            let names = drive.disk.list().unwrap_or_default();
-            names.into_iter().filter_map(|name| drive.disk.bytes(&name))
+        let files = self.disks().flat_map(|disk| {
+            let names = disk.list().unwrap_or_default();
+            names.into_iter().filter_map(|name| disk.bytes(&name))
         });
         files.map(|file| file.len() as u64).sum()
     }
@@ -245,24 +259,28 @@ impl Drives {
                 drive.disk.power_cut(left);
             }
         }
+        if let Some(disk) = self.fragments.as_ref().filter(|_| power) {
+            disk.power_cut(|bytes| random.below(bytes as u64 + 1) as usize);
+        }
     }
 
     /// Destroys all data.
     pub(super) fn lose(&mut self) {
+        self.fragments = None;
         self.drives.clear();
     }
 
     /// Makes each disk fail after a few more operations, until it is repaired.
     pub(super) fn begin_to_fail(&mut self, random: &mut Random) {
-        for drive in self.drives.values() {
-            drive.disk.fail_after(Some(random.below(LAST_OPERATIONS)));
+        for disk in self.disks() {
+            disk.fail_after(Some(random.below(LAST_OPERATIONS)));
         }
     }
 
     /// Makes each disk full, until it is repaired.
     pub(super) fn fill(&mut self) {
-        for drive in self.drives.values() {
-            drive.disk.limit(Some(0));
+        for disk in self.disks() {
+            disk.limit(Some(0));
         }
     }
 
@@ -276,8 +294,10 @@ impl Drives {
                 let left = |bytes: usize| random.below(bytes as u64 + 1) as usize;
                 drive.disk.power_cut(left);
             }
-            drive.disk.fail_after(None);
-            drive.disk.limit(None);
+        }
+        for disk in self.disks() {
+            disk.fail_after(None);
+            disk.limit(None);
         }
     }
 }

@@ -8,6 +8,7 @@ use super::Simulation;
 use super::faults::ScheduledFault;
 use super::scheduler::Actor;
 use super::sockets::ForSocket;
+use crate::blob::Request;
 use crate::client::{LinkEvent, LinkId};
 use crate::identity::{HostId, JoinState, PublicKey, ServerId};
 use crate::kernel::job::{Finished, Job};
@@ -95,6 +96,13 @@ pub(super) enum ForKernel {
         message: Vec<u8>,
         /// The message's number in the record.
         sent: u64,
+    },
+    /// The disk has done the work for a client's request to the keeper.
+    Fragment {
+        client: ClientId,
+        to: HostId,
+        tag: u64,
+        request: Request,
     },
     /// A client has disconnected.
     ClientLeft(ClientId),

@@ -8,6 +8,7 @@
 
 mod deliver;
 mod effects;
+mod keeper;
 mod methods;
 mod process;
 mod says;
@@ -24,6 +25,7 @@ use crate::clock::Time;
 use crate::identity::HostId;
 use crate::kernel::driver::Shutdown;
 use crate::kernel::host::{Effect, Host};
+use crate::kernel::keeper::Keeper;
 use crate::kernel::replica::ClientId;
 use crate::object::Program;
 use crate::storage::StorageError;
@@ -76,6 +78,9 @@ pub(super) struct SimulatedHost {
     /// The monotonic clock of the kernel's process.
     clock: Skew,
     shutdown: Option<Shutdown>,
+    keeper: Option<Arc<Keeper>>,
+    /// The time at which the keeper finishes the last request of each busy connection.
+    keeper_until: BTreeMap<ClientId, Time>,
     pub clients: BTreeMap<ClientId, (u64, LinkId)>,
     /// The connections to other kernels, by their ids in the cluster.
     pub peers: BTreeMap<HostId, Connection>,
@@ -109,6 +114,8 @@ impl SimulatedHost {
             folder: Folder::new(Drives::new(&mut inner.random), inner.number()),
             clock: Skew::default(),
             shutdown: None,
+            keeper: None,
+            keeper_until: BTreeMap::new(),
             clients: BTreeMap::new(),
             peers: BTreeMap::new(),
             scheduled: Time::NEVER,
@@ -151,6 +158,9 @@ impl SimulatedHost {
         if let ForKernel::Run(job) = what {
             return self.run(*job, shared);
         }
+        let Some(what) = self.offer_to_keeper(what, shared) else {
+            return Ok(());
+        };
         let mut effects = Vec::new();
         let delivered = self.deliver_event(what, now, &mut effects, shared);
         self.record(&effects, now, shared);

@@ -293,6 +293,7 @@ mod tests {
             tolerance: 1,
             hosts: 3,
             behind: 0,
+            store: None,
             turns: None,
             replica: ReplicaStatus {
                 server: ServerId(3),

@@ -3,7 +3,7 @@
 use super::Simulation;
 use super::faults::Fault;
 use crate::identity::HostId;
-use crate::status::{ClusterStatus, HostStatus};
+use crate::status::{ClusterStatus, HostStatus, ServerView};
 use std::collections::BTreeSet;
 
 impl Simulation {
@@ -53,7 +53,7 @@ impl Simulation {
             let is_safe = view.about.durable
                 || !id.is_some_and(|id| hosts.contains(&id))
                 || hosts.iter().filter(is_lost).count() <= view.about.tolerance as usize;
-            is_safe && view.survives(away)
+            is_safe && view.survives(away) && keeps_blobs(view, away)
         })
     }
 
@@ -70,7 +70,19 @@ impl Simulation {
         });
         let sound: BTreeSet<HostId> = sound.map(|(host, _)| host.id).collect();
         let servers = statuses.iter().flat_map(|status| &status.servers);
-        let listed = servers.flat_map(|server| server.hosts.iter().copied());
+        let with_blobs = statuses.iter().filter(|status| !status.stores.is_empty());
+        let keepers = with_blobs.flat_map(|status| status.hosts.iter().map(|host| host.id));
+        let listed = servers
+            .flat_map(|server| server.hosts.iter().copied())
+            .chain(keepers);
         listed.filter(|host| !sound.contains(host)).collect()
     }
+}
+
+/// Whether all data stays readable and writable without these hosts, if the server is a blob store.
+fn keeps_blobs(view: &ServerView, away: &BTreeSet<HostId>) -> bool {
+    view.store.as_ref().is_none_or(|store| {
+        let holders = store.holders.iter().filter(|host| away.contains(host));
+        holders.count() <= store.survives as usize && away.len() <= view.about.tolerance as usize
+    })
 }

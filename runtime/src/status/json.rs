@@ -118,6 +118,14 @@ impl ClusterStatus {
             ("repaired", found(true)),
             ("reads", about.reads.name().into()),
             ("coming", self.names_json(&about.coming)),
+            (
+                "store",
+                server
+                    .store
+                    .as_ref()
+                    .map(super::StoreStatus::to_json)
+                    .into(),
+            ),
         ])
     }
 

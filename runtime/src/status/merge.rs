@@ -35,6 +35,7 @@ impl ClusterStatus {
                 Quorum::Members => judge_by_members(view, of_directory),
                 Quorum::Overlapping => judge_by_write_quorum(view),
             }
+            super::stores::judge(view, &reports);
         }
         let mut status = Self {
             hosts,
@@ -59,6 +60,11 @@ impl ClusterStatus {
                 initial_hosts: report.initial_hosts.clone(),
                 main: report.main.clone(),
                 versions: report.versions,
+                stores: report
+                    .stores
+                    .iter()
+                    .map(|it| (it.server, it.care))
+                    .collect(),
             };
             self.absent
                 .extend(report.absence.clone().map(|why| (*id, why)));
@@ -183,6 +189,7 @@ fn view(about: &ServerStatus, reports: &Placed<'_>) -> ServerView {
         leader_changes: most(|replica| replica.leader_changes),
         replicas,
         verdict: None,
+        store: None,
     }
 }
 

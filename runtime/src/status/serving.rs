@@ -8,10 +8,11 @@ use crate::protocol::Quorum;
 impl ClusterStatus {
     /// Returns the reason why `host` is not ready, or `None` if it is. A host is ready when its
     /// servers are available and its replicas have caught up, including those that are moving to
-    /// it.
+    /// it, and when it has the fragments of blobs that it missed.
     #[must_use]
     pub fn lacks(&self, host: HostId) -> Option<String> {
-        self.lacks_at_present(host).or_else(|| self.awaits(host))
+        let lacks = self.lacks_at_present(host).or_else(|| self.awaits(host));
+        lacks.or_else(|| self.awaits_fragments(host))
     }
 
     /// Describes a replica that is still moving to `host`. Moves that cannot make progress are

@@ -232,6 +232,7 @@ fn render_server(status: &ClusterStatus, view: &ServerView, width: usize, text: 
         );
     }
     text.push_str(&unreadable(view));
+    text.extend(view.store.as_ref().map(super::StoreStatus::to_text));
     if about.protocol.waits_for_skew() {
         text.push_str(&clocks(status));
     }
@@ -385,6 +386,7 @@ mod tests {
             initial_hosts: Vec::new(),
             main: None,
             byzantine: None,
+            stores: Vec::new(),
             me,
             program: ["former", "later"][usize::from(me.0)].to_owned(),
             version: "0.1.0".to_owned(),

@@ -196,6 +196,7 @@ fn view(
     let leader = configuration.leader(about.server, view);
     let leader = replicas.iter().find(|(id, it)| *id == leader && it.leads);
     ServerView {
+        store: None,
         leader: leader.map(|(id, _)| *id),
         issued: vouched(|it| it.issued),
         availability: match voters >= configuration.quorum().max(answers_min) {

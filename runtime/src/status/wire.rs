@@ -240,6 +240,7 @@ impl Wire for HostStatus {
         self.initial_hosts.write(to);
         self.main.write(to);
         self.versions.write(to);
+        self.stores.write(to);
     }
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
         Ok(Self {
@@ -263,6 +264,7 @@ impl Wire for HostStatus {
             initial_hosts: from.value()?,
             main: from.value()?,
             versions: from.value()?,
+            stores: from.value()?,
         })
     }
 }

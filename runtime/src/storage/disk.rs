@@ -8,6 +8,7 @@ mod simulated;
 
 use std::fs::File;
 use std::io::{self, Write};
+use std::ops::Range;
 use std::os::unix::fs::{FileExt, MetadataExt};
 
 pub use real::RealDisk;
@@ -32,6 +33,15 @@ pub trait Disk: Send {
     /// # Errors
     /// Fails on an I/O error.
     fn read(&self, name: &str) -> io::Result<Vec<u8>>;
+    /// Reads the part of `range` that lies within a file.
+    ///
+    /// # Errors
+    /// Fails on an I/O error.
+    fn read_range(&self, name: &str, range: Range<usize>) -> io::Result<Vec<u8>> {
+        let mut bytes = self.read(name)?;
+        bytes.truncate(range.end);
+        Ok(bytes.split_off(range.start.min(bytes.len())))
+    }
     /// Creates an empty file, replacing any existing file of that name.
     ///
     /// # Errors

@@ -455,6 +455,7 @@ fn is_ours(name: &str) -> bool {
             next_key::NEXT_KEY,
             OWNER_FILE,
             BACKUP_FILE,
+            super::FRAGMENTS,
         ]
         .contains(&name)
 }

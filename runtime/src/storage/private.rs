@@ -22,7 +22,7 @@ pub fn file() -> OpenOptions {
 
 /// Creates a folder that only its owner can access, unless it exists. Missing parents get the
 /// default permissions.
-pub(super) fn create_folder(path: &Path) -> io::Result<()> {
+pub(crate) fn create_folder(path: &Path) -> io::Result<()> {
     if let Some(parent) = path.parent() {
         fs::create_dir_all(parent)?;
     }

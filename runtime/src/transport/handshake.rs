@@ -39,6 +39,8 @@ pub enum Role {
     Client,
     /// A tool that queries the status.
     Status,
+    /// A client that sends and fetches fragments of blobs.
+    Data,
 }
 
 /// The identity that each end sends in the handshake.
@@ -131,6 +133,7 @@ impl Wire for Role {
             Self::Kernel => 1,
             Self::Client => 2,
             Self::Status => 3,
+            Self::Data => 4,
         });
     }
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
@@ -138,6 +141,7 @@ impl Wire for Role {
             1 => Ok(Self::Kernel),
             2 => Ok(Self::Client),
             3 => Ok(Self::Status),
+            4 => Ok(Self::Data),
             _ => Err(WireError::BadTag("role")),
         }
     }
@@ -251,7 +255,7 @@ pub(super) fn meet(own: &Identity, first: &Frame) -> Result<Hello, Closed> {
 fn check_version(one: &Identity, latest: u16, other: &Identity) -> Result<(), Closed> {
     let needed = match one.role {
         Role::Kernel => other.finalized.max(VERSION_MIN),
-        Role::Client | Role::Status => VERSION_MIN,
+        Role::Client | Role::Status | Role::Data => VERSION_MIN,
     };
     if latest >= needed {
         return Ok(());

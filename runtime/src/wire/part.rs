@@ -46,11 +46,14 @@ impl Borrow<[u8]> for Part {
 
 impl From<Vec<u8>> for Part {
     fn from(bytes: Vec<u8>) -> Part {
-        let range = 0..bytes.len();
-        Part {
-            whole: Arc::new(bytes),
-            range,
-        }
+        Part::from(Arc::new(bytes))
+    }
+}
+
+impl From<Arc<Vec<u8>>> for Part {
+    fn from(whole: Arc<Vec<u8>>) -> Part {
+        let range = 0..whole.len();
+        Part { whole, range }
     }
 }
 

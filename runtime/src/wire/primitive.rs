@@ -90,6 +90,28 @@ by_method! {
     f64: f64 = 8, bool: bool = 1,
 }
 
+/// A size or an index. It is encoded as a varint, and must fit into 32 bits.
+impl Wire for usize {
+    const BYTES_MIN: usize = 1;
+    fn write(&self, to: &mut Writer) {
+        to.length(*self);
+    }
+    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
+        let value = u32::try_from(from.varint()?);
+        value.map(|it| it as Self).map_err(|_| WireError::TooLong)
+    }
+}
+
+impl Wire for super::Part {
+    const BYTES_MIN: usize = 1;
+    fn write(&self, to: &mut Writer) {
+        to.bytes(self);
+    }
+    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
+        Ok(from.bytes()?.to_vec().into())
+    }
+}
+
 impl Wire for String {
     const BYTES_MIN: usize = 1;
     fn write(&self, to: &mut Writer) {

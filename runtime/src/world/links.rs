@@ -43,6 +43,10 @@ pub trait Links: Send {
     fn observe_accepted(&mut self, _message: &ToClient) {}
     /// Opens a link to `endpoint`, and keeps it connected until it is hung up.
     fn dial(&mut self, endpoint: Endpoint) -> LinkId;
+    /// Like `dial`, for a data connection, which carries only fragments of blobs.
+    fn dial_keeper(&mut self, endpoint: Endpoint) -> LinkId {
+        self.dial(endpoint)
+    }
     /// Like `dial`, for a host that must prove its key.
     fn dial_pinned(&mut self, target: Pinned) -> LinkId;
     /// Closes a link.

@@ -6,7 +6,10 @@
 //! and every server must answer again. At the end, `check` examines the `history` of all calls.
 //!
 //! Only `protocols` names a protocol. A run is determined by its protocol and its seed.
+//!
+//! `blobs` is a separate suite of the same kind for blob stores.
 
+mod blobs;
 mod check;
 mod clients;
 mod coverage;
@@ -20,6 +23,7 @@ mod run;
 mod schedules;
 mod versions;
 
+pub use blobs::{BlobRun, run_blobs};
 pub use check::Violation;
 pub use clients::{JOURNAL, Workload};
 pub use coverage::Coverage;
@@ -31,3 +35,4 @@ pub use versions::Version;
 // Generated code must be at the root of the crate.
 include!(concat!(env!("OUT_DIR"), "/first.rs"));
 include!(concat!(env!("OUT_DIR"), "/second.rs"));
+include!(concat!(env!("OUT_DIR"), "/recorders.rs"));

@@ -1,13 +1,15 @@
 //! Runs the conformance suite for a range of seeds, and prints what the runs exercised.
 
-use cmsl_conformance::{Coverage, PROTOCOLS, Protocol, run};
+use cmsl_conformance::{Coverage, PROTOCOLS, Protocol, run, run_blobs};
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::process::ExitCode;
 use std::time::Duration;
 
-const USAGE: &str = "usage: conformance SEEDS [PROTOCOL]
+const USAGE: &str = "usage: conformance SEEDS [PROTOCOL | blobs]
 
 Runs the suite for one protocol, or for all, and stops at the first failure.
+With `blobs`, runs the suite for blob stores.
 SEEDS is a count such as 100, which starts at seed 0, or a range such as 100..200.
 The range of a single seed, such as 17..18, also prints the logs of all hosts.";
 
@@ -17,10 +19,13 @@ fn main() -> ExitCode {
         eprintln!("{USAGE}");
         return ExitCode::from(2);
     };
-    match protocols
-        .into_iter()
-        .try_for_each(|it| search(it, seeds.clone()))
-    {
+    let searched = match protocols[..] {
+        [] => search_blobs(seeds),
+        _ => protocols
+            .into_iter()
+            .try_for_each(|it| search(it, seeds.clone())),
+    };
+    match searched {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {
             println!("{failure}");
@@ -29,9 +34,11 @@ fn main() -> ExitCode {
     }
 }
 
+/// Returns no protocols for the suite of blobs.
 fn parse(words: &[String]) -> Option<(Range<u64>, Vec<Protocol>)> {
     let (seeds, protocols) = match words {
         [seeds] => (seeds, PROTOCOLS.to_vec()),
+        [seeds, name] if name == "blobs" => (seeds, Vec::new()),
         [seeds, name] => (seeds, vec![*PROTOCOLS.iter().find(|it| it.name == name)?]),
         _ => return None,
     };
@@ -54,5 +61,21 @@ fn search(protocol: Protocol, seeds: Range<u64>) -> Result<(), String> {
     }
     let (name, seconds) = (protocol.name, lasted.as_secs());
     println!("{name}: no violation in {count} runs, {seconds} s simulated\n{coverage}");
+    Ok(())
+}
+
+fn search_blobs(seeds: Range<u64>) -> Result<(), String> {
+    let mut counts = BTreeMap::<&str, u64>::new();
+    for seed in seeds.clone() {
+        let run = run_blobs(seed)?;
+        run.failure.map_or(Ok(()), Err)?;
+        for (event, count) in run.counts {
+            *counts.entry(event).or_default() += count;
+        }
+    }
+    println!("blobs: no violation in {} runs", seeds.end - seeds.start);
+    counts
+        .iter()
+        .for_each(|(event, count)| println!("{count:9} {event}"));
     Ok(())
 }

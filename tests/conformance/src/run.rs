@@ -126,7 +126,7 @@ fn story(actions: &[(Duration, String)], report: &ScriptReport) -> Vec<(Duration
     actions.iter().cloned().chain(faults).collect()
 }
 
-fn in_order(mut lines: Vec<(Duration, String)>) -> String {
+pub(crate) fn in_order(mut lines: Vec<(Duration, String)>) -> String {
     lines.sort_by_key(|(at, _)| *at);
     lines.iter().fold(String::new(), |mut text, (at, line)| {
         let _ = writeln!(text, "{:.6} s: {line}", at.as_secs_f64());

@@ -1,6 +1,6 @@
 //! Runs the conformance suite: a few seeds in CI, and many in `.ci/long`.
 
-use cmsl_conformance::{Coverage, PROTOCOLS, Protocol, run, run_episode};
+use cmsl_conformance::{Coverage, PROTOCOLS, Protocol, run, run_blobs, run_episode};
 use std::ops::Range;
 
 /// Runs the seeds for every protocol, and returns the episodes that some protocol never met.
@@ -115,4 +115,24 @@ fn replicas_are_added_removed_and_recovered_under_every_protocol() {
             }
         }
     }
+}
+
+fn assert_blobs_conform(seeds: Range<u64>) {
+    for seed in seeds {
+        if let Some(failure) = run_blobs(seed).expect("threads can be started").failure {
+            panic!("{failure}");
+        }
+    }
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn blobs_conform() {
+    assert_blobs_conform(0..2);
+}
+
+#[test]
+#[ignore = "takes long"]
+fn blobs_conform_in_many_runs() {
+    assert_blobs_conform(0..400);
 }

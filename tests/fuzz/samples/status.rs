@@ -5,7 +5,8 @@ use std::time::Duration;
 use cmsl_runtime::identity::{HostId, Reads, Replication, ServerId};
 use cmsl_runtime::message::{ToClient, ToKernel};
 use cmsl_runtime::status::{
-    DiskSpace, HostStatus, ReplicaStatus, Running, ServerStatus, WriteTimes,
+    Care, DiskSpace, HostStatus, ReplicaStatus, Running, ServerStatus, StoreReport, StoreStatus,
+    WriteTimes,
 };
 use cmsl_runtime::transport::Carrier;
 use cmsl_runtime::wire::Wire;
@@ -40,6 +41,21 @@ pub(super) fn status() -> HostStatus {
             reserve_bytes: 64 << 20,
             is_full: false,
         }),
+        stores: vec![StoreReport {
+            server: ServerId(4),
+            status: Some(StoreStatus {
+                data_fragments: 4,
+                check_fragments: 2,
+                blobs: 3,
+                bytes: 5 << 30,
+                survives: 1,
+                unreadable_stripes: 6,
+                pending_fragments: 7,
+                rebuilt_fragments: 8,
+                holders: vec![HostId(0), HostId(1)],
+            }),
+            care: Care::Rebuilding,
+        }],
         me: HostId(1),
         absence: Some("away".to_owned()),
         hosts: hosts(),

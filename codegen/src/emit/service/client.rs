@@ -33,7 +33,7 @@ impl Service<'_> {
         let mut methods = self.program.public_methods(class);
         methods.retain(|&id| {
             let method = self.program.method(id);
-            self.emitter.is_plain(method.result) && self.takes_plain(&method.body)
+            self.is_passed(method.result) && self.takes_plain(&method.body)
         });
         methods
     }
@@ -50,7 +50,18 @@ impl Service<'_> {
 
     fn takes_plain(&self, body: &Body) -> bool {
         let mut parameters = body.locals.iter().take(body.parameters);
-        parameters.all(|local| self.emitter.is_plain(local.ty))
+        parameters.all(|local| self.is_passed(local.ty))
+    }
+
+    /// Whether a parameter or result of this type has a Rust equivalent.
+    fn is_passed(&self, ty: Type) -> bool {
+        let at = |id| self.program.types.at(id);
+        match ty {
+            Type::Blob => true,
+            Type::List(id) => self.is_passed(at(id)),
+            Type::Map(key, value) => self.emitter.is_plain_key(key) && self.is_passed(at(value)),
+            _ => self.emitter.is_plain(ty),
+        }
     }
 
     pub(super) fn client(&self, id: ClassId) -> TokenStream {
@@ -278,6 +289,8 @@ impl Service<'_> {
             let owned = self.owned(local.ty);
             let (ty, passed, borrow) = match local.ty {
                 Type::String => (quote!(impl std::convert::AsRef<str>), quote!(&#name), ""),
+                Type::Bytes => (quote!(impl std::convert::AsRef<[u8]>), quote!(&#name), ""),
+                Type::Blob => (quote!(&#owned), quote!(#name), "&"),
                 Type::List(id) | Type::Bag(id) => {
                     let item = self.owned(self.program.types.at(id));
                     (quote!(&[#item]), quote!(#name), "&")

@@ -18,6 +18,7 @@ impl Service<'_> {
         match ty {
             Type::Timestamp => quote!(std::time::SystemTime),
             Type::Interval | Type::Time => quote!(std::time::Duration),
+            Type::Blob => quote!(embed::Blob),
             Type::Enum(id) => {
                 let name = &self.enums[id.index()];
                 quote!(#name)

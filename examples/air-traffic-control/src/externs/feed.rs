@@ -136,6 +136,16 @@ impl Feed {
         self.is_behind
     }
 
+    /// Whether the feed comes from blobs, and needs more bytes before the next `read`.
+    pub fn is_hungry(&self) -> bool {
+        self.reader.source.is_hungry()
+    }
+
+    /// Adds the next bytes of a feed that comes from blobs. An empty chunk ends it.
+    pub fn supply(&mut self, chunk: &[u8]) {
+        self.reader.source.supply(chunk);
+    }
+
     /// Returns the statistics of the feed so far.
     pub fn facts(&self) -> FeedFacts {
         let counts = &self.decoder.counts;

@@ -30,7 +30,7 @@ pub struct Reader {
     outside: Outside,
     options: FeedOptions,
     format: Format,
-    source: Source,
+    pub source: Source,
     splitter: Splitter,
     timeline: Timeline,
     /// Arrival time of the last bytes. One microsecond is added for each frame, so that frames that

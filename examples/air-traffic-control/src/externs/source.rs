@@ -1,5 +1,6 @@
 //! The byte source of a *feed* (a stream of aircraft messages): a file, a radio receiver's TCP
-//! port, or a *spool*, which is a growing file into which `main` copies a pipe.
+//! port, a *spool*, which is a growing file into which `main` copies a pipe, or blobs, which the
+//! CMSL code reads.
 //!
 //! A file is read on demand. A TCP feed is read by a dedicated thread, which reconnects whenever
 //! the connection is lost and passes on each chunk with its arrival time.
@@ -8,6 +9,7 @@ use super::spool::{SPOOL, end_of};
 use super::unpack::{Bytes, unpacked};
 use cmsl_runtime::Outside;
 use cmsl_runtime::outside::{Receiver, Sender};
+use std::collections::VecDeque;
 use std::io::{self, Read};
 use std::sync::mpsc::RecvTimeoutError;
 use std::time::Duration;
@@ -33,6 +35,9 @@ const SPOOL_PAUSE: Duration = Duration::from_millis(10);
 /// A connection that is idle for this long is reopened. Receivers send a heartbeat every minute.
 const SILENCE_MAX: Duration = Duration::from_secs(150);
 
+/// A feed from blobs asks for more while it has fewer bytes than this. One read of a feed needs less.
+const SUPPLY_BYTES: usize = 1 << 20;
+
 /// The result of reading from a source.
 pub enum Piece {
     /// Bytes and their arrival time, in microseconds since 1970.
@@ -51,6 +56,9 @@ pub enum Piece {
 pub const SAMPLE: &str = "the sample";
 static SAMPLE_BYTES: &[u8] = include_bytes!("../../data/los-angeles-120s.avr.gz");
 
+/// Prefix that marks a feed name as that of a recording in blobs.
+pub const BLOB: &str = "blob:";
+
 /// An open feed.
 pub enum Source {
     File(Bytes),
@@ -58,6 +66,8 @@ pub enum Source {
     Spool(Bytes, String),
     /// A receiver.
     Tcp(Receiver<Piece>),
+    /// The bytes that have been read from blobs, and whether they are the last ones.
+    Supplied(VecDeque<u8>, bool),
 }
 
 impl Source {
@@ -76,6 +86,9 @@ impl Source {
                 })
                 .map_err(|why| format!("cannot start the feed's thread: {why}"))?;
             return Ok(Self::Tcp(receiver));
+        }
+        if place.starts_with(BLOB) {
+            return Ok(Self::Supplied(VecDeque::new(), false));
         }
         let failed = |why: io::Error| format!("cannot read the feed `{place}`: {why}");
         if let Some(path) = place.strip_prefix(SPOOL) {
@@ -96,10 +109,28 @@ impl Source {
         matches!(self, Self::Tcp(_))
     }
 
+    /// Whether the source needs to be supplied with more bytes.
+    pub fn is_hungry(&self) -> bool {
+        matches!(self, Self::Supplied(bytes, false) if bytes.len() < SUPPLY_BYTES)
+    }
+
+    /// Adds bytes from blobs. An empty chunk marks the end. Other sources ignore this.
+    pub fn supply(&mut self, chunk: &[u8]) {
+        if let Self::Supplied(bytes, is_complete) = self {
+            bytes.extend(chunk);
+            *is_complete = chunk.is_empty();
+        }
+    }
+
     /// Returns the next chunk. Waits for a receiver until `deadline` on the monotonic clock.
     pub fn next(&mut self, outside: &Outside, deadline: Duration) -> Result<Piece, String> {
         match self {
             Self::File(file) => piece_of(file),
+            Self::Supplied(bytes, false) if bytes.is_empty() => {
+                outside.sleep(SPOOL_PAUSE);
+                Ok(Piece::Nothing)
+            }
+            Self::Supplied(bytes, _) => piece_of(bytes),
             Self::Spool(file, end) => {
                 // Check the end marker before reading the file, or its last bytes could be missed.
                 let end = outside.read_text(end).ok();
@@ -124,7 +155,7 @@ impl Source {
     }
 }
 
-fn piece_of(file: &mut Bytes) -> Result<Piece, String> {
+fn piece_of(file: &mut impl Read) -> Result<Piece, String> {
     let mut piece = vec![0; PIECE_BYTES];
     let read = file.read(&mut piece).map_err(|why| why.to_string())?;
     piece.truncate(read);

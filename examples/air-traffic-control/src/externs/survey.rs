@@ -15,12 +15,16 @@ const PIPE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Traffic within this distance of the configured antenna is assumed to have been received there.
 const NEAR_NM: f64 = 100.0;
 
-/// Returns the centre of the traffic if it is far from the configured antenna.
+/// Returns the centre of the traffic if it is far from the configured antenna. `head` is the
+/// beginning of a feed that comes from blobs.
 pub fn place_elsewhere(
     outside: &mut Outside,
     options: &FeedOptions,
+    head: &[u8],
 ) -> Result<Option<Point>, String> {
     let mut reader = Reader::open(outside, options)?;
+    reader.source.supply(head);
+    reader.source.supply(&[]);
     let (mut decoder, mut places) = (Decoder::new(None), Vec::new());
     let deadline = outside.monotonic() + PIPE_TIMEOUT;
     while places.len() < POSITIONS

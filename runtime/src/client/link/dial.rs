@@ -19,6 +19,8 @@ const UNACKNOWLEDGED_TIMEOUT: Duration = Duration::from_secs(3);
 pub(super) enum Target {
     /// Any listed host at this address.
     Any(Endpoint),
+    /// The keeper of any listed host at this address.
+    Keeper(Endpoint),
     Pinned(Pinned),
 }
 
@@ -47,7 +49,9 @@ pub(super) fn run(
 
 fn dial(target: &Target, identity: &Identity, access: &Access) -> Dialed {
     let (stream, met) = match target {
-        Target::Any(endpoint) => transport::dial(endpoint, identity, access, CONNECT_TIMEOUT)?,
+        Target::Any(endpoint) | Target::Keeper(endpoint) => {
+            transport::dial(endpoint, identity, access, CONNECT_TIMEOUT)?
+        }
         Target::Pinned(it) => {
             transport::dial_pinned((&it.address, it.host), identity, access, CONNECT_TIMEOUT)?
         }

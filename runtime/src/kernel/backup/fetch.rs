@@ -1,8 +1,11 @@
 //! `BIN kernel backup`: downloads a snapshot of each server from a running cluster, on the caller's
 //! thread, and writes the snapshots to the backup file.
 
+use super::blobs::Pin;
 use super::file::BackupWriter;
 use super::{Failed, Sink, counted};
+use crate::blob::Coder;
+use crate::client::Connector;
 use crate::contact::Contact;
 use crate::identity::{HostId, HostInfo, ServerId};
 use crate::kernel::directory::{Catalogue, Entry};
@@ -39,7 +42,7 @@ pub fn backup(
     names: &[String],
 ) -> Result<String, Failed> {
     let create = |id| BackupWriter::create(path, id, program.name);
-    let (file, copied) = download(cluster, names, create)?;
+    let (file, copied) = download((cluster, program.coder()), names, create)?;
     file.finish()?;
     Ok(format!(
         "backed up {} to {}",
@@ -49,9 +52,9 @@ pub fn backup(
 }
 
 /// Copies the directory and the selected servers to the sink that `create` returns for the id of the
-/// cluster. Returns the sink and the number of servers.
+/// cluster. Returns the sink and the number of servers. `coder` is needed for the content of blob stores.
 pub(super) fn download<S: Sink>(
-    cluster: &Contact,
+    (cluster, coder): (&Contact, Option<&'static Coder>),
     names: &[String],
     create: impl FnOnce(u128) -> Result<S, Failed>,
 ) -> Result<(S, usize), Failed> {
@@ -66,7 +69,12 @@ pub(super) fn download<S: Sink>(
     sink.begin(ServerId::DIRECTORY, directory.len() as u64)?;
     sink.append(&directory)?;
     let mut copied = 0;
+    let connector = cluster.connector();
     for server in &servers {
+        if server.layout().is_some() && S::WANTS_BLOBS {
+            copied += usize::from(hosts.copy_store(server.id, (&connector, coder), &mut sink)?);
+            continue;
+        }
         let sink = std::cell::RefCell::new(&mut sink);
         let index = hosts.copy(
             server.id,
@@ -138,13 +146,18 @@ impl Hosts {
 
     /// Downloads a current snapshot of the directory. Returns its log index and its bytes.
     fn directory(&mut self) -> Result<(u64, Vec<u8>), Failed> {
-        let mut directory = Vec::new();
+        Ok(self.fetch(ServerId::DIRECTORY)?.unwrap_or_default())
+    }
+
+    /// Like `copy`, but returns the snapshot.
+    fn fetch(&mut self, server: ServerId) -> Result<Option<(u64, Vec<u8>)>, Failed> {
+        let mut snapshot = Vec::new();
         let keep = |bytes: &[u8]| {
-            directory.extend_from_slice(bytes);
+            snapshot.extend_from_slice(bytes);
             Ok(())
         };
-        let index = self.copy(ServerId::DIRECTORY, |_| Ok(()), keep)?;
-        Ok((index.unwrap_or(0), directory))
+        let index = self.copy(server, |_| Ok(()), keep)?;
+        Ok(index.map(|index| (index, snapshot)))
     }
 
     /// Whether a server was deleted after `listed_at`. A new leader of the directory may briefly
@@ -210,6 +223,27 @@ impl Hosts {
         Err(Failed::new(format_args!(
             "{server} is not available; check `kernel status`, or back up the others with --servers"
         )))
+    }
+
+    /// Copies the map and the content of a blob store. Returns false if the store has been deleted.
+    fn copy_store(
+        &mut self,
+        store: ServerId,
+        (connector, coder): (&Connector, Option<&'static Coder>),
+        sink: &mut impl Sink,
+    ) -> Result<bool, Failed> {
+        let why = "the cluster has a blob store, but this program uses no blobs; run the executable of the hosts";
+        let coder = coder.ok_or_else(|| Failed::new(why))?;
+        let pin = match Pin::open(connector, store) {
+            Err(_) if self.is_deleted(store)? => return Ok(false),
+            pin => pin?,
+        };
+        let Some((_, part)) = self.fetch(store)? else {
+            return Ok(false);
+        };
+        sink.begin(store, part.len() as u64)?;
+        sink.append(&part)?;
+        pin.copy(&part.into(), coder, sink).map(|()| true)
     }
 
     /// Requests a chunk from the connected host. Returns `None` if that host is not the leader or

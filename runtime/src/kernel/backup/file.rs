@@ -3,11 +3,13 @@
 //! - the magic number, the cluster id and the program's name;
 //! - for each server, starting with the directory: its id, a length, and the bytes that
 //!   [`Backup`](crate::protocol::executive::Backup) reads;
+//! - after each blob store, its content in the same form (see `blobs`);
 //! - an end marker, which is an id that no server has;
 //! - the BLAKE3 hash of everything before it.
 //!
 //! The file is written under a temporary name, and renamed once it is complete and durable.
 
+use super::blobs::is_content;
 use super::{Failed, Sink, Source};
 use crate::identity::ServerId;
 use crate::storage::private;
@@ -15,6 +17,7 @@ use crate::thread::Steps;
 use crate::wire::{Part, Reader, WireError, Writer};
 use std::fs::{self, File};
 use std::io::{self, BufReader, Read, Seek, SeekFrom, Write};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 const MAGIC: [u8; 8] = *b"CMSLbak2";
@@ -179,18 +182,24 @@ impl VerifiedBackup {
 
 impl Source for VerifiedBackup {
     fn servers(&self) -> Vec<ServerId> {
-        self.parts.iter().map(|(server, ..)| *server).collect()
+        let parts = self.parts.iter().map(|(server, ..)| *server);
+        parts.filter(|part| !is_content(*part)).collect()
     }
 
-    fn read(&self, server: ServerId) -> Result<Part, Failed> {
+    fn length(&self, part: ServerId) -> Option<u64> {
+        let found = self.parts.iter().find(|(known, ..)| *known == part);
+        found.map(|(.., length)| *length)
+    }
+
+    fn read_range(&self, server: ServerId, range: Range<u64>) -> Result<Part, Failed> {
         let mut parts = self.parts.iter();
-        let (_, begin, length) = parts
+        let (_, begin, _) = parts
             .find(|(known, ..)| *known == server)
             .ok_or_else(|| Failed::new(format_args!("{server} is not in the backup")))?;
         let mut file = &self.file;
         let mut bytes = Vec::new();
-        file.seek(SeekFrom::Start(*begin))
-            .and_then(|_| file.take(*length).read_to_end(&mut bytes))
+        file.seek(SeekFrom::Start(begin + range.start))
+            .and_then(|_| file.take(range.end - range.start).read_to_end(&mut bytes))
             .map_err(failed("read", &self.path))?;
         Ok(bytes.into())
     }

@@ -1,16 +1,18 @@
 //! A backup in memory, which the simulator and `kernel verify` use in place of a file.
 
+use super::blobs::is_content;
 use super::fetch::download;
 use super::{Failed, Sink, Source};
 use crate::contact::Contact;
 use crate::identity::ServerId;
 use crate::wire::Part;
+use std::ops::Range;
 #[cfg(feature = "sim")]
 use {
     super::restore::Restoration,
     crate::identity::{HostId, SignedConfiguration},
     crate::object::Program,
-    crate::storage::StorageError,
+    crate::storage::{FragmentFiles, StorageError},
 };
 
 /// A backup of all durable servers.
@@ -23,7 +25,17 @@ impl MemoryBackup {
     /// # Errors
     /// Returns the reason for the failure.
     pub fn take(cluster: &Contact) -> Result<Self, Failed> {
-        download(cluster, &[], |_| Ok(Self::default())).map(|(backup, _)| backup)
+        download((cluster, None), &[], |_| Ok(Self::default())).map(|(backup, _)| backup)
+    }
+
+    /// Like `take`, with the content of blob stores.
+    ///
+    /// # Errors
+    /// Returns the reason for the failure.
+    #[cfg(feature = "sim")]
+    pub fn take_with_blobs(cluster: &Contact) -> Result<Self, Failed> {
+        let source = (cluster, Some(&crate::blob::REED_SOLOMON));
+        download(source, &[], |_| Ok(Self::default())).map(|(backup, _)| backup)
     }
 
     /// Passes to `save` the snapshots that `kernel restore` writes to the data folder of `host`.
@@ -31,10 +43,10 @@ impl MemoryBackup {
     pub(crate) fn restore(
         &self,
         program: &Program,
-        host: HostId,
+        (host, fragments): (HostId, FragmentFiles),
         save: impl FnMut(ServerId, Vec<Part>) -> Result<(), StorageError>,
     ) -> Result<(), Failed> {
-        Restoration::prepare(program, self, host)?.write(self, save)
+        Restoration::prepare(program, self, host)?.write(self, fragments, save)
     }
 
     /// Like `restore`, for a host of a Byzantine cluster that has received its first configuration.
@@ -66,12 +78,25 @@ impl Sink for MemoryBackup {
 
 impl Source for MemoryBackup {
     fn servers(&self) -> Vec<ServerId> {
-        self.0.iter().map(|(server, _)| *server).collect()
+        let parts = self.0.iter().map(|(server, _)| *server);
+        parts.filter(|part| !is_content(*part)).collect()
     }
 
-    fn read(&self, server: ServerId) -> Result<Part, Failed> {
+    fn length(&self, part: ServerId) -> Option<u64> {
+        let found = self.0.iter().find(|(known, _)| *known == part);
+        found.map(|(_, bytes)| bytes.len() as u64)
+    }
+
+    fn read_range(&self, server: ServerId, range: Range<u64>) -> Result<Part, Failed> {
         let part = self.0.iter().find(|(known, _)| *known == server);
-        part.map(|(_, bytes)| bytes.clone().into())
-            .ok_or_else(|| Failed::new(format_args!("{server} is not in the backup")))
+        part.and_then(|(_, bytes)| {
+            Some(
+                bytes
+                    .get(range.start as usize..range.end as usize)?
+                    .to_vec()
+                    .into(),
+            )
+        })
+        .ok_or_else(|| Failed::new(format_args!("{server} is not in the backup")))
     }
 }

@@ -7,7 +7,7 @@
 
 use super::file::VerifiedBackup;
 use super::series::listing;
-use super::{Failed, Source, byzantine, counted};
+use super::{Failed, Source, blobs, byzantine, counted};
 use crate::identity::{HostId, JoinState, ServerId};
 use crate::kernel::directory::{Catalogue, Entry};
 use crate::kernel::driver::{new_cluster, node_identity};
@@ -16,7 +16,8 @@ use crate::kernel::options::KernelOptions;
 use crate::kernel::replication::DirectoryBackup;
 use crate::object::Program;
 use crate::protocol::ReplicaId;
-use crate::storage::{Folder, StorageError, Store, log_name};
+use crate::storage::disk::RealDisk;
+use crate::storage::{FRAGMENTS, Folder, FragmentFiles, StorageError, Store, log_name, private};
 use crate::wire::{Part, Wire, WireError};
 use std::fs;
 use std::io;
@@ -164,6 +165,9 @@ impl Restoration {
             })?;
             let state = read(whole, *server, |backup| entry.policy().state_in(backup))?;
             check(program, entry, &state)?;
+            if entry.layout().is_some() {
+                blobs::check(whole, *server)?;
+            }
         }
         let catalogue = catalogue.alone(host, &servers);
         Ok(Self {
@@ -173,19 +177,24 @@ impl Restoration {
         })
     }
 
-    /// Passes the first snapshot of each replica to `save`.
+    /// Passes the first snapshot of each replica to `save`, and writes the content of blob stores to `fragments`.
     pub(super) fn write(
         self,
         whole: &impl Source,
+        mut fragments: FragmentFiles,
         mut save: impl FnMut(ServerId, Vec<Part>) -> Result<(), StorageError>,
     ) -> Result<(), Failed> {
         let (host, generation) = (self.host, self.directory.next_generation());
         let parts = self.directory.bootstraps(ReplicaId(host.0), generation);
         save(ServerId::DIRECTORY, parts).map_err(Failed::new)?;
         for entry in self.catalogue.entries() {
-            let parts = read(whole, entry.id, |backup| {
-                entry.policy().restore(backup, host, generation)
-            })?;
+            let parts = match entry.layout() {
+                Some(_) => blobs::restore(whole, entry.id, host, &mut fragments)?
+                    .bootstraps(ReplicaId(host.0), generation),
+                None => read(whole, entry.id, |backup| {
+                    entry.policy().restore(backup, host, generation)
+                })?,
+            };
             save(entry.id, parts).map_err(Failed::new)?;
         }
         Ok(())
@@ -195,7 +204,18 @@ impl Restoration {
 /// Writes the snapshots, and then the identity file that makes the data folder valid.
 fn write(whole: &VerifiedBackup, restoration: Restoration, folder: &Folder) -> Result<(), Failed> {
     let cluster = new_cluster();
-    restoration.write(whole, |server, parts| {
+    let path = folder.path().join(FRAGMENTS);
+    if restoration
+        .catalogue
+        .entries()
+        .any(|it| it.layout().is_some())
+    {
+        let created = private::create_folder(&path);
+        created
+            .map_err(|why| Failed::new(format_args!("cannot create {}: {why}", path.display())))?;
+    }
+    let fragments = FragmentFiles(Box::new(RealDisk::new(path)));
+    restoration.write(whole, fragments, |server, parts| {
         save_first_snapshot(folder, cluster, server, &parts)
     })?;
     folder

@@ -34,7 +34,7 @@ pub fn backup_into(
     fs::create_dir_all(folder).map_err(failed)?;
     let time = Rfc3339(system_time()).to_string().replace([':', '-'], "");
     let (mut prefix, mut name) = (String::new(), String::new());
-    let (file, copied) = download(cluster, &[], |id| {
+    let (file, copied) = download((cluster, program.coder()), &[], |id| {
         prefix = format!("{}-{:08x}-", program.name, id >> 96);
         name = format!("{prefix}{time}{EXTENSION}");
         BackupWriter::create(&folder.join(&name), id, program.name)

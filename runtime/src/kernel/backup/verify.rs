@@ -36,7 +36,7 @@ pub fn verify_cluster(program: &Program, cluster: &Contact) -> Result<String, Fa
             catalogue: Catalogue::default(),
             part: None,
         };
-        let (mut checker, count) = download(cluster, &[], |_| Ok(checker))?;
+        let (mut checker, count) = download((cluster, None), &[], |_| Ok(checker))?;
         checker.check_part()?;
         count
     };
@@ -80,6 +80,8 @@ impl Checker<'_> {
 }
 
 impl Sink for Checker<'_> {
+    const WANTS_BLOBS: bool = false;
+
     fn begin(&mut self, server: ServerId, _bytes: u64) -> Result<(), Failed> {
         self.check_part()?;
         self.part = Some((server, Vec::new()));

@@ -73,6 +73,7 @@ pub(super) fn kernel() -> Command {
         .subcommands([init(), run(), invite(), join(), remove(), status()])
         .subcommands([backup(), verify(), restore(), delete(), probe()])
         .subcommands([tolerance(), keys(), rotate(), finalize()])
+        .subcommand(super::blob::subcommand())
         .subcommands(maintenance())
         .subcommands(byzantine::subcommands());
     let synopsis = synopsis(&kernel);
@@ -172,10 +173,10 @@ pub(super) fn admin_command(name: &'static str, about: &'static str, forms: &[&s
 }
 
 /// Defines a subcommand that finds its cluster through `--data` or `--cluster`.
-fn cluster_command(name: &'static str, about: &'static str, form: &str) -> Command {
+pub(super) fn cluster_command(name: &'static str, about: &'static str, form: &str) -> Command {
     let help = "Instead of --data, on another machine: the addresses of the hosts\n\
-                (ADDRESS,…). `backup` and `compact` also take the file that\n\
-                `invite --client` wrote";
+                (ADDRESS,…). `backup`, `blob` and `compact` also take the file\n\
+                that `invite --client` wrote";
     admin_command(name, about, &[form]).args([
         data(),
         option("cluster", "CLUSTER", help),

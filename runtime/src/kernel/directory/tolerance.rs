@@ -20,6 +20,11 @@ impl Directory {
         let missing = || DirectoryReply::Invalid(format!("there is no {server}"));
         let entry = self.live.entry(server).ok_or_else(missing)?;
         let invalid = |why| DirectoryReply::Invalid(format!("server {}: {why}", entry.class));
+        if entry.layout().is_some() && tolerance != entry.tolerance {
+            let why =
+                "the tolerance of a blob store is fixed; create another store, and copy the blobs";
+            return Err(invalid(why.to_owned()));
+        }
         let before = u32::from(self.live.replicas(entry));
         let kept = (tolerance >= entry.tolerance).then_some(before);
         let spec = ServerSpec {

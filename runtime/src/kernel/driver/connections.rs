@@ -18,6 +18,8 @@ pub(super) struct Connections(pub Arc<Driver>);
 enum Other {
     Peer(HostId),
     Client(ClientId),
+    /// A data connection. The core does not see it.
+    Data(ClientId),
     Stranger,
 }
 
@@ -33,14 +35,14 @@ impl Connections {
                 let event = match from {
                     Other::Peer(from) => Event::FromPeer { from, message },
                     Other::Client(client) => Event::FromClient { client, message },
-                    Other::Stranger => return,
+                    Other::Data(_) | Other::Stranger => return,
                 };
                 core.handle(event, now, effects);
             }
         };
         match from {
             Other::Client(client) => self.0.dispatch_for_client(client, events),
-            Other::Peer(_) | Other::Stranger => self.0.dispatch(events),
+            Other::Peer(_) | Other::Data(_) | Other::Stranger => self.0.dispatch(events),
         }
     }
 
@@ -67,6 +69,7 @@ impl Connections {
             Role::Kernel if identity.number == self.0.me.0 => Other::Stranger,
             Role::Kernel => Other::Peer(HostId(identity.number)),
             Role::Client | Role::Status => Other::Client(ClientId(connection.id().0)),
+            Role::Data => Other::Data(ClientId(connection.id().0)),
         }
     }
 }
@@ -139,6 +142,10 @@ impl Handler for Connections {
                 }
             }
             Other::Client(client) => self.client_joined(client, connection),
+            Other::Data(client) => {
+                self.0.core().clients.insert(client, connection.clone());
+                self.0.close_unless_listed(connection);
+            }
             Other::Stranger => {
                 let Peer {
                     identity, address, ..
@@ -164,6 +171,7 @@ impl Handler for Connections {
         let expected = match other {
             Other::Peer(_) => BETWEEN_KERNELS,
             Other::Client(_) => FROM_CLIENT,
+            Other::Data(_) => return self.0.serve_fragments(connection, frames),
             Other::Stranger => return,
         };
         if let Other::Peer(_) = other {
@@ -220,6 +228,7 @@ impl Handler for Connections {
                     core.handle(Event::ClientLeft(client), now, effects);
                 });
             }
+            Other::Data(client) => drop(self.0.core().clients.remove(&client)),
             Other::Stranger => {}
         }
     }

@@ -113,6 +113,7 @@ impl Driver {
                 Effect::Run(job) if job.is_inline() => core.ready.push(*job),
                 Effect::Run(job) => self.schedule_by_priority(*job),
                 Effect::BackgroundTask(background) => self.run_task(*background),
+                Effect::StartCaretaker(caretaker) => self.start_caretaker(caretaker),
                 Effect::Fail(why) => return self.fail(&why.to_string()),
             }
         }

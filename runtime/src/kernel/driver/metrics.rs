@@ -60,6 +60,7 @@ impl Driver {
                 let system = SystemMetrics {
                     disk: self.disk_space(),
                     dropped_log_lines: super::logger::dropped_lines(),
+                    fragments: self.core().host.uses_blobs().then(|| self.keeper.traffic()),
                     dropped_prints: output::STDOUT.dropped(),
                 };
                 (

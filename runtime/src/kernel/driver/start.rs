@@ -348,7 +348,10 @@ fn driver(
         (folder.as_ref(), join_state),
         clock.now(),
     )?;
+    let disk_reserve = configured_reserve().map_err(StartError::Setting)?;
+    let keeper = super::fragments::keeper(options.me, options.data.as_deref(), disk_reserve);
     let driver = Arc::new(Driver {
+        keeper: Arc::new(keeper),
         core: Mutex::new(Core::new(host, carriers)),
         event_queue: EventQueue::default(),
         clock,
@@ -368,7 +371,7 @@ fn driver(
         worker_runs_methods: AtomicBool::new(false),
         runtime: runtime.handle().clone(),
         limits,
-        disk_reserve: configured_reserve().map_err(StartError::Setting)?,
+        disk_reserve,
         turns: Turns::new(available_parallelism().map_or(1, NonZero::get)),
         greedy: Greedy::default(),
         folder_writes: AtomicUsize::new(0),

@@ -11,7 +11,7 @@ use crate::kernel::metrics::Metrics;
 use crate::kernel::replica::{ClientId, ReadCounts, Replica, TurnCounts};
 use crate::message::{Bookmark, Refusal, ServerRequest, ToClient, ToKernel};
 use crate::protocol::Request;
-use crate::status::{HostStatus, ReplicaStatus, ServerStatus, WriteTimes};
+use crate::status::{HostStatus, ReplicaStatus, ServerStatus, StoreStatus, WriteTimes};
 use crate::transport::Rights;
 use crate::wire::Wire;
 
@@ -153,6 +153,10 @@ impl Host {
                 number,
                 offset,
             } => self.back_up(client, server, (number, offset), now, effects),
+            ToKernel::Fragment { .. } => {
+                effects.push(Effect::DropClient(client));
+                Ok(())
+            }
             ToKernel::Compact => {
                 self.space.request_compaction(client, now);
                 Ok(())
@@ -296,6 +300,7 @@ impl Host {
             servers,
             cluster: self.cluster(),
             versions: self.versions(),
+            stores: self.store_reports(),
             // The driver fills in these four fields.
             initial_hosts: Vec::new(),
             main: None,
@@ -370,6 +375,7 @@ impl Host {
             protocol: replica.entry.protocol.kind(),
             reads: replica.read_counts(),
             turns: replica.turn_counts(),
+            store: self.store_status(replica),
             hosts: replica.entry.hosts.len(),
             behind: replica.protocol_status().behind,
             replica: replica.cheap_status(self.seen.now),
@@ -391,6 +397,8 @@ pub struct ListedReplica {
     pub reads: Option<ReadCounts>,
     /// `None` unless clients contend for turns at the server.
     pub turns: Option<TurnCounts>,
+    /// `None` unless the server is a blob store.
+    pub store: Option<StoreStatus>,
     /// Number of replicas of the server.
     pub hosts: usize,
     /// Number of commands that are known to be committed but are missing at this replica.

@@ -97,7 +97,8 @@ impl Host {
     /// raises the error.
     ///
     /// Nested calls, which one server's method makes to another server, are never rejected, because
-    /// that would leave their caller's work half done.
+    /// that would leave their caller's work half done. Neither are calls to a blob store, because they are the way to
+    /// remove blobs, and its keepers have stopped accepting data long before.
     pub(super) fn refusal_for_space(&self, server: ServerId, call: &[u8]) -> Option<Vec<u8>> {
         if server == ServerId::DIRECTORY
             || (self.disks.own.is_none() && self.disks.others.is_empty())
@@ -106,7 +107,8 @@ impl Host {
         }
         let (replica, call) = (self.replicas.get(&server)?, Call::decode(call).ok()?);
         let method = call.method();
-        if !call.chain.is_empty() || is_read_only(method) || is_reserved_method(method) {
+        let is_exempt = !call.chain.is_empty() || replica.census().is_some();
+        if is_exempt || is_read_only(method) || is_reserved_method(method) {
             return None;
         }
         let (host, disk) = self.indispensable_short_disk(replica)?;

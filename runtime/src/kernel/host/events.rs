@@ -6,6 +6,7 @@
 
 use super::{Kept, Peer, Stored};
 use crate::identity::{HostId, JoinState, PublicKey, ServerId};
+use crate::kernel::caretaker::Caretaker;
 use crate::kernel::fatal::Fatal;
 use crate::kernel::job::{Finished, Job};
 use crate::kernel::log::Level;
@@ -201,6 +202,8 @@ pub enum Effect {
     /// Run slow work on another thread, so that it delays at most one server, then deliver
     /// [`Event::BackgroundTask`].
     BackgroundTask(Box<BackgroundTask>),
+    /// Run the caretaker of blob stores on a thread of its own.
+    StartCaretaker(Caretaker),
     /// Stop the kernel.
     Fail(Fatal),
 }

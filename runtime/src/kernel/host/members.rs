@@ -160,6 +160,7 @@ impl Host {
         let keys = self.keys();
         if keys != self.listed {
             self.listed = keys.clone();
+            self.stores.iter_mut().for_each(|it| it.is_outdated = true);
             effects.push(Effect::Access(Box::new(keys)));
         }
     }

@@ -117,7 +117,8 @@ impl Host {
             let is_used = catalogue
                 .entries()
                 .any(|entry| entry.all_hosts().contains(&host));
-            if member.leaves && !is_used && !self.directory_hosts().contains(&host) {
+            let is_free = || !is_used && !self.may_have_fragments(catalogue, host);
+            if member.leaves && is_free() && !self.directory_hosts().contains(&host) {
                 calls.push(DirectoryCall::Left(host));
             }
             let permanent = self.options.permanent_hosts.as_ref();

@@ -256,6 +256,7 @@ impl Host {
             let mut service = (entry.protocol.policy().properties().service)(class, arrival);
             service.set_legacy_classes(&self.options.first_classes);
             service.skip_surplus();
+            service.set_tolerance(entry.tolerance);
             return Ok((service, Some(class)));
         }
         let (server, class) = (entry.id, entry.class.clone());

@@ -1,6 +1,7 @@
 //! Enforces the rights of clients that do not have a host's key.
 
 use super::{Effect, Host};
+use crate::blob::{COMMAND, Command};
 use crate::call::directory::DirectoryCall;
 use crate::call::{Call, REFRESH, RESET_CLOCK, ROLL_BACK, SETTLE, is_read_only};
 use crate::identity::{Caller, ServerId, generation_of, is_of_reader};
@@ -100,6 +101,12 @@ impl Host {
             return true;
         }
         let call = Call::decode(call).ok().filter(|it| it.request_id.is_none());
+        if let Some(command) = call
+            .as_ref()
+            .and_then(|it| it.body.strip_prefix(&COMMAND.to_le_bytes()))
+        {
+            return Command::from_bytes(command).is_ok_and(|it| it.is_for_readers());
+        }
         // The client could mark any method as read-only, so only this host's program is believed.
         let is_known = |method| replica.class.calls.iter().any(|(_, it)| *it == method);
         call.map(|call| call.method()).is_some_and(|method| {

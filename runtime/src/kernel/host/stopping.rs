@@ -147,6 +147,7 @@ impl Host {
     /// Stops all replicas and their blocked methods. No message is sent, so other hosts see a
     /// crash. No event may be delivered afterwards.
     pub fn end(&mut self) {
+        self.stores = None;
         for replica in std::mem::take(&mut self.replicas).into_values() {
             replica.end(&mut Vec::new());
         }

@@ -148,10 +148,12 @@ impl Replica {
             }
             self.note_surplus(service.as_ref(), cx, inner);
             self.time_bound = service.time_bound();
+            self.census = service.census();
             self.state.service = Some(service);
         }
         if let Some(service) = self.state.service.take() {
             self.note_incumbent(service.as_ref(), cx.program, inner);
+            self.census = service.census();
             self.state.service = Some(service);
         }
         self.watch_time(cx);

@@ -38,7 +38,7 @@ fn zero(ty: &Type, to: &mut Writer) {
     let bytes = match ty {
         Type::Plain(name) => match name.as_str() {
             "void" => 0,
-            "boolean" | "octet" | "string" => 1,
+            "boolean" | "octet" | "string" | "::bytes" | "::blob" => 1,
             "short" | "unsigned short" => 2,
             "host" => 3,
             "int" | "unsigned int" | "float" | "char" | "date" => 4,
@@ -132,6 +132,14 @@ fn plain(was: &str, is: &str, from: &mut Decoder<'_>, to: &mut Writer) -> Result
         "float" | "char" | "date" => to.u32(from.u32()?),
         "double" | "time" | "timestamp" | "interval" => to.u64(from.u64()?),
         "string" => to.str(from.str()?),
+        "::bytes" => to.bytes(from.bytes()?),
+        "::blob" => {
+            let number = from.varint()?;
+            to.varint(number);
+            if number != 0 {
+                to.varint(from.varint()?);
+            }
+        }
         "host" => {
             to.u16(from.u16()?);
             to.str(from.str()?);

@@ -103,6 +103,7 @@ macro_rules! ordered_keys {
 }
 
 ordered_keys!(
+    super::Bytes,
     u8,
     i16,
     i32,
@@ -153,7 +154,7 @@ macro_rules! placed_keys {
     )*};
 }
 
-placed_keys!((), super::Error);
+placed_keys!((), super::Error, super::Blob);
 
 impl<T: 'static> Key for Ref<T> {
     const PLACED: bool = true;

@@ -1,6 +1,6 @@
 //! Iteration for `for (T x : collection)`.
 
-use super::{Array, Bag, Key, List, Map, Set, Text, Value};
+use super::{Array, Bag, Bytes, Key, List, Map, Set, Text, Value};
 
 /// A value that a `for` loop can iterate over.
 pub trait Each {
@@ -61,5 +61,13 @@ impl Each for Text {
 
     fn elements_in_order(self) -> impl Iterator<Item = char> {
         self.chars().collect::<Vec<_>>().into_iter()
+    }
+}
+
+impl Each for Bytes {
+    type Item = u8;
+
+    fn elements_in_order(self) -> impl Iterator<Item = u8> {
+        (0..).map_while(move |index| self.get(index).copied())
     }
 }

@@ -52,6 +52,8 @@ macro_rules! show_via_display {
 }
 
 show_via_display!(
+    super::Blob,
+    super::Bytes,
     u8,
     i16,
     i32,

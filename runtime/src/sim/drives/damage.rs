@@ -35,7 +35,7 @@ impl Place {
 }
 
 impl Drives {
-    /// Corrupts a random block, in any file of any replica on this host.
+    /// Corrupts a random block, in any file on this host.
     pub(in crate::sim) fn damage(&mut self, kind: Kind, random: &mut Random) {
         let Some(place) = self.any_block(random) else {
             return;
@@ -63,14 +63,22 @@ impl Drives {
         place.put(&block);
     }
 
+    pub(in crate::sim) fn flip_fragment_bit(&mut self, random: &mut Random) {
+        let mut only = Self {
+            fragments: Some(self.fragments()),
+            ..Self::default()
+        };
+        only.damage(Kind::Flip, random);
+    }
+
     fn any_block(&self, random: &mut Random) -> Option<Place> {
         let mut files = Vec::new();
-        for drive in self.drives.values() {
-            for file in drive.disk.list().unwrap_or_default() {
-                let length = drive.disk.bytes(&file).map_or(0, |bytes| bytes.len());
+        for disk in self.disks() {
+            for file in disk.list().unwrap_or_default() {
+                let length = disk.bytes(&file).map_or(0, |bytes| bytes.len());
                 let blocks = length.div_ceil(BLOCK);
                 let times = blocks.min(WEIGHT_MAX);
-                files.extend(std::iter::repeat_n((&drive.disk, file, blocks), times));
+                files.extend(std::iter::repeat_n((disk, file, blocks), times));
             }
         }
         if files.is_empty() {

@@ -88,8 +88,8 @@ impl SimulatedHost {
                 let place = (self.machine, self.incarnation);
                 shared.inner().for_kernel(now + POLL_INTERVAL, place, what);
             }
-            // Methods run outside the kernel's state machine.
-            ForKernel::Run(_) => {}
+            // Methods and the keeper run outside the kernel's state machine.
+            ForKernel::Run(_) | ForKernel::Fragment { .. } => {}
             ForKernel::Executed { finished, took } => {
                 let finished = *finished;
                 tell(core, KernelEvent::Executed { finished, took });
@@ -183,6 +183,7 @@ impl SimulatedHost {
             | ForKernel::Disk(_)
             | ForKernel::Open(_)
             | ForKernel::Run(_)
+            | ForKernel::Fragment { .. }
             | ForKernel::Executed { .. }
             | ForKernel::BackgroundTask(_)
             | ForKernel::Hashed(_)

@@ -104,6 +104,10 @@ impl SimulatedHost {
                 drop(locked);
                 self.run_task(*background, shared);
             }
+            Effect::StartCaretaker(caretaker) => {
+                drop(locked);
+                return self.start_caretaker(caretaker, shared);
+            }
             Effect::Votes { server, again } => {
                 let name = log_name(u128::from(server.0));
                 self.folder

@@ -171,6 +171,7 @@ impl SimulatedHost {
         // Drop the core before locking the shared state: dropping it disconnects the clients that
         // its methods use, which takes the same lock.
         (self.core, self.shutdown) = (None, None);
+        (self.keeper, self.keeper_until) = (None, Default::default());
         self.injected += 1;
         let mut inner = shared.inner();
         let inner = &mut *inner;

@@ -1,6 +1,7 @@
 //! Short descriptions of messages, shown as tooltips in the diagram of a simulated run.
 
 use super::Names;
+use crate::blob::{Answer, Request};
 use crate::call::Call;
 use crate::client::LinkEvent;
 use crate::message::{Question, ServerRequest, ToClient, ToKernel, ToPeer};
@@ -191,6 +192,11 @@ pub(in crate::sim) fn of_client(message: &ToKernel, names: &Names) -> Option<Con
         ToKernel::Probe { request } => {
             content(Sort::Call, format!("probe: {}", told(request, names)))
         }
+        ToKernel::Fragment { request, .. } => match request {
+            Request::Put { name, .. } => content(Sort::Call, format!("put fragment {name}")),
+            Request::Get { name, .. } => content(Sort::Call, format!("get fragment {name}")),
+            Request::Free(_) => None,
+        },
         ToKernel::Status
         | ToKernel::ReplicaState { .. }
         | ToKernel::Backup { .. }
@@ -232,6 +238,12 @@ fn of_kernel(message: &ToClient, names: &Names) -> Option<Content> {
         },
         ToClient::Working { request } => said("in progress", request),
         ToClient::Unknown { request } => said("unknown", request),
+        ToClient::Fragment { answer, .. } => match answer {
+            Answer::Durable | Answer::Bytes(_) => content(Sort::Reply, "fragment done".to_owned()),
+            Answer::Gone | Answer::Full | Answer::Failed => {
+                content(Sort::Reply, "fragment failed".to_owned())
+            }
+        },
         ToClient::Hosts { .. }
         | ToClient::Status(_)
         | ToClient::Configuration(_)

@@ -12,6 +12,7 @@ use crate::identity::{HostId, ServerId};
 use crate::kernel::replication::Starter;
 use crate::object::Program;
 use crate::status::ClusterStatus;
+use crate::storage::disk::Disk;
 use crate::world;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -217,6 +218,36 @@ impl Cluster {
     /// Deletes the folder of one replica of a stopped host.
     pub fn erase_replica(&self, machine: HostId, server: ServerId) {
         self.on(machine, move |host, _| host.folder.drives.remove(server));
+    }
+
+    /// Returns the id of the host on a machine, and the names of its fragment files.
+    #[must_use]
+    pub fn fragments(&self, machine: HostId) -> (HostId, Vec<String>) {
+        self.on(machine, |host, _| {
+            (
+                host.id,
+                host.folder.drives.fragments().list().unwrap_or_default(),
+            )
+        })
+    }
+
+    /// Deletes all fragment files on a machine.
+    pub fn erase_fragments(&self, machine: HostId) {
+        self.on(machine, |host, _| {
+            let mut disk = host.folder.drives.fragments();
+            for file in disk.list().unwrap_or_default() {
+                let _ = disk.remove(&file);
+            }
+        });
+    }
+
+    /// Flips a random bit in one of the fragment files on a machine.
+    pub fn flip_fragment_bit(&self, machine: HostId) {
+        self.on(machine, |host, shared| {
+            host.folder
+                .drives
+                .flip_fragment_bit(&mut shared.inner().random)
+        });
     }
 
     /// Copies a machine's data folder.

@@ -11,6 +11,7 @@ use crate::identity::{HostId, JoinState, ServerId};
 use crate::kernel::backup::MemoryBackup;
 use crate::kernel::commands::Introduced;
 use crate::object::Program;
+use crate::storage::FragmentFiles;
 use std::sync::Arc;
 
 impl Cluster {
@@ -45,7 +46,8 @@ impl Cluster {
         });
         self.on(machine, move |host, shared| {
             let (me, cluster) = (HostId(0), u128::from(shared.inner().random.bits() | 1));
-            let restored = backup.restore(host.program, me, |server, parts| {
+            let fragments = FragmentFiles(Box::new(host.folder.drives.fragments()));
+            let restored = backup.restore(host.program, (me, fragments), |server, parts| {
                 host.folder.open_log(cluster, server)?;
                 host.folder.drives.restore(server, parts)
             });

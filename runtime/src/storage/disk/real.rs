@@ -8,9 +8,11 @@ use super::{Disk, DiskFile};
 use crate::storage::descriptors::{Descriptors, IdleId};
 use crate::storage::private;
 use crate::storage::room::{self, Room};
+use rustix::buffer::spare_capacity;
 use rustix::fs::{FallocateFlags, StatVfs, fallocate, fstatvfs};
 use std::fs::{self, File, OpenOptions};
-use std::io;
+use std::io::{self, Seek, SeekFrom};
+use std::ops::Range;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -102,6 +104,24 @@ impl Disk for RealDisk {
 
     fn read(&self, name: &str) -> io::Result<Vec<u8>> {
         self.descriptors.run(|| fs::read(self.folder.join(name)))
+    }
+
+    fn read_range(&self, name: &str, range: Range<usize>) -> io::Result<Vec<u8>> {
+        let mut file = self
+            .descriptors
+            .run(|| File::open(self.folder.join(name)))?;
+        let mut bytes = Vec::with_capacity(range.len());
+        file.seek(SeekFrom::Start(range.start as u64))?;
+        while bytes.len() < range.len() {
+            // Unlike `read_to_end`, this needs one system call and does not clear the buffer.
+            match rustix::io::read(&file, spare_capacity(&mut bytes)) {
+                Ok(0) => break,
+                Ok(_) | Err(rustix::io::Errno::INTR) => {}
+                Err(error) => return Err(error.into()),
+            }
+        }
+        bytes.truncate(range.len());
+        Ok(bytes)
     }
 
     fn create(&mut self, name: &str) -> io::Result<Box<dyn DiskFile>> {

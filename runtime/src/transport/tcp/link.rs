@@ -108,7 +108,7 @@ pub(super) async fn run(
     open: impl FnOnce(&Connection),
 ) -> Closed {
     let Introduced { stream, own, met } = introduced;
-    if own == Role::Kernel && met.peer.identity.role == Role::Kernel {
+    if own == Role::Kernel && matches!(met.peer.identity.role, Role::Kernel | Role::Data) {
         return thread::run(stream, met, handler, open).await;
     }
     let Established {

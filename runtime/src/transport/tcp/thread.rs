@@ -2,7 +2,7 @@
 //!
 //! The operating system wakes a thread blocked in `recv` directly, which is faster than going
 //! through an event loop. A host has few such connections: those between kernels, which every
-//! replicated call crosses twice, and those of programs on the same machine. The writer thread
+//! replicated call crosses twice, those of programs on the same machine, and those for blobs. The writer thread
 //! handles only bytes that the socket does not accept immediately.
 
 use std::io::{self, Read, Write};
@@ -18,7 +18,8 @@ use tokio::sync::oneshot;
 use super::link::{READ_BYTES, deliver, ended, next_id};
 use crate::thread::spawn;
 use crate::transport::{
-    Closed, Connection, Established, Handler, Outlet, QUEUE_BYTES_MAX, SendError, Tls, feed, sealed,
+    Closed, Connection, Established, Handler, Outlet, QUEUE_BYTES_MAX, Role, SendError, Tls, feed,
+    sealed,
 };
 use crate::wire::FrameDecoder;
 
@@ -130,7 +131,9 @@ where
             connection,
         } = self;
         let writer = Arc::clone(&outlet);
-        if let Err(error) = spawn("send", move || writer.write_queue()) {
+        if connection.peer().identity.role != Role::Data
+            && let Err(error) = spawn("send", move || writer.write_queue())
+        {
             outlet.close();
             return no_thread(&error);
         }
@@ -208,6 +211,13 @@ where
             }
         }
         Ok(())
+    }
+
+    fn send_and_wait(&self, frames: &[u8]) {
+        let frames = sealed(self.tls.as_deref(), frames);
+        if (&self.stream).write_all(&frames).is_err() {
+            self.close();
+        }
     }
 
     fn close(&self) {

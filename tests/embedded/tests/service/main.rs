@@ -2,6 +2,7 @@
 #![expect(clippy::unwrap_used, reason = "it is a test")]
 
 mod backoff;
+mod blobs;
 mod byzantine;
 mod calls;
 mod hosts;
@@ -17,6 +18,7 @@ use std::time::Duration;
 
 cmsl_runtime::include!("bank");
 cmsl_runtime::include!("edited");
+cmsl_runtime::include!("files");
 cmsl_runtime::include!("values");
 
 const SECOND: Duration = Duration::from_secs(1);

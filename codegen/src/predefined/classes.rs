@@ -1,21 +1,39 @@
-//! The predefined server class `turns`.
+//! The predefined server classes `turns` and `blob_store`.
 //!
-//! It is written in CMSL, and its file is added to a program that uses the name as a type without
-//! declaring it. Other programs do not get the class, so they may use the name for anything.
+//! Each is declared in CMSL, and its file is added to a program that uses the name as a type without declaring it.
+//! Other programs do not get the class, so they may use the name for anything.
 
 use cmsl_parser::ast::{File, Item, ItemKind};
 use cmsl_parser::words::is_keyword;
 use std::sync::Arc;
 
-/// The name of the file in diagnostics.
-pub(crate) const FILE: &str = "<turns>";
-pub(crate) const SOURCE: &str = include_str!("turns.cmsl");
-const NAME: &str = "turns";
+/// A predefined class.
+pub(crate) struct Supplied {
+    pub name: &'static str,
+    /// The name of the file in diagnostics.
+    pub file: &'static str,
+    pub source: &'static str,
+}
+
+pub(crate) const TURNS: Supplied = Supplied {
+    name: "turns",
+    file: "<turns>",
+    source: include_str!("turns.cmsl"),
+};
+
+/// Only the signatures count: the runtime implements the class, and the compiler does not emit the bodies.
+pub(crate) const BLOB_STORE: Supplied = Supplied {
+    name: "blob_store",
+    file: "<blob_store>",
+    source: include_str!("blob_store.cmsl"),
+};
+
+pub(crate) const ALL: [Supplied; 2] = [TURNS, BLOB_STORE];
 
 /// Whether source code uses the name where only a type can stand.
-pub(crate) fn is_used_in(source: &[u8]) -> bool {
+pub(crate) fn is_used_in(source: &[u8], name: &str) -> bool {
     let source = String::from_utf8_lossy(source);
-    if !source.contains(NAME) {
+    if !source.contains(name) {
         return false;
     }
     let is_variable = |word: &str| {
@@ -26,23 +44,23 @@ pub(crate) fn is_used_in(source: &[u8]) -> bool {
         [
             ..,
             "server" | "new" | "typedef" | "attribute" | "relation" | "public",
-            NAME,
+            word,
             _,
         ]
         | [
             ..,
             "find" | "list" | "set" | "bag" | "future",
             "<",
-            NAME,
+            word,
             ">",
         ]
-        | ["map", "<", _, ",", NAME, ">"] => true,
+        | ["map", "<", _, ",", word, ">"] => word == name,
         [
             ..,
             "" | ";" | "{" | "}" | "(" | "," | ":" | "const",
-            NAME,
+            word,
             next,
-        ] => is_variable(next),
+        ] => word == name && is_variable(next),
         _ => false,
     })
 }
@@ -87,20 +105,20 @@ fn quoted(text: &str, quote: char) -> Option<usize> {
 }
 
 /// Whether the program declares a type with the name in any module, or anything with it at the top.
-pub(crate) fn is_declared_in(files: &[File]) -> bool {
-    files.iter().any(|file| declares(&file.items, true))
+pub(crate) fn is_declared_in(files: &[File], name: &str) -> bool {
+    files.iter().any(|file| declares(&file.items, name, true))
 }
 
-fn declares(items: &[Arc<Item>], is_top: bool) -> bool {
+fn declares(items: &[Arc<Item>], name: &str, is_top: bool) -> bool {
     items.iter().any(|item| match &item.kind {
-        ItemKind::Class(it) => it.name.as_str() == NAME,
-        ItemKind::Enum(it) => it.name.as_str() == NAME,
-        ItemKind::Typedef(it) => it.name.as_str() == NAME,
-        ItemKind::Module(it) => it.name.as_str() == NAME || declares(&it.items, false),
-        ItemKind::Extern(it) => declares(&it.items, is_top),
-        ItemKind::Function(it) => is_top && it.name.to_string() == NAME,
+        ItemKind::Class(it) => it.name.as_str() == name,
+        ItemKind::Enum(it) => it.name.as_str() == name,
+        ItemKind::Typedef(it) => it.name.as_str() == name,
+        ItemKind::Module(it) => it.name.as_str() == name || declares(&it.items, name, false),
+        ItemKind::Extern(it) => declares(&it.items, name, is_top),
+        ItemKind::Function(it) => is_top && it.name.to_string() == name,
         ItemKind::Variables(it) => {
-            is_top && it.declarators.iter().any(|it| it.name.as_str() == NAME)
+            is_top && it.declarators.iter().any(|it| it.name.as_str() == name)
         }
         ItemKind::Import(_) | ItemKind::Using(_) | ItemKind::Error => false,
     })
@@ -133,7 +151,7 @@ mod tests {
         ];
         for source in types.into_iter().chain(others) {
             assert_eq!(
-                is_used_in(source.as_bytes()),
+                is_used_in(source.as_bytes(), "turns"),
                 types.contains(&source),
                 "{source}"
             );

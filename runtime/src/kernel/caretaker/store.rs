@@ -1,0 +1,327 @@
+//! One host's care of one blob store, in short steps.
+//!
+//! A *check* compares the host's files with the map. It deletes those that no entry can name, reports those that are
+//! missing, and scrubs the stripes that are due. A *repair* pass rebuilds or moves fragments. A stripe is scrubbed and
+//! repaired by the first reachable host in its entry.
+
+use super::{Context, Report};
+use crate::blob::{
+    Census, Code, Command, Failure, Name, Page, Query, Reply, Stripe, StripeKey, garbage,
+    is_due_for_scrub,
+};
+use crate::client::{BlobError, Client, Connector, Scrubbed};
+use crate::clock::Time;
+use crate::identity::ServerId;
+use crate::kernel::log::Level;
+use crate::status::Care;
+use std::collections::BTreeSet;
+use std::ops::Range;
+use std::time::Duration;
+
+/// The census is fetched this many times within an epoch's timeout, which is once a second.
+const POLLS: u32 = 60;
+/// After a pass over the map, the next one waits this many times as long as the pass took.
+const REST: u32 = 10;
+/// Maximum number of stripes that one step repairs.
+const REPAIRS_MAX: usize = 16;
+/// Maximum number of fragments in one report of damage, or of blobs in one query.
+const BATCH: usize = 1024;
+/// Pause after an error.
+const RETRY: Duration = Duration::from_millis(250);
+
+pub(super) struct Store {
+    id: ServerId,
+    report: Report,
+    census: Option<Census>,
+    poll_at: Time,
+    has_failed: bool,
+    check: Option<Check>,
+    /// The start of the last complete check, and the value of `Census::sweeps` at that time.
+    checked: (Time, Option<u64>),
+    check_after: Time,
+    repair: Option<Repair>,
+    repair_after: Time,
+}
+
+struct Check {
+    /// The files that have not been compared yet, last first.
+    files: Vec<Name>,
+    from: StripeKey,
+    /// The time from the start of the previous check to the start of this one.
+    interval: Range<Time>,
+    sweeps: u64,
+}
+
+struct Repair {
+    from: StripeKey,
+    started: Time,
+    stripes: u64,
+}
+
+impl Store {
+    pub(super) fn new(id: ServerId, now: Time) -> Self {
+        Self {
+            id,
+            report: Report::default(),
+            census: None,
+            poll_at: now,
+            has_failed: false,
+            check: None,
+            checked: (now, None),
+            check_after: now,
+            repair: None,
+            repair_after: now,
+        }
+    }
+
+    pub(super) fn report(&self) -> Report {
+        self.report.clone()
+    }
+
+    /// Whether the next step should follow at once.
+    pub(super) fn is_busy(&self) -> bool {
+        !self.has_failed && (self.check.is_some() || self.repair.is_some())
+    }
+
+    /// Does a bounded amount of work. An error only delays it, and `status` shows when the store is unavailable.
+    pub(super) fn step(&mut self, connector: &Connector, cx: &mut Context<'_>) {
+        if !self.is_busy() && cx.clock.now() < self.poll_at {
+            return;
+        }
+        self.has_failed = connector
+            .with_blobs(|client| self.try_step(client, cx))
+            .is_err();
+        if self.has_failed {
+            self.poll_at = cx.clock.now() + RETRY;
+        }
+    }
+
+    fn try_step(&mut self, client: &mut Client, cx: &mut Context<'_>) -> Result<(), BlobError> {
+        let census = match self.census.clone() {
+            Some(census) if cx.clock.now() < self.poll_at => census,
+            Some(_) | None => self.poll(client, cx)?,
+        };
+        let code = Code {
+            layout: census.layout,
+            coder: cx.coder,
+        };
+        let (now, (checked, sweeps)) = (cx.clock.now(), self.checked);
+        let is_due =
+            sweeps != Some(census.sweeps) || now.since(checked) >= code.layout.epoch_timeout;
+        if self.check.is_none() && is_due && now >= self.check_after {
+            let files = cx
+                .keeper
+                .list(|store| store == self.id)
+                .unwrap_or_else(|error| {
+                    let line = format!(
+                        "{}: cannot list the fragments of its blobs: {error}",
+                        self.id
+                    );
+                    cx.lines.push((Level::Warning, line));
+                    Vec::new()
+                });
+            self.check = Some(Check {
+                files: files.into_iter().rev().collect(),
+                from: StripeKey::default(),
+                interval: checked..now,
+                sweeps: census.sweeps,
+            });
+        }
+        if self.repair.is_none()
+            && now >= self.repair_after
+            && census.has_repair_for(cx.hosts, |_| true)
+        {
+            let (from, started) = (StripeKey::default(), now);
+            self.repair = Some(Repair {
+                from,
+                started,
+                stripes: 0,
+            });
+        }
+        match self.check {
+            Some(_) => self.check_page(client, &code, cx),
+            None => self.repair_page(client, &code, cx),
+        }
+    }
+
+    /// Tells the map what this host knows, and fetches the census.
+    fn poll(&mut self, client: &mut Client, cx: &Context<'_>) -> Result<Census, BlobError> {
+        let damaged = cx.keeper.damaged(self.id);
+        self.mark(client, &damaged, cx)?;
+        cx.keeper
+            .forget_damaged(|name| damaged.binary_search(name).is_ok());
+        let Reply::Census(census, is_expiry_due) = client.blob_query(self.id, &Query::Census)?
+        else {
+            return Err(BlobError::unexpected());
+        };
+        if is_expiry_due {
+            client.blob_command(self.id, &Command::Expire)?;
+        }
+        let leaving = cx.hosts.leaving.iter().copied();
+        for host in leaving
+            .clone()
+            .filter(|host| !census.draining.contains(host))
+        {
+            client.blob_command(self.id, &Command::Drain(host))?;
+        }
+        self.report.drained = leaving.filter(|host| census.is_drained(*host)).collect();
+        let awaits = || {
+            census.has_repair_for(cx.hosts, |host| host == cx.me)
+                && cx.keeper.has_room().unwrap_or(false)
+        };
+        if self.report.care == Care::Rebuilding && !awaits() {
+            self.report.care = Care::Done;
+        }
+        self.poll_at = cx.clock.now() + census.layout.epoch_timeout / POLLS;
+        Ok(self.census.insert(*census).clone())
+    }
+
+    /// Reports fragments of this host as damaged. The map ignores those that it no longer names.
+    fn mark(&self, client: &mut Client, names: &[Name], cx: &Context<'_>) -> Result<(), BlobError> {
+        for names in names.chunks(BATCH) {
+            client.blob_command(self.id, &Command::Damaged(cx.me, names.to_vec()))?;
+        }
+        Ok(())
+    }
+
+    fn check_page(
+        &mut self,
+        client: &mut Client,
+        code: &Code,
+        cx: &mut Context<'_>,
+    ) -> Result<(), BlobError> {
+        let Some(check) = &self.check else {
+            return Ok(());
+        };
+        let page = client.blob_page(self.id, Some(cx.me), check.from)?;
+        let later = check
+            .files
+            .partition_point(|file| page.next.is_some_and(|next| file.key >= next));
+        let files = Vec::from_iter(check.files.iter().skip(later).rev().copied());
+        self.sweep(client, &files, &page, cx)?;
+        let named = page.stripes.iter().flat_map(|stripe| {
+            let own = |(host, name): &(_, Name)| {
+                stripe.entry.fragment(name.index).holder() == Some(cx.me) && *host == cx.me
+            };
+            stripe.stored(self.id).filter(own).map(|(_, name)| name)
+        });
+        // A file that is not in the list may have been written since.
+        let missing =
+            named.filter(|name| files.binary_search(name).is_err() && cx.keeper.lacks(*name));
+        self.mark(client, &Vec::from_iter(missing), cx)?;
+        for stripe in &page.stripes {
+            if self.is_responsible(stripe, cx)
+                && is_due_for_scrub(&code.layout, stripe.key, &check.interval)
+            {
+                self.scrub(client, code, stripe, cx)?;
+            }
+        }
+        let (started, sweeps, now) = (check.interval.end, check.sweeps, cx.clock.now());
+        self.check = self.check.take().zip(page.next).map(|(mut check, from)| {
+            check.files.truncate(later);
+            Check { from, ..check }
+        });
+        if self.check.is_none() {
+            self.checked = (started, Some(sweeps));
+            self.check_after =
+                now + (now.since(started) * REST).min(code.layout.epoch_timeout * REST);
+            if self.report.care == Care::Checking {
+                (self.report.care, self.poll_at) = (Care::Rebuilding, now);
+            }
+        }
+        Ok(())
+    }
+
+    /// Deletes those of the files in a page's range that no entry can name.
+    fn sweep(
+        &self,
+        client: &mut Client,
+        files: &[Name],
+        page: &Page,
+        cx: &Context<'_>,
+    ) -> Result<(), BlobError> {
+        let (dead, open) = garbage(files, cx.me, page);
+        cx.keeper.delete(&dead);
+        for files in open.chunks(BATCH) {
+            let blobs = BTreeSet::from_iter(files.iter().map(|file| file.key.blob));
+            let query = Query::Removed(blobs.into_iter().collect());
+            if let Reply::Numbers(removed) = client.blob_query(self.id, &query)? {
+                let dead = files.iter().filter(|file| removed.contains(&file.key.blob));
+                cx.keeper.delete(&Vec::from_iter(dead.copied()));
+            }
+        }
+        Ok(())
+    }
+
+    fn scrub(
+        &self,
+        client: &mut Client,
+        code: &Code,
+        stripe: &Stripe,
+        cx: &mut Context<'_>,
+    ) -> Result<(), BlobError> {
+        let found = match client.scrub_stripe((self.id, code), stripe)? {
+            Scrubbed::Intact | Scrubbed::Incomplete => return Ok(()),
+            Scrubbed::Damaged(_) => "has a damaged fragment, which will be rebuilt",
+            Scrubbed::Inconsistent => {
+                "has fragments that contradict each other; write it again, or restore a backup"
+            }
+        };
+        let StripeKey { blob, stripe } = stripe.key;
+        let line = format!("{}: stripe {stripe} of blob {blob} {found}", self.id);
+        cx.lines.push((Level::Warning, line));
+        Ok(())
+    }
+
+    fn repair_page(
+        &mut self,
+        client: &mut Client,
+        code: &Code,
+        cx: &mut Context<'_>,
+    ) -> Result<(), BlobError> {
+        let Some(from) = self.repair.as_ref().map(|repair| repair.from) else {
+            return Ok(());
+        };
+        let page = client.blob_page(self.id, Some(cx.me), from)?;
+        let is_due =
+            |it: &&Stripe| self.is_responsible(it, cx) && !cx.hosts.repairs(&it.entry).is_empty();
+        let (mut due, mut repaired) = (page.stripes.iter().filter(is_due), 0);
+        for stripe in due.by_ref().take(REPAIRS_MAX) {
+            match client.repair_stripe((self.id, code), stripe, cx.hosts) {
+                Ok(is_repaired) => repaired += u64::from(is_repaired),
+                Err(BlobError::Failed(Failure::Missing(_))) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        let next = due.next().map(|stripe| stripe.key).or(page.next);
+        let Some(Repair {
+            started, stripes, ..
+        }) = self.repair.take()
+        else {
+            return Ok(());
+        };
+        let (stripes, now) = (stripes + repaired, cx.clock.now());
+        self.repair = next.map(|from| Repair {
+            from,
+            started,
+            stripes,
+        });
+        if next.is_none() && stripes > 0 {
+            cx.lines.push((
+                Level::Info,
+                format!(
+                    "{}: rebuilt or moved fragments of {stripes} stripes",
+                    self.id
+                ),
+            ));
+        } else if next.is_none() {
+            self.repair_after = now + (now.since(started) * REST).min(code.layout.epoch_timeout);
+        }
+        Ok(())
+    }
+
+    fn is_responsible(&self, stripe: &Stripe, cx: &Context<'_>) -> bool {
+        let mut hosts = stripe.stored(self.id).map(|(host, _)| host);
+        hosts.find(|host| cx.hosts.reachable.contains(host)) == Some(cx.me)
+    }
+}

@@ -1,0 +1,196 @@
+//! `kernel blob put` and `get`. A second thread reads or writes the file, so that it overlaps with the network.
+
+use super::progress::Progress;
+use super::{CommandError, Store};
+use crate::blob::{Command, Edit, Failure, Layout, Query, Reply, STREAM_READ_BYTES, check_name};
+use crate::client::{BlobError, BlobId, CallError, Client};
+use crate::thread;
+use std::fs::File;
+use std::io::{self, IsTerminal, Read, Write};
+use std::os::fd::AsFd;
+use std::path::Path;
+use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
+use std::time::{Duration, Instant};
+
+/// A transfer fails once the store has been unavailable for this long.
+const PATIENCE: Duration = Duration::from_secs(45);
+
+/// Returns the file or a standard stream, with its name for messages.
+fn open<'a>(
+    file: Option<&'a Path>,
+    open: impl FnOnce(&Path) -> io::Result<File>,
+    (stream, name): (impl AsFd, &'a str),
+) -> Result<(File, &'a Path), CommandError> {
+    let path = file.unwrap_or(Path::new(name));
+    let opened = file.map_or_else(|| stream.as_fd().try_clone_to_owned().map(File::from), open);
+    Ok((opened.map_err(in_file(path))?, path))
+}
+
+fn in_file(path: &Path) -> impl Fn(io::Error) -> CommandError {
+    |error| CommandError::File(path.to_owned(), error)
+}
+
+/// Reads a file in chunks that end at the boundaries of stripes. The last chunk is empty.
+fn chunks_of(file: File, layout: Layout) -> io::Result<Receiver<io::Result<Vec<u8>>>> {
+    let (sender, chunks) = sync_channel(0);
+    let (length, mut is_over) = (layout.chunk_at(0), false);
+    let mut next = move || {
+        let mut chunk = Vec::with_capacity(length);
+        // A terminal would wait for a second end of input.
+        let count = (&file)
+            .take(if is_over { 0 } else { length as u64 })
+            .read_to_end(&mut chunk)?;
+        is_over = count < length;
+        Ok(chunk)
+    };
+    thread::spawn("read", move || while sender.send(next()).is_ok() {})?;
+    Ok(chunks)
+}
+
+impl Store {
+    /// Writes a draft, which disappears by itself if the command does not finish.
+    pub(super) fn put(&self, name: &str, file: Option<&Path>) -> Result<(), CommandError> {
+        self.with(|_| Ok(check_name(name)?))?;
+        let (file, path) = open(
+            file,
+            |path| File::open(path),
+            (io::stdin(), "standard input"),
+        )?;
+        let epoch = self.with(|client| client.open_epoch(self.id, false))?;
+        let put = self.write_draft((file, path), epoch).and_then(|blob| {
+            let name = name.to_owned();
+            self.patiently(|client| {
+                client.blob_command(
+                    self.id,
+                    &Command::Publish {
+                        blob,
+                        name: name.clone(),
+                    },
+                )
+            })
+        });
+        let _ = self.command(&Command::CloseEpoch {
+            epoch,
+            is_pin: false,
+        });
+        put.map(drop)
+    }
+
+    /// Returns the number of the draft.
+    fn write_draft(&self, (file, path): (File, &Path), epoch: u64) -> Result<u64, CommandError> {
+        let abandoned = || {
+            CommandError::Refused("the command was held up for too long, and the store has dropped its data; try again".to_owned())
+        };
+        let number = self
+            .command(&Command::Draft(epoch))?
+            .number()
+            .ok_or_else(abandoned)?;
+        let blob = BlobId {
+            store: self.id,
+            number,
+        };
+        let (mut size, layout) = self.with(|client| client.blob_shape(blob))?;
+        let about = file.metadata().ok().filter(|about| about.is_file());
+        let mut progress = Progress::new(about.map(|about| about.len()));
+        let chunks = chunks_of(file, layout).map_err(in_file(path))?;
+        let (interval, mut renewed) = (layout.epoch_timeout / 20, Instant::now());
+        loop {
+            let chunk = chunks.recv_timeout(interval);
+            if renewed.elapsed() >= interval {
+                if self
+                    .patiently(|client| client.blob_command(self.id, &Command::RenewEpoch(epoch)))?
+                    == Reply::Conflict
+                {
+                    return Err(abandoned());
+                }
+                renewed = Instant::now();
+            }
+            let chunk = match chunk {
+                Ok(chunk) => chunk.map_err(in_file(path))?,
+                Err(RecvTimeoutError::Timeout) => continue,
+                Err(RecvTimeoutError::Disconnected) => {
+                    return Err(in_file(path)(io::ErrorKind::Interrupted.into()));
+                }
+            };
+            let length = chunk.len();
+            if length == 0 {
+                return Ok(number);
+            }
+            // Unlike an append, this write can be repeated after an unknown outcome.
+            let edit = Edit::Write(size, chunk.into());
+            self.patiently(|client| client.edit_blob(blob, &edit, self.coder))?;
+            size += length as u64;
+            progress.add(length);
+        }
+    }
+
+    pub(super) fn get(&self, name: &str, file: Option<&Path>) -> Result<(), CommandError> {
+        let number = self.query(&Query::Find(name.to_owned()), Reply::number)?;
+        let blob = BlobId {
+            store: self.id,
+            number,
+        };
+        let size = self.with(|client| client.blob_size(blob))?;
+        let (mut file, path) = open(
+            file,
+            |path| File::create(path),
+            (io::stdout(), "standard output"),
+        )?;
+        let mut progress = (!file.is_terminal()).then(|| Progress::new(Some(size)));
+        let (sender, chunks) = sync_channel::<Vec<u8>>(1);
+        let writer = thread::spawn("write", move || {
+            chunks.iter().try_for_each(|it| file.write_all(&it))
+        });
+        let writer = writer.map_err(in_file(path))?;
+        for offset in (0..size).step_by(STREAM_READ_BYTES) {
+            let length = usize::try_from(size - offset)
+                .map_or(STREAM_READ_BYTES, |it| it.min(STREAM_READ_BYTES));
+            let read =
+                self.patiently(|client| client.read_blob(blob, (offset, length), self.coder));
+            let incomplete = |why: &dyn std::fmt::Display| {
+                CommandError::Refused(format!("{why}; {} is incomplete", path.display()))
+            };
+            let chunk = read.map_err(|why| incomplete(&why))?;
+            if chunk.len() < length {
+                return Err(incomplete(&"the blob was cut off while it was read"));
+            }
+            progress.iter_mut().for_each(|it| it.add(length));
+            if sender.send(chunk).is_err() {
+                break;
+            }
+        }
+        drop(sender);
+        match writer
+            .join()
+            .unwrap_or_else(|_| Err(io::ErrorKind::Interrupted.into()))
+        {
+            // The reader of a pipe, such as `head`, has seen enough.
+            Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
+            written => written.map_err(in_file(path)),
+        }
+    }
+
+    /// Repeats an idempotent operation while too few hosts are available.
+    fn patiently<T>(
+        &self,
+        operation: impl Fn(&mut Client) -> Result<T, BlobError>,
+    ) -> Result<T, CommandError> {
+        let started = Instant::now();
+        self.with(|client| {
+            loop {
+                let tried = Instant::now();
+                match operation(client) {
+                    // A failure that comes at once is final: the store was deleted, or the data is lost.
+                    Err(
+                        BlobError::Failed(Failure::Unavailable(_))
+                        | BlobError::Call(
+                            CallError::ServerFailed(_) | CallError::OutcomeUnknown { .. },
+                        ),
+                    ) if started.elapsed() < PATIENCE
+                        && tried.elapsed() > Duration::from_secs(1) => {}
+                    done => return done,
+                }
+            }
+        })
+    }
+}
