@@ -372,16 +372,12 @@ fn encrypted_cluster_carries_blobs_and_a_read_only_key_cannot_change_them() {
         fetch(kernel(&format!("blob get files a --cluster {key}"))),
         content_sha256(3 * MIB)
     );
-    assert_refused(
-        run(kernel(&format!("blob remove files a --cluster {key}"))),
-        "read",
-    );
-    assert_refused(
-        run(kernel(&format!(
-            "blob put files a /dev/null --cluster {key}"
-        ))),
-        "read",
-    );
+    let refused = run(kernel(&format!("blob remove files a --cluster {key}")));
+    assert!(refused.expect_status(2).stderr.contains("read-only key"));
+    let mut check = Command::new(&*PROGRAM);
+    check.args(["check", "a"]).env("CMSL_CLUSTER", &file);
+    let why = run(check).expect_status(1).stdout;
+    assert!(why.contains("read-only"), "{why}");
     let _ = run(kernel(&format!("backup {key}.backup --cluster {key}"))).expect_status(0);
     assert_eq!(
         run(kernel(&format!("blob list files {data}"))).stdout,
@@ -402,10 +398,12 @@ fn byzantine_cluster_refuses_a_blob_store() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn only_programs_with_blobs_contain_the_erasure_code() {
+    // This matches the mangled names of the library's functions.
     let has_code = |program: &Path| {
         let search = Command::new("grep")
-            .args(["-q", "reed.solomon.simd"])
+            .args(["-q", "reed_solomon_simd[0-9]"])
             .arg(program)
             .status();
         search.unwrap().success()

@@ -144,16 +144,14 @@ impl Census {
             survives: self.layout.check,
             unreadable: 0,
             pending: 0,
-            holders: BTreeSet::new(),
+            holders: &self.holders() & &hosts.reachable,
         };
         for (pattern, stripes) in &self.patterns.0 {
             let survives = pattern.survives(&self.layout, hosts);
             health.survives = health.survives.min(survives.unwrap_or(0));
             health.unreadable += survives.map_or(*stripes, |_| 0);
             health.pending += pattern.pending(hosts) as u64 * stripes;
-            health.holders.extend(&pattern.holders);
         }
-        health.holders.retain(|host| hosts.reachable.contains(host));
         health
     }
 
@@ -167,11 +165,17 @@ impl Census {
         })
     }
 
+    /// Returns the hosts that have intact fragments.
+    #[must_use]
+    pub fn holders(&self) -> BTreeSet<HostId> {
+        let patterns = self.patterns.0.keys();
+        patterns.flat_map(|it| &it.holders).copied().collect()
+    }
+
     /// Whether a host has no fragments, and will never receive one.
     #[must_use]
     pub fn is_drained(&self, host: HostId) -> bool {
-        let mut patterns = self.patterns.0.keys();
-        self.draining.contains(&host) && !patterns.any(|it| it.holders.contains(&host))
+        self.draining.contains(&host) && !self.holders().contains(&host)
     }
 }
 

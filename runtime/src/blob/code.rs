@@ -195,7 +195,16 @@ mod tests {
             let all = stripe(data, check).1;
             crate::wire::checksum(&Vec::from_iter(all.values().map(|it| &**it)))
         });
-        assert_eq!(sums, [0; 5]);
+        assert_eq!(
+            sums,
+            [
+                344_842_241,
+                1_688_460_472,
+                333_527_204,
+                302_510_590,
+                4_162_774_731
+            ]
+        );
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! The status of the data in blob stores.
 
-use super::{ClusterStatus, HostStatus, ServerView, size_text};
+use super::{Availability, ClusterStatus, HostStatus, ServerView, size_text};
 use crate::identity::{HostId, ServerId};
 use crate::json::Json;
 use crate::wire::{Reader, Wire, WireError, Writer};
@@ -89,7 +89,7 @@ impl ClusterStatus {
     pub(super) fn awaits_fragments(&self, host: HostId) -> Option<String> {
         self.answer(host)?.stores.iter().find_map(|(server, care)| {
             let view = self.servers.iter().find(|it| it.about.server == *server)?;
-            let title = view.leader.map(|_| view.title())?;
+            let title = (view.availability != Availability::Unavailable).then(|| view.title())?;
             match care {
                 Care::Checking => Some(format!("it has not checked its fragments of {title} yet")),
                 Care::Rebuilding => Some(format!("its fragments of {title} are being rebuilt")),

@@ -26,6 +26,8 @@ const REST: u32 = 10;
 const REPAIRS_MAX: usize = 16;
 /// Maximum number of fragments in one report of damage, or of blobs in one query.
 const BATCH: usize = 1024;
+/// Time that a host may need after its start to connect to the others.
+const CONNECTING: Duration = Duration::from_secs(10);
 /// Pause after an error.
 const RETRY: Duration = Duration::from_millis(250);
 
@@ -33,6 +35,8 @@ pub(super) struct Store {
     id: ServerId,
     report: Report,
     census: Option<Census>,
+    /// Until this time, a host that seems unreachable may merely not have connected yet.
+    connected_at: Time,
     poll_at: Time,
     has_failed: bool,
     check: Option<Check>,
@@ -64,6 +68,7 @@ impl Store {
             id,
             report: Report::default(),
             census: None,
+            connected_at: now + CONNECTING,
             poll_at: now,
             has_failed: false,
             check: None,
@@ -165,8 +170,14 @@ impl Store {
             client.blob_command(self.id, &Command::Drain(host))?;
         }
         self.report.drained = leaving.filter(|host| census.is_drained(*host)).collect();
+        let mut hosts = cx.hosts.clone();
+        if cx.clock.now() < self.connected_at {
+            hosts
+                .reachable
+                .extend(census.holders().difference(&hosts.lost));
+        }
         let awaits = || {
-            census.has_repair_for(cx.hosts, |host| host == cx.me)
+            census.has_repair_for(&hosts, |host| host == cx.me)
                 && cx.keeper.has_room().unwrap_or(false)
         };
         if self.report.care == Care::Rebuilding && !awaits() {

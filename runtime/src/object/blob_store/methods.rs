@@ -63,9 +63,11 @@ pub fn layout_of(call: &[u8], tolerance: u32) -> Option<Layout> {
 }
 
 pub(super) fn construct(call: &[u8], tolerance: u32, cx: &Context) -> Outcome<(Map, Answer)> {
-    let layout = layout_of(call, tolerance).filter(Layout::is_valid);
-    let layout =
-        layout.ok_or_else(|| Raised::server_failed("the blob store has not been constructed"))?;
+    let Some(layout) = layout_of(call, tolerance).filter(Layout::is_valid) else {
+        return Err(Raised::server_failed(
+            "the blob store has not been constructed",
+        ));
+    };
     Ok((Map::new(layout), answer(&(), cx)?))
 }
 
@@ -76,8 +78,9 @@ pub(super) fn serve(
     environment: &Environment,
     cx: &mut Context,
 ) -> Outcome<(Vec<Update>, Answer)> {
-    let call = Call::parse(parameters::split(call).0)
-        .ok_or_else(|| Raised::server_failed("an empty call"))?;
+    let Some(call) = Call::parse(parameters::split(call).0) else {
+        return Err(Raised::server_failed("an empty call"));
+    };
     let now = Time::from_nanos(environment.now);
     let mut name = || {
         call.arguments::<(Text,)>(cx)
@@ -117,25 +120,18 @@ pub(super) fn serve(
 }
 
 fn names(map: &Map, (after, count): (&str, i32), cx: &Context) -> Outcome<Answer> {
-    let negative = |_| {
-        Raised::predefined(
-            Predefined::PreconditionFailed,
-            format!("the count {count} is negative"),
-        )
+    let Ok(count) = usize::try_from(count) else {
+        let why = format!("the count {count} is negative");
+        return Err(Raised::predefined(Predefined::PreconditionFailed, why));
     };
-    let names = map
-        .list(after)
-        .take(usize::try_from(count).map_err(negative)?);
-    let mut bytes = 0;
-    for (name, _) in map.list(after).take(usize::try_from(count).unwrap_or(0)) {
+    let (mut names, mut bytes) = (Vec::new(), 0);
+    for (name, _) in map.list(after).take(count) {
         bytes += name.len() + 2;
         if bytes > crate::object::ARGUMENT_BYTES_MAX {
             let why = "the names take more than 1 MiB; fetch fewer at a time with `names_after`";
             return Err(Raised::resource_exhausted(why));
         }
+        names.push(Text::from(name));
     }
-    answer(
-        &List::from_iter(names.map(|(name, _)| Text::from(name))),
-        cx,
-    )
+    answer(&List::from_iter(names), cx)
 }

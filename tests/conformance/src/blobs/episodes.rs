@@ -276,6 +276,10 @@ fn restart(run: &Run, random: &mut Random) -> Step {
         session.perform(BLOBS, cold_write(run, random), false);
     }
     let before = run.ask("page", |client| audit::page(run, client))?;
+    // The host must not conclude from its incomplete view that nothing can be repaired.
+    let (kind, lasts) = (Kind::Apart(machine), seconds(2.0, random));
+    let host = HostId((machine.0 + 1) % run.hosts);
+    run.cluster.inject(Fault { host, kind, lasts });
     run.cluster.start(machine);
     let id = run.cluster.id(machine);
     run.insist("ready", || {
