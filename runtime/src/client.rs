@@ -43,6 +43,8 @@ use std::time::Duration;
 
 pub use crate::call::directory::{Model, ServerSpec};
 pub use crate::world::{LinkEvent, LinkId, Links};
+#[cfg(feature = "host")]
+pub(crate) use blob::keep_freed_buffers;
 pub use blob::{BlobError, BlobId, Scrubbed};
 pub(crate) use bookmarks::Bookmarks;
 pub use connector::{Connector, Reached};

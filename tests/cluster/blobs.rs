@@ -6,8 +6,10 @@ use crate::seeing::get;
 use cmsl_harness::{Hosts, Process, Signal, TIMEOUT, free_addresses, until, until_within};
 use cmsl_runtime::random::Random;
 use cmsl_runtime::status::StoreStatus;
-use cmsl_tests::{Outcome, run};
+use cmsl_tests::{Cmsl, Outcome, build_by, run};
 use std::io::{self, Write};
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::net::{SocketAddr, UnixListener};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::LazyLock;
@@ -21,6 +23,7 @@ static PROGRAM: LazyLock<PathBuf> = LazyLock::new(|| built("blobs/first/files.cm
 /// A cluster with the store `files`.
 struct Store {
     hosts: CompiledCluster,
+    program: PathBuf,
     check: u32,
 }
 
@@ -50,7 +53,11 @@ fn content_sha256(length: usize) -> String {
 }
 
 fn kernel(words: &str) -> Command {
-    let mut command = Command::new(&*PROGRAM);
+    kernel_of(&PROGRAM, words)
+}
+
+fn kernel_of(program: &Path, words: &str) -> Command {
+    let mut command = Command::new(program);
     command.arg("kernel").args(words.split(' '));
     command
 }
@@ -84,17 +91,22 @@ fn assert_refused(outcome: Outcome, why: &str) {
 
 impl Store {
     fn start(hosts: usize, data: u32, check: u32) -> Self {
-        Self::on(CompiledCluster::prepare(hosts), data, check)
+        Self::on(CompiledCluster::prepare(hosts), &PROGRAM, data, check)
     }
 
-    fn on(mut hosts: CompiledCluster, data: u32, check: u32) -> Self {
-        hosts.start_all(&PROGRAM);
-        let store = Self { hosts, check };
+    fn on(mut hosts: CompiledCluster, program: &Path, data: u32, check: u32) -> Self {
+        hosts.start_all(program);
+        let program = program.to_owned();
+        let store = Self {
+            hosts,
+            program,
+            check,
+        };
         until("all hosts", || store.are_hosts_ready().then_some(()));
         assert_eq!(
             run(store
                 .hosts
-                .client_of(&PROGRAM, &format!("create {data} {check}")))
+                .client_of(&store.program, &format!("create {data} {check}")))
             .stdout,
             ""
         );
@@ -103,10 +115,10 @@ impl Store {
     }
 
     fn blob(&self, words: &str) -> Command {
-        kernel(&format!(
-            "blob {words} --cluster {}",
-            self.hosts.address_list()
-        ))
+        kernel_of(
+            &self.program,
+            &format!("blob {words} --cluster {}", self.hosts.address_list()),
+        )
     }
 
     fn put(&self, name: &str, length: usize) {
@@ -160,15 +172,18 @@ impl Store {
         let invited = until("an invitation", || {
             let invited = self
                 .hosts
-                .operate(&PROGRAM, &format!("invite {name} --replaces {name}"));
+                .operate(&self.program, &format!("invite {name} --replaces {name}"));
             (invited.status == Some(0)).then_some(invited)
         });
         fs::write(&file, invited.stdout).unwrap();
-        let mut join = kernel(&format!(
-            "join {} --with-parent --listen {}",
-            file.display(),
-            self.hosts.addresses[host]
-        ));
+        let mut join = kernel_of(
+            &self.program,
+            &format!(
+                "join {} --with-parent --listen {}",
+                file.display(),
+                self.hosts.addresses[host]
+            ),
+        );
         join.arg("--data").arg(self.hosts.data(host));
         self.hosts.spawn(host, &mut join);
     }
@@ -335,6 +350,11 @@ fn removed_host_hands_over_its_fragments_and_a_backup_restores_them() {
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn encrypted_cluster_carries_blobs_and_a_read_only_key_cannot_change_them() {
     let mut hosts = Hosts::new(3);
+    // A host that finds the name of its Unix socket taken can only be reached with TLS.
+    let taken = [1, 2].map(|host| {
+        let name = format!("cmsl-kernel-{}", hosts.addresses[host]);
+        UnixListener::bind_addr(&SocketAddr::from_abstract_name(name).unwrap()).unwrap()
+    });
     let (first, file) = (hosts.data(0), hosts.folder.path().join("key"));
     let invite = |words: &str| {
         let invited = run(kernel(&format!(
@@ -359,6 +379,7 @@ fn encrypted_cluster_carries_blobs_and_a_read_only_key_cannot_change_them() {
         hosts.spawn(host, &mut command);
         hosts.wait_until_listening(host);
     }
+    drop(taken);
     invite("--client writer");
     until("three hosts", || {
         put(
@@ -418,7 +439,7 @@ fn full_disks_refuse_writes_and_keep_the_data_and_the_hosts() {
     let disks =
         [0, 1, 2].map(|host| SmallDisk::at(&hosts.data(host)).expect("mounting needs root"));
     disks.iter().for_each(|disk| disk.resize("64m"));
-    let store = Store::on(hosts, 2, 1);
+    let store = Store::on(hosts, &PROGRAM, 2, 1);
     store.put("kept", 40 * MIB);
     let why = put(store.blob("put files kept"), 200 * MIB).unwrap_err();
     assert!(why.contains("are full"), "{why}");
@@ -434,7 +455,9 @@ fn full_disks_refuse_writes_and_keep_the_data_and_the_hosts() {
 #[ignore = "takes long, and needs 10 GB of disk space"]
 fn four_gibibytes_survive_kills_and_two_lost_disks_in_bounded_memory() {
     let (small, large) = (410 * MIB, 4096 * MIB);
-    let mut store = Store::start(6, 4, 2);
+    let optimised = Cmsl::new(["build"]).env("CARGO_PROFILE_DEV_OPT_LEVEL", "1");
+    let program = build_by(optimised, "tests/cluster/blobs.cmsl");
+    let mut store = Store::on(CompiledCluster::prepare(6), &program, 4, 2);
     store.put("small", small);
     store.assert_has("small", small);
     let mut peak = store.peak_memory();
@@ -460,7 +483,7 @@ fn four_gibibytes_survive_kills_and_two_lost_disks_in_bounded_memory() {
         await_progress(&store);
         victims
             .iter()
-            .for_each(|host| store.hosts.start(*host, &PROGRAM));
+            .for_each(|host| store.hosts.start(*host, &program));
         await_progress(&store);
         kills += victims.len();
     }

@@ -10,7 +10,6 @@ use std::time::Instant;
 
 use cmsl_runtime::random::Random;
 use cmsl_runtime::status::ask;
-use cmsl_runtime::transport::Carrier;
 
 use crate::cluster::{text, wait};
 use crate::hosts::Hosts;
@@ -87,7 +86,7 @@ pub fn measure(options: &Options, folder: &Path, report: &mut Report) -> Result<
 
 /// Writes and reads one blob. Returns the values of [`FIGURES`], of which the first two are still rates.
 fn round(folder: &Path, source: &Path, check: u32) -> Result<[f64; 7], String> {
-    let mut hosts = Hosts::start(folder, 3 * check, Carrier::Tcp)?;
+    let mut hosts = Hosts::start_remote(folder, 3 * check)?;
     hosts.create_blob_store("blobs", 2 * check, check)?;
     let leader_changes = || {
         wait("the store has no leader", || {
@@ -118,6 +117,9 @@ fn round(folder: &Path, source: &Path, check: u32) -> Result<[f64; 7], String> {
     let before = leader_changes()?;
     let (write, sent) = transfer("put", source)?;
     let (read, fetched) = transfer("get", Path::new("/dev/null"))?;
+    if fetched < 1.0 {
+        return Err("the blob did not travel over TCP".to_owned());
+    }
     let shares = hosts
         .data_folders()
         .map(|data| disk_bytes(&data.join("fragments")));
@@ -142,8 +144,12 @@ fn rate(bytes: usize, start: Instant) -> f64 {
 }
 
 fn loopback_bytes() -> Result<f64, String> {
-    let count = fs::read_to_string("/sys/class/net/lo/statistics/tx_bytes").map_err(text)?;
-    count.trim().parse().map_err(text)
+    let devices = fs::read_to_string("/proc/net/dev").map_err(text)?;
+    let counts = devices
+        .lines()
+        .find_map(|line| line.trim().strip_prefix("lo:"));
+    let received = counts.and_then(|it| it.split_whitespace().next()?.parse().ok());
+    received.ok_or_else(|| "/proc/net/dev has no loopback interface".to_owned())
 }
 
 /// Returns the space that the files in a folder take.

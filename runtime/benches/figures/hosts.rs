@@ -1,7 +1,9 @@
 //! A cluster with any number of hosts that use a given carrier.
 
 use std::collections::BTreeSet;
-use std::net::SocketAddr;
+use std::net::{SocketAddr, TcpStream};
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::net::{SocketAddr as UnixAddress, UnixListener};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -31,6 +33,14 @@ pub struct Hosts {
     folder: TempDir,
 }
 
+fn free_addresses(count: u32) -> Result<BTreeSet<SocketAddr>, String> {
+    let mut addresses = BTreeSet::new();
+    while addresses.len() < count as usize {
+        addresses.insert(SocketAddr::from(([127, 0, 0, 1], free_port()?)));
+    }
+    Ok(addresses)
+}
+
 impl Hosts {
     /// Starts `count` kernels that may use `best` and the carriers after it in the order multicast,
     /// UDP, TCP.
@@ -45,12 +55,34 @@ impl Hosts {
         best: Carrier,
         delay: Option<&Delay>,
     ) -> Result<Self, String> {
+        Self::start_at(folder, &free_addresses(count)?, best, delay, || ())
+    }
+
+    /// Starts hosts that clients reach by TCP, as from another machine. The names of their Unix sockets are taken
+    /// while they start.
+    pub fn start_remote(folder: &Path, count: u32) -> Result<Self, String> {
+        let addresses = free_addresses(count)?;
+        let take = |at| {
+            UnixListener::bind_addr(&UnixAddress::from_abstract_name(format!(
+                "cmsl-kernel-{at}"
+            ))?)
+        };
+        let taken = addresses
+            .iter()
+            .map(take)
+            .collect::<Result<Vec<_>, _>>()
+            .map_err(text)?;
+        Self::start_at(folder, &addresses, Carrier::Tcp, None, || drop(taken))
+    }
+
+    fn start_at(
+        folder: &Path,
+        listened: &BTreeSet<SocketAddr>,
+        best: Carrier,
+        delay: Option<&Delay>,
+        when_listening: impl FnOnce(),
+    ) -> Result<Self, String> {
         let folder = TempDir::new_in(folder).map_err(text)?;
-        let mut addresses = BTreeSet::new();
-        while addresses.len() < count as usize {
-            addresses.insert(SocketAddr::from(([127, 0, 0, 1], free_port()?)));
-        }
-        let listened = addresses;
         let advertised = |at: &SocketAddr| delay.map_or(Ok(*at), |delay| delay.before(*at));
         let addresses: Result<Vec<_>, _> = listened.iter().map(advertised).collect();
         let addresses = addresses.map_err(text)?;
@@ -59,7 +91,7 @@ impl Hosts {
         let allowed = Carrier::ALL.into_iter().filter(|one| *one >= best);
         let allowed: Vec<_> = allowed.map(Carrier::name).collect();
         let own = std::env::current_exe().map_err(text)?;
-        let kernels = named().zip(&listened).map(|((name, _), at)| {
+        let kernels = named().zip(listened).map(|((name, _), at)| {
             Running::start(Cpus::Both, &own, |command| {
                 command
                     .args(["kernel", "--with-parent", "--name", &name])
@@ -70,6 +102,12 @@ impl Hosts {
             })
         });
         let kernels = kernels.collect::<Result<_, _>>()?;
+        for at in listened {
+            wait("a host does not listen", || TcpStream::connect(at).ok())?;
+        }
+        // A host opens its Unix socket right after its port.
+        std::thread::sleep(Duration::from_millis(50));
+        when_listening();
         wait("the hosts cannot reach each other", || {
             let status = ask(&addresses).ok()?;
             let heard = status

@@ -77,6 +77,15 @@ impl BlobError {
     }
 }
 
+/// Prepares the process for reading a stream. glibc returns freed buffers of this size to the system, and the page
+/// faults of the next ones take longer than the transfer. It stops doing so once it has freed one larger block.
+#[cfg(feature = "host")]
+pub(crate) fn keep_freed_buffers() {
+    drop(std::hint::black_box(Vec::<u8>::with_capacity(
+        crate::blob::CALL_BYTES_MAX,
+    )));
+}
+
 fn decode(reply: &CallReply) -> Result<Reply, BlobError> {
     if reply.raised {
         return Err(Failure::Raised(reply.body.to_vec()).into());

@@ -23,8 +23,8 @@ pub const HEADER_BYTES: usize = 12;
 const MAGIC: [u8; 2] = [0xc3, 0x51];
 const CHECKED_BYTES: usize = 8;
 
-/// Maximum buffer capacity that an empty decoder retains.
-const KEPT_BYTES_MAX: usize = 1 << 20;
+/// Maximum buffer capacity that an empty decoder retains. It is enough for a fragment of a blob.
+const KEPT_BYTES_MAX: usize = 5 << 18;
 
 /// Maximum number of consumed bytes left at the front of the buffer. Below this, moving the
 /// unconsumed bytes would cost more than the space is worth.
@@ -122,6 +122,18 @@ impl FrameDecoder {
         self.buffer.extend_from_slice(bytes);
     }
 
+    /// If more than `least` bytes of a frame are missing, returns the buffer with spare capacity for them. Appending
+    /// to it has the effect of [`feed`](Self::feed), and saves a copy.
+    pub fn buffer_for_rest(&mut self, least: usize) -> Option<&mut Vec<u8>> {
+        let length = HEADER_BYTES + self.expected().min(self.payload_bytes_max);
+        let missing = length.saturating_sub(self.buffer.len() - self.start);
+        (missing > least).then(|| {
+            self.buffer.drain(..std::mem::take(&mut self.start));
+            self.buffer.reserve_exact(missing);
+            &mut self.buffer
+        })
+    }
+
     /// Returns the next complete frame, or `None` if more bytes are needed.
     ///
     /// # Errors
@@ -131,6 +143,17 @@ impl FrameDecoder {
         reason = "with an iterator, `None` would suggest the end of the stream"
     )]
     pub fn next(&mut self) -> Result<Option<Frame>, WireError> {
+        Ok(self.next_borrowed()?.map(|(kind, payload)| Frame {
+            kind,
+            payload: payload.to_vec(),
+        }))
+    }
+
+    /// Like [`next`](Self::next), but returns the kind and the payload without copying it.
+    ///
+    /// # Errors
+    /// See [`next`](Self::next).
+    pub fn next_borrowed(&mut self) -> Result<Option<(u8, &[u8])>, WireError> {
         let bytes = self.buffer.get(self.start..).unwrap_or_default();
         let Some((header, rest)) = bytes.split_first_chunk::<HEADER_BYTES>() else {
             // Detect a peer that uses another protocol without waiting for a whole header.
@@ -159,13 +182,9 @@ impl FrameDecoder {
         if sum != u32::from_le_bytes([c0, c1, c2, c3]) {
             return Err(WireError::BadChecksum);
         }
-        let frame = Frame {
-            kind,
-            payload: payload.to_vec(),
-        };
         self.start += HEADER_BYTES + length;
         self.taken += 1;
-        Ok(Some(frame))
+        Ok(Some((kind, payload)))
     }
 
     /// Returns the number of frames decoded so far.

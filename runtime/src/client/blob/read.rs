@@ -112,7 +112,8 @@ impl Client {
     ) -> Result<Vec<u8>, BlobError> {
         check_length(length)?;
         self.begin_operation()?;
-        let read = |client: &mut Self| client.read_now(blob, (offset, length), coder);
+        let read =
+            |client: &mut Self| Ok(client.read_pieces(blob, (offset, length), coder)?.concat());
         if self.nested.is_none() {
             return read(self);
         }
@@ -139,12 +140,17 @@ impl Client {
         }
     }
 
-    fn read_now(
+    /// Like [`Client::read_blob`], but leaves the bytes in the pieces in which they arrived, none of which is empty.
+    /// This is not recorded in a journal.
+    ///
+    /// # Errors
+    /// Fails if too few hosts are available, or the blob was removed.
+    pub fn read_pieces(
         &mut self,
         blob: BlobId,
         (offset, length): (u64, usize),
         coder: &'static Coder,
-    ) -> Result<Vec<u8>, BlobError> {
+    ) -> Result<Vec<Part>, BlobError> {
         let mut attempts = Attempts::new(self);
         loop {
             let view = self.look_at(blob, (Start::At(offset), length))?;
@@ -180,35 +186,34 @@ impl Client {
             self.poll();
             let ranges = stripes.iter().map(|it| (it.clone(), 0..it.length));
             match self.read_stripes((store, code), ranges, &attempts)? {
-                Ok(bytes) => return Ok(bytes),
+                Ok(pieces) => return Ok(pieces.concat()),
                 Err(failed) => attempts.retry_read(self, code, failed)?,
             }
         }
     }
 
-    /// Reads a range of each stripe, and concatenates them.
+    /// Reads a range of each stripe. Returns their concatenation in pieces.
     pub(super) fn read_stripes(
         &mut self,
         (store, code): (ServerId, &Code),
         ranges: impl Iterator<Item = (Stripe, Range<usize>)>,
         attempts: &Attempts,
-    ) -> Result<Result<Vec<u8>, Unreadable>, CallError> {
+    ) -> Result<Result<Vec<Part>, Unreadable>, CallError> {
         let wanted =
             Vec::from_iter(ranges.map(|(stripe, range)| (stripe, code.layout.split(&range))));
         let lengths = wanted
             .iter()
             .flat_map(|(_, ranges)| ranges)
             .map(|(_, it)| it.len());
-        let join = |parts: Vec<Part>| {
-            let mut bytes = Vec::with_capacity(lengths.clone().sum());
-            for (part, length) in parts.iter().zip(lengths) {
-                let end = bytes.len() + length;
-                bytes.extend_from_slice(part);
-                bytes.resize(end, 0);
-            }
-            bytes
+        let padded = |(part, length): (Part, usize)| {
+            let zeros = Part::from(vec![0; length - part.len()]);
+            [part, zeros]
         };
-        Ok(self.fetch((store, code), &wanted, attempts)?.map(join))
+        let pieces = |parts: Vec<Part>| {
+            let parts = parts.into_iter().zip(lengths).flat_map(padded);
+            parts.filter(|part| !part.is_empty()).collect()
+        };
+        Ok(self.fetch((store, code), &wanted, attempts)?.map(pieces))
     }
 
     /// Reads ranges of fragments. Each is cut short where only zeros follow.

@@ -113,7 +113,7 @@ impl Client {
                 .iter()
                 .map(|(it, method)| (it.stripe.clone(), it.needs(*method)));
             let writes = match self.read_stripes((blob.store, &code), needed, &attempts)? {
-                Ok(old) => compute(&edits, &code, &old),
+                Ok(old) => compute(&edits, &code, &old.concat()),
                 Err(failed) => {
                     attempts.retry_read(self, &code, failed)?;
                     continue;

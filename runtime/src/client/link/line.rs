@@ -5,6 +5,7 @@ use crate::message::{TO_CLIENT, ToClient};
 use crate::transport::tcp::DO_NOT_WAIT;
 use crate::transport::{Closed, Established, QUEUE_BYTES_MAX, Stream, Tls, feed, sealed};
 use crate::wire::{FrameDecoder, Wire};
+use rustix::buffer::spare_capacity;
 use socket2::SockRef;
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
@@ -102,8 +103,20 @@ impl Connection {
     /// Reads once and passes each complete message to `take`. The socket must be readable, or the
     /// read may block.
     pub(super) fn receive(&mut self, take: impl FnMut(ToClient)) -> Result<(), Closed> {
-        let count = match self.stream.read(&mut self.buffer) {
+        let direct = self
+            .decoder
+            .buffer_for_rest(READ_BYTES)
+            .filter(|_| self.tls.is_none());
+        let (is_direct, read) = match direct {
+            Some(rest) => (
+                true,
+                rustix::io::read(&self.stream, spare_capacity(rest)).map_err(io::Error::from),
+            ),
+            None => (false, self.stream.read(&mut self.buffer)),
+        };
+        let count = match read {
             Ok(0) => return Err(Closed::Peer),
+            Ok(_) if is_direct => return self.messages(take),
             Ok(count) => count,
             Err(error)
                 if matches!(
@@ -124,11 +137,11 @@ impl Connection {
     /// Passes each complete message that is already buffered to `take`.
     pub(super) fn messages(&mut self, mut take: impl FnMut(ToClient)) -> Result<(), Closed> {
         let garbage = || Closed::Garbage("the peer is not a CMSL kernel".to_owned());
-        while let Some(frame) = self.decoder.next().map_err(|_| garbage())? {
-            if frame.kind != TO_CLIENT {
+        while let Some((kind, payload)) = self.decoder.next_borrowed().map_err(|_| garbage())? {
+            if kind != TO_CLIENT {
                 return Err(garbage());
             }
-            take(ToClient::from_bytes(&frame.payload).map_err(|_| garbage())?);
+            take(ToClient::from_bytes(payload).map_err(|_| garbage())?);
         }
         Ok(())
     }

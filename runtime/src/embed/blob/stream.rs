@@ -1,8 +1,10 @@
 //! Tokio streams that read and append to a blob in chunks.
 
 use super::Blob;
-use crate::blob::{Layout, STREAM_READ_BYTES};
+use crate::blob::{Layout, REED_SOLOMON, STREAM_READ_BYTES};
+use crate::client::{Client, keep_freed_buffers};
 use crate::embed::Failure;
+use crate::wire::Part;
 use std::collections::VecDeque;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -22,14 +24,13 @@ pub struct BlobReader {
     blob: Blob,
     /// The offset of the byte that follows `chunk`.
     offset: u64,
-    chunk: Vec<u8>,
-    consumed: usize,
+    chunk: VecDeque<Part>,
     requested: VecDeque<Chunk>,
 }
 
 enum Chunk {
-    Requested(Pending<Vec<u8>>),
-    Received(Result<Vec<u8>, Failure>),
+    Requested(Pending<Vec<Part>>),
+    Received(Result<Vec<Part>, Failure>),
 }
 
 /// A stream that appends to a blob. It buffers up to 16 MiB, so that it can write whole stripes, and each such chunk
@@ -49,11 +50,11 @@ pub struct BlobWriter {
 
 impl BlobReader {
     pub(super) fn new(blob: Blob, offset: u64) -> Self {
+        keep_freed_buffers();
         Self {
             blob,
             offset,
-            chunk: Vec::new(),
-            consumed: 0,
+            chunk: VecDeque::new(),
             requested: VecDeque::new(),
         }
     }
@@ -65,7 +66,10 @@ impl BlobReader {
             let offset = self
                 .offset
                 .saturating_add((ahead * STREAM_READ_BYTES) as u64);
-            let read = async move { blob.read(offset, STREAM_READ_BYTES).await };
+            let read = move |client: &mut Client, id| {
+                client.read_pieces(id, (offset, STREAM_READ_BYTES), &REED_SOLOMON)
+            };
+            let read = async move { blob.run(read).await };
             self.requested.push_back(Chunk::Requested(Box::pin(read)));
         }
         for chunk in &mut self.requested {
@@ -81,29 +85,35 @@ impl BlobReader {
 impl AsyncBufRead for BlobReader {
     fn poll_fill_buf(self: Pin<&mut Self>, task: &mut Context<'_>) -> Poll<io::Result<&[u8]>> {
         let this = self.get_mut();
-        if this.consumed == this.chunk.len() {
+        if this.chunk.is_empty() {
             this.request(1, task);
             let is_received = |chunk: &mut Chunk| matches!(chunk, Chunk::Received(_));
             let Some(Chunk::Received(result)) = this.requested.pop_front_if(is_received) else {
                 return Poll::Pending;
             };
-            let is_full = result
-                .as_ref()
-                .is_ok_and(|it| it.len() == STREAM_READ_BYTES);
-            if !is_full {
-                this.requested.clear();
+            let length = result
+                .iter()
+                .flatten()
+                .map(|piece| piece.len())
+                .sum::<usize>();
+            this.offset += length as u64;
+            match length {
+                STREAM_READ_BYTES => this.request(READ_AHEAD, task),
+                _ => this.requested.clear(),
             }
-            (this.chunk, this.consumed) = (result.map_err(io::Error::other)?, 0);
-            this.offset += this.chunk.len() as u64;
-            if is_full {
-                this.request(READ_AHEAD, task);
-            }
+            this.chunk = result.map_err(io::Error::other)?.into();
         }
-        Poll::Ready(Ok(this.chunk.get(this.consumed..).unwrap_or_default()))
+        Poll::Ready(Ok(this.chunk.front().map_or(&[], |piece| piece)))
     }
 
     fn consume(mut self: Pin<&mut Self>, count: usize) {
-        self.consumed = self.consumed.saturating_add(count).min(self.chunk.len());
+        let rest = self
+            .chunk
+            .pop_front()
+            .and_then(|it| it.part(count..it.len()));
+        if let Some(rest) = rest.filter(|rest| !rest.is_empty()) {
+            self.chunk.push_front(rest);
+        }
     }
 }
 

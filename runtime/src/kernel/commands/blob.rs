@@ -77,7 +77,9 @@ pub fn blob(
         BlobAction::Put { name, file, .. } => {
             store.put(name, file.as_deref()).map(|()| String::new())
         }
-        BlobAction::Get { name, file } => store.get(name, file.as_deref()).map(|()| String::new()),
+        BlobAction::Get { name, file } => store
+            .get(cluster, name, file.as_deref())
+            .map(|()| String::new()),
         BlobAction::List => store.list(),
         BlobAction::Remove(name) => store
             .command(&Command::Remove(name.clone()))

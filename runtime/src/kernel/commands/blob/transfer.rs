@@ -1,10 +1,12 @@
-//! `kernel blob put` and `get`. A second thread reads or writes the file, so that it overlaps with the network.
+//! `kernel blob put` and `get`. Further threads let the work on the file overlap with the network.
 
 use super::progress::Progress;
 use super::{CommandError, Store};
 use crate::blob::{Command, Edit, Failure, Layout, Query, Reply, STREAM_READ_BYTES, check_name};
-use crate::client::{BlobError, BlobId, CallError, Client};
+use crate::client::{BlobError, BlobId, CallError, Client, keep_freed_buffers};
+use crate::contact::Contact;
 use crate::thread;
+use crate::wire::Part;
 use std::fs::File;
 use std::io::{self, IsTerminal, Read, Write};
 use std::os::fd::AsFd;
@@ -14,6 +16,9 @@ use std::time::{Duration, Instant};
 
 /// A transfer fails once the store has been unavailable for this long.
 const PATIENCE: Duration = Duration::from_secs(45);
+
+/// Number of chunks that `get` reads at once.
+const READERS: usize = 2;
 
 /// Returns the file or a standard stream, with its name for messages.
 fn open<'a>(
@@ -28,6 +33,10 @@ fn open<'a>(
 
 fn in_file(path: &Path) -> impl Fn(io::Error) -> CommandError {
     |error| CommandError::File(path.to_owned(), error)
+}
+
+fn length_of(pieces: &[Part]) -> usize {
+    pieces.iter().map(|piece| piece.len()).sum()
 }
 
 /// Reads a file in chunks that end at the boundaries of stripes. The last chunk is empty.
@@ -124,12 +133,17 @@ impl Store {
         }
     }
 
-    pub(super) fn get(&self, name: &str, file: Option<&Path>) -> Result<(), CommandError> {
-        let number = self.query(&Query::Find(name.to_owned()), Reply::number)?;
-        let blob = BlobId {
-            store: self.id,
-            number,
-        };
+    pub(super) fn get(
+        &self,
+        cluster: &Contact,
+        name: &str,
+        file: Option<&Path>,
+    ) -> Result<(), CommandError> {
+        let (store, number) = (
+            self.id,
+            self.query(&Query::Find(name.to_owned()), Reply::number)?,
+        );
+        let blob = BlobId { store, number };
         let size = self.with(|client| client.blob_size(blob))?;
         let (mut file, path) = open(
             file,
@@ -137,37 +151,64 @@ impl Store {
             (io::stdout(), "standard output"),
         )?;
         let mut progress = (!file.is_terminal()).then(|| Progress::new(Some(size)));
-        let (sender, chunks) = sync_channel::<Vec<u8>>(1);
-        let writer = thread::spawn("write", move || {
-            chunks.iter().try_for_each(|it| file.write_all(&it))
-        });
-        let writer = writer.map_err(in_file(path))?;
-        for offset in (0..size).step_by(STREAM_READ_BYTES) {
+        keep_freed_buffers();
+        let reader = |first| {
+            Self {
+                connector: cluster.connector(),
+                ..*self
+            }
+            .read_chunks(blob, size, first)
+        };
+        let readers = (0..READERS)
+            .map(reader)
+            .collect::<io::Result<Vec<_>>>()
+            .map_err(in_file(path))?;
+        for (_, reader) in (0..size)
+            .step_by(STREAM_READ_BYTES)
+            .zip(readers.iter().cycle())
+        {
+            let incomplete =
+                |why| CommandError::Refused(format!("{why}; {} is incomplete", path.display()));
+            let chunk = reader
+                .recv()
+                .unwrap_or_else(|why| Err(why.to_string()))
+                .map_err(incomplete)?;
+            match chunk.iter().try_for_each(|piece| file.write_all(piece)) {
+                // The reader of a pipe, such as `head`, has seen enough.
+                Err(error) if error.kind() == io::ErrorKind::BrokenPipe => break,
+                written => written.map_err(in_file(path))?,
+            }
+            progress.iter_mut().for_each(|it| it.add(length_of(&chunk)));
+        }
+        Ok(())
+    }
+
+    /// Starts a thread that reads the chunk with the number `first`, and then one in every `READERS`.
+    fn read_chunks(
+        self,
+        blob: BlobId,
+        size: u64,
+        first: usize,
+    ) -> io::Result<Receiver<Result<Vec<Part>, String>>> {
+        let (sender, chunks) = sync_channel(1);
+        let read = move |offset: u64| {
             let length = usize::try_from(size - offset)
                 .map_or(STREAM_READ_BYTES, |it| it.min(STREAM_READ_BYTES));
-            let read =
-                self.patiently(|client| client.read_blob(blob, (offset, length), self.coder));
-            let incomplete = |why: &dyn std::fmt::Display| {
-                CommandError::Refused(format!("{why}; {} is incomplete", path.display()))
-            };
-            let chunk = read.map_err(|why| incomplete(&why))?;
-            if chunk.len() < length {
-                return Err(incomplete(&"the blob was cut off while it was read"));
+            match self.patiently(|client| client.read_pieces(blob, (offset, length), self.coder)) {
+                Ok(chunk) if length_of(&chunk) < length => {
+                    Err("the blob was cut off while it was read".to_owned())
+                }
+                chunk => chunk.map_err(|why| why.to_string()),
             }
-            progress.iter_mut().for_each(|it| it.add(length));
-            if sender.send(chunk).is_err() {
-                break;
-            }
-        }
-        drop(sender);
-        match writer
-            .join()
-            .unwrap_or_else(|_| Err(io::ErrorKind::Interrupted.into()))
-        {
-            // The reader of a pipe, such as `head`, has seen enough.
-            Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
-            written => written.map_err(in_file(path)),
-        }
+        };
+        let offsets = (0..size)
+            .step_by(STREAM_READ_BYTES)
+            .skip(first)
+            .step_by(READERS);
+        thread::spawn("read", move || {
+            offsets.map(read).try_for_each(|it| sender.send(it)).is_ok()
+        })?;
+        Ok(chunks)
     }
 
     /// Repeats an idempotent operation while too few hosts are available.
