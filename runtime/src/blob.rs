@@ -35,7 +35,7 @@ pub use census::{Census, Health, HostStates};
 pub(crate) use code::add;
 pub use code::{Code, Coder, REED_SOLOMON};
 pub use edit::{Edit, Method, StripeEdit};
-pub(crate) use encode::{wire_enum, wire_struct};
+pub(crate) use encode::wire_enum;
 pub use entry::{Entry, Fragment, Id, Name, Stripe, StripeKey};
 pub use fetch::Fetch;
 pub use layout::{DATA_MAX, FRAGMENT_BYTES, Layout};

@@ -125,4 +125,9 @@ fn recording_of_a_receiver_keeps_its_newest_bytes_and_survives_its_recorder() {
         "{}",
         main.log()
     );
+
+    drop(main);
+    let _ = run(command(&hosts, &format!("{words} --seconds 2"))).expect_status(0);
+    let (start, kept) = stored(&hosts, "live");
+    assert!(start + kept.len() > 2 * text.len());
 }

@@ -232,6 +232,12 @@ fn shell_commands_store_replace_list_and_remove_blobs() {
         run(store.blob("put wide a /dev/null --tolerance 2")),
         "5 hosts",
     );
+    assert_refused(
+        run(store.blob("put new a /missing --tolerance 1")),
+        "/missing",
+    );
+    output("put 1 empty /dev/null --tolerance 1");
+    assert_eq!(store.hosts.status().servers.len(), 2);
     store.assert_has("a", 2 * MIB + 1);
 
     output("remove files a");
@@ -262,6 +268,19 @@ fn scrub_finds_a_flipped_bit_and_the_fragment_is_rebuilt() {
     until("an intact store", || {
         (run(store.blob("scrub files")).status == Some(0)).then_some(())
     });
+    store.assert_has("a", 100_000);
+
+    // Fragments that are missing only for a while are used again.
+    let files = Vec::from_iter((0..3).flat_map(|host| store.fragments(host)));
+    let hidden = |file: &PathBuf| file.with_extension("hidden");
+    files
+        .iter()
+        .for_each(|file| fs::rename(file, hidden(file)).unwrap());
+    assert_refused(run(store.blob("scrub files")), "\nnot intact: a");
+    files
+        .iter()
+        .for_each(|file| fs::rename(hidden(file), file).unwrap());
+    store.await_full_tolerance();
     store.assert_has("a", 100_000);
 }
 

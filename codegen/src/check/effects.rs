@@ -79,7 +79,13 @@ pub(super) fn follow(checker: &mut Checker<'_>) {
                 list.push((number, Some(*call)));
             }
         }
-        let direct = direct(facts);
+        let mut direct = direct(facts);
+        if let CallTarget::Method(id) = target {
+            // The bodies of `blob_store` are empty, because the runtime implements them.
+            let method = checker.program.method(id);
+            direct.writes_this |=
+                !method.is_const && checker.program.class(method.class).is_blob_store;
+        }
         if let CallTarget::Method(id) = target
             && let Some(overridden) = checker.program.method(id).overrides
             && let Some(list) = callers.get_mut(number)

@@ -5,9 +5,9 @@ use cmsl_parser::{Diagnostic, Span, ast};
 
 use super::operator::is_ordered;
 use super::{Lower, poison, typed};
-use crate::checker::Nondeterminism;
+use crate::checker::{Nondeterminism, Receiver, Write};
 use crate::codes::{names, types};
-use crate::ir::{Builtin, Expr, ExprKind, Mutation, Type, Types};
+use crate::ir::{BlobMethod, Builtin, Expr, ExprKind, Mutation, Type, Types};
 use crate::predefined::{self, FUNCTIONS, GENERIC, METHODS, method_names};
 
 /// Looks up a mutating method of a collection. Returns the mutation and its parameter types.
@@ -212,6 +212,10 @@ impl Lower<'_, '_> {
         let access = match ty {
             Type::Blob => {
                 self.facts.blobs.push(span);
+                if !matches!(builtin, Builtin::Blob(BlobMethod::Size | BlobMethod::Read)) {
+                    let receiver = Receiver::Other;
+                    self.facts.writes.push(Write { receiver, span });
+                }
                 (access, ast::MemberAccess::Arrow)
             }
             _ => (access, ast::MemberAccess::Dot),

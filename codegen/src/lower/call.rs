@@ -420,7 +420,10 @@ impl<'a> Lower<'_, 'a> {
         let message = format!("`{found}` is not a server class");
         let mut diagnostic = Diagnostic::new(servers::INVOKE_NOT_SERVER, object.span, message)
             .note("`invoke` sends a command to a server")
-            .help("call the method without `invoke`, or declare the class as `server class`");
+            .help(match object.ty {
+                Type::Blob => "call the method without `invoke`",
+                _ => "call the method without `invoke`, or declare the class as `server class`",
+            });
         if let Some(declared) = declared.filter(|&span| span != Span::default()) {
             diagnostic = diagnostic.label(declared, "declared here");
         }

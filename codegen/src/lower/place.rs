@@ -69,12 +69,18 @@ impl Lower<'_, '_> {
                     );
                     return None;
                 }
-                _ => {
-                    let message = "cannot modify the characters of a string";
-                    self.report(
-                        Diagnostic::new(types::NOT_ASSIGNABLE, span, message)
-                            .help("build a new string with `+` or `substring` instead"),
-                    );
+                ty => {
+                    let (message, help) = match ty {
+                        Type::Bytes => (
+                            "cannot modify the octets of a `bytes` value",
+                            "build a new value with `+` or `slice` instead",
+                        ),
+                        _ => (
+                            "cannot modify the characters of a string",
+                            "build a new string with `+` or `substring` instead",
+                        ),
+                    };
+                    self.report(Diagnostic::new(types::NOT_ASSIGNABLE, span, message).help(help));
                     return None;
                 }
             },

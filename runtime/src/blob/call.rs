@@ -114,6 +114,8 @@ pub enum Query {
     /// Returns those of the blobs that have been removed. It returns none while the store is pinned.
     Removed(Vec<u64>),
     Census,
+    /// Returns the names and sizes of those of the blobs that have a name.
+    Names(Vec<u64>),
 }
 
 /// The offset at which a range of a blob begins.
@@ -176,7 +178,7 @@ pub struct Page {
     pub stripes: Vec<Stripe>,
     /// The key at which the next page begins, or `None` if this is the last one.
     pub next: Option<StripeKey>,
-    /// Sorted by number.
+    /// The epochs of writers, sorted by number.
     pub epochs: Vec<u64>,
     pub is_pinned: bool,
 }
@@ -285,6 +287,7 @@ wire_enum!(Query, "blob query" {
     3 => Page { host, from },
     4 => Removed(blobs),
     5 => Census,
+    6 => Names(blobs),
 });
 
 wire_enum!(Start, "start of a range" {

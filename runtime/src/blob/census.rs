@@ -34,6 +34,9 @@ pub(super) struct Patterns(OrdMap<Pattern, u64>);
 struct Pattern {
     /// Sorted. After a restore, a host can occur several times.
     holders: Vec<HostId>,
+    /// The hosts of the damaged fragments, sorted.
+    damaged: Vec<HostId>,
+    /// Number of lost or damaged fragments.
     missing: usize,
 }
 
@@ -111,7 +114,14 @@ impl Pattern {
         let mut holders = Vec::from_iter(entry.holders());
         holders.sort_unstable();
         let missing = entry.fragments.iter().filter(|it| it.is_missing()).count();
-        Self { holders, missing }
+        let damaged = entry.fragments.iter().filter(|it| it.is_missing());
+        let mut damaged = Vec::from_iter(damaged.filter_map(|it| Some(it.location()?.0)));
+        damaged.sort_unstable();
+        Self {
+            holders,
+            damaged,
+            missing,
+        }
     }
 
     /// Returns the number of further hosts that may fail, or `None` if the stripe is unreadable.
@@ -128,6 +138,20 @@ impl Pattern {
             (spare, losses) = (left, losses + 1);
         }
         Some(losses)
+    }
+
+    /// Whether enough fragments are on reachable hosts, counting the damaged ones, which may be readable after all.
+    fn may_be_readable(&self, layout: &Layout, hosts: &HostStates) -> bool {
+        let stored = self.holders.iter().chain(&self.damaged);
+        let down = stored
+            .filter(|host| !hosts.reachable.contains(host))
+            .count();
+        self.missing + down <= layout.check + self.damaged.len()
+    }
+
+    /// Whether `host` could receive a fragment that has to be rebuilt or moved.
+    fn needs(&self, host: HostId, hosts: &HostStates) -> bool {
+        self.pending(hosts) > 0 && !self.holders.contains(&host)
     }
 
     /// Returns the number of fragments that have to be rebuilt or moved.
@@ -155,14 +179,22 @@ impl Census {
         health
     }
 
-    /// Whether a stripe has a fragment that could be rebuilt on or moved to a host that `accepts`.
-    pub fn has_repair_for(&self, hosts: &HostStates, accepts: impl Fn(HostId) -> bool) -> bool {
-        let targets = Vec::from_iter(hosts.usable().into_iter().filter(|host| accepts(*host)));
-        self.patterns.0.keys().any(|pattern| {
-            pattern.pending(hosts) > 0
-                && pattern.survives(&self.layout, hosts).is_some()
-                && targets.iter().any(|host| !pattern.holders.contains(host))
+    /// Whether a repair is worth trying.
+    #[must_use]
+    pub fn may_repair(&self, hosts: &HostStates) -> bool {
+        let targets = hosts.usable();
+        self.patterns.0.keys().any(|it| {
+            it.may_be_readable(&self.layout, hosts)
+                && targets.iter().any(|host| it.needs(*host, hosts))
         })
+    }
+
+    /// Whether a readable stripe has a fragment that could be rebuilt on or moved to `host`.
+    #[must_use]
+    pub fn has_repair_for(&self, host: HostId, hosts: &HostStates) -> bool {
+        let is_due =
+            |it: &Pattern| it.needs(host, hosts) && it.survives(&self.layout, hosts).is_some();
+        hosts.usable().contains(&host) && self.patterns.0.keys().any(is_due)
     }
 
     /// Returns the hosts that have intact fragments.
@@ -172,10 +204,14 @@ impl Census {
         patterns.flat_map(|it| &it.holders).copied().collect()
     }
 
-    /// Whether a host has no fragments, and will never receive one.
+    /// Whether a host has no fragment that is needed, and will never receive one.
     #[must_use]
     pub fn is_drained(&self, host: HostId) -> bool {
-        self.draining.contains(&host) && !self.holders().contains(&host)
+        let is_needed = |it: &Pattern| {
+            it.holders.contains(&host)
+                || (it.damaged.contains(&host) && it.missing > self.layout.check)
+        };
+        self.draining.contains(&host) && !self.patterns.0.keys().any(is_needed)
     }
 }
 
@@ -188,7 +224,11 @@ wire_struct!(Census {
     draining,
     patterns
 });
-wire_struct!(Pattern { holders, missing });
+wire_struct!(Pattern {
+    holders,
+    damaged,
+    missing
+});
 
 impl Wire for Box<Census> {
     const BYTES_MIN: usize = Census::BYTES_MIN;

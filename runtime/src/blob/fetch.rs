@@ -126,22 +126,28 @@ impl Fetch {
     }
 
     fn next_ranges(&self) -> Vec<(usize, Range<usize>)> {
-        if !self.missing().any(|(index, _)| self.failed.contains(index)) {
+        let is_blocked = self.missing().any(|(index, _)| self.failed.contains(index));
+        // A damaged fragment is the last resort, because a scrub may have found it wrong despite its checksums.
+        let is_damaged = |index: &usize| self.stripe.entry.fragment(*index).is_missing();
+        if !is_blocked && !self.missing().any(|(index, _)| is_damaged(index)) {
             return self.missing().cloned().collect();
         }
         let window = self.window();
         let have = self.shards(&window);
         let is_open = |index: &usize| !have.contains_key(index) && !self.failed.contains(index);
         let mut open = Vec::from_iter((0..self.code.layout.width()).filter(is_open));
-        open.sort_by_key(|index| self.stripe.entry.fragment(*index).is_missing());
+        open.sort_by_key(is_damaged);
         let needed = self.code.layout.data.saturating_sub(have.len());
         // The new range replaces any earlier one, so it includes the wanted range of the same fragment.
         let range = |index: usize| {
             let wanted = self.wanted.iter().filter(|(it, _)| *it == index);
             hull(wanted.map(|(_, range)| range).chain([&window]))
         };
-        let chosen = open.get(..needed).unwrap_or_default();
-        chosen.iter().map(|it| (*it, range(*it))).collect()
+        match open.get(..needed) {
+            Some(chosen) => chosen.iter().map(|it| (*it, range(*it))).collect(),
+            None if is_blocked => Vec::new(),
+            None => self.missing().cloned().collect(),
+        }
     }
 
     /// Returns the wanted ranges that have not been received.
@@ -171,4 +177,43 @@ fn cut(bytes: &Part, have: &Range<usize>, range: &Range<usize>) -> Part {
     let within = |offset: usize| (offset - have.start).min(bytes.len());
     let part = bytes.part(within(range.start)..within(range.end));
     part.unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::blob::{Entry, Id, Layout, REED_SOLOMON, StripeKey};
+
+    /// Reads the first fragment of a 2+1 stripe. It should be 1, but is marked as damaged and contains 9.
+    fn read_damaged(reachable: &[u16]) -> Option<Vec<Part>> {
+        let (layout, stamp) = (Layout::new(2, 1), Id::default());
+        let at = |host| Fragment::At(HostId(host), stamp);
+        let fragments = vec![Fragment::Damaged(HostId(0), stamp), at(1), at(2)];
+        let (key, entry) = (StripeKey::default(), Entry { stamp, fragments });
+        let (code, stripe) = (
+            Code {
+                layout,
+                coder: &REED_SOLOMON,
+            },
+            Stripe {
+                key,
+                entry,
+                length: 1,
+            },
+        );
+        let mut fetch = Fetch::new(ServerId(1), code, stripe, vec![(0, 0..1)]);
+        let reachable = reachable.iter().copied().map(HostId).collect();
+        while let requests @ [_, ..] = &fetch.requests(&reachable)[..] {
+            let content = |(host, _): &(HostId, _)| vec![[9, 2, 3][usize::from(host.0)]].into();
+            fetch.accept(&mut requests.iter().map(content).map(Answer::Bytes));
+        }
+        fetch.finish()
+    }
+
+    #[test]
+    fn damaged_fragment_is_read_only_if_it_cannot_be_computed() {
+        assert_eq!(read_damaged(&[0, 1, 2]), Some(vec![vec![1].into()]));
+        assert_eq!(read_damaged(&[0]), Some(vec![vec![9].into()]));
+        assert_eq!(read_damaged(&[1]), None);
+    }
 }

@@ -202,7 +202,8 @@ impl Directory {
             needs_incarnations: alive_only,
         } = self.check(spec)?;
         let hosts = self.shared().hosts.clone();
-        stores::check_width(spec, hosts.len())?;
+        let stays = |id| self.live.members().get(id).is_none_or(|it| !it.leaves);
+        stores::check_width(spec, hosts.iter().filter(|host| stays(host.id)).count())?;
         // A host can be reachable before its incarnation is known. It must then not be chosen for a
         // server that records incarnations, or it would treat the server as belonging to an earlier
         // one.

@@ -14,6 +14,8 @@ const MAP_BYTES_MAX: usize = 48 << 20;
 const NAME_BYTES_MAX: usize = 1024;
 /// Maximum number of open epochs. Every page lists them.
 const EPOCHS_MAX: usize = 1 << 16;
+/// Maximum number of pins. It keeps clients with read-only keys from using up the epochs.
+const PINS_MAX: usize = 64;
 
 /// The updates of an accepted command with its reply, or the reply of a rejected one.
 type Decided = Result<(Vec<Update>, Reply), Reply>;
@@ -140,6 +142,10 @@ impl Map {
             let why = format!("the blob store has had {EPOCHS_MAX} writers within a minute");
             return Err(Reply::Failed(Failure::Exhausted(why)));
         }
+        if is_pin && self.pins >= PINS_MAX {
+            let why = format!("{PINS_MAX} backups of the blob store are already running");
+            return Err(Reply::Failed(Failure::Exhausted(why)));
+        }
         // 0 is the epoch in the stamp of an unwritten stripe.
         let (number, until) = (random.max(1), (now + self.layout.epoch_timeout).nanos());
         let update = Update::Epoch(number, Some(Epoch { until, is_pin }));
@@ -160,7 +166,9 @@ impl Map {
     }
 
     pub(super) fn expire(&self, now: Time) -> Vec<Update> {
-        let expired = self.epochs.iter().filter(|(_, it)| it.until < now.nanos());
+        // An epoch that lasts much too long was opened before the clock was set back.
+        let plausible = now.nanos()..(now + self.layout.epoch_timeout * 2).nanos();
+        let expired = (self.epochs.iter()).filter(|(_, it)| !plausible.contains(&it.until));
         let mut updates = Vec::from_iter(expired.flat_map(|(number, _)| self.close(*number)));
         let mut counters = self.counters;
         counters.sweeps += u64::from(!updates.is_empty());

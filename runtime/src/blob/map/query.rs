@@ -1,6 +1,6 @@
 //! Answers queries about the map.
 
-use super::{Blob, Map};
+use super::{Blob, Map, Owner};
 use crate::blob::{CALL_BYTES_MAX, Failure, Page, Query, Reply, Start, StripeKey, View};
 use crate::clock::Time;
 use crate::identity::HostId;
@@ -34,6 +34,21 @@ impl Map {
                 Ok(Reply::Numbers(
                     blobs.iter().copied().filter(is_removed).collect(),
                 ))
+            }
+            Query::Names(blobs) => {
+                let named = blobs.iter().take(LISTING_MAX).filter_map(|blob| {
+                    match self.blobs.get(blob)? {
+                        Blob {
+                            owner: Owner::Name(name),
+                            size,
+                        } => Some((name.clone(), *size)),
+                        Blob {
+                            owner: Owner::Epoch(_),
+                            ..
+                        } => None,
+                    }
+                });
+                Ok(Reply::Listing(named.collect()))
             }
             Query::Census => Ok(Reply::Census(
                 Box::new(self.census()),
@@ -82,7 +97,9 @@ impl Map {
         Page {
             stripes: selected.map(|(key, _)| self.stripe(*key)).collect(),
             next: entries.next().map(|(key, _)| *key),
-            epochs: self.epochs.keys().copied().collect(),
+            epochs: (self.epochs.iter().filter(|(_, it)| !it.is_pin))
+                .map(|(number, _)| *number)
+                .collect(),
             is_pinned: self.pins > 0,
         }
     }

@@ -144,3 +144,31 @@ fn a_restored_map_has_its_data_on_one_host_and_no_drafts() {
         Reply::Number(3)
     );
 }
+
+#[test]
+fn damaged_fragments_keep_their_host_and_are_retried_if_the_stripe_needs_them() {
+    let mut map = sample();
+    run(&mut map, &Command::Drain(HostId(0)));
+    let stripe = map.stripe(StripeKey { blob: 1, stripe: 0 });
+    let mut is_drained = Vec::new();
+    for (host, name) in stripe.stored(crate::identity::ServerId(1)).take(2) {
+        run(&mut map, &Command::Damaged(host, vec![name]));
+        is_drained.push(map.census().is_drained(HostId(0)));
+    }
+    assert_eq!(is_drained, [true, false]);
+    let all = hosts(&[0, 1, 2, 3], &[]);
+    assert!(map.census().may_repair(&all) && !map.census().has_repair_for(HostId(1), &all));
+    assert!(!map.census().may_repair(&hosts(&[2, 3], &[])));
+}
+
+#[test]
+fn pins_are_limited_and_expire_after_the_clock_is_set_back() {
+    let (mut map, pin) = (sample(), Command::OpenEpoch { is_pin: true });
+    for number in 100..200 {
+        let (updates, _) = map.decide(&pin, Time::ZERO + Duration::from_secs(1000), number);
+        updates.into_iter().for_each(|update| map.apply(update));
+    }
+    assert_eq!(map.pins, 64);
+    run(&mut map, &Command::Expire);
+    assert!(map.pins == 0 && map.is_open(EPOCH));
+}

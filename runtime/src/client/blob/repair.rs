@@ -25,6 +25,8 @@ pub enum Scrubbed {
     Incomplete,
     /// This many fragments are missing or wrong, and have been marked for rebuilding.
     Damaged(usize),
+    /// Too few fragments could be read.
+    Unreadable,
     /// The fragments contradict each other, although their checksums are right. There are too few to tell which is
     /// wrong.
     Inconsistent,
@@ -150,19 +152,19 @@ impl Client {
                 .first()
                 .is_some_and(|now| (now.key, now.entry.stamp) == (stripe.key, entry.stamp))
         };
-        Ok(match wrong {
-            None => Scrubbed::Inconsistent,
-            Some(_) if damaged.is_empty() && fragments.len() < layout.width() => {
-                Scrubbed::Incomplete
-            }
-            Some(wrong)
-                if wrong.is_empty()
-                    && (damaged.is_empty()
-                        || !is_current(self.blob_page(store, None, stripe.key)?)) =>
-            {
-                Scrubbed::Intact
-            }
-            Some(_) => Scrubbed::Damaged(damaged.len()),
+        let is_consistent = wrong.as_ref().is_some_and(Vec::is_empty);
+        if is_consistent
+            && !damaged.is_empty()
+            && !is_current(self.blob_page(store, None, stripe.key)?)
+        {
+            return Ok(Scrubbed::Intact);
+        }
+        Ok(match (damaged.len(), fragments.len()) {
+            _ if wrong.is_none() => Scrubbed::Inconsistent,
+            (_, read) if read < layout.data => Scrubbed::Unreadable,
+            (0, read) if read < layout.width() => Scrubbed::Incomplete,
+            (0, _) => Scrubbed::Intact,
+            (count, _) => Scrubbed::Damaged(count),
         })
     }
 }

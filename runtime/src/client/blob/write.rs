@@ -4,7 +4,7 @@ use super::read::{Attempts, check_length};
 use super::{BlobError, BlobId};
 use crate::blob::{
     Code, Coder, Command, Commit, Edit, Failure, Method, Name, Reply, SizeChange, Staging,
-    StripeEdit, StripeWrite, wire_struct,
+    StripeEdit, StripeWrite,
 };
 use crate::client::{CallError, Client};
 use crate::identity::{HostId, ServerId};
@@ -25,12 +25,6 @@ pub(super) struct Staged {
     stored: Vec<(HostId, Name)>,
     replaced: Vec<(HostId, Name)>,
 }
-
-wire_struct!(Staged {
-    commit,
-    stored,
-    replaced
-});
 
 impl Staged {
     pub(super) fn new(commit: Commit, staging: &Staging) -> Self {
@@ -57,18 +51,29 @@ impl Client {
         check_length(edit.extent().1)?;
         self.begin_operation()?;
         for conflicts in 0..CONFLICTS_MAX {
-            let staged = self.recorded(|client| {
+            // A replay frees nothing. If the cluster has been restored since, the old fragments are in use again.
+            let (mut stored, mut replaced) = Default::default();
+            let commit: Commit = self.recorded(|client| {
                 if conflicts > 0 {
                     let bound = BACKOFF_MAX / (1 << 8_u32.saturating_sub(conflicts));
                     client.pause(bound * (random_bits() % 1000) as u32 / 1000)?;
                 }
-                client.stage(blob, edit, coder)
+                let staged = client.stage(blob, edit, coder)?;
+                (stored, replaced) = (staged.stored, staged.replaced);
+                Ok(staged.commit)
             })?;
-            let size = match staged.commit.size {
+            let size = match commit.size {
                 SizeChange::Exactly { from, .. } => from,
                 SizeChange::None | SizeChange::AtLeast(_) => 0,
             };
-            if self.commit(blob.store, staged)? {
+            if self.commit(
+                blob.store,
+                Staged {
+                    commit,
+                    stored,
+                    replaced,
+                },
+            )? {
                 return Ok(size);
             }
         }

@@ -90,7 +90,13 @@ impl<'a> Pin<'a> {
             let read = ask(self.connector, store, |client| {
                 client.read_pinned(store, &code, &batch)
             });
-            sink.append(&read.or_else(|why| self.renew().and(Err(why)))?)?;
+            let explained = |why| {
+                Failed::new(format_args!(
+                    "{why}; `kernel blob scrub {}` names the blob",
+                    store.0
+                ))
+            };
+            sink.append(&read.or_else(|why| self.renew().and(Err(explained(why))))?)?;
         }
     }
 

@@ -6,8 +6,8 @@
 
 use super::{Context, Report};
 use crate::blob::{
-    Census, Code, Command, Failure, Name, Page, Query, Reply, Stripe, StripeKey, garbage,
-    is_due_for_scrub,
+    Census, Code, Command, Failure, HostStates, Name, Page, Query, Reply, Stripe, StripeKey,
+    garbage, is_due_for_scrub,
 };
 use crate::client::{BlobError, Client, Connector, Scrubbed};
 use crate::clock::Time;
@@ -45,6 +45,8 @@ pub(super) struct Store {
     check_after: Time,
     repair: Option<Repair>,
     repair_after: Time,
+    /// The pause after the last pass that repaired nothing, and the state of the hosts then.
+    fruitless: Option<(Duration, HostStates)>,
 }
 
 struct Check {
@@ -76,6 +78,7 @@ impl Store {
             check_after: now,
             repair: None,
             repair_after: now,
+            fruitless: None,
         }
     }
 
@@ -132,10 +135,12 @@ impl Store {
                 sweeps: census.sweeps,
             });
         }
-        if self.repair.is_none()
-            && now >= self.repair_after
-            && census.has_repair_for(cx.hosts, |_| true)
-        {
+        let is_outdated =
+            |(_, hosts): &mut (_, HostStates)| hosts != cx.hosts || !census.may_repair(hosts);
+        if self.fruitless.take_if(is_outdated).is_some() {
+            self.repair_after = now;
+        }
+        if self.repair.is_none() && now >= self.repair_after && census.may_repair(cx.hosts) {
             let (from, started) = (StripeKey::default(), now);
             self.repair = Some(Repair {
                 from,
@@ -176,10 +181,8 @@ impl Store {
                 .reachable
                 .extend(census.holders().difference(&hosts.lost));
         }
-        let awaits = || {
-            census.has_repair_for(&hosts, |host| host == cx.me)
-                && cx.keeper.has_room().unwrap_or(false)
-        };
+        let awaits =
+            || census.has_repair_for(cx.me, &hosts) && cx.keeper.has_room().unwrap_or(false);
         if self.report.care == Care::Rebuilding && !awaits() {
             self.report.care = Care::Done;
         }
@@ -272,7 +275,7 @@ impl Store {
         cx: &mut Context<'_>,
     ) -> Result<(), BlobError> {
         let found = match client.scrub_stripe((self.id, code), stripe)? {
-            Scrubbed::Intact | Scrubbed::Incomplete => return Ok(()),
+            Scrubbed::Intact | Scrubbed::Incomplete | Scrubbed::Unreadable => return Ok(()),
             Scrubbed::Damaged(_) => "has a damaged fragment, which will be rebuilt",
             Scrubbed::Inconsistent => {
                 "has fragments that contradict each other; write it again, or restore a backup"
@@ -318,6 +321,7 @@ impl Store {
             stripes,
         });
         if next.is_none() && stripes > 0 {
+            self.fruitless = None;
             cx.lines.push((
                 Level::Info,
                 format!(
@@ -326,7 +330,12 @@ impl Store {
                 ),
             ));
         } else if next.is_none() {
-            self.repair_after = now + (now.since(started) * REST).min(code.layout.epoch_timeout);
+            // A stripe that is beyond repair must not keep the hosts busy.
+            let pause = self.fruitless.take().map_or(RETRY, |(pause, _)| pause * 2);
+            let pause = pause
+                .max(now.since(started) * REST)
+                .min(code.layout.epoch_timeout);
+            (self.repair_after, self.fruitless) = (now + pause, Some((pause, cx.hosts.clone())));
         }
         Ok(())
     }

@@ -7,12 +7,13 @@ mod transfer;
 pub(super) use syntax::{convert, subcommand};
 
 use super::CommandError;
-use crate::blob::{Code, Coder, Command, Query, Reply, StripeKey};
+use crate::blob::{Code, Coder, Command, Query, Reply, StripeKey, check_name};
 use crate::client::{BlobError, CallError, Client, Connector, Model, Scrubbed, ServerSpec};
 use crate::contact::Contact;
 use crate::identity::ServerId;
 use crate::kernel::remedies::{named, status_of};
 use crate::object::{BLOB_STORE, DEFAULT_CONSTRUCTOR, Program, blob_error_text};
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::path::PathBuf;
 
@@ -66,6 +67,14 @@ pub fn blob(
             "the program {name} does not use blobs; add `typedef blob_store store;` to it, and upgrade the hosts"
         )));
     };
+    if let BlobAction::Put { name, file, .. } = &command.action {
+        // A mistake must not leave a new, empty store behind.
+        check_name(name).map_err(|why| CommandError::Refused(blob_error_text(why.into())))?;
+        if let Some(file) = file {
+            file.metadata()
+                .map_err(|why| CommandError::File(file.clone(), why))?;
+        }
+    }
     let connector = cluster.connector();
     let id = find(&connector, cluster, command)?;
     let store = Store {
@@ -106,6 +115,7 @@ fn find(
         tolerance: Some(tolerance),
         ..
     } = command.action
+        && name.parse::<u64>().is_err()
     {
         let spec = ServerSpec {
             class: CLASS.to_owned(),
@@ -195,11 +205,17 @@ impl Store {
         };
         let mut progress = progress::Progress::new(Some(census.bytes));
         let (mut next, mut stripes) = (Some(StripeKey::default()), 0);
-        let (mut damaged, mut incomplete, mut inconsistent) = (0, 0, 0);
+        let (mut damaged, mut incomplete, mut inconsistent, mut unreadable) = (0, 0, 0, 0);
+        let mut broken = BTreeSet::new();
         while let Some(from) = next {
             let page = self.with(|client| client.blob_page(self.id, None, from))?;
             for stripe in &page.stripes {
-                match self.with(|client| client.scrub_stripe((self.id, &code), stripe))? {
+                let found = self.with(|client| client.scrub_stripe((self.id, &code), stripe))?;
+                if matches!(found, Scrubbed::Unreadable | Scrubbed::Inconsistent) {
+                    broken.insert(stripe.key.blob);
+                }
+                match found {
+                    Scrubbed::Unreadable => unreadable += 1,
                     Scrubbed::Intact => {}
                     Scrubbed::Incomplete => incomplete += 1,
                     Scrubbed::Damaged(_) => damaged += 1,
@@ -219,16 +235,24 @@ impl Store {
                 "have fragments that are missing or on hosts that do not answer",
             ),
             (inconsistent, "have fragments that contradict each other"),
+            (
+                unreadable,
+                "have too few intact fragments on the hosts that answer",
+            ),
         ];
         let found = findings.iter().filter(|(count, _)| *count > 0);
         let found = Vec::from_iter(
             found.map(|(count, what)| format!("{count} of {stripes} stripes {what}")),
         );
-        match found.is_empty() {
-            true => Ok(format!("all stripes are intact ({stripes} checked)\n")),
-            false => Err(CommandError::Refused(
-                found.join("; ") + "; see `kernel status`",
-            )),
+        if found.is_empty() {
+            return Ok(format!("all stripes are intact ({stripes} checked)\n"));
         }
+        let mut text = found.join("; ") + "; see `kernel status`";
+        for blobs in Vec::from_iter(broken).chunks(1000) {
+            for (name, _) in self.query(&Query::Names(blobs.to_vec()), Reply::listing)? {
+                let _ = write!(text, "\nnot intact: {name}");
+            }
+        }
+        Err(CommandError::Refused(text))
     }
 }

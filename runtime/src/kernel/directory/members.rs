@@ -322,7 +322,7 @@ impl Directory {
                 )));
             }
         }
-        self.check_stores_without(id, name, &members)?;
+        self.live.check_stores_without(id, name, &members)?;
         match members.hosts.get_mut(&id) {
             Some(member) if !member.address.is_empty() => member.leaves = true,
             _ => drop(members.hosts.remove(&id)),

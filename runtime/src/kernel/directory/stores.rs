@@ -1,6 +1,6 @@
 //! The directory's rules for blob stores, which keep fragments on all hosts.
 
-use super::{Directory, Entry, Members};
+use super::{Catalogue, Directory, Entry, Members};
 use crate::blob::{DATA_MAX, Layout};
 use crate::call::directory::{DirectoryReply, Model, ServerSpec};
 use crate::identity::{HostId, Reads, Replication};
@@ -48,9 +48,11 @@ impl Directory {
         };
         Err(DirectoryReply::Invalid(format!("server blob_store: {why}")))
     }
+}
 
+impl Catalogue {
     /// Refuses to remove a host if a stripe of some store would not fit on the others.
-    pub(super) fn check_stores_without(
+    pub(in crate::kernel) fn check_stores_without(
         &self,
         host: HostId,
         name: &str,
@@ -64,7 +66,6 @@ impl Directory {
             .filter(|(id, it)| *id != host && !it.leaves)
             .count();
         let widths = self
-            .live
             .entries()
             .filter_map(|it| Some((it.id, it.layout()?.width())));
         match widths.max_by_key(|(_, width)| *width) {

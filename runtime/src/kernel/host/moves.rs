@@ -123,7 +123,12 @@ impl Host {
             }
             let permanent = self.options.permanent_hosts.as_ref();
             let may_go = permanent.is_some_and(|names| !names.contains(&member.name));
-            if may_go && !member.leaves && !is_used && cluster.is_lost(host) {
+            let is_spare = || {
+                catalogue
+                    .check_stores_without(host, &member.name, catalogue.members())
+                    .is_ok()
+            };
+            if may_go && !member.leaves && !is_used && cluster.is_lost(host) && is_spare() {
                 calls.push(DirectoryCall::Remove(member.name.clone()));
             }
         }

@@ -2,7 +2,7 @@
 
 use super::progress::Progress;
 use super::{CommandError, Store};
-use crate::blob::{Command, Edit, Failure, Layout, Query, Reply, STREAM_READ_BYTES, check_name};
+use crate::blob::{Command, Edit, Failure, Layout, Query, Reply, STREAM_READ_BYTES};
 use crate::client::{BlobError, BlobId, CallError, Client, keep_freed_buffers};
 use crate::contact::Contact;
 use crate::thread;
@@ -59,7 +59,6 @@ fn chunks_of(file: File, layout: Layout) -> io::Result<Receiver<io::Result<Vec<u
 impl Store {
     /// Writes a draft, which disappears by itself if the command does not finish.
     pub(super) fn put(&self, name: &str, file: Option<&Path>) -> Result<(), CommandError> {
-        self.with(|_| Ok(check_name(name)?))?;
         let (file, path) = open(
             file,
             |path| File::open(path),
