@@ -298,6 +298,11 @@ impl Client {
         Err(why)
     }
 
+    /// Whether the client takes its list of hosts from this host.
+    fn follows(&self, host: HostId) -> bool {
+        host == self.home || !self.hosts.iter().any(|it| it.id == self.home && it.alive)
+    }
+
     fn set_hosts(&mut self, hosts: Vec<HostInfo>) {
         let ids = hosts.iter().map(|host| host.id).collect();
         self.session.set_hosts(self.home, ids);
@@ -353,14 +358,16 @@ impl Client {
                 LinkEvent::Message(ToClient::Hosts { me, hosts, .. }) if me != host => {
                     self.session.disconnected(host, now);
                     self.hang_up(host, link);
-                    self.set_hosts(hosts);
+                    // A host that has just joined may have an outdated list, and will send no other.
+                    if self.follows(host) {
+                        self.set_hosts(hosts);
+                    }
                 }
                 LinkEvent::Message(ToClient::Hosts {
                     hosts, generation, ..
                 }) => {
                     self.session.advance_to(generation);
-                    let home_is_reachable = self.hosts.iter().any(|h| h.id == self.home && h.alive);
-                    if host == self.home || !home_is_reachable {
+                    if self.follows(host) {
                         self.set_hosts(hosts);
                     }
                 }

@@ -212,6 +212,8 @@ fn shell_commands_store_replace_list_and_remove_blobs() {
     fs::write(&file, "text").unwrap();
     output(&format!("put files größe/1 {}", file.display()));
     assert_eq!(output("get files größe/1 -"), "text");
+    fs::write(&file, "a longer text").unwrap();
+    output(&format!("get files größe/1 {}", file.display()));
     store.put("a", 7);
     store.put("a", 2 * MIB + 1);
     store.put("empty", 0);
@@ -236,6 +238,11 @@ fn shell_commands_store_replace_list_and_remove_blobs() {
         run(store.blob("put new a /missing --tolerance 1")),
         "/missing",
     );
+    assert_refused(
+        run(store.blob("put files a /dev/null --tolerance 2")),
+        "has tolerance 1, not 2",
+    );
+    assert!(output("put --help").contains("standard input"));
     output("put 1 empty /dev/null --tolerance 1");
     assert_eq!(store.hosts.status().servers.len(), 2);
     store.assert_has("a", 2 * MIB + 1);
@@ -277,6 +284,14 @@ fn scrub_finds_a_flipped_bit_and_the_fragment_is_rebuilt() {
         .iter()
         .for_each(|file| fs::rename(file, hidden(file)).unwrap());
     assert_refused(run(store.blob("scrub files")), "\nnot intact: a");
+    let copy = store.hosts.folder.path().join("copy");
+    fs::write(&copy, "old").unwrap();
+    assert_refused(
+        run(store.blob(&format!("get files a {}", copy.display()))),
+        "lost or corrupt",
+    );
+    assert_eq!(fs::read(&copy).unwrap(), b"old");
+    assert_eq!(store.hosts.folder.path().read_dir().unwrap().count(), 4);
     files
         .iter()
         .for_each(|file| fs::rename(hidden(file), file).unwrap());

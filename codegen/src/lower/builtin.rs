@@ -140,7 +140,11 @@ impl Lower<'_, '_> {
         };
         if !fits {
             let message = format!("`{name}` cannot be applied to `{}`", self.show(ty));
-            self.report(Diagnostic::new(types::MISMATCH, value.span, message));
+            let diagnostic = Diagnostic::new(types::MISMATCH, value.span, message);
+            self.report(match (builtin, ty) {
+                (Builtin::Length, Type::Blob) => diagnostic.help("write `->size ()`"),
+                _ => diagnostic,
+            });
             return typed(poison(span).kind, result, span);
         }
         typed(ExprKind::Builtin(builtin, vec![value]), result, span)

@@ -182,6 +182,8 @@ impl<'a> Lower<'_, 'a> {
                 .help(format!("add a cast: `({expected}) …`")),
             (Type::Bytes, Type::String) => types::mismatch(span, &expected, &found, note)
                 .help("decode the bytes with `.text ()`"),
+            (Type::Bytes, Type::List(_)) => types::mismatch(span, &expected, &found, note)
+                .help("`.octets ()` returns a `list<octet>`"),
             (Type::String | Type::List(_), Type::Bytes) => {
                 types::mismatch(span, &expected, &found, note)
                     .help("`bytes (…)` converts a string or a `list<octet>`")

@@ -291,7 +291,9 @@ impl<'a> Lower<'_, 'a> {
                 self.show(to)
             );
             let diagnostic = Diagnostic::new(types::BAD_CAST, span, message);
-            self.report(if to == Type::String {
+            self.report(if (from, to) == (Type::Bytes, Type::String) {
+                diagnostic.help("decode the bytes with `.text ()`")
+            } else if to == Type::String {
                 diagnostic.help("write `format (\"{}\", …)`")
             } else {
                 diagnostic

@@ -69,9 +69,12 @@ fn prefer_help(arguments: &[String]) -> Vec<String> {
     let subcommand = arguments
         .first()
         .filter(|word| !word.starts_with('-') && *word != "help");
+    let is_action =
+        |word: &&String| subcommand.is_some_and(|it| it == "blob") && !word.starts_with('-');
     subcommand
-        .cloned()
         .into_iter()
+        .chain(arguments.get(1).filter(is_action))
+        .cloned()
         .chain(["--help".to_owned()])
         .collect()
 }

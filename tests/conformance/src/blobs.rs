@@ -99,6 +99,10 @@ pub fn run_blobs(seed: u64) -> Result<BlobRun, String> {
         };
         if let Err(why) = run.begin().and_then(|()| episodes::play(&run)) {
             run.note(run.cluster.status().to_text());
+            let page = run.connector().with_blobs(|it| audit::page(&run, it));
+            for stripe in page.iter().flat_map(|page| &page.stripes) {
+                run.note(format!("{stripe:?}"));
+            }
             run.fail(why);
         }
     })?;

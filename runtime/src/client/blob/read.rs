@@ -5,7 +5,7 @@ use super::{BlobError, BlobId, RETRY};
 use crate::blob::{CALL_BYTES_MAX, Code, Coder, Failure, Fetch, Layout, Start, Stripe};
 use crate::client::{CallError, Client};
 use crate::clock::Time;
-use crate::identity::ServerId;
+use crate::identity::{HostInfo, ServerId};
 use crate::wire::Part;
 use std::ops::Range;
 use std::time::Duration;
@@ -62,6 +62,17 @@ impl Attempts {
     ) -> Result<(), BlobError> {
         let offset = code.layout.start_of(failed.stripe.key.stripe);
         let why = format!("cannot read the stripe at offset {offset} of the blob");
+        let reachable = client.reachable_keepers();
+        let down = |host: &&HostInfo| {
+            !reachable.contains(&host.id) && failed.stripe.entry.holders().any(|it| it == host.id)
+        };
+        let down = String::from_iter(
+            client
+                .hosts
+                .iter()
+                .filter(down)
+                .map(|host| format!("; {} is unreachable", host.name)),
+        );
         let lost = (!failed.may_recover).then_some(failed.stripe);
         if lost.is_some() && lost == self.lost {
             let check = code.layout.check;
@@ -69,7 +80,7 @@ impl Attempts {
             return Err(Failure::Unavailable(why).into());
         }
         self.lost = lost;
-        self.retry(client, format!("{why}: too few of its hosts answer"))
+        self.retry(client, format!("{why}: too few of its hosts answer{down}"))
     }
 
     /// Later attempts wait longer, in case the only hosts with the data are slow.

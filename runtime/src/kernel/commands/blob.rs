@@ -83,7 +83,19 @@ pub fn blob(
         coder,
     };
     match &command.action {
-        BlobAction::Put { name, file, .. } => {
+        BlobAction::Put {
+            name,
+            file,
+            tolerance,
+        } => {
+            let check = store.query(&Query::Census, Reply::census)?.layout.check;
+            if let Some(wanted) = tolerance.filter(|wanted| *wanted as usize > check) {
+                let why = format!(
+                    "the store {} has tolerance {check}, not {wanted}; use another store",
+                    command.store
+                );
+                return Err(CommandError::Refused(why));
+            }
             store.put(name, file.as_deref()).map(|()| String::new())
         }
         BlobAction::Get { name, file } => store

@@ -15,6 +15,9 @@ use cmsl_runtime::sim::{Cluster, Fault, Invitation, Kind};
 use cmsl_runtime::world;
 use std::time::Duration;
 
+/// Number of stripes in the blob that only episodes write.
+const COLD_STRIPES: usize = 6;
+
 type Episode = fn(&Run, &mut Random) -> Step;
 
 const EPISODES: [(&str, Episode); 9] = [
@@ -47,6 +50,8 @@ fn some_hosts(run: &Run, count: usize, random: &mut Random) -> Vec<HostId> {
 
 pub(super) fn play(run: &Run) -> Step {
     let random = &mut Random::new(world::random_bits());
+    let content = (0..COLD_STRIPES * run.layout.stripe_bytes()).map(|_| random.bits() as u8);
+    Session::new(run).perform(BLOBS, Call::Write(0, content.collect()), false);
     audit::watch(run);
     let mut previous = Duration::ZERO;
     for _ in 0..3 {
@@ -156,18 +161,20 @@ fn stalled_writers(run: &Run, random: &mut Random) -> Step {
     Ok(())
 }
 
-/// Starts a write to the blob that the clients leave alone, and pauses its client at a random point.
+/// Starts writes to the blob that the clients leave alone, and pauses their machine at a random point.
 fn stall_writer(run: &Run, lasts: Duration, random: &mut Random) {
     let host = HostId(run.hosts + 1);
-    let (writer, mut random_there) = (run.clone(), Random::new(random.bits()));
-    run.cluster.spawn(host, move || {
-        let mut session = Session::new(&writer);
-        for _ in 0..8 {
-            if writer.board().history.open_changes(BLOBS) < 3 {
-                session.perform(BLOBS, cold_write(&writer, &mut random_there), false);
+    for _ in 0..3 {
+        let (writer, mut random) = (run.clone(), Random::new(random.bits()));
+        run.cluster.spawn(host, move || {
+            let mut session = Session::new(&writer);
+            for _ in 0..8 {
+                if writer.board().history.open_changes(BLOBS) < 3 {
+                    session.perform(BLOBS, cold_write(&writer, &mut random), false);
+                }
             }
-        }
-    });
+        });
+    }
     world::sleep(random.between(Duration::from_millis(15), Duration::from_millis(50)));
     run.cluster.inject(Fault {
         host,
@@ -177,10 +184,11 @@ fn stall_writer(run: &Run, lasts: Duration, random: &mut Random) {
 }
 
 fn cold_write(run: &Run, random: &mut Random) -> Call {
-    let stripe = run.layout.stripe_bytes();
+    let stripe = run.layout.stripe_bytes() as u64;
+    let most = if random.one_in(3) { 2 * stripe } else { 8 };
     let (offset, count) = (
-        random.below(6 * stripe as u64),
-        1 + random.below(2 * stripe as u64),
+        random.below(COLD_STRIPES as u64 * stripe),
+        1 + random.below(most),
     );
     Call::Write(
         offset as usize,
@@ -211,6 +219,12 @@ fn damage(run: &Run, random: &mut Random) -> Step {
             Some(count) => (0..count).for_each(|_| run.cluster.flip_fragment_bit(machine)),
             None => run.cluster.erase_fragments(machine),
         }
+    }
+    // Small writes must not spread damage that no read has found yet.
+    let mut session = Session::new(run);
+    for stripe in 0..COLD_STRIPES {
+        let offset = stripe * run.layout.stripe_bytes();
+        session.perform(BLOBS, Call::Flip(offset, vec![1]), false);
     }
     world::sleep(seconds(1.5, random));
     Ok(())

@@ -5,12 +5,13 @@ use super::{CommandError, Store};
 use crate::blob::{Command, Edit, Failure, Layout, Query, Reply, STREAM_READ_BYTES};
 use crate::client::{BlobError, BlobId, CallError, Client, keep_freed_buffers};
 use crate::contact::Contact;
+use crate::object::blob_error_text;
 use crate::thread;
 use crate::wire::Part;
-use std::fs::File;
+use std::fs::{self, File};
 use std::io::{self, IsTerminal, Read, Write};
 use std::os::fd::AsFd;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
 use std::time::{Duration, Instant};
 
@@ -33,6 +34,12 @@ fn open<'a>(
 
 fn in_file(path: &Path) -> impl Fn(io::Error) -> CommandError {
     |error| CommandError::File(path.to_owned(), error)
+}
+
+/// Returns the name under which a file is written until it is complete, or `None` for a device, a pipe or a link.
+fn partial_file(path: &Path) -> Option<PathBuf> {
+    let is_plain = path.symlink_metadata().map_or(true, |it| it.is_file());
+    is_plain.then(|| path.with_file_name(format!("cmsl-blob-{}.part", std::process::id())))
 }
 
 fn length_of(pieces: &[Part]) -> usize {
@@ -144,11 +151,32 @@ impl Store {
         );
         let blob = BlobId { store, number };
         let size = self.with(|client| client.blob_size(blob))?;
-        let (mut file, path) = open(
-            file,
-            |path| File::create(path),
-            (io::stdout(), "standard output"),
-        )?;
+        let Some((path, partial)) = file.and_then(|path| Some((path, partial_file(path)?))) else {
+            let output = open(
+                file,
+                |path| File::create(path),
+                (io::stdout(), "standard output"),
+            )?;
+            return self.copy(cluster, (blob, size), (&output.0, output.1));
+        };
+        let file = File::create_new(&partial).map_err(in_file(path))?;
+        let kept = path
+            .metadata()
+            .map_or(Ok(()), |old| file.set_permissions(old.permissions()));
+        let copied = (kept.map_err(in_file(path)))
+            .and_then(|()| self.copy(cluster, (blob, size), (&file, path)))
+            .and_then(|()| {
+                (file.sync_data().and_then(|()| fs::rename(&partial, path))).map_err(in_file(path))
+            });
+        copied.inspect_err(|_| drop(fs::remove_file(&partial)))
+    }
+
+    fn copy(
+        &self,
+        cluster: &Contact,
+        (blob, size): (BlobId, u64),
+        (mut file, path): (&File, &Path),
+    ) -> Result<(), CommandError> {
         let mut progress = (!file.is_terminal()).then(|| Progress::new(Some(size)));
         keep_freed_buffers();
         let reader = |first| {
@@ -166,12 +194,10 @@ impl Store {
             .step_by(STREAM_READ_BYTES)
             .zip(readers.iter().cycle())
         {
-            let incomplete =
-                |why| CommandError::Refused(format!("{why}; {} is incomplete", path.display()));
             let chunk = reader
                 .recv()
                 .unwrap_or_else(|why| Err(why.to_string()))
-                .map_err(incomplete)?;
+                .map_err(CommandError::Refused)?;
             match chunk.iter().try_for_each(|piece| file.write_all(piece)) {
                 // The reader of a pipe, such as `head`, has seen enough.
                 Err(error) if error.kind() == io::ErrorKind::BrokenPipe => break,
@@ -222,12 +248,16 @@ impl Store {
                 match operation(client) {
                     // A failure that comes at once is final: the store was deleted, or the data is lost.
                     Err(
-                        BlobError::Failed(Failure::Unavailable(_))
+                        error @ (BlobError::Failed(Failure::Unavailable(_))
                         | BlobError::Call(
                             CallError::ServerFailed(_) | CallError::OutcomeUnknown { .. },
-                        ),
+                        )),
                     ) if started.elapsed() < PATIENCE
-                        && tried.elapsed() > Duration::from_secs(1) => {}
+                        && tried.elapsed() > Duration::from_secs(1) =>
+                    {
+                        let why = blob_error_text(error);
+                        let _ = writeln!(io::stderr(), "kernel blob: {why}; trying again");
+                    }
                     done => return done,
                 }
             }
