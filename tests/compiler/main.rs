@@ -8,6 +8,7 @@
 //! `CODE.json`, if present, is the schema of the deployed version to check against.
 
 mod again;
+mod blobs;
 mod code;
 #[path = "../../codegen/benches/front_end/corpus.rs"]
 mod corpus;

@@ -7,7 +7,7 @@ use super::audit::{self, await_health};
 use super::clients::{self, BLOBS, Session};
 use super::history::{Call, Outcome};
 use super::{CLIENT_MACHINES, Run, Step};
-use cmsl_runtime::blob::{Command, Fragment, Reply};
+use cmsl_runtime::blob::{Command, Fragment, Name, Reply};
 use cmsl_runtime::identity::HostId;
 use cmsl_runtime::kernel::backup::MemoryBackup;
 use cmsl_runtime::random::Random;
@@ -15,7 +15,7 @@ use cmsl_runtime::sim::{Cluster, Fault, Invitation, Kind};
 use cmsl_runtime::world;
 use std::time::Duration;
 
-/// Number of stripes in the blob that only episodes write.
+/// Initial number of stripes in the blob that only episodes write.
 const COLD_STRIPES: usize = 6;
 
 type Episode = fn(&Run, &mut Random) -> Step;
@@ -163,7 +163,7 @@ fn stalled_writers(run: &Run, random: &mut Random) -> Step {
 
 /// Starts writes to the blob that the clients leave alone, and pauses their machine at a random point.
 fn stall_writer(run: &Run, lasts: Duration, random: &mut Random) {
-    let host = HostId(run.hosts + 1);
+    let (host, before) = (HostId(run.hosts + 1), audit::files(run));
     for _ in 0..3 {
         let (writer, mut random) = (run.clone(), Random::new(random.bits()));
         run.cluster.spawn(host, move || {
@@ -175,7 +175,17 @@ fn stall_writer(run: &Run, lasts: Duration, random: &mut Random) {
             }
         });
     }
-    world::sleep(random.between(Duration::from_millis(15), Duration::from_millis(50)));
+    // A pause after the first new fragment usually comes before the commit.
+    let is_new = |(_, name): &(HostId, Name)| name.key.blob > BLOBS as u64;
+    let (is_aimed, deadline) = (
+        !random.one_in(4),
+        run.cluster.elapsed() + seconds(0.1, random),
+    );
+    while run.cluster.elapsed() < deadline
+        && !(is_aimed && (&audit::files(run) - &before).iter().any(is_new))
+    {
+        world::sleep(Duration::from_micros(300));
+    }
     run.cluster.inject(Fault {
         host,
         kind: Kind::Pause,
@@ -187,7 +197,7 @@ fn cold_write(run: &Run, random: &mut Random) -> Call {
     let stripe = run.layout.stripe_bytes() as u64;
     let most = if random.one_in(3) { 2 * stripe } else { 8 };
     let (offset, count) = (
-        random.below(COLD_STRIPES as u64 * stripe),
+        random.below(2 * COLD_STRIPES as u64 * stripe),
         1 + random.below(most),
     );
     Call::Write(
@@ -261,7 +271,11 @@ fn remove(run: &Run, random: &mut Random) -> Step {
             ))
         });
     }
-    stall_writer(run, seconds(2.0, random), random);
+    stall_writer(
+        run,
+        Duration::from_millis(500) + seconds(1.5, random),
+        random,
+    );
     if remove().is_err() {
         return Ok(());
     }
