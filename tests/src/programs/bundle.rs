@@ -77,8 +77,9 @@ fn start_server<T: Class, A: Arguments>(
 
 fn make_logical(class: &str, options: &mut ServerOptions) {
     let class = PROGRAMS.iter().find_map(|(_, program)| program.class(class)).unwrap();
-    let is_turns = class.calls.iter().any(|(_, number)| *number == cmsl_runtime::call::CONTEND);
-    if class.calls_rust || class.unreplicable || is_turns {
+    let predefined = [cmsl_runtime::call::CONTEND, cmsl_runtime::blob::COMMAND];
+    let is_predefined = class.calls.iter().any(|(_, number)| predefined.contains(number));
+    if class.calls_rust || class.unreplicable || is_predefined {
         return;
     }
     options.protocol = Replication::Logical;
