@@ -248,6 +248,18 @@ pub type Frozen = Box<dyn FnOnce() -> Vec<u8> + Send>;
 /// created.
 pub type Summary = Box<dyn FnOnce() -> Digest + Send>;
 
+/// Returns the summary of a state whose hash is that of its whole snapshot.
+fn summary_of(frozen: Frozen) -> Summary {
+    Box::new(move || {
+        let snapshot = frozen();
+        Digest {
+            hash: blake3::hash(&snapshot).into(),
+            bytes: snapshot.len() as u64,
+            parts: Vec::new(),
+        }
+    })
+}
+
 /// One server's state and its methods.
 ///
 /// `execute` and `apply` each push exactly one undo record. The records form a queue:

@@ -131,3 +131,14 @@ fn recording_of_a_receiver_keeps_its_newest_bytes_and_survives_its_recorder() {
     let (start, kept) = stored(&hosts, "live");
     assert!(start + kept.len() > 2 * text.len());
 }
+
+#[test]
+#[ignore = "takes long"]
+fn file_is_recorded_whole_although_the_run_has_a_time_limit() {
+    let (_turn, hosts, text) = (turn(), start(), sample_text().repeat(12));
+    let file = hosts.folder.path().join("feed");
+    std::fs::write(&file, &text).unwrap();
+    let words = format!("--feed {} --record all --seconds 0.1", file.display());
+    let _ = tower(&hosts, &words);
+    assert_eq!(stored(&hosts, "all").1.len(), text.len());
+}

@@ -19,7 +19,6 @@ use crate::blob::{
 use crate::call::{RESET_CLOCK, ROLL_BACK};
 use crate::client::BlobError;
 use crate::clock::Time;
-use crate::message::Digest;
 use crate::wire::{Wire, Writer};
 use std::collections::VecDeque;
 
@@ -265,15 +264,7 @@ impl Service for BlobStore {
     }
 
     fn summary(&self) -> Option<Summary> {
-        let frozen = self.freeze();
-        Some(Box::new(move || {
-            let snapshot = frozen();
-            Digest {
-                hash: blake3::hash(&snapshot).into(),
-                bytes: snapshot.len() as u64,
-                ..Digest::default()
-            }
-        }))
+        Some(super::summary_of(self.freeze()))
     }
 
     fn describe(&self) -> String {

@@ -13,7 +13,6 @@ use super::{
     Summary, Verdict,
 };
 use crate::call::RESET_CLOCK;
-use crate::message::Digest;
 use crate::protocol::register::{Cell, Evaluation, State, Tag};
 use crate::wire::Wire;
 use imbl::OrdMap;
@@ -306,15 +305,7 @@ impl Service for Cells {
     }
 
     fn summary(&self) -> Option<Summary> {
-        let frozen = self.freeze();
-        Some(Box::new(move || {
-            let state = frozen();
-            Digest {
-                hash: blake3::hash(&state).into(),
-                bytes: state.len() as u64,
-                parts: Vec::new(),
-            }
-        }))
+        Some(super::summary_of(self.freeze()))
     }
 
     fn describe(&self) -> String {

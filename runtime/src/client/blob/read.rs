@@ -76,7 +76,10 @@ impl Attempts {
         let lost = (!failed.may_recover).then_some(failed.stripe);
         if lost.is_some() && lost == self.lost {
             let check = code.layout.check;
-            let why = format!("{why}: more than {check} of its fragments are lost or corrupt");
+            let why = format!(
+                "{why}: more than {check} of its fragments are lost or corrupt; replace the blob, or restore \
+                 a backup"
+            );
             return Err(Failure::Unavailable(why).into());
         }
         self.lost = lost;
