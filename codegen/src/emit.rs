@@ -11,8 +11,8 @@
 //!   borrows it.
 //! - State is read through `this.read(cx)?.field`.
 //! - State is modified through `this.set(Track::CALLSIGN, value, cx)?` and
-//!   `this.edit(Track::POINTS, ListEdit::Append(point), cx)?`, which record the change so that it
-//!   can be replicated or rolled back.
+//!   `this.edit(Track::POINTS, ListEdit::Append(point), cx)?`, which save the object so that the
+//!   change can be replicated or rolled back.
 
 mod arguments;
 mod attempt;
@@ -24,6 +24,7 @@ mod chain;
 mod class;
 mod client;
 mod code;
+mod collector;
 mod communication;
 mod contract;
 mod embed;
@@ -39,13 +40,16 @@ mod literal;
 mod loops;
 mod name;
 mod operands;
+mod parts;
 mod place;
 mod print;
 mod reserved;
 mod served;
 mod service;
 mod stmt;
+mod store;
 mod ty;
+mod views;
 
 use std::fmt::Write as _;
 
@@ -59,6 +63,7 @@ use item::Contents;
 use literal::string;
 use name::Names;
 use print::Printer;
+use store::Tables;
 
 pub use embed::embed;
 pub use print::{InvalidRust, MapEntry, SourceMap};
@@ -76,6 +81,7 @@ struct Emitter<'a> {
     program: &'a Program,
     sources: &'a Sources,
     names: Names,
+    tables: Tables,
     /// The items of each module, indexed by `ModuleId`.
     contents: Vec<Contents>,
     /// Path of the Rust module that holds the program, or `None` if the program is a whole crate.
@@ -110,6 +116,7 @@ pub fn emit(program: &Program, sources: &Sources, name: &str) -> Result<Emitted,
             program,
             sources,
             names: Names::of(program),
+            tables: Tables::of(program),
             contents: Contents::of(program),
             module: None,
             derives: Derives::Standard,
@@ -167,7 +174,8 @@ impl Emitter<'_> {
         let root = ModuleId::at(0);
         self.module(root, &mut printer);
         printer.items(self.globals());
-        printer.items(self.tables(name));
+        printer.text(&self.store());
+        printer.items(self.statics(name));
         printer.items(quote! {
             fn main() {
                 cmsl_runtime::program::run(&PROGRAM)
@@ -193,17 +201,20 @@ impl Emitter<'_> {
         let deep = self.program.types.depth_max() > RUST_TYPES_MAX
             || classes.any(|id| self.program.ancestry(id).nth(RUST_BASES_MAX).is_some());
         let limit = deep.then(|| quote!(#![recursion_limit = "4096"]));
+        let context = self.context_alias();
         quote! {
             #limit
             #externals
             mod positions;
 
             use cmsl_runtime::prelude::*;
+
+            #context
         }
     }
 
     /// Returns the statics that describe the program to the runtime.
-    fn tables(&self, name: &str) -> TokenStream {
+    fn statics(&self, name: &str) -> TokenStream {
         let root = ModuleId::at(0);
         let all = (0..self.program.classes.len()).map(ClassId::at);
         let classes = self.program.own_classes().map(|id| {
@@ -239,7 +250,7 @@ impl Emitter<'_> {
             let cx = cx_of(&code);
             return quote! {
                 fn start_main(start: Start) -> i32 {
-                    run_main(&CODE, start, |#cx| { #code })
+                    run_main(&CODE, start, |#cx: &mut Context| { #code })
                 }
             };
         };
@@ -254,7 +265,7 @@ impl Emitter<'_> {
         };
         quote! {
             fn start_main(start: Start) -> i32 {
-                run_main(&CODE, start, |cx| { #initialise #call })
+                run_main(&CODE, start, |cx: &mut Context| { #initialise #call })
             }
         }
     }

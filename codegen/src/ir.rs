@@ -14,6 +14,7 @@
 //! Tables are vectors indexed by id. Declarations are stored in source order, so iteration over a
 //! table is deterministic. The IR must stay independent of Rust as the target language.
 
+mod allocation;
 mod builtin;
 mod effects;
 mod expr;
@@ -24,6 +25,7 @@ mod stored;
 mod types;
 mod visit;
 
+pub use allocation::Allocation;
 pub use builtin::{BlobMethod, Builtin};
 pub use effects::Effects;
 pub use expr::{

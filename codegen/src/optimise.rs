@@ -7,6 +7,7 @@
 //! several iterations may call the same server.
 
 mod access;
+mod allocation;
 mod conflict;
 mod independent;
 mod send;
@@ -17,7 +18,7 @@ use crate::ir::{
     MethodId, Program, ServerLoop, Stmt, StmtKind,
 };
 
-/// Rewrites the loops of all bodies.
+/// Rewrites the loops of all bodies, and finds those that create objects.
 pub(crate) fn optimise(program: &mut Program) {
     let functions = (0..program.functions.len()).map(FunctionId::at);
     let methods = (0..program.methods.len()).map(MethodId::at);
@@ -27,7 +28,7 @@ pub(crate) fn optimise(program: &mut Program) {
         .chain(methods.map(CallTarget::Method))
         .chain(constructors.map(CallTarget::Constructor))
         .collect();
-    for target in all {
+    for &target in &all {
         if !has_server_loop(&program.body_of(target).block) {
             continue;
         }
@@ -48,6 +49,7 @@ pub(crate) fn optimise(program: &mut Program) {
         }
     }
     program.loops.sort_by_key(|item| item.span);
+    allocation::compute(program, &all);
 }
 
 /// The state for rewriting the loops of one body.

@@ -5,9 +5,14 @@
 //!
 //! - *Held* bytes: `hold` adds to this count on allocation, and `release` subtracts on
 //!   deallocation. It starts at zero for each call, and other threads cannot affect it.
-//! - *Made* bytes: the total allocated, which `count` increases and nothing decreases. This count
-//!   limits a *counted* call, meaning one that all replicas execute. Later releases replay logged
-//!   calls and must get the same outcome, so the amounts passed to `count` must never change.
+//! - *Made* bytes: the nominal size of all values that the call has created, which `make` increases
+//!   and nothing decreases. This count limits a *counted* call, meaning one that all replicas
+//!   execute. It must be the same on every replica and in every later release, so it never depends
+//!   on how a value is represented or on when it is freed.
+//!
+//! Release 0.2.0 also counted some operations that create no value, such as overwriting an element.
+//! A *legacy* call, which is replayed from a log of that release, counts them again in order to have
+//! its original outcome.
 //!
 //! A call that exceeds a limit is aborted by unwinding, because values grow in many places that
 //! cannot return an error, and because the program must not catch the failure and continue.
@@ -18,10 +23,10 @@ mod interrupt;
 pub use interrupt::Interrupt;
 pub(crate) use interrupt::sleep;
 
+use crate::output::log_line;
 use std::any::Any;
 use std::cell::Cell;
 use std::fmt;
-use std::marker::PhantomData;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
@@ -105,13 +110,11 @@ impl fmt::Display for Exceeded {
     }
 }
 
-/// Approximate memory overhead of an object, in addition to its attributes.
-const OBJECT_BYTES: usize = 160;
 /// Granularity with which the total of allocated bytes is checked against the limit.
 const PORTION_BYTES: usize = 1 << 18;
-/// Limits the frequency of garbage collections, each of which visits the whole heap. Between two
-/// collections, a call's held bytes must grow by at least its memory limit divided by this number.
-const COLLECTIONS_PER_LIMIT_MAX: usize = 64;
+/// The most that a counted call may hold. Its total of made bytes leaves out the copies that a write
+/// to a shared value makes, so that alone would not protect the host.
+const COUNTED_HELD_BYTES_MAX: u64 = 4 << 30;
 /// Number of loop iterations between two reads of the clock.
 const ROUNDS: u32 = 64;
 
@@ -124,8 +127,9 @@ const TIMED: usize = 1 << 30;
 struct Meter {
     held: Cell<usize>,
     held_max: Cell<usize>,
-    /// Garbage collection is due when `held` exceeds this.
-    collect_above: Cell<usize>,
+    /// The sum of all additions to `held`.
+    allocated: Cell<u64>,
+    is_legacy: Cell<bool>,
     /// Bytes allocated since the last check.
     fresh: Cell<usize>,
     /// Bytes allocated up to the last check.
@@ -145,7 +149,8 @@ thread_local! {
         Meter {
             held: Cell::new(0),
             held_max: Cell::new(usize::MAX),
-            collect_above: Cell::new(usize::MAX),
+            allocated: Cell::new(0),
+            is_legacy: Cell::new(false),
             fresh: Cell::new(0),
             made: Cell::new(0),
             made_max: Cell::new(u64::MAX),
@@ -160,7 +165,11 @@ thread_local! {
 /// Records an allocation. This never unwinds: the limit is checked when the next value is created.
 #[inline]
 pub(crate) fn hold(bytes: usize) {
-    METER.with(|meter| meter.held.set(meter.held.get().saturating_add(bytes)));
+    METER.with(|meter| {
+        meter.held.set(meter.held.get().wrapping_add(bytes));
+        let allocated = meter.allocated.get().wrapping_add(bytes as u64);
+        meter.allocated.set(allocated);
+    });
 }
 
 /// Records a deallocation. The count stops at zero, so freeing older values cannot build up credit.
@@ -169,18 +178,41 @@ pub(crate) fn release(bytes: usize) {
     METER.with(|meter| meter.held.set(meter.held.get().saturating_sub(bytes)));
 }
 
-/// Adds to both counts, and aborts the call if it exceeds its limit.
-#[inline(always)]
-fn count(made_bytes: usize, held_bytes: usize) {
+/// Records the creation of a value of this nominal size. Aborts the call if it exceeds a limit.
+#[inline]
+pub(crate) fn make(bytes: usize) {
     let is_due = METER.with(|meter| {
-        let fresh = meter.fresh.get().saturating_add(made_bytes);
-        let held = meter.held.get().saturating_add(held_bytes);
+        let fresh = meter.fresh.get().wrapping_add(bytes);
         meter.fresh.set(fresh);
-        meter.held.set(held);
-        fresh >= PORTION_BYTES || held > meter.held_max.get()
+        fresh >= PORTION_BYTES || meter.held.get() > meter.held_max.get()
     });
     if is_due {
         check();
+    }
+}
+
+/// Aborts the call if it exceeds a limit, or would do so after allocating this much more.
+pub(crate) fn reserve(bytes: usize) {
+    let (held, limit) = METER.with(|meter| (meter.held.get(), meter.held_max.get()));
+    let bytes = held.saturating_add(bytes);
+    if bytes > limit {
+        hold_too_much(bytes, limit);
+    }
+}
+
+/// Aborts a call that holds too much. A counted call is suspended until it is interrupted instead,
+/// because it may hold less on another replica, and must have the same outcome on all.
+#[cold]
+fn hold_too_much(bytes: usize, limit: usize) -> ! {
+    if METER.with(|meter| meter.made_max.get()) == u64::MAX {
+        end(Exceeded::Held { bytes, limit });
+    }
+    log_line(format_args!(
+        "a call holds more than {} MiB of memory and is suspended; its server is blocked until the method is abandoned",
+        limit >> 20
+    ));
+    loop {
+        sleep(Duration::MAX);
     }
 }
 
@@ -189,85 +221,44 @@ fn check() {
     METER.with(Meter::check);
 }
 
-/// Accounts for a value that is about to be allocated. Aborts the call if it exceeds its limit.
+/// Declares that the running call is replayed from a log of release 0.2.0.
+pub(crate) fn count_as_legacy() {
+    METER.with(|meter| meter.is_legacy.set(true));
+}
+
 #[inline]
-pub(crate) fn take(bytes: usize) {
-    count(bytes, bytes);
+pub(crate) fn is_legacy() -> bool {
+    METER.with(|meter| meter.is_legacy.get())
 }
 
-/// Accounts for a new object. Aborts the call if it exceeds its limit.
-pub(crate) fn take_object<T: ?Sized>(object: &T) {
-    take(OBJECT_BYTES + size_of_val(object));
-}
-
-/// Accounts for a freed object.
-pub(crate) fn release_object<T: ?Sized>(object: &T) {
-    release(OBJECT_BYTES + size_of_val(object));
-}
-
-/// Runs `collect` if the held bytes have grown substantially since the last collection, because
-/// garbage counts as held until it is collected. Does nothing in a counted call, whose limit
-/// applies to the total allocated.
+/// Like [`make`] for `count` values, which only a legacy call counts.
 #[inline]
-pub(crate) fn collect_under_pressure(collect: impl FnOnce()) {
-    if METER.with(|meter| meter.held.get() > meter.collect_above.get()) {
-        collect();
-        METER.with(Meter::plan_collection);
+pub(crate) fn make_if_legacy(count: usize, bytes: usize) {
+    #[cold]
+    fn make_each(count: usize, bytes: usize) {
+        (0..count).for_each(|_| make(bytes));
+    }
+    if is_legacy() {
+        make_each(count, bytes);
     }
 }
 
-/// Wraps a collection element of type `T`, and has the same layout. While it exists, the size of
-/// the type `W` is added to the held bytes. `W` can be larger than `T` to cover the collection's
-/// overhead per element. Collections clone shared elements before an edit, and those clones are
-/// counted too.
-pub struct Held<T, W = T> {
-    pub(crate) value: T,
-    _weight: Weight<W>,
+/// Like [`make`] in a legacy call. Any other call only checks its limits.
+#[inline]
+pub(crate) fn make_or_check(bytes: usize) {
+    make(if is_legacy() { bytes } else { 0 });
 }
 
-struct Weight<W>(PhantomData<fn() -> W>);
-
-impl<T, W> Held<T, W> {
-    /// Wraps a new element, and adds `made_bytes` to the total allocated. Aborts the call if it
-    /// exceeds its limit.
-    #[inline]
-    pub(crate) fn new(value: T, made_bytes: usize) -> Self {
-        count(made_bytes, size_of::<W>());
-        Self {
-            value,
-            _weight: Weight(PhantomData),
-        }
-    }
+/// Returns the bytes that this thread has allocated for values so far, including freed ones.
+#[inline]
+pub(crate) fn allocated() -> u64 {
+    METER.with(|meter| meter.allocated.get())
 }
 
-impl<T: Clone, W> Clone for Held<T, W> {
-    #[inline]
-    fn clone(&self) -> Self {
-        hold(size_of::<W>());
-        Self {
-            value: self.value.clone(),
-            _weight: Weight(PhantomData),
-        }
-    }
-}
-
-impl<T: PartialEq, W> PartialEq for Held<T, W> {
-    fn eq(&self, other: &Self) -> bool {
-        self.value == other.value
-    }
-}
-
-impl<T: fmt::Debug, W> fmt::Debug for Held<T, W> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.value.fmt(f)
-    }
-}
-
-impl<W> Drop for Weight<W> {
-    #[inline]
-    fn drop(&mut self) {
-        release(size_of::<W>());
-    }
+/// Returns the number of bytes that the call may still hold, and its limit.
+pub(crate) fn room() -> (usize, usize) {
+    let (held, limit) = METER.with(|meter| (meter.held.get(), meter.held_max.get()));
+    (limit.saturating_sub(held), limit)
 }
 
 /// Aborts the call if it has timed out or was interrupted. Called at the start of each loop
@@ -275,8 +266,13 @@ impl<W> Drop for Weight<W> {
 #[inline]
 pub fn in_time() {
     if WATCHERS.load(Ordering::Relaxed) != 0 {
-        METER.with(Meter::check_deadline);
+        check_deadline();
     }
+}
+
+#[cold]
+fn check_deadline() {
+    METER.with(Meter::check_deadline);
 }
 
 /// Aborts the call if it may not sleep for this long.
@@ -300,14 +296,14 @@ pub(crate) fn within<R>(limits: CallLimits, run: impl FnOnce() -> R) -> Result<R
     })
 }
 
-/// Runs a check whose temporary values must not count against the running call.
+/// Runs work of the runtime that creates temporary values, and must not abort the running call or
+/// count towards its total.
 pub(crate) fn unmetered<R>(run: impl FnOnce() -> R) -> R {
     METER.with(|meter| {
-        let (held, fresh, made) = (meter.held.get(), meter.fresh.get(), meter.made.get());
+        let (fresh, made) = (meter.fresh.get(), meter.made.get());
         let held_max = meter.held_max.replace(usize::MAX);
         let made_max = meter.made_max.replace(u64::MAX);
         let result = run();
-        meter.held.set(held);
         meter.fresh.set(fresh);
         meter.made.set(made);
         meter.held_max.set(held_max);
@@ -343,10 +339,11 @@ impl Meter {
         self.made.set(0);
         if limits.is_counted {
             self.made_max.set(limits.memory_bytes);
+            let bytes = usize::try_from(COUNTED_HELD_BYTES_MAX);
+            self.held_max.set(bytes.unwrap_or(usize::MAX));
         } else {
             let bytes = usize::try_from(limits.memory_bytes);
             self.held_max.set(bytes.unwrap_or(usize::MAX));
-            self.plan_collection();
         }
         if let Some(time) = limits.time {
             WATCHERS.fetch_or(TIMED, Ordering::Relaxed);
@@ -359,23 +356,16 @@ impl Meter {
     /// Removes the limits, so that later allocations cannot abort anything.
     fn end(&self) {
         self.held_max.set(usize::MAX);
-        self.collect_above.set(usize::MAX);
+        self.is_legacy.set(false);
         self.made_max.set(u64::MAX);
         self.ends.set(None);
         self.sleep_left.set(None);
     }
 
-    /// Schedules the next collection for when half of the remaining memory is used.
-    fn plan_collection(&self) {
-        let (held, limit) = (self.held.get(), self.held_max.get());
-        let step = (limit.saturating_sub(held) / 2).max(limit / COLLECTIONS_PER_LIMIT_MAX);
-        self.collect_above.set(held.saturating_add(step));
-    }
-
     fn check(&self) {
         let (bytes, limit) = (self.held.get(), self.held_max.get());
         if bytes > limit {
-            end(Exceeded::Held { bytes, limit });
+            hold_too_much(bytes, limit);
         }
         let made = self.made.get().saturating_add(self.fresh.take() as u64);
         self.made.set(made);
@@ -384,7 +374,6 @@ impl Meter {
         }
     }
 
-    #[cold]
     fn check_deadline(&self) {
         interrupt::check();
         let Some((ends, time)) = self.ends.get() else {

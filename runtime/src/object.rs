@@ -26,23 +26,20 @@
 //! - Release numbers such as 0.1.0 are those of CMSL itself, whose stored data must stay readable.
 
 mod access;
-mod arena;
 mod blob_store;
 mod call;
 mod cells;
 mod class;
-mod collect;
 mod context;
 mod definition;
 mod describe;
 mod exception;
 mod external;
-mod frozen;
 mod graph;
 mod header;
 mod heap;
 mod host;
-mod ids;
+mod loan;
 mod main;
 mod observe;
 mod parameters;
@@ -54,10 +51,13 @@ mod relation;
 mod remote;
 mod replies;
 mod rules;
+mod served;
 mod server;
 mod stack;
+mod store;
 mod stranger;
 mod surplus;
+mod table;
 mod tracer;
 mod unknown;
 pub mod value;
@@ -83,28 +83,32 @@ pub use external::{Extern, ExternResult, drawn, embedded, enumerator, within_dep
 pub use graph::{Decoder, Encoder};
 pub(crate) use header::FROZEN_BEYOND;
 pub use header::{Executors, Timing};
+pub use heap::{Collector, Garbage, Marking, collect_eagerly};
 pub use host::Host;
+pub use loan::{Loan, Sequence};
 pub use main::{
     Flow, assertion, attempt, invariant, postcondition, precondition, run_main, several,
 };
 
-pub(crate) use parameters::append_names;
+pub use parameters::append_names;
 pub use program::{Program, ServerClass, Start};
-pub use reference::{Identity, Item, Ref};
+pub use reference::{Handle, Identity, Item, Ref};
 pub use refresh::refresh;
 pub(crate) use refusal::{
     arguments_too_large, checked_arguments, effects_too_large, encode_refusal, method_name,
     refused, too_large,
 };
-pub use relation::{Related, Replace};
+pub use relation::{Related, Relating, Replace};
 pub use remote::{
-    Future, Futures, ServerOptions, accept, accept_within, call, delete, find_server, invoke,
-    or_timeout, result, start_server,
+    Future, Futures, ServerOptions, accept, accept_within, call, call_at, delete, find_server,
+    invoke, or_timeout, result, start_server,
 };
 pub(crate) use remote::{raise_call_error, running_server, start_encoded};
-pub use server::{Served, ServerObject};
+pub use served::{Served, ServerObject};
+pub use store::{AnyStore, Holds, Store};
 pub(crate) use stranger::UnknownClassService;
 pub use surplus::Surplus;
+pub use table::{AnyTable, Row, Table};
 pub use tracer::Tracer;
 pub use unknown::OutcomeUnknown;
 pub(crate) use unknown::settle;
@@ -359,6 +363,21 @@ pub trait Service: Send {
     /// The execution that refuses the call.
     fn cell_of(&mut self, _call: &[u8], _: &Environment) -> Result<CellAccess, Box<Execution>> {
         Ok(CellAccess::default())
+    }
+
+    /// Makes each delta include every write of its method, even one that changes nothing.
+    fn log_every_write(&mut self) {}
+
+    /// Starts a garbage collection if one is due. Its result must be passed to [`Service::sweep`] until
+    /// it is empty. Later changes to the service do not affect the closure.
+    fn marking(&mut self) -> Option<Marking> {
+        None
+    }
+
+    /// Removes some of the garbage, in a short time however much there is. Dropping the result frees
+    /// the memory, which can be slow.
+    fn sweep(&mut self, _garbage: &mut Garbage) -> Box<dyn Send> {
+        Box::new(())
     }
 
     /// Returns new warnings about data and calls from another version of the program, for the

@@ -4,7 +4,7 @@
 #![expect(clippy::unwrap_used, reason = "this is test code")]
 
 use cmsl_runtime::identity::{HostId, ServerId};
-use cmsl_runtime::object::{Damaged, Environment, Execution, Service, Verdict};
+use cmsl_runtime::object::{Damaged, Environment, Execution, Service, Verdict, append_names};
 use cmsl_runtime::prelude::*;
 
 #[derive(Clone, Default)]
@@ -164,14 +164,16 @@ const DEPOSIT: u64 = method("void deposit(string, long)");
 const ALL: u64 = method("map<string, account> all()");
 
 impl Served for Bank {
-    fn construct_served(call: &Call<'_>, cx: &mut Context) -> Outcome<Ref<Self>> {
+    type Store = ();
+
+    fn construct_served(call: &Call<'_>, cx: &mut Context<()>) -> Outcome<Ref<Self>> {
         match call.number {
             NEW => Ok(cx.create(Bank::default())),
             _ => Err(call.unknown()),
         }
     }
 
-    fn serve(this: &Ref<Self>, call: &Call<'_>, cx: &mut Context) -> Outcome<Answer> {
+    fn serve(this: &Ref<Self>, call: &Call<'_>, cx: &mut Context<()>) -> Outcome<Answer> {
         match call.number {
             OPEN => {
                 let (owner,): (Text,) = call.arguments(cx)?;
@@ -212,6 +214,7 @@ fn call(number: u64, arguments: &[Argument<'_>]) -> Vec<u8> {
     for argument in arguments {
         argument(&mut bytes);
     }
+    append_names(&mut bytes, None, number);
     bytes
 }
 
@@ -424,6 +427,7 @@ fn garbage_cycles_are_collected_and_referenced_objects_survive() {
         cmsl_runtime::client::Connector::new(Vec::new()),
         0,
     );
+    let mut collector = cx.collector::<1>();
     let kept = cx.create(Bank::default());
     Bank::open(&kept, Text::from("ann"), &mut cx).unwrap();
     let list = kept.read(&cx).unwrap().all.clone();
@@ -431,6 +435,7 @@ fn garbage_cycles_are_collected_and_referenced_objects_survive() {
     kept.edit(Bank::ACCOUNTS, MapEdit::Clear, &mut cx).unwrap();
     let mut most = 0;
     for _ in 0..20_000 {
+        collector.run(0, &[&kept, &list], &mut cx);
         let bank = cx.create(Bank::default());
         Bank::open(&bank, Text::from("bob"), &mut cx).unwrap();
         most = most.max(cx.objects());
@@ -440,6 +445,67 @@ fn garbage_cycles_are_collected_and_referenced_objects_survive() {
     // account in it.
     let account = list.at(0).unwrap();
     assert_eq!(account.read(&cx).unwrap().owner, Text::from("ann"));
+}
+
+/// Opens accounts, and closes all but every tenth.
+fn churn(leader: &mut dyn Service, follower: &mut dyn Service, numbers: std::ops::Range<u32>) {
+    for number in numbers {
+        let name = number.to_string();
+        for method in [OPEN, CLOSE]
+            .into_iter()
+            .take(if number % 10 == 0 { 1 } else { 2 })
+        {
+            let execution = run(leader, &call(method, &[&text(&name)]));
+            assert_eq!(execution.verdict, Verdict::Completed);
+            leader.discard_undo();
+            follower.apply(&execution.delta).unwrap();
+            follower.discard_undo();
+        }
+    }
+}
+
+#[test]
+fn state_is_collected_in_steps_while_commands_run_and_are_undone() {
+    let (mut leader, mut follower) = (replica(), replica());
+    both(&mut *leader, &mut *follower, &opening());
+    assert!(follower.marking().is_none());
+    churn(&mut *leader, &mut *follower, 0..6000);
+    // The live state cannot reach this account, but the committed state can.
+    let close = run(&mut *leader, &call(CLOSE, &[&text("bob")]));
+    follower.apply(&close.delta).unwrap();
+    let marking = follower.marking().unwrap();
+    leader.undo();
+    follower.undo();
+    churn(&mut *leader, &mut *follower, 6000..6100);
+    let (mut garbage, mut steps) = (marking(), 0);
+    while !garbage.is_empty() {
+        assert!(follower.marking().is_none());
+        follower.sweep(&mut garbage);
+        steps += 1;
+        churn(
+            &mut *leader,
+            &mut *follower,
+            7000 + 100 * steps..7100 + 100 * steps,
+        );
+    }
+    assert!(steps > 1);
+    drop(garbage);
+    assert!(follower.marking().is_none());
+    assert_eq!(leader.snapshot(), follower.snapshot());
+    let deposits = ["bob", "0", "6090"].map(|name| call(DEPOSIT, &[&text(name), &long(1)]));
+    both(&mut *follower, &mut *leader, &deposits);
+}
+
+#[test]
+fn garbage_of_a_replaced_state_is_ignored() {
+    let (mut leader, mut follower) = (replica(), replica());
+    both(&mut *leader, &mut *follower, &opening());
+    churn(&mut *leader, &mut *follower, 0..5000);
+    let mut garbage = follower.marking().unwrap()();
+    follower.restore(&leader.snapshot()).unwrap();
+    follower.sweep(&mut garbage);
+    assert!(garbage.is_empty());
+    assert_eq!(leader.hash(), follower.hash());
 }
 
 #[test]

@@ -6,7 +6,7 @@ use cmsl_runtime::prelude::*;
 const NEW: u64 = method("greedy()");
 /// Appends strings to a list forever.
 const EAT: u64 = method("void eat()");
-/// Changes its state forever.
+/// Stores 64 GiB of copies of one string.
 const CHANGE: u64 = method("void change()");
 /// Loops forever.
 const SPIN: u64 = method("void spin()");
@@ -51,34 +51,44 @@ pub static CODE: Code = Code {
 struct Greedy {
     total: i64,
     note: Text,
+    copies: List<Text>,
 }
 
 impl Greedy {
     const TOTAL: Field<Greedy, i64> = Field::new(0, |this| &this.total, |this| &mut this.total);
     const NOTE: Field<Greedy, Text> = Field::new(1, |this| &this.note, |this| &mut this.note);
+    const COPIES: Field<Greedy, List<Text>> =
+        Field::new(2, |this| &this.copies, |this| &mut this.copies);
 }
 
 impl Class for Greedy {
-    const INFO: ClassInfo =
-        ClassInfo::of::<Greedy>("greedy").with(&[("total", "long"), ("note", "string")]);
+    const INFO: ClassInfo = ClassInfo::of::<Greedy>("greedy").with(&[
+        ("total", "long"),
+        ("note", "string"),
+        ("copies", "list<string>"),
+    ]);
 
     fn attributes<'a>(&'a self, each: &mut dyn FnMut(&'a dyn Attribute)) {
         each(&self.total);
         each(&self.note);
+        each(&self.copies);
     }
 
     fn attributes_mut<'a>(&'a mut self, each: &mut dyn FnMut(&'a mut dyn Attribute)) {
         each(&mut self.total);
         each(&mut self.note);
+        each(&mut self.copies);
     }
 }
 
 impl Served for Greedy {
-    fn construct_served(_: &Call<'_>, cx: &mut Context) -> Outcome<Ref<Self>> {
+    type Store = ();
+
+    fn construct_served(_: &Call<'_>, cx: &mut Context<()>) -> Outcome<Ref<Self>> {
         Ok(cx.create(Greedy::default()))
     }
 
-    fn serve(this: &Ref<Self>, call: &Call<'_>, cx: &mut Context) -> Outcome<Answer> {
+    fn serve(this: &Ref<Self>, call: &Call<'_>, cx: &mut Context<()>) -> Outcome<Answer> {
         match call.number {
             EAT => {
                 let mut all = List::new();
@@ -88,11 +98,11 @@ impl Served for Greedy {
                 }
             }
             CHANGE => {
-                let note = Text::new("a".repeat(1 << 16))?;
-                loop {
-                    in_time();
-                    this.set(Greedy::NOTE, note.clone(), cx)?;
+                let note = Text::new("a".repeat(1 << 22))?;
+                for _ in 0..1 << 14 {
+                    this.edit(Greedy::COPIES, ListEdit::Append(note.clone()), cx)?;
                 }
+                answer(&(), cx)
             }
             SPIN => loop {
                 in_time();

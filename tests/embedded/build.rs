@@ -1,8 +1,48 @@
 //! Compiles the CMSL server classes of the program and its tests to Rust modules.
 
+use std::fmt::Write as _;
+use std::path::{Path, PathBuf};
+
+/// Appends a server class for each kernel of the benchmark, with the kernel as its method `run`.
+fn with_servers(source: &str) -> String {
+    let mut text = source.to_owned();
+    for kernel in source.split("\nlong kernel_").skip(1) {
+        let (name, rest) = kernel.split_once(' ').expect("a kernel has parameters");
+        let (code, _) = rest.split_once("\n}\n").expect("a kernel has a body");
+        let (attributes, code): (Vec<&str>, Vec<&str>) = code
+            .lines()
+            .partition(|line| line.ends_with("// attribute"));
+        let attributes: String = attributes
+            .iter()
+            .map(|line| format!("attribute {line}\n"))
+            .collect();
+        let code = code.join("\n");
+        let _ = writeln!(
+            text,
+            "server class on_{name} {{ public: long run {code}\n}}\n{attributes}}}"
+        );
+    }
+    text
+}
+
+fn compile_kernels() {
+    let mut read = |path: &Path| {
+        println!("cargo::rerun-if-changed={}", path.display());
+        Ok(with_servers(&std::fs::read_to_string(path)?).into_bytes())
+    };
+    let source = Path::new("benches/kernels/kernels.cmsl");
+    let module = cmsl_codegen::build::Options::new().module(source, "kernels", &mut read);
+    let folder = PathBuf::from(std::env::var_os("OUT_DIR").expect("cargo sets OUT_DIR"));
+    let text = module.unwrap_or_else(|why| panic!("{why}")).text;
+    std::fs::write(folder.join("kernels.module.rs"), text).expect("OUT_DIR is writable");
+}
+
 fn main() {
+    compile_kernels();
     cmsl_codegen::build::compile("src/store.cmsl");
     cmsl_codegen::build::compile("tests/values.cmsl");
+    cmsl_codegen::build::compile("tests/costs/costs.cmsl");
+    cmsl_codegen::build::compile("tests/replay/replayed.cmsl");
     cmsl_codegen::build::compile("tests/service/edited.cmsl");
     cmsl_codegen::build::compile("tests/service/files.cmsl");
     cmsl_codegen::build::Options::new()

@@ -12,7 +12,7 @@ use cmsl_parser::{Diagnostic, Span, ast};
 
 use super::{Checker, Facts, Replicated, Source};
 use crate::index::{Area, Use};
-use crate::ir::{Block, Body, CallTarget, ClassId};
+use crate::ir::{Body, CallTarget, ClassId};
 
 /// Cached results, keyed by function, method or constructor. `known` holds those of the previous
 /// version, and `next` collects those of the current one.
@@ -144,8 +144,7 @@ impl Checker<'_> {
         let body = Body {
             locals: body.locals.clone(),
             parameters: body.parameters,
-            block: Block::default(),
-            recurses: false,
+            ..Body::default()
         };
         let facts = self.facts_mut(target).cloned().unwrap_or_default();
         let since = |from: usize, diagnostics: &[Diagnostic]| {

@@ -68,9 +68,18 @@ impl BodyEmitter<'_> {
                 Some(local) => self.pattern(local),
                 None => quote!(_),
             };
-            let body = self.block(&catch.body);
+            // A `throw;` needs the exception even if no variable holds it.
+            let (collector, body) = self.with_collector(|this| {
+                this.in_scope(|this| {
+                    catch
+                        .local
+                        .into_iter()
+                        .for_each(|local| this.declared(local));
+                    this.block(&catch.body)
+                })
+            });
             tokens.extend(
-                quote!(if let Some(#pattern) = caught::<#class>(&raised, cx) { #body } else),
+                quote!(if let Some(#pattern) = caught::<#class>(&raised, cx) { #collector #body } else),
             );
         }
         quote!(#tokens { return Err(raised); })

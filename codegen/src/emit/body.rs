@@ -2,15 +2,16 @@
 //! its variables, and the enclosing loops and generated closures that a jump may have to leave.
 
 use std::cell::OnceCell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use proc_macro2::{Ident, TokenStream};
 use quote::quote;
 
 use super::Emitter;
+use super::collector::Collector;
 use super::name;
 use super::operands::Operand;
-use crate::ir::{self, ClassId, Label, ModuleId, Type};
+use crate::ir::{self, ClassId, FieldId, Label, LocalId, ModuleId, Type};
 
 /// Generates the code of one body.
 pub(super) struct BodyEmitter<'a> {
@@ -27,6 +28,12 @@ pub(super) struct BodyEmitter<'a> {
     pub scopes: Vec<Scope>,
     /// The operands to report, while the condition of a check is generated.
     pub operands: Vec<Operand>,
+    /// The variables in scope that can refer to objects which the body has created.
+    pub roots: Vec<LocalId>,
+    /// The enclosing garbage collectors, innermost last.
+    pub collectors: Vec<Collector>,
+    /// The variables that are views in the enclosing loops, each with its attribute if that is lent.
+    pub views: BTreeMap<LocalId, Option<FieldId>>,
 }
 
 /// A construct that `break`, `continue` or `return` can leave.
@@ -72,12 +79,15 @@ impl<'a> BodyEmitter<'a> {
         BodyEmitter {
             emitter,
             here,
-            locals: name::locals(body),
+            locals: name::locals(emitter.program, body),
             local_names: OnceCell::new(),
             body,
             result,
             scopes: Vec::new(),
             operands: Vec::new(),
+            roots: Vec::new(),
+            collectors: Vec::new(),
+            views: BTreeMap::new(),
         }
     }
 
@@ -113,6 +123,11 @@ impl<'a> BodyEmitter<'a> {
     /// only borrows it.
     pub(super) fn may_move(&self) -> bool {
         self.attempt_around().is_none()
+    }
+
+    pub(super) fn is_in_loop(&self) -> bool {
+        let mut scopes = self.scopes.iter();
+        scopes.any(|scope| matches!(scope, Scope::Loop { .. }))
     }
 
     /// Returns the innermost enclosing closure.

@@ -4,7 +4,7 @@ use proc_macro2::TokenStream;
 use quote::quote;
 
 use super::body::BodyEmitter;
-use super::code::{Code, Cx, Level};
+use super::code::{Code, Cx};
 use crate::ir::{BlobMethod, Builtin, Expr, PredefinedClass, Type};
 
 impl BodyEmitter<'_> {
@@ -92,10 +92,11 @@ impl BodyEmitter<'_> {
                 Code::atom(quote!(#receiver.name()), cx)
             }
             B::MakeError => {
-                let code = self.owned(object).value();
-                let message = rest.first().map(|message| self.borrowed(message).value());
-                let arguments = std::iter::once(code).chain(message);
-                Code::atom(quote!(Error::new(#(#arguments),*)), Cx::Reads)
+                let code = self.owned(object);
+                let message = rest.first().map(|message| self.borrowed(message));
+                let cx = message.iter().fold(code.cx, |cx, it| cx.max(it.cx));
+                let arguments = std::iter::once(code).chain(message).map(Code::value);
+                Code::atom(quote!(Error::new(#(#arguments),*)), cx.max(Cx::Reads))
             }
             B::MakeDate => self.construction(quote!(Date), object, rest),
             B::MakeTime => self.construction(quote!(Time), object, rest),
@@ -145,11 +146,6 @@ impl BodyEmitter<'_> {
             .map(|argument| {
                 let code = match takes {
                     Takes::Reference => self.borrowed(argument),
-                    Takes::Str => {
-                        let place = self.place(argument);
-                        let (cx, place) = (place.cx, place.at_least(Level::Unary));
-                        Code::new(quote!(&*#place), Level::Unary, cx)
-                    }
                     Takes::Value => self.owned(argument),
                 };
                 cx = cx.max(code.cx);
@@ -180,8 +176,6 @@ fn without_arguments(builtin: Builtin) -> Code {
 
 enum Takes {
     Reference,
-    /// `&str`
-    Str,
     Value,
 }
 
@@ -189,7 +183,7 @@ enum Takes {
 /// arguments, and whether it can raise an exception.
 fn method(builtin: Builtin) -> Option<(&'static str, Takes, bool)> {
     use Builtin as B;
-    use Takes::{Reference, Str, Value};
+    use Takes::{Reference, Value};
     Some(match builtin {
         B::ListFirst => ("first", Value, true),
         B::ListLast => ("last", Value, true),
@@ -199,8 +193,8 @@ fn method(builtin: Builtin) -> Option<(&'static str, Takes, bool)> {
         B::MapGet => ("get", Reference, true),
         B::MapKeys => ("keys", Value, false),
         B::MapValues => ("values", Value, false),
-        B::StringStartsWith => ("starts_with", Str, false),
-        B::StringEndsWith => ("ends_with", Str, false),
+        B::StringStartsWith => ("begins_with", Reference, false),
+        B::StringEndsWith => ("finishes_with", Reference, false),
         B::StringSubstring => ("substring", Value, true),
         B::BytesSlice => ("slice", Value, true),
         B::BytesText => ("text", Value, true),

@@ -170,7 +170,13 @@ impl BodyEmitter<'_> {
             return match self.emitter.constant_kind(id) {
                 super::item::ConstantKind::Value => Code::atom(quote!(#prefix #name), Cx::Unused),
                 super::item::ConstantKind::Text => {
-                    Code::atom(quote!(Text::from(#prefix #name)), Cx::Unused)
+                    let function = match &global.value {
+                        Some(crate::ir::Literal::String(text)) => {
+                            super::expr::text_of_literal(text)
+                        }
+                        _ => quote!(Text::from),
+                    };
+                    Code::atom(quote!(#function(#prefix #name)), Cx::Unused)
                 }
                 super::item::ConstantKind::Computed => {
                     let function = self.emitter.constant_function(id);
@@ -178,13 +184,16 @@ impl BodyEmitter<'_> {
                 }
             };
         }
-        let field = self.emitter.names.global_field(id);
         let clone = (!super::ty::is_copy(global.ty)).then(|| quote!(.clone()));
-        let root = self.emitter.root();
-        Code::atom(
-            quote!(cx.globals::<#root Globals>()?.read(cx)?.#field #clone),
-            Cx::Writes,
-        )
+        let place = self.global_place(id).value();
+        Code::atom(quote!(#place #clone), Cx::Writes)
+    }
+
+    /// Generates a global variable as a place.
+    pub(super) fn global_place(&self, id: GlobalId) -> Code {
+        let (root, field) = (self.emitter.root(), self.emitter.names.global_field(id));
+        let place = quote!(cx.globals::<#root Globals>()?.read(cx)?.#field);
+        Code::atom(place, Cx::Writes).borrowing(true)
     }
 
     pub(super) fn template(

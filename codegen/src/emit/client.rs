@@ -273,7 +273,7 @@ impl Emitter<'_> {
             converted,
             names,
         } = self.client_parameters(&method.body);
-        let called = self.names.method(id);
+        let number = self.method_call(id);
         let name = match method.overload {
             0 => snake(&method.name),
             other => format!("{}_{}", snake(&method.name), other + 1),
@@ -286,7 +286,8 @@ impl Emitter<'_> {
         } else {
             quote!(self.server.upcast::<#owner>())
         };
-        let call = quote!(#owner::#called(&this, #(#names,)* cx));
+        let (arguments, result) = (values(&names), self.ty(method.result, elsewhere()));
+        let call = quote!(cmsl_runtime::object::call_at::<#result>(&this, #owner::#number, #arguments, cx));
         let (cluster, result, answer) = self.client_answer(method.result, call);
         quote! {
             #docs

@@ -43,8 +43,11 @@ pub(super) struct Code {
     is_fallible: bool,
     pub level: Level,
     pub cx: Cx,
-    /// Whether the expression is a place in the context's heap rather than an owned value.
+    /// Whether the expression is a place in the context's heap or in a collection, rather than an owned
+    /// value.
     pub borrows: bool,
+    /// Whether `tokens` evaluates to a reference to the value.
+    is_reference: bool,
 }
 
 impl Code {
@@ -55,6 +58,7 @@ impl Code {
             level,
             cx,
             borrows: false,
+            is_reference: false,
         }
     }
 
@@ -70,6 +74,15 @@ impl Code {
         }
     }
 
+    /// Creates a place from an `Outcome` with a reference to it.
+    pub(super) fn element(outcome: TokenStream, cx: Cx) -> Code {
+        Code {
+            is_reference: true,
+            borrows: true,
+            ..Code::fallible(outcome, cx)
+        }
+    }
+
     /// Sets whether the expression is a place in the context's heap.
     pub(super) fn borrowing(self, borrows: bool) -> Code {
         Code { borrows, ..self }
@@ -78,7 +91,9 @@ impl Code {
     /// Returns the expression, followed by `?` if it is fallible.
     pub(super) fn value(self) -> TokenStream {
         let tokens = self.tokens;
-        if self.is_fallible {
+        if self.is_reference {
+            quote!(*#tokens?)
+        } else if self.is_fallible {
             quote!(#tokens?)
         } else {
             tokens
@@ -108,11 +123,18 @@ impl Code {
 
     /// Returns the expression in a form that can precede a `.`.
     pub(super) fn receiver(self) -> TokenStream {
+        if self.is_reference {
+            let tokens = self.tokens;
+            return quote!(#tokens?);
+        }
         self.at_least(Level::Atom)
     }
 
     /// Returns a shared reference to the expression.
     pub(super) fn reference(self) -> TokenStream {
+        if self.is_reference {
+            return self.receiver();
+        }
         let operand = self.at_least(Level::Unary);
         quote!(&#operand)
     }

@@ -135,7 +135,7 @@ impl BodyEmitter<'_> {
         let class = self.emitter.class_path(declared.class, self.here);
         let call = self.emitter.method_call(method);
         let entry = self.emitter.names.method(method);
-        let mut names = super::name::locals(&declared.body);
+        let mut names = super::name::locals(self.program(), &declared.body);
         names.truncate(declared.body.parameters);
         let object = self.object_for(object, declared.class).value();
         let (arguments, _) = self.arguments(arguments);
@@ -164,7 +164,8 @@ impl BodyEmitter<'_> {
             None => Code::fallible(quote!(or_timeout(#within)), Cx::Writes),
             Some(block) => {
                 let nobody = (!self.block_diverges(block)).then(|| quote!(-1));
-                let block = self.block(block);
+                // The enclosing expression may hold references in temporaries.
+                let (collector, block) = self.with_collector(|this| this.block(block));
                 // This source map marker attributes the lines after the block to the enclosing
                 // expression again.
                 let position = marker(accept.count.span);
@@ -172,6 +173,7 @@ impl BodyEmitter<'_> {
                     quote!(match #within? {
                         Some(index) => index,
                         None => {
+                            #collector
                             #block
                             #position
                             #nobody

@@ -158,19 +158,23 @@ fn invariants_of_object(body: &BodyEmitter<'_>, class: &Class, method: &Method) 
     quote!(#(#derived)else* #otherwise)
 }
 
-/// Generates a body followed by the checks in `after`. If there are any, the body runs in a
-/// closure, so that every `return` reaches them.
+/// Generates a body followed by the checks in `after`. If anything follows it, the body runs in a
+/// closure, so that every `return` reaches that code.
 fn guarded(body: &mut BodyEmitter<'_>, after: TokenStream) -> TokenStream {
-    if after.is_empty() {
-        return body.whole();
-    }
-    body.scopes.push(Scope::Attempt(Attempt::Body));
-    let code = body.whole();
-    body.scopes.pop();
-    let result = body.ty(body.result);
-    if body.result == Type::Void {
-        quote!(attempt(|| -> Outcome<()> { #code })?; #after Ok(()))
-    } else {
-        quote!(let result = attempt(|| -> Outcome<#result> { #code })?; #after Ok(result))
-    }
+    let (collector, code) = body.with_collector(|body| {
+        if after.is_empty() && !body.collects_at_the_end() {
+            return body.whole();
+        }
+        body.scopes.push(Scope::Attempt(Attempt::Body));
+        let code = body.whole();
+        body.scopes.pop();
+        let site = body.collects_at_the_end().then(|| body.site_at_the_end());
+        let result = body.ty(body.result);
+        if body.result == Type::Void {
+            quote!(attempt(|| -> Outcome<()> { #code })?; #after #site Ok(()))
+        } else {
+            quote!(let result = attempt(|| -> Outcome<#result> { #code })?; #after #site Ok(result))
+        }
+    });
+    quote!(#collector #code)
 }

@@ -30,6 +30,7 @@ fn module_text(program: &Program, sources: &Sources, name: &str) -> Result<Strin
         program,
         sources,
         names: Names::of(program),
+        tables: super::Tables::of(program),
         contents: Contents::of(program),
         module: Some(quote!(#module)),
         derives: Derives::Standard,
@@ -106,9 +107,11 @@ impl Emitter<'_> {
         printer.items(quote!(
             use cmsl_runtime::prelude::*;
         ));
+        printer.items(self.context_alias());
         self.module(ModuleId::at(0), printer);
         printer.items(self.globals());
-        printer.items(self.tables(name));
+        printer.text(&self.store());
+        printer.items(self.statics(name));
         printer.items(self.main());
         positions(printer.map(), printer.line(), sources)
     }

@@ -16,16 +16,25 @@ use crate::ir::{Block, Expr, ExprKind, Label, Literal, Stmt, StmtKind, SwitchCas
 impl BodyEmitter<'_> {
     /// Generates the statements of a whole body, including its result.
     pub(super) fn whole(&mut self) -> TokenStream {
+        for id in self.body.parameter_ids() {
+            if self.body.locals[id.index()].is_mutable {
+                self.declared(id);
+            }
+        }
         self.ending(&self.body.block.statements)
     }
 
     /// Generates statements that are in tail position of a body or closure.
     pub(super) fn ending(&mut self, statements: &[Stmt]) -> TokenStream {
+        self.in_scope(|this| this.in_tail_position(statements))
+    }
+
+    fn in_tail_position(&mut self, statements: &[Stmt]) -> TokenStream {
         let Some((last, before)) = statements.split_last() else {
             return self.no_more();
         };
         let before: TokenStream = before.iter().map(|stmt| self.stmt(stmt)).collect();
-        let position = marker(last.span);
+        let (site, position) = (self.site_before(last), marker(last.span));
         let end = match &last.kind {
             StmtKind::Return(value) => {
                 let value = self.returned(value.as_ref());
@@ -66,12 +75,12 @@ impl BodyEmitter<'_> {
                 quote!(#position #switch)
             }
             _ => {
-                let stmt = self.stmt(last);
+                let stmt = self.without_site(last);
                 let end = (!self.diverges(last)).then(|| self.no_more());
                 quote!(#stmt #end)
             }
         };
-        quote!(#before #end)
+        quote!(#before #site #end)
     }
 
     fn ending_of_case(&mut self, block: &Block) -> TokenStream {

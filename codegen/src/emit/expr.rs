@@ -16,6 +16,21 @@ use crate::ir::{
     BinaryOp, Comparison, Conversion, Expr, ExprKind, FieldId, Literal, Type, UnaryOp,
 };
 
+/// The way in which an element of a collection is read.
+#[derive(Clone, Copy)]
+enum Access {
+    Copy,
+    Borrow,
+}
+
+/// Returns the function that converts a Rust string literal to a CMSL string.
+pub(super) fn text_of_literal(text: &str) -> TokenStream {
+    match text.is_ascii() {
+        true => quote!(Text::literal),
+        false => quote!(Text::from),
+    }
+}
+
 impl BodyEmitter<'_> {
     /// Generates the expression as an owned value.
     pub(super) fn owned(&mut self, expr: &Expr) -> Code {
@@ -47,8 +62,8 @@ impl BodyEmitter<'_> {
             }
             ExprKind::Literal(literal) => self.literal(literal, expr.ty),
             ExprKind::Global(id) => self.global(*id),
-            ExprKind::Index(of, index) => self.index(of, index),
-            ExprKind::MapGet(map, key) => self.map_get(map, key),
+            ExprKind::Index(of, index) => self.index(of, index, Access::Copy),
+            ExprKind::MapGet(map, key) => self.map_get(map, key, Access::Copy),
             ExprKind::Unary(op, operand) => self.unary(*op, operand),
             ExprKind::Binary(op, left, right) => {
                 let (a, b) = (self.owned(left), self.owned(right));
@@ -90,6 +105,12 @@ impl BodyEmitter<'_> {
             }
             ExprKind::This => Code::new(quote!(*this), Level::Unary, Cx::Unused),
             ExprKind::Field(object, field) => self.field(object, *field),
+            _ if is_copy(expr.ty) => self.owned(expr),
+            ExprKind::Global(id) if !self.program().global(*id).is_const => self.global_place(*id),
+            ExprKind::Index(of, index) if matches!(of.ty, Type::List(_) | Type::Array(_)) => {
+                self.index(of, index, Access::Borrow)
+            }
+            ExprKind::MapGet(map, key) => self.map_get(map, key, Access::Borrow),
             _ => self.owned(expr),
         }
     }
@@ -98,11 +119,19 @@ impl BodyEmitter<'_> {
     /// borrow the context mutably.
     pub(super) fn place_before(&mut self, expr: &Expr, later: Cx) -> Code {
         let place = self.place(expr);
-        if place.borrows && later == Cx::Writes {
-            self.owned(expr)
-        } else {
-            place
+        if !place.borrows || later != Cx::Writes {
+            return place;
         }
+        self.copy_of(expr, place)
+    }
+
+    /// Converts the generated place of an expression to an owned value.
+    fn copy_of(&mut self, expr: &Expr, place: Code) -> Code {
+        if is_copy(expr.ty) {
+            return place.borrowing(false);
+        }
+        let (cx, receiver) = (place.cx, place.receiver());
+        Code::atom(quote!(#receiver.clone()), cx)
     }
 
     /// Generates the expression as a shared reference.
@@ -118,11 +147,10 @@ impl BodyEmitter<'_> {
     /// Generates a shared reference that does not point into the heap, copying the value if
     /// necessary. This is required for an argument of a function that also borrows `cx` mutably.
     pub(super) fn borrowed_from_outside(&mut self, expr: &Expr) -> Code {
-        let borrowed = self.borrowed(expr);
-        if !borrowed.borrows {
-            return borrowed;
+        if matches!(expr.kind, ExprKind::This) {
+            return self.borrowed(expr);
         }
-        let owned = self.owned(expr);
+        let owned = self.place_before(expr, Cx::Writes);
         let cx = owned.cx;
         Code::new(owned.reference(), Level::Unary, cx)
     }
@@ -171,8 +199,8 @@ impl BodyEmitter<'_> {
             Literal::Integer(value) => return integer(*value, ty),
             Literal::Float(value) => return float(*value, ty),
             Literal::String(text) => {
-                let text = string(text);
-                quote!(Text::from(#text))
+                let (function, text) = (text_of_literal(text), string(text));
+                quote!(#function(#text))
             }
             Literal::Enum(id, variant) => {
                 let path = self.emitter.enum_path(*id, self.here);
@@ -189,20 +217,26 @@ impl BodyEmitter<'_> {
         Code::atom(tokens, Cx::Unused)
     }
 
-    fn index(&mut self, of: &Expr, index: &Expr) -> Code {
+    fn index(&mut self, of: &Expr, index: &Expr, access: Access) -> Code {
         let index = self.owned(index);
         let of = self.place_before(of, index.cx);
         let cx = of.cx.max(index.cx);
         let (of, index) = (of.receiver(), index.value());
-        Code::fallible(quote!(#of.at(#index)), cx)
+        match access {
+            Access::Copy => Code::fallible(quote!(#of.at(#index)), cx),
+            Access::Borrow => Code::element(quote!(#of.at_ref(#index)), cx),
+        }
     }
 
-    fn map_get(&mut self, map: &Expr, key: &Expr) -> Code {
+    fn map_get(&mut self, map: &Expr, key: &Expr, access: Access) -> Code {
         let key = self.borrowed(key);
         let map = self.place_before(map, key.cx);
         let cx = map.cx.max(key.cx);
         let (map, key) = (map.receiver(), key.value());
-        Code::fallible(quote!(#map.get(#key)), cx)
+        match access {
+            Access::Copy => Code::fallible(quote!(#map.get(#key)), cx),
+            Access::Borrow => Code::element(quote!(#map.at_ref(#key)), cx),
+        }
     }
 
     /// Generates `condition ? then : otherwise`.

@@ -5,6 +5,7 @@ use proc_macro2::TokenStream;
 use quote::quote;
 
 use super::body::BodyEmitter;
+use super::parts::Operation;
 use crate::ir::{AssignOp, BinaryOp, Expr, ExprKind, Literal, Place, PlaceRoot, StepOp, Type};
 
 impl BodyEmitter<'_> {
@@ -29,6 +30,9 @@ impl BodyEmitter<'_> {
         };
         if value.ty != place.ty || changes_locals(value) {
             return None;
+        }
+        if matches!(place.ty, Type::String | Type::Bytes) {
+            return self.change_part(place, Operation::Compute(op, value));
         }
         let sign = compound_operator(op, place.ty)?;
         let value = self.owned(value).value();
@@ -55,7 +59,7 @@ impl BodyEmitter<'_> {
 
 /// Whether evaluating an expression may assign to a local. This matters because Rust's `x += y`
 /// evaluates `y` before it reads `x`.
-fn changes_locals(expr: &Expr) -> bool {
+pub(super) fn changes_locals(expr: &Expr) -> bool {
     let mut found = matches!(expr.kind, ExprKind::Step(..) | ExprKind::Accept(_));
     expr.operands(&mut |part| found |= changes_locals(part));
     found

@@ -52,7 +52,8 @@ impl Emitter<'_> {
         });
         let lists: TokenStream = lists.collect();
         let (name, source) = (self.names.class(id), string(&program.class_name(id)));
-        quote!(ClassInfo::of::<#name>(#source)#lists)
+        let table = self.in_table(Some(id));
+        quote!(ClassInfo::of::<#name>(#source)#table #lists)
     }
 
     /// Returns the former names of a class, declared with `was`, as string literals.

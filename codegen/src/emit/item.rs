@@ -102,9 +102,22 @@ impl Emitter<'_> {
                     use cmsl_runtime::prelude::*;
                 ));
             }
+            if self.has_code(id) {
+                let root = self.root();
+                printer.items(quote!(use #root Context;));
+            }
             self.module(id, printer);
             printer.end_module();
         }
+    }
+
+    /// Whether the generated module has any function.
+    fn has_code(&self, id: ModuleId) -> bool {
+        let contents = &self.contents[id.index()];
+        let mut constants = contents.constants.iter();
+        constants.any(|&id| self.constant_kind(id) == ConstantKind::Computed)
+            || !contents.classes.is_empty()
+            || !contents.functions.is_empty()
     }
 
     /// Whether a module needs to import the runtime's prelude. The import is unnecessary if, apart
@@ -243,6 +256,7 @@ impl Emitter<'_> {
             initialised.extend(self.initialisation(id));
         }
         let cx = cx_of(&initialised);
+        let table = self.in_table(None);
         let each: TokenStream = names
             .iter()
             .map(|name| quote!(each(&self.#name);))
@@ -257,7 +271,7 @@ impl Emitter<'_> {
             pub struct Globals { #fields }
 
             impl Class for Globals {
-                const INFO: ClassInfo = ClassInfo::of::<Globals>("");
+                const INFO: ClassInfo = ClassInfo::of::<Globals>("")#table;
 
                 fn attributes<'a>(&'a self, each: &mut dyn FnMut(&'a dyn Attribute)) { #each }
 

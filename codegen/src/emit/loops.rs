@@ -9,7 +9,8 @@ use super::code::{Cx, Level};
 use super::literal::{number, string};
 use super::print::marker;
 use crate::ir::{
-    Block, Conversion, Expr, ExprKind, Label, Literal, LocalId, Stmt, StmtKind, SwitchCase, Type,
+    Allocation, Block, Conversion, Expr, ExprKind, Label, Literal, LocalId, Stmt, StmtKind,
+    SwitchCase, Type,
 };
 
 /// Maximum number of cases in a `switch` with fall-through that is generated without `black_box`.
@@ -17,8 +18,17 @@ use crate::ir::{
 /// otherwise spend minutes tracing each case through all later cases.
 const PLAIN_CASES_MAX: usize = 64;
 
+/// A loop statement and its label.
+type Loop<'a> = (&'a Stmt, Label);
+
 impl BodyEmitter<'_> {
     pub(super) fn repetition(&mut self, stmt: &Stmt) -> TokenStream {
+        let code = self.in_scope(|this| this.with_views(stmt, Self::loop_of));
+        self.fall_behind(self.program().allocation_in([stmt]) != Allocation::None);
+        code
+    }
+
+    fn loop_of(&mut self, stmt: &Stmt) -> TokenStream {
         match &stmt.kind {
             StmtKind::While {
                 label,
@@ -26,7 +36,7 @@ impl BodyEmitter<'_> {
                 body,
             } => {
                 let head = self.head(Some(condition));
-                self.repeated(*label, head, |this| this.block(body))
+                self.repeated((stmt, *label), head, |this| this.block(body))
             }
             StmtKind::DoWhile {
                 label,
@@ -36,7 +46,7 @@ impl BodyEmitter<'_> {
                 let ends = self.negated(condition);
                 let position = marker(condition.span);
                 self.rounds(
-                    *label,
+                    (stmt, *label),
                     quote!(loop),
                     body,
                     |_| quote!(#position if #ends { break; }),
@@ -48,14 +58,14 @@ impl BodyEmitter<'_> {
                 condition,
                 step,
                 body,
-            } => self.for_steps(*label, init, condition.as_ref(), step, body),
+            } => self.for_steps((stmt, *label), init, condition.as_ref(), step, body),
             StmtKind::ForEach {
                 label,
                 local,
                 conversion,
                 collection,
                 body,
-            } => self.for_each(*label, (*local, *conversion), collection, body),
+            } => self.for_each((stmt, *label), (*local, *conversion), collection, body),
             StmtKind::ForEvery {
                 label,
                 local,
@@ -78,7 +88,7 @@ impl BodyEmitter<'_> {
                     range
                 };
                 let pattern = self.pattern(*local);
-                self.repeated(*label, quote!(for #pattern in #range), |this| {
+                self.repeated((stmt, *label), quote!(for #pattern in #range), |this| {
                     this.block(body)
                 })
             }
@@ -89,7 +99,7 @@ impl BodyEmitter<'_> {
     /// Generates `for (init; condition; step)`.
     fn for_steps(
         &mut self,
-        label: Label,
+        label: Loop<'_>,
         init: &[Stmt],
         condition: Option<&Expr>,
         step: &[Stmt],
@@ -109,13 +119,13 @@ impl BodyEmitter<'_> {
 
     fn for_each(
         &mut self,
-        label: Label,
-        (local, conversion): (LocalId, Option<Conversion>),
+        label: Loop<'_>,
+        variable: (LocalId, Option<Conversion>),
         collection: &Expr,
         body: &Block,
     ) -> TokenStream {
         let is_group = matches!(collection.ty, Type::Class(_));
-        let collection = if is_group {
+        let items = if is_group {
             let group = match collection.kind {
                 ExprKind::This => quote!(this),
                 _ => self.place(collection).receiver(),
@@ -125,9 +135,29 @@ impl BodyEmitter<'_> {
             let collection = self.owned(collection).value();
             quote!(each(#collection))
         };
+        let program = self.program();
+        if !program.holds_references(collection.ty)
+            || program.allocation_in([label.0]) == Allocation::None
+        {
+            return self.for_items(label, variable, items, body);
+        }
+        // Only the iterator may hold the elements, so they must be older than the loop's collector.
+        let (collector, code) =
+            self.with_collector(|this| this.for_items(label, variable, quote!(items_1), body));
+        quote!({ let items_1 = #items; #collector #code })
+    }
+
+    fn for_items(
+        &mut self,
+        label: Loop<'_>,
+        (local, conversion): (LocalId, Option<Conversion>),
+        collection: TokenStream,
+        body: &Block,
+    ) -> TokenStream {
         let pattern = self.pattern(local);
         let Some(conversion) = conversion else {
             return self.repeated(label, quote!(for #pattern in #collection), |this| {
+                this.declared(local);
                 this.block(body)
             });
         };
@@ -141,6 +171,7 @@ impl BodyEmitter<'_> {
             quote!(cast::<#target>(#name)?)
         };
         self.repeated(label, quote!(for #name in #collection), |this| {
+            this.declared(local);
             let body = this.block(body);
             quote!(let #pattern = #converted; #body)
         })
@@ -149,7 +180,7 @@ impl BodyEmitter<'_> {
     /// Generates a loop from its head and body.
     fn repeated(
         &mut self,
-        label: Label,
+        (stmt, label): Loop<'_>,
         head: TokenStream,
         body: impl FnOnce(&mut Self) -> TokenStream,
     ) -> TokenStream {
@@ -158,15 +189,15 @@ impl BodyEmitter<'_> {
             has_rounds: false,
             is_named: false,
         });
-        let body = body(self);
+        let (site, body) = (self.site_of_loop(stmt), body(self));
         let name = self.leave_scope();
-        quote!(#name #head { in_time(); #body })
+        quote!(#name #head { in_time(); #site #body })
     }
 
     /// Generates a loop that runs `after` at the end of each iteration, also after a `continue`.
     fn rounds(
         &mut self,
-        label: Label,
+        (stmt, label): Loop<'_>,
         head: TokenStream,
         body: &Block,
         after: impl FnOnce(&mut Self) -> TokenStream,
@@ -177,14 +208,14 @@ impl BodyEmitter<'_> {
             has_rounds,
             is_named: false,
         });
-        let body = self.block(body);
+        let (site, body) = (self.site_of_loop(stmt), self.block(body));
         let name = self.leave_scope();
         let after = after(self);
         if has_rounds {
             let round = round(label);
-            quote!(#name #head { in_time(); #round: { #body } #after })
+            quote!(#name #head { in_time(); #site #round: { #body } #after })
         } else {
-            quote!(#name #head { in_time(); #body #after })
+            quote!(#name #head { in_time(); #site #body #after })
         }
     }
 

@@ -10,6 +10,10 @@ use crate::ir::{self, ClassId, ClassKind, EnumId, FunctionId, GlobalId, MethodId
 
 /// The Rust names of a program's items, indexed by their ids.
 pub(super) struct Names {
+    /// The struct with the tables of objects.
+    pub store: Ident,
+    /// For the topmost class of each hierarchy, the enum of its classes.
+    pub hierarchies: BTreeMap<ClassId, Ident>,
     pub modules: Vec<Ident>,
     pub classes: Vec<Ident>,
     /// Names of the *plain structs*, in which Rust code receives copies of objects. They all share
@@ -167,6 +171,9 @@ impl Names {
                 .collect(),
             classes,
             enums: enum_names(program, &mut types),
+            // These come last, because the Rust API of a program depends on the other names.
+            store: ident(&types[0].unique("Objects")),
+            hierarchies: BTreeMap::new(),
             variants: program.enums.iter().map(variant_names).collect(),
             functions: function_names(program, &mut values),
             globals: global_names(program),
@@ -175,6 +182,13 @@ impl Names {
             methods: vec![ident("method"); program.methods.len()],
             constructors: vec![(ident("new"), ident("construct")); program.constructors.len()],
         };
+        for id in program.own_classes() {
+            let class = program.class(id);
+            if class.base.is_none() && !class.derived.is_empty() {
+                let name = types[0].unique(&format!("Any{}", names.plain(id)));
+                names.hierarchies.insert(id, ident(&name));
+            }
+        }
         for class in &program.classes {
             names.members(program, class);
         }
@@ -336,18 +350,24 @@ fn plain(name: &str) -> &str {
 }
 
 /// Returns the Rust name of each local of a body. Locals with the same name in the source get the
-/// same Rust name, which preserves shadowing.
-pub(super) fn locals(body: &ir::Body) -> Vec<Ident> {
+/// same Rust name, which preserves shadowing. A variable that the garbage collector must be given is
+/// never shadowed.
+pub(super) fn locals(program: &ir::Program, body: &ir::Body) -> Vec<Ident> {
     let mut chosen: BTreeMap<&str, String> = BTreeMap::new();
     let mut taken = BTreeSet::new();
     body.locals
         .iter()
         .map(|local| {
-            let name = chosen
-                .entry(&local.name)
-                .or_insert_with(|| unique_local(snaked(&local.name), &mut taken));
+            let mut unique = || unique_local(snaked(&local.name), &mut taken);
+            let name = if body.allocation == ir::Allocation::Unbounded
+                && program.holds_references(local.ty)
+            {
+                unique()
+            } else {
+                chosen.entry(&local.name).or_insert_with(unique).clone()
+            };
             if local.is_used {
-                ident(name)
+                ident(&name)
             } else {
                 ident(&format!("_{name}"))
             }
@@ -358,7 +378,12 @@ pub(super) fn locals(body: &ir::Body) -> Vec<Ident> {
 /// Returns `name`, with a numeric suffix if it is taken. `taken` holds names without their leading
 /// underscores.
 fn unique_local(name: String, taken: &mut BTreeSet<String>) -> String {
-    let numbered = (2..).map(|number| numbered(&name, number));
+    // All numbered forms of a name such as `key` are reserved.
+    let stem = match is_reserved_local(plain(&numbered(&name, 2))) {
+        true => format!("{}_of_source", name.trim_end_matches('_')),
+        false => name.clone(),
+    };
+    let numbered = (2..).map(|number| numbered(&stem, number));
     let mut names = std::iter::once(name.clone()).chain(numbered);
     let free =
         names.find(|name| !is_reserved_local(plain(name)) && taken.insert(plain(name).to_owned()));

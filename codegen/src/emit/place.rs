@@ -4,15 +4,15 @@
 //! followed by *steps* that each select a part, as in `tracks[i][j]`.
 //!
 //! Attributes are modified through `set`, which replaces the whole value, and `edit`, which changes
-//! one element of a collection. Both record the change so that it can be replicated or rolled back.
-//! To modify something deep inside a collection attribute, the code copies the element out, changes
-//! it and puts it back, so that only that element is recorded.
+//! one element of a collection. The `parts` module borrows anything that lies deeper. Where that is
+//! impossible, the code copies the part out, changes it and puts it back.
 
 use proc_macro2::{Ident, TokenStream};
 use quote::quote;
 
 use super::body::BodyEmitter;
 use super::code::{Code, Cx, Level};
+use super::parts::Operation;
 use super::ty::is_copy;
 use crate::ir::{
     AssignOp, BinaryOp, Expr, ExprKind, FieldId, Mutation, Place, PlaceRoot, PlaceStep, StepKind,
@@ -35,12 +35,20 @@ impl BodyEmitter<'_> {
         if let Some(computed) = self.computed_in_place(place, op, value) {
             return computed;
         }
+        let operation = match op {
+            AssignOp::Set => Operation::Store(value),
+            AssignOp::Compute(op) => Operation::Compute(op, value),
+        };
+        if let Some(change) = self.change_part(place, operation) {
+            return change;
+        }
         let prepared = self.prepare(place);
         let new = match op {
             AssignOp::Set => self.owned(value).value(),
             AssignOp::Compute(op) => {
                 let value = (self.owned(value), value.ty);
-                self.computed(place, &prepared, op, value)
+                let old = Code::atom(self.read(place, &prepared), Cx::Reads);
+                self.computed(place.ty, old, op, value)
             }
         };
         let new = match (place.steps.is_empty(), place.ty, &place.root) {
@@ -56,20 +64,19 @@ impl BodyEmitter<'_> {
         scoped(prepared.before, write)
     }
 
-    /// Generates `place op value`, converted to the type of the place.
-    fn computed(
-        &mut self,
-        place: &Place,
-        prepared: &Prepared,
+    /// Generates `old op value`, converted to the type `ty` of `old`.
+    pub(super) fn computed(
+        &self,
+        ty: Type,
+        old: Code,
         op: BinaryOp,
         value: (Code, Type),
     ) -> TokenStream {
-        let old = Code::atom(self.read(place, prepared), Cx::Reads);
         let shift = matches!(op, BinaryOp::ShiftLeft | BinaryOp::ShiftRight);
-        if shift || !place.ty.is_number() || place.ty == value.1 {
-            return self.binary(op, (old, place.ty), value).value();
+        if shift || !ty.is_number() || ty == value.1 {
+            return self.binary(op, (old, ty), value).value();
         }
-        let (wide, narrow) = (self.ty(value.1), self.ty(place.ty));
+        let (wide, narrow) = (self.ty(value.1), self.ty(ty));
         let old = old.value();
         let old = Code::fallible(quote!(cast::<#wide>(#old)), Cx::Reads);
         let ty = value.1;
@@ -81,6 +88,17 @@ impl BodyEmitter<'_> {
     pub(super) fn step_stmt(&mut self, op: StepOp, place: &Place) -> TokenStream {
         if let Some(stepped) = self.stepped_in_place(op, place) {
             return stepped;
+        }
+        let one = Expr {
+            kind: ExprKind::Literal(match place.ty.is_integer() {
+                true => crate::ir::Literal::Integer(1),
+                false => crate::ir::Literal::Float(1.0),
+            }),
+            ty: place.ty,
+            span: place.span,
+        };
+        if let Some(change) = self.change_part(place, Operation::Compute(operator_of(op), &one)) {
+            return change;
         }
         let prepared = self.prepare(place);
         let new = self.stepped(op, place, &prepared);
@@ -117,11 +135,8 @@ impl BodyEmitter<'_> {
         } else {
             self.literal(&crate::ir::Literal::Float(1.0), place.ty)
         };
-        let op = match op {
-            StepOp::IncrementBefore | StepOp::IncrementAfter => BinaryOp::Add,
-            StepOp::DecrementBefore | StepOp::DecrementAfter => BinaryOp::Subtract,
-        };
-        self.binary(op, (old, place.ty), (one, place.ty)).value()
+        self.binary(operator_of(op), (old, place.ty), (one, place.ty))
+            .value()
     }
 
     pub(super) fn mutate(
@@ -130,6 +145,9 @@ impl BodyEmitter<'_> {
         mutation: Mutation,
         arguments: &[Expr],
     ) -> TokenStream {
+        if let Some(change) = self.change_part(place, Operation::Mutate(mutation, arguments)) {
+            return change;
+        }
         let prepared = self.prepare(place);
         let arguments: Vec<Code> = arguments.iter().map(|one| self.owned(one)).collect();
         let write = match &place.root {
@@ -138,15 +156,15 @@ impl BodyEmitter<'_> {
                 self.edit_field(*field, &prepared, edit)
             }
             _ => {
-                let change = change(mutation, arguments);
+                let change = Change::Call(method_call(mutation, arguments));
                 self.change(place, &prepared, change)
             }
         };
         scoped(prepared.before, write)
     }
 
-    /// Generates the evaluation of the object and the indexes of a place.
-    fn prepare(&mut self, place: &Place) -> Prepared {
+    /// Returns the statements that evaluate the object of a place, and the reference to that object.
+    pub(super) fn object_of(&mut self, place: &Place) -> (TokenStream, TokenStream) {
         let mut before = TokenStream::new();
         let object = match &place.root {
             PlaceRoot::Field(object, field) => {
@@ -180,6 +198,12 @@ impl BodyEmitter<'_> {
             }
             PlaceRoot::Local(_) => TokenStream::new(),
         };
+        (before, object)
+    }
+
+    /// Generates the evaluation of the object and the indexes of a place.
+    fn prepare(&mut self, place: &Place) -> Prepared {
+        let (mut before, object) = self.object_of(place);
         let last = place.steps.len();
         let steps = place
             .steps
@@ -221,23 +245,34 @@ impl BodyEmitter<'_> {
         self.read_steps(place, prepared, place.steps.len())
     }
 
-    /// Generates a read of a prepared place, following only its first `count` steps.
-    fn read_steps(&self, place: &Place, prepared: &Prepared, count: usize) -> TokenStream {
-        let root = match &place.root {
+    /// Generates the variable at which a place starts. `object` holds it, unless it is a local.
+    pub(super) fn root_place(&self, root: &PlaceRoot, object: &TokenStream) -> TokenStream {
+        let name = match root {
             PlaceRoot::Local(id) => {
                 let name = &self.locals[id.index()];
-                quote!(#name)
+                return quote!(#name);
             }
-            PlaceRoot::Global(id) => {
-                let (object, name) = (&prepared.object, self.emitter.names.global_field(*id));
-                quote!(#object.read(cx)?.#name)
-            }
-            PlaceRoot::Field(_, field) => {
-                let (object, name) = (&prepared.object, &self.emitter.names.fields[field.index()]);
-                quote!(#object.read(cx)?.#name)
-            }
+            PlaceRoot::Global(id) => &self.emitter.names.global_field(*id),
+            PlaceRoot::Field(_, field) => &self.emitter.names.fields[field.index()],
         };
-        let mut tokens = root;
+        quote!(#object.read(cx)?.#name)
+    }
+
+    /// Returns the path of the `Field` constant for an attribute or a global variable.
+    pub(super) fn root_constant(&self, root: &PlaceRoot) -> TokenStream {
+        match root {
+            PlaceRoot::Local(_) => TokenStream::new(),
+            PlaceRoot::Global(id) => {
+                let (root, name) = (self.emitter.root(), self.emitter.names.global(*id));
+                quote!(#root Globals::#name)
+            }
+            PlaceRoot::Field(_, field) => self.field_constant(*field),
+        }
+    }
+
+    /// Generates a read of a prepared place, following only its first `count` steps.
+    fn read_steps(&self, place: &Place, prepared: &Prepared, count: usize) -> TokenStream {
+        let mut tokens = self.root_place(&place.root, &prepared.object);
         let mut ty = place.root_ty;
         for (step, key) in place.steps.iter().zip(&prepared.steps).take(count) {
             tokens = match step.kind {
@@ -286,9 +321,8 @@ impl BodyEmitter<'_> {
     }
 
     fn set_global(&self, id: crate::ir::GlobalId, new: TokenStream) -> TokenStream {
-        let name = self.emitter.names.global(id);
-        let root = self.emitter.root();
-        quote!(object.set(#root Globals::#name, #new, cx)?;)
+        let constant = self.root_constant(&PlaceRoot::Global(id));
+        quote!(object.set(#constant, #new, cx)?;)
     }
 
     fn set_field(&self, field: FieldId, prepared: &Prepared, new: TokenStream) -> TokenStream {
@@ -316,7 +350,7 @@ impl BodyEmitter<'_> {
     }
 
     /// Returns the path of a field's constant, such as `Track::CALLSIGN`.
-    fn field_constant(&self, field: FieldId) -> TokenStream {
+    pub(super) fn field_constant(&self, field: FieldId) -> TokenStream {
         let class = self
             .emitter
             .class_path(self.program().field(field).class, self.here);
@@ -395,6 +429,13 @@ impl BodyEmitter<'_> {
     }
 }
 
+fn operator_of(op: StepOp) -> BinaryOp {
+    match op {
+        StepOp::IncrementBefore | StepOp::IncrementAfter => BinaryOp::Add,
+        StepOp::DecrementBefore | StepOp::DecrementAfter => BinaryOp::Subtract,
+    }
+}
+
 /// The change to the innermost part of a place.
 enum Change {
     /// Replaces the part with this value.
@@ -424,7 +465,7 @@ fn put_back(kind: &StepKind, holder: &Ident, key: &TokenStream, part: TokenStrea
 }
 
 /// Wraps the statements in a block if `before` declares variables, to limit their scope.
-fn scoped(before: TokenStream, statements: TokenStream) -> TokenStream {
+pub(super) fn scoped(before: TokenStream, statements: TokenStream) -> TokenStream {
     if before.is_empty() {
         statements
     } else {
@@ -472,7 +513,7 @@ fn edit(mutation: Mutation, arguments: Vec<TokenStream>) -> TokenStream {
 }
 
 /// Generates a mutation as a method call on the collection.
-fn change(mutation: Mutation, arguments: Vec<Code>) -> Change {
+pub(super) fn method_call(mutation: Mutation, arguments: Vec<Code>) -> TokenStream {
     let by_reference = matches!(
         mutation,
         Mutation::SetRemove | Mutation::BagRemove | Mutation::MapRemove
@@ -484,7 +525,7 @@ fn change(mutation: Mutation, arguments: Vec<Code>) -> Change {
             argument.value()
         }
     });
-    Change::Call(match mutation {
+    match mutation {
         Mutation::ListAppend => quote!(append(#(#arguments),*)),
         Mutation::ListInsert => quote!(insert(#(#arguments),*)?),
         Mutation::ListRemove => quote!(remove(#(#arguments),*)?),
@@ -496,5 +537,5 @@ fn change(mutation: Mutation, arguments: Vec<Code>) -> Change {
         Mutation::ListClear | Mutation::SetClear | Mutation::BagClear | Mutation::MapClear => {
             quote!(clear())
         }
-    })
+    }
 }

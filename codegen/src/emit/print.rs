@@ -244,6 +244,11 @@ impl Printer {
         }
     }
 
+    /// Prints an item that is already formatted.
+    pub(super) fn text(&mut self, text: &str) {
+        self.append(Kind::Other, text);
+    }
+
     /// Opens a module. `head` is its declaration without the braces.
     pub(super) fn begin_module(&mut self, head: TokenStream) {
         if let Some(module) = self.parse(quote!(#head {})) {

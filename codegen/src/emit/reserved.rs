@@ -132,7 +132,16 @@ pub(super) const FUNCTIONS: &[&str] = &[
 
 /// Variable names used by generated code.
 const LOCALS: &[&str] = &[
-    "cx", "entry", "external", "index", "object", "raised", "this", "value", "whole",
+    "collector",
+    "cx",
+    "entry",
+    "external",
+    "index",
+    "object",
+    "raised",
+    "this",
+    "value",
+    "whole",
 ];
 
 /// Prelude functions that bodies call unqualified, and that a variable would therefore shadow.

@@ -62,9 +62,11 @@ impl Emitter<'_> {
             })
             .collect();
         let (constructor, method) = (chosen(constructors), chosen(methods));
-        let cells = self.cells(id);
+        let (cells, store) = (self.cells(id), self.store_path(class.module));
         quote! {
             impl Served for #name {
+                type Store = #store;
+
                 fn construct_served(call: &Call<'_>, cx: &mut Context) -> Outcome<Ref<Self>> {
                     #constructor
                 }

@@ -80,6 +80,7 @@ fn module_text(
         program,
         sources,
         names: Names::of(program),
+        tables: super::Tables::of(program),
         contents: Contents::of(program),
         module: Some(quote!(#module::program)),
         derives,

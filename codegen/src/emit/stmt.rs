@@ -12,20 +12,29 @@ use crate::ir::{Block, Builtin, Expr, ExprKind, LocalId, Stmt, StmtKind, Type};
 impl BodyEmitter<'_> {
     /// Generates the statements of a block, without braces.
     pub(super) fn block(&mut self, block: &Block) -> TokenStream {
-        block
-            .statements
-            .iter()
-            .map(|stmt| self.stmt(stmt))
-            .collect()
+        self.in_scope(|this| {
+            block
+                .statements
+                .iter()
+                .map(|stmt| this.stmt(stmt))
+                .collect()
+        })
     }
 
     pub(super) fn stmt(&mut self, stmt: &Stmt) -> TokenStream {
+        let (site, stmt) = (self.site_before(stmt), self.without_site(stmt));
+        quote!(#site #stmt)
+    }
+
+    /// Generates a statement without the garbage collection that may have to precede it.
+    pub(super) fn without_site(&mut self, stmt: &Stmt) -> TokenStream {
         let position = marker(stmt.span);
         let tokens = self.unplaced(stmt);
         if tokens.is_empty() {
             return tokens;
         }
-        quote!(#position #tokens)
+        let after = self.after_write(stmt);
+        quote!(#position #tokens #after)
     }
 
     fn unplaced(&mut self, stmt: &Stmt) -> TokenStream {
@@ -105,6 +114,7 @@ impl BodyEmitter<'_> {
             }
             (None, None) => self.emitter.zero(declared.ty),
         };
+        self.declared(local);
         let inferred = init.is_some_and(shows_its_type) && length.is_none();
         if inferred {
             quote!(let #mutable #name = #value;)

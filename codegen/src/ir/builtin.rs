@@ -169,6 +169,26 @@ pub enum Builtin {
     IntervalNanoseconds,
 }
 
+impl Builtin {
+    /// Whether it uses anything but its arguments.
+    #[must_use]
+    pub fn has_surroundings(self) -> bool {
+        matches!(
+            self,
+            Self::Settle
+                | Self::MyHost
+                | Self::Hosts
+                | Self::HostByName
+                | Self::Now
+                | Self::Sleep
+                | Self::Refresh
+                | Self::Args
+                | Self::Random
+                | Self::Blob(_)
+        )
+    }
+}
+
 /// A method of `blob`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BlobMethod {

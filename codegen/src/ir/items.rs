@@ -277,6 +277,8 @@ pub struct Body {
     pub block: Block,
     /// Whether the body may call itself, directly or indirectly.
     pub recurses: bool,
+    /// For a method, it includes the overrides. It is computed after optimisation.
+    pub allocation: super::Allocation,
 }
 
 impl Body {

@@ -316,7 +316,7 @@ impl<'a> Lower<'_, 'a> {
             locals: std::mem::take(&mut self.locals),
             parameters,
             block,
-            recurses: false,
+            ..Body::default()
         };
         (body, facts)
     }

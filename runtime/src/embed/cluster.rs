@@ -151,7 +151,7 @@ struct Shared {
     sessions: Sessions,
     /// Reusable CMSL execution contexts, whose heaps hold objects while arguments are encoded and
     /// replies are decoded.
-    contexts: Mutex<Vec<Context>>,
+    contexts: Mutex<Vec<Box<Context>>>,
     /// Declared last, so that the local hosts stop after the sessions have ended.
     _local: Option<Local>,
 }
@@ -232,11 +232,7 @@ impl Cluster {
         let cx = contexts().pop();
         let mut cx = cx.unwrap_or_else(|| Context::of_replica(self.0.code));
         let result = work(&mut cx);
-        // Garbage collection is triggered by the number of objects, so a few large objects would
-        // stay in memory for long. Clear the heap instead.
-        if cx.objects() > 0 {
-            cx.heap_mut().clear();
-        }
+        cx.heap_mut().clear();
         contexts().push(cx);
         result
     }

@@ -187,8 +187,8 @@ impl<C: Client> Creation<C> {
             start(options, cx)
         });
         let servers = servers.await?;
-        let one = |item: &_| C::of(cluster.clone(), Ref::group(vec![Clone::clone(item)]));
-        Ok(servers.items().iter().map(one).collect())
+        let one = |item| C::of(cluster.clone(), Ref::to(item));
+        Ok(servers.items().map(one).collect())
     }
 }
 

@@ -90,6 +90,7 @@ impl Pool {
                 (connector, cx, is_routed) = connect();
             }
             job(&mut cx);
+            cx.heap_mut().clear();
         }
         connector.end();
     }

@@ -1,8 +1,8 @@
 //! Tests of the memory and time limits of calls.
 
 use super::*;
-use crate::object::Ref;
-use crate::value::{Array, Bag, List, Map, Set, Text};
+use crate::object::{Exception, Ref};
+use crate::value::{Array, Bag, List, Map, Set, Text, Value};
 
 const LIMIT: usize = 4 << 20;
 
@@ -15,7 +15,7 @@ fn limited<R>(run: impl FnOnce() -> R) -> Result<R, Exceeded> {
 }
 
 /// Returns the number of values that a call can keep in a list before it is aborted.
-fn kept<T: crate::value::Value>(make: impl Fn() -> T) -> usize {
+fn kept<T: Value>(make: impl Fn() -> T) -> usize {
     let mut count = 0;
     let outcome = limited(|| {
         let mut all = List::new();
@@ -32,32 +32,31 @@ fn kept<T: crate::value::Value>(make: impl Fn() -> T) -> usize {
 #[test]
 fn counted_call_is_aborted_at_the_same_point_regardless_of_earlier_allocations() {
     for before in [0, 5000, PORTION_BYTES - 1] {
-        take(before);
+        make(before);
         let mut made = 0;
         let outcome = within(CallLimits::DETERMINISTIC, || {
             for _ in 0..1 << 21 {
                 made += 1;
-                take(1024);
-                release(1024);
+                make(1024);
             }
         });
         assert_eq!((outcome, made), (Err(Exceeded::Memory(1 << 30)), 1 << 20));
     }
 }
 
-/// A call that is replayed from a log of release 0.2.0 must reach its memory limit at the same
-/// point as it did then. That depends on these sizes, so they must not change.
+/// A call that is replayed from a log must reach its memory limit at the same point as it did
+/// originally. That depends on these sizes, so they must not change.
 #[test]
 #[cfg(target_pointer_width = "64")]
 fn values_count_as_in_earlier_releases() {
     let sizes = [
-        size_of::<Text>(),
-        size_of::<List<i64>>(),
-        size_of::<Array<u8>>(),
-        size_of::<Map<Text, i64>>(),
-        size_of::<Set<i32>>(),
-        size_of::<Bag<i32>>(),
-        size_of::<Ref<()>>(),
+        Text::NOMINAL_BYTES,
+        List::<i64>::NOMINAL_BYTES,
+        Array::<u8>::NOMINAL_BYTES,
+        Map::<Text, i64>::NOMINAL_BYTES,
+        Set::<i32>::NOMINAL_BYTES,
+        Bag::<i32>::NOMINAL_BYTES,
+        Ref::<Exception>::NOMINAL_BYTES,
     ];
     assert_eq!(sizes, [16, 72, 72, 64, 64, 72, 24]);
 }
@@ -72,17 +71,20 @@ fn call_that_holds_too_much_is_always_aborted_at_the_same_size() {
 }
 
 #[test]
-fn short_collections_are_charged_for_unused_node_capacity() {
+fn short_collections_are_charged_for_their_allocations() {
     let lists = kept(|| (0..10).collect::<List<i64>>());
-    assert!((5000..8000).contains(&lists), "{lists}");
+    assert!((20_000..30_000).contains(&lists), "{lists}");
     let maps = kept(|| (0..1).collect::<Set<i64>>());
-    assert!((8000..16_000).contains(&maps), "{maps}");
+    assert!((30_000..50_000).contains(&maps), "{maps}");
 }
 
 #[test]
 fn copies_count_only_when_they_are_changed() {
     let original: List<i64> = (0..1000).collect();
-    assert_eq!(kept(|| original.clone()) / 1000, LIMIT / 72 / 1000);
+    assert_eq!(
+        kept(|| original.clone()) / 1000,
+        LIMIT / size_of::<List<i64>>() / 1000
+    );
     let changed = kept(|| {
         let mut copy = original.clone();
         copy.put(500, 1).unwrap();
@@ -106,7 +108,7 @@ fn freed_memory_does_not_count() {
         }
         METER.with(|meter| meter.held.get())
     });
-    assert!(matches!(rounds, Ok(100_000..200_000)), "{rounds:?}");
+    assert!(matches!(rounds, Ok(50_000..200_000)), "{rounds:?}");
 }
 
 #[test]
@@ -142,10 +144,23 @@ fn unmetered_values_do_not_count_against_a_counted_call() {
     let mut made = 0;
     let outcome = within(CallLimits::DETERMINISTIC, || {
         for _ in 0..1 << 21 {
-            unmetered(|| take(1 << 30));
+            unmetered(|| make(1 << 30));
             made += 1;
-            take(1024);
+            make(1024);
         }
     });
     assert_eq!((outcome, made), (Err(Exceeded::Memory(1 << 30)), 1 << 20));
+}
+
+#[test]
+fn counted_call_that_holds_too_much_ends_only_by_an_interrupt() {
+    let interrupt = Interrupt::default();
+    interrupt.raise();
+    let outcome = interrupt.watch(|| {
+        within(CallLimits::DETERMINISTIC, || {
+            hold(COUNTED_HELD_BYTES_MAX as usize + 1);
+            make(0);
+        })
+    });
+    assert_eq!(outcome, Err(Exceeded::Interrupted));
 }

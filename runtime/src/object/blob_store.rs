@@ -50,7 +50,7 @@ struct BlobStore {
     replies: Replies,
     executions: Executions,
     /// Used only to encode and decode values.
-    context: Context,
+    context: Box<Context>,
 }
 
 /// A delta, or a snapshot. The tags are not 0, with which stored replies begin.

@@ -132,7 +132,6 @@ impl<'a> Call<'a> {
     /// # Errors
     /// `server_failed` if the bytes do not match the parameter types.
     pub fn arguments<P: Parameters>(&self, cx: &mut Context) -> Outcome<P> {
-        cx.heap_mut().collect_if_due();
         let mut decoder = Decoder::copy(self.arguments, self.has_names, cx.heap_mut());
         let arguments =
             P::read_all(&mut decoder).and_then(|arguments| decoder.finish().map(|()| arguments));
@@ -272,7 +271,6 @@ pub(crate) fn decode_reply<T: Value>(reply: &[u8], cx: &mut Context) -> Outcome<
 /// Like `decode_reply`, but decodes the result with `read`.
 #[track_caller]
 pub(crate) fn decode_reply_with<T>(reply: &[u8], read: Read<T>, cx: &mut Context) -> Outcome<T> {
-    cx.heap_mut().collect_if_due();
     let has_names = !reply.first().is_some_and(|tag| LEGACY_TAGS.contains(tag));
     let mut decoder = Decoder::copy(reply, has_names, cx.heap_mut());
     let parsed =
@@ -327,7 +325,7 @@ mod tests {
             classes: &[],
             positions: &[],
         };
-        let cx = &mut Context::of_replica(&CODE);
+        let cx = &mut *Context::of_replica(&CODE);
         for (tag, said) in [(EXCEPTION, "raised an exception"), (RESULT, "was executed")] {
             let why = decode_reply::<i64>(&[tag], cx).unwrap_err().to_string();
             assert!(why.contains(said), "{why}");

@@ -120,6 +120,8 @@ impl Cells {
     /// Returns an object in this base state.
     fn object_in(&self, base: &[u8], skips_surplus: bool) -> Result<Box<dyn Service>, Damaged> {
         let mut object = (self.blank)();
+        // A cell must keep the written value even if that equals the base.
+        object.log_every_write();
         if skips_surplus {
             object.ignore_surplus();
         }

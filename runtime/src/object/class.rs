@@ -10,11 +10,16 @@ use super::tracer::Tracer;
 use super::value::Value;
 use std::any::{Any, TypeId};
 use std::fmt;
-use std::sync::Arc;
 
 /// A type-erased attribute.
-pub trait Attribute: Send {
+pub trait Attribute: Any + Send {
     fn encode(&self, out: &mut Encoder);
+
+    /// If the value differs from `old`, calls `header` and then appends the edit.
+    fn encode_change(&self, old: &dyn Attribute, header: &dyn Fn(&mut Encoder), out: &mut Encoder);
+
+    /// Returns [`Value::NOMINAL_BYTES`].
+    fn nominal_bytes(&self) -> usize;
 
     /// Replaces the value with a decoded one.
     ///
@@ -41,6 +46,23 @@ pub trait Attribute: Send {
 impl<T: Value> Attribute for T {
     fn encode(&self, out: &mut Encoder) {
         self.write(out);
+    }
+
+    fn encode_change(&self, old: &dyn Attribute, header: &dyn Fn(&mut Encoder), out: &mut Encoder) {
+        let old: Option<&T> = (old as &dyn Any).downcast_ref();
+        let old = old.expect("an attribute should keep its type");
+        if !T::HAS_PARTS && self.is_identical(old) {
+            return;
+        }
+        let start = out.checkpoint();
+        header(out);
+        if !self.write_edit(old, out) {
+            out.roll_back(start);
+        }
+    }
+
+    fn nominal_bytes(&self) -> usize {
+        T::NOMINAL_BYTES
     }
 
     fn decode(&mut self, from: &mut Decoder<'_>) -> Result<(), Damaged> {
@@ -92,7 +114,9 @@ pub struct ClassInfo {
     /// The name in the source code, qualified with its modules.
     pub name: &'static str,
     /// Creates an object whose attributes are all zero, empty or null.
-    pub blank: fn() -> Arc<dyn Object>,
+    pub blank: fn() -> Box<dyn Object>,
+    /// The number of the [table](super::store) that holds the objects.
+    pub table: u16,
     /// The name and type of each attribute, in order.
     pub attributes: &'static [(&'static str, &'static str)],
     /// Pairs of an attribute's former and current name. The current name is empty if the attribute
@@ -123,7 +147,8 @@ impl ClassInfo {
     pub const fn of<T: Class>(name: &'static str) -> ClassInfo {
         ClassInfo {
             name,
-            blank: || Arc::new(T::default()),
+            blank: || Box::new(T::default()),
+            table: 0,
             attributes: &[],
             former: &[],
             was: &[],
@@ -139,6 +164,11 @@ impl ClassInfo {
     #[must_use]
     pub const fn with(self, attributes: &'static [(&'static str, &'static str)]) -> ClassInfo {
         ClassInfo { attributes, ..self }
+    }
+
+    #[must_use]
+    pub const fn in_table(self, table: u16) -> ClassInfo {
+        ClassInfo { table, ..self }
     }
 
     /// Sets the former names of renamed and removed attributes.
@@ -210,32 +240,44 @@ impl ClassInfo {
 }
 
 /// A type-erased object.
-pub trait Object: Send + Sync {
-    /// Returns the name of the dynamic class.
-    fn class_name(&self) -> &'static str;
-    /// Returns the inheritance chain, from the topmost base down to the dynamic class.
-    fn line(&self) -> Vec<ClassInfo>;
+pub trait Object: Any + Send + Sync {
+    /// Returns the dynamic class.
+    fn info(&self) -> &'static ClassInfo;
+    /// Returns the embedded base, if the class has one.
+    fn base_part(&self) -> Option<&dyn Object>;
     /// Returns the part of the object that has the type `class`: the object itself or one of its
     /// bases.
     fn part(&self, class: TypeId) -> Option<&dyn Any>;
     fn part_mut(&mut self, class: TypeId) -> Option<&mut dyn Any>;
     /// Returns a shallow copy.
-    fn copied(&self) -> Arc<dyn Object>;
+    fn copied(&self) -> Box<dyn Object>;
     /// Visits all attributes, starting with those of the base.
     fn all<'a>(&'a self, each: &mut dyn FnMut(&'a dyn Attribute));
     /// Visits all attributes mutably, in the same order.
     fn all_mut<'a>(&'a mut self, each: &mut dyn FnMut(&'a mut dyn Attribute));
 }
 
-impl<T: Class> Object for T {
-    fn class_name(&self) -> &'static str {
-        T::INFO.name
+impl dyn Object {
+    /// Returns the name of the dynamic class.
+    pub fn class_name(&self) -> &'static str {
+        self.info().name
     }
 
-    fn line(&self) -> Vec<ClassInfo> {
-        let mut line = self.base().map_or_else(Vec::new, Object::line);
-        line.push(T::INFO);
+    /// Returns the inheritance chain, from the topmost base down to the dynamic class.
+    pub fn line(&self) -> Vec<ClassInfo> {
+        let mut line = self.base_part().map_or_else(Vec::new, |base| base.line());
+        line.push(*self.info());
         line
+    }
+}
+
+impl<T: Class> Object for T {
+    fn info(&self) -> &'static ClassInfo {
+        &T::INFO
+    }
+
+    fn base_part(&self) -> Option<&dyn Object> {
+        self.base()
     }
 
     fn part(&self, class: TypeId) -> Option<&dyn Any> {
@@ -254,8 +296,8 @@ impl<T: Class> Object for T {
         }
     }
 
-    fn copied(&self) -> Arc<dyn Object> {
-        Arc::new(self.clone())
+    fn copied(&self) -> Box<dyn Object> {
+        Box::new(self.clone())
     }
 
     fn all<'a>(&'a self, each: &mut dyn FnMut(&'a dyn Attribute)) {

@@ -5,12 +5,14 @@
 //! `main` or to one replica, and is used by one thread at a time.
 
 use super::class::{Class, ClassInfo};
+use super::definition::Classes;
 use super::describe::abridged;
 use super::exception::{Outcome, Position, Raised};
-use super::heap::Heap;
+use super::heap::{self, Heap};
 use super::reference::Ref;
 use super::remote::raise_call_error;
 use super::stack::Stack;
+use super::store::{AnyStore, Holds, Store};
 use super::value::{List, Text, Timestamp};
 use super::{Environment, Host};
 use crate::client::Connector;
@@ -43,8 +45,7 @@ impl Code {
 }
 
 /// The heap and the environment of running code.
-pub struct Context {
-    heap: Heap,
+pub struct Context<S: ?Sized = dyn Store> {
     code: &'static Code,
     connector: Option<Connector>,
     /// The time that `now ()` returns throughout the call, if the method calls no other servers.
@@ -59,39 +60,19 @@ pub struct Context {
     host: Option<HostId>,
     random: u64,
     arguments: List<Text>,
-    globals: Option<super::reference::Handle>,
     stack: Stack,
     /// Whether the running call comes from a log of release 0.1.0 or 0.2.0, which sent no
     /// [parameter names](super::parameters) with a call. Such a call must behave exactly as it did
     /// then.
     pub(super) is_legacy_call: bool,
+    pub(super) heap: Heap<S>,
 }
 
-impl Context {
-    /// Creates the context for `main`.
-    #[must_use]
-    pub fn of_main(
-        code: &'static Code,
-        arguments: &[String],
-        connector: Connector,
-        seed: u64,
-    ) -> Context {
-        Context {
-            connector: Some(connector),
-            random: seed,
-            arguments: arguments
-                .iter()
-                .map(|text| Text::from(text.as_str()))
-                .collect(),
-            ..Context::of_replica(code)
-        }
-    }
-
+impl<S: Store + Default> Context<S> {
     /// Creates the context for a replica. `enter` supplies the environment of each execution.
-    #[must_use]
-    pub(crate) fn of_replica(code: &'static Code) -> Context {
+    pub(super) fn new(code: &'static Code, classes: Arc<Classes>) -> Self {
         Context {
-            heap: Heap::new(code.classes),
+            heap: Heap::new(classes),
             code,
             connector: None,
             now: None,
@@ -102,9 +83,44 @@ impl Context {
             random: 0,
             stack: Stack::begin(),
             arguments: List::new(),
-            globals: None,
             is_legacy_call: false,
         }
+    }
+}
+
+impl Context {
+    /// Creates a context for calls to servers, whose objects have no typed tables.
+    #[must_use]
+    pub fn of_main(
+        code: &'static Code,
+        arguments: &[String],
+        connector: Connector,
+        seed: u64,
+    ) -> Box<Context> {
+        let mut cx = Context::of_replica(code);
+        cx.start_main(arguments, connector, seed);
+        cx
+    }
+
+    /// Creates a context with the same connections, in which generated functions can run.
+    #[must_use]
+    pub fn with_store<S: Store + Default>(&self) -> Context<S> {
+        Context {
+            connector: self.connector.clone(),
+            ..Context::new(self.code, Arc::clone(&self.heap.classes))
+        }
+    }
+
+    pub(super) fn start_main(&mut self, arguments: &[String], connector: Connector, seed: u64) {
+        (self.connector, self.random) = (Some(connector), seed);
+        let arguments = arguments.iter().map(|text| Text::from(text.as_str()));
+        self.arguments = arguments.collect();
+    }
+
+    /// Creates a context without connections, whose objects have no typed tables.
+    #[must_use]
+    pub(crate) fn of_replica(code: &'static Code) -> Box<Context> {
+        Box::new(Context::<()>::new(code, Classes::of(code.classes)))
     }
 
     pub(crate) fn enter(&mut self, environment: &Environment, time_floor: i64) {
@@ -138,10 +154,6 @@ impl Context {
         self.host.is_some()
     }
 
-    pub(super) fn stack(&self) -> Stack {
-        self.stack
-    }
-
     pub(crate) fn heap(&self) -> &Heap {
         &self.heap
     }
@@ -150,41 +162,10 @@ impl Context {
         &mut self.heap
     }
 
-    /// Moves an object into the heap and returns a reference to it.
-    pub fn create<T: Class>(&mut self, object: T) -> Ref<T> {
-        self.heap.collect_if_due();
-        crate::limits::collect_under_pressure(|| {
-            self.heap.collect_at = 0;
-            self.heap.collect_if_due();
-        });
-        Ref::local(self.heap.create(Arc::new(object)))
-    }
-
-    /// Returns the number of objects, including garbage.
-    #[must_use]
-    pub fn objects(&self) -> usize {
-        self.heap.count()
-    }
-
-    /// Returns the object that holds the program's global variables, creating it on first use.
-    ///
-    /// # Errors
-    /// Never fails.
-    pub fn globals<T: Class>(&mut self) -> Outcome<Ref<T>> {
-        if let Some(handle) = &self.globals {
-            return Ok(Ref::local(Arc::clone(handle)));
-        }
-        let globals: Ref<T> = self.create(T::default());
-        self.globals = Some(Arc::clone(globals.handle()?));
-        Ok(globals)
-    }
-
-    #[track_caller]
-    pub(crate) fn connector(&self) -> Outcome<&Connector> {
-        match &self.connector {
-            Some(connector) => Ok(connector),
-            None => Err(Raised::server_failed("there are no other servers here")),
-        }
+    #[cold]
+    fn create_globals(&mut self, class: &ClassInfo) -> super::reference::Handle {
+        let globals = self.heap.create((class.blank)());
+        *self.heap.globals.insert(globals)
     }
 
     pub(crate) fn position_text(&self, raised: &Raised) -> String {
@@ -200,7 +181,54 @@ impl Context {
     }
 }
 
-impl Context {
+impl<S: AnyStore + ?Sized> Context<S> {
+    #[inline]
+    pub(super) fn stack(&self) -> Stack {
+        self.stack
+    }
+
+    /// Moves an object into the heap and returns a reference to it.
+    #[inline]
+    pub fn create<T: Class>(&mut self, object: T) -> Ref<T>
+    where
+        S: Holds<T>,
+    {
+        if !S::HAS_TABLE || self.heap.watches_creations() {
+            return Ref::local(S::erased_mut(self).heap.create(Box::new(object)));
+        }
+        heap::count_object(const { T::INFO.attributes.len() }, size_of::<T>());
+        let id = self.heap.allocator.new_id();
+        let handle = self.heap.allocator.place(id, const { T::INFO.table });
+        self.heap.store.insert(handle, object);
+        Ref::local(handle)
+    }
+
+    /// Returns the number of objects, including garbage.
+    #[must_use]
+    pub fn objects(&self) -> usize {
+        self.heap.count()
+    }
+
+    /// Returns the object that holds the program's global variables, creating it on first use.
+    ///
+    /// # Errors
+    /// Never fails.
+    #[inline]
+    pub fn globals<T: Class>(&mut self) -> Outcome<Ref<T>> {
+        Ok(Ref::local(match self.heap.globals {
+            Some(handle) => handle,
+            None => S::erased_mut(self).create_globals(&T::INFO),
+        }))
+    }
+
+    #[track_caller]
+    pub(crate) fn connector(&self) -> Outcome<&Connector> {
+        match &self.connector {
+            Some(connector) => Ok(connector),
+            None => Err(Raised::server_failed("there are no other servers here")),
+        }
+    }
+
     /// `now ()`
     #[must_use]
     pub fn now(&self) -> Timestamp {

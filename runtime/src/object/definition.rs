@@ -299,6 +299,7 @@ impl Definitions {
         }
     }
 
+    #[inline]
     pub fn count(&self) -> usize {
         self.all.len()
     }

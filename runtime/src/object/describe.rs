@@ -6,10 +6,9 @@
 use super::class::{Attribute, Object};
 use super::heap::Heap;
 use super::reference::Handle;
-use super::tracer::{TraceEvent, Tracer};
+use super::tracer::trace_value;
 use std::collections::{BTreeSet, VecDeque};
 use std::fmt::{self, Write as _};
-use std::sync::Arc;
 
 /// Maximum number of objects shown of a state.
 const OBJECTS_MAX: usize = 50;
@@ -43,7 +42,7 @@ impl fmt::Display for DescribedObject {
 impl Heap {
     /// Formats the state with one object per line. The root comes first, without id or class.
     pub(crate) fn describe(&self) -> String {
-        let objects = self.describe_from(self.root().cloned(), OBJECTS_MAX + 1);
+        let objects = self.describe_from(self.root(), OBJECTS_MAX + 1);
         let Some(root) = objects.first() else {
             return "no state yet".to_owned();
         };
@@ -59,7 +58,7 @@ impl Heap {
 
     /// Describes the first objects of the state, starting with the root.
     pub(super) fn describe_state(&self) -> Vec<DescribedObject> {
-        self.describe_from(self.root().cloned(), OBJECTS_MAX)
+        self.describe_from(self.root(), OBJECTS_MAX)
     }
 
     /// Formats a value on one line, with its first few objects in place of the references to them.
@@ -95,7 +94,7 @@ impl Heap {
         while described.len() < most
             && let Some(handle) = waiting.pop_front()
         {
-            if let Some(object) = self.object(&handle).filter(|_| met.insert(handle.id)) {
+            if let Some(object) = self.object(handle).filter(|_| met.insert(handle.id)) {
                 described.push(self.describe_object(handle.id, object));
                 object.all(&mut |attribute| waiting.extend(handles_in(attribute)));
             }
@@ -126,11 +125,7 @@ fn text_of(value: &dyn Attribute) -> String {
 
 fn handles_in(value: &dyn Attribute) -> Vec<Handle> {
     let mut handles = Vec::new();
-    value.trace(&mut Tracer::new(&mut |event| {
-        if let TraceEvent::Handle { handle, .. } = event {
-            handles.push(Arc::clone(handle));
-        }
-    }));
+    trace_value(value, &mut |handle| handles.push(handle));
     handles
 }
 

@@ -3,7 +3,6 @@
 //! Generated code propagates a [`Raised`] with `?`, as the error of an [`Outcome`]. An exception
 //! raised by the runtime is only a kind and a message. It becomes a heap object when it is caught.
 
-use super::arena;
 use super::class::{Attribute, Class, ClassInfo, Field, Object};
 use super::context::Context;
 use super::reference::Ref;
@@ -282,6 +281,7 @@ impl Raised {
     }
 
     /// `index_out_of_range`
+    #[cold]
     #[must_use]
     #[track_caller]
     pub fn index(index: i64, length: i64) -> Raised {
@@ -308,6 +308,7 @@ impl Raised {
     }
 
     /// `null_reference`
+    #[cold]
     #[must_use]
     #[track_caller]
     pub fn null() -> Raised {
@@ -362,18 +363,21 @@ impl Raised {
     /// `T`.
     #[must_use]
     pub fn caught<T: Class>(&self, cx: &mut Context) -> Option<Ref<T>> {
-        let class = TypeId::of::<T>();
+        self.caught_as(TypeId::of::<T>(), cx)
+            .map(|object| Ref::of(object.target))
+    }
+
+    fn caught_as(&self, class: TypeId, cx: &mut Context) -> Option<Ref<Exception>> {
         match &self.0.cause {
             Cause::Object(object) => {
                 let part = object.first_object(cx)?.part(class);
-                part.is_some().then(|| object.retyped())
+                part.is_some().then(|| object.clone())
             }
             Cause::Predefined(kind, message) => {
                 let info = cx.heap().predefined(*kind)?;
                 let mut object = (info.blank)();
                 object.part(class)?;
-                if let Some(part) = arena::own(&mut object)
-                    .and_then(|object| object.part_mut(TypeId::of::<Exception>()))
+                if let Some(part) = object.part_mut(TypeId::of::<Exception>())
                     && let Some(exception) = part.downcast_mut::<Exception>()
                 {
                     exception.message = Text::from(message.as_str());

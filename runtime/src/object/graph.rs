@@ -20,13 +20,11 @@ mod decoder;
 pub use decoder::Decoder;
 
 use super::class::Object;
-use super::definition::Definitions;
-use super::frozen::AttributeChecksums;
-use super::heap::Heap;
+use super::definition::{Classes, Definitions};
+use super::heap::{AttributeChecksums, Heap};
 use super::reference::{Handle, Item, Ref, Server, Target};
 use crate::wire::Writer;
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::Arc;
 
 /// Maximum size of an encoded message. It leaves room for headers within a frame.
 pub const MESSAGE_BYTES_MAX: usize = 15 << 20;
@@ -34,6 +32,8 @@ pub const MESSAGE_BYTES_MAX: usize = 15 << 20;
 /// Encodes values and the objects that they refer to.
 pub struct Encoder {
     out: Writer,
+    /// Once the output is longer than this, it is useless, and the rest may be left out.
+    bytes_max: usize,
     /// In a copy, the number assigned to each referenced object, by id.
     names: BTreeMap<u64, u64>,
     /// In a state encoding, a bitmap of the ids seen so far, in words of 64 bits.
@@ -51,6 +51,13 @@ pub struct Encoder {
     refused: Option<String>,
     /// Per-attribute checksums, computed only when the whole state is encoded.
     pub(super) parts: Option<AttributeChecksums>,
+}
+
+/// A position in an encoder's output, to which it can return.
+#[derive(Clone, Copy)]
+pub(crate) struct Checkpoint {
+    bytes: usize,
+    definitions: usize,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -83,6 +90,7 @@ impl Encoder {
     fn new(naming: Naming, definitions: Definitions) -> Encoder {
         Encoder {
             out: Writer::new(),
+            bytes_max: usize::MAX,
             names: BTreeMap::new(),
             met: BTreeMap::new(),
             queue: VecDeque::new(),
@@ -96,8 +104,50 @@ impl Encoder {
     }
 
     /// Returns the output buffer, for appending plain values.
+    #[inline]
     pub fn out(&mut self) -> &mut Writer {
         &mut self.out
+    }
+
+    /// Lets collections stop early once the output exceeds this size. Copies of a large value are
+    /// cheap, so the encoding can be far larger than the memory that the values take.
+    pub(super) fn stop_at(&mut self, bytes: usize) {
+        self.bytes_max = bytes;
+    }
+
+    #[inline]
+    pub(crate) fn is_full(&self) -> bool {
+        self.out.len() > self.bytes_max
+    }
+
+    #[inline]
+    pub(crate) fn checkpoint(&self) -> Checkpoint {
+        Checkpoint {
+            bytes: self.out.len(),
+            definitions: self.definitions.count(),
+        }
+    }
+
+    pub(crate) fn bytes_since(&self, checkpoint: Checkpoint) -> usize {
+        self.out.len() - checkpoint.bytes
+    }
+
+    /// Discards the output after a checkpoint. The objects that it referred to are still written, so
+    /// it must be replaced by output that refers to them too.
+    pub(crate) fn roll_back(&mut self, checkpoint: Checkpoint) {
+        self.out.truncate(checkpoint.bytes);
+        self.definitions.truncate(checkpoint.definitions);
+    }
+
+    /// Returns the objects that are referenced but not yet written.
+    pub(super) fn referenced(&self) -> impl Iterator<Item = Handle> {
+        self.queue.iter().copied()
+    }
+
+    /// Whether a state encoding has this object in full.
+    pub(super) fn has_written(&self, handle: Handle) -> bool {
+        let bits = self.met.get(&(handle.id / 64));
+        bits.is_some_and(|bits| bits & 1 << (handle.id % 64) != 0)
     }
 
     /// Reports a value that cannot leave this process, which makes a copy fail in `finish`. A state
@@ -111,19 +161,18 @@ impl Encoder {
 
     /// Appends a reference.
     pub fn reference<T>(&mut self, reference: &Ref<T>) {
-        match &reference.target {
-            Target::One(item) => self.item(item),
-            Target::Many(items) => {
-                self.out.u8(3);
-                self.out.length(items.len());
-                for item in items.iter() {
-                    self.item(item);
-                }
-            }
-        }
+        self.target(&reference.target);
     }
 
-    fn item(&mut self, item: &Item) {
+    fn target(&mut self, target: &Target) {
+        if let Target::Many { items, .. } = target {
+            self.out.u8(3);
+            self.out.length(items.len());
+        }
+        target.items().for_each(|item| self.item(item));
+    }
+
+    fn item(&mut self, item: Item) {
         match item {
             Item::Null => self.out.u8(0),
             Item::Local(handle) => match self.served {
@@ -134,7 +183,7 @@ impl Encoder {
                     self.out.varint(name);
                 }
             },
-            Item::Server(server) => self.server(*server),
+            Item::Server(server) => self.server(server),
         }
     }
 
@@ -178,18 +227,18 @@ impl Encoder {
         }
     }
 
-    fn name(&mut self, handle: &Handle) -> u64 {
+    fn name(&mut self, handle: Handle) -> u64 {
         match self.naming {
             Naming::Copy => {
                 let next = self.names.len() as u64;
                 *self.names.entry(handle.id).or_insert_with(|| {
-                    self.queue.push_back(Arc::clone(handle));
+                    self.queue.push_back(handle);
                     next
                 })
             }
             Naming::State { new_from } => {
                 if handle.id >= new_from && self.mark_seen(handle.id) {
-                    self.queue.push_back(Arc::clone(handle));
+                    self.queue.push_back(handle);
                 }
                 handle.id
             }
@@ -209,20 +258,22 @@ impl Encoder {
     ///
     /// # Errors
     /// A message if a value cannot be encoded or the encoding is too large.
-    pub(crate) fn finish<'h>(
+    pub(super) fn finish<'h>(
         &mut self,
-        object: impl Fn(&Handle) -> Option<&'h dyn Object>,
-        class_number: impl Fn(&str) -> Option<u32>,
+        object: &dyn Fn(Handle) -> Option<&'h dyn Object>,
+        classes: &Classes,
     ) -> Result<Vec<u8>, String> {
         if let Naming::State { .. } = self.naming {
             self.out.u8(END_OF_VALUES);
         }
         self.has_values = true;
-        while let Some(handle) = self.queue.pop_front() {
-            let Some(object) = object(&handle) else {
+        while !self.is_full()
+            && let Some(handle) = self.queue.pop_front()
+        {
+            let Some(object) = object(handle) else {
                 return Err("a reference to an object that is gone".to_owned());
             };
-            let Some(class) = class_number(object.class_name()) else {
+            let Some(class) = classes.number(object.class_name()) else {
                 return Err(format!("class {} is not registered", object.class_name()));
             };
             if let Naming::State { .. } = self.naming {

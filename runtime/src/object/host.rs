@@ -71,6 +71,12 @@ impl fmt::Display for Host {
 }
 
 impl Value for Host {
+    const NOMINAL_BYTES: usize = 24;
+
+    fn is_identical(&self, other: &Host) -> bool {
+        self.id == other.id && self.name == other.name
+    }
+
     fn write(&self, out: &mut Encoder) {
         out.out().u16(self.id.0);
         self.name.write(out);

@@ -2,9 +2,11 @@
 
 use super::Start;
 use super::context::{Code, Context};
+use super::definition::Classes;
 use super::exception::{Outcome, Predefined, Raised};
 use super::observe;
 use super::reference::Ref;
+use super::store::{AnyStore, Store};
 use std::io::Write as _;
 
 /// The exit status after an uncaught exception in `main`.
@@ -12,17 +14,23 @@ pub const STATUS_UNCAUGHT: i32 = 101;
 
 /// Runs `main` and returns the exit status. Prints the class, message and position of an uncaught
 /// exception to standard error.
-pub fn run_main(
+pub fn run_main<S: Store + Default>(
     code: &'static Code,
     start: Start,
-    main: impl FnOnce(&mut Context) -> Outcome<i32>,
+    main: impl FnOnce(&mut Context<S>) -> Outcome<i32>,
 ) -> i32 {
-    let mut cx = Context::of_main(code, &start.arguments, start.connector, start.seed);
-    match main(&mut cx) {
+    let mut cx = Context::new(code, Classes::of(code.classes));
+    S::erased_mut(&mut cx).start_main(&start.arguments, start.connector, start.seed);
+    let outcome = main(&mut cx);
+    exit_status(outcome, &cx)
+}
+
+fn exit_status(outcome: Outcome<i32>, cx: &Context) -> i32 {
+    match outcome {
         Ok(status) => status,
         Err(raised) => {
-            let (class, message) = raised.describe(&cx);
-            observe::uncaught(&raised, &cx);
+            let (class, message) = raised.describe(cx);
+            observe::uncaught(&raised, cx);
             let position = cx.position_text(&raised);
             // Ignore write errors: the exit status still reports the failure.
             let mut stderr = std::io::stderr().lock();
@@ -52,6 +60,7 @@ pub enum Flow<T> {
 ///
 /// # Errors
 /// The exception that the body raises.
+#[inline]
 pub fn attempt<T>(body: impl FnOnce() -> Outcome<T>) -> Outcome<T> {
     body()
 }
@@ -95,10 +104,10 @@ const OBJECTS_MAX: i64 = 1 << 24;
 /// The exception that `new` raises, `index_out_of_range` if `size` is below 1, or
 /// `resource_exhausted` if it exceeds `OBJECTS_MAX`.
 #[track_caller]
-pub fn several<T>(
+pub fn several<T, S: ?Sized>(
     size: i64,
-    mut new: impl FnMut(&mut Context) -> Outcome<Ref<T>>,
-    cx: &mut Context,
+    mut new: impl FnMut(&mut Context<S>) -> Outcome<Ref<T>>,
+    cx: &mut Context<S>,
 ) -> Outcome<Ref<T>> {
     if size < 1 {
         return Err(Raised::no_objects(size));
@@ -111,7 +120,7 @@ pub fn several<T>(
     let mut items = Vec::new();
     for _ in 0..size {
         crate::limits::in_time();
-        items.push(new(cx)?.first().clone());
+        items.push(new(cx)?.first());
     }
     Ok(Ref::group(items))
 }

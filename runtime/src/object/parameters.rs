@@ -43,7 +43,7 @@ fn hashed(name: &str) -> [u8; 4] {
 }
 
 /// Appends the trailer to the arguments of a call to a server of this class.
-pub(crate) fn append_names(arguments: &mut Vec<u8>, class: Option<&ClassInfo>, number: u64) {
+pub fn append_names(arguments: &mut Vec<u8>, class: Option<&ClassInfo>, number: u64) {
     let names = class.map_or(&[][..], |class| declared(class, number));
     let count = u16::try_from(names.len()).unwrap_or(u16::MAX);
     let names = names.iter().take(count.into());
@@ -93,22 +93,24 @@ mod tests {
     }
 
     impl Served for Bank {
-        fn construct_served(_: &Call<'_>, cx: &mut Context) -> Outcome<Ref<Self>> {
+        type Store = ();
+
+        fn construct_served(_: &Call<'_>, cx: &mut Context<()>) -> Outcome<Ref<Self>> {
             Ok(cx.create(Bank))
         }
 
-        fn serve(_: &Ref<Self>, call: &Call<'_>, cx: &mut Context) -> Outcome<Answer> {
+        fn serve(_: &Ref<Self>, call: &Call<'_>, cx: &mut Context<()>) -> Outcome<Answer> {
             let (from, to): (u8, u8) = call.arguments(cx)?;
             answer(&(10 * from + to), cx)
         }
     }
 
-    fn bank() -> ServerObject<Bank> {
+    fn bank() -> Box<dyn Service> {
         static CODE: Code = Code {
             classes: &[Bank::INFO],
             positions: &[],
         };
-        ServerObject::blank(&CODE)
+        ServerObject::<Bank>::boxed(&CODE)
     }
 
     /// Encodes a call from a program that declares the class as `caller`, or from release 0.2.0 if

@@ -1,8 +1,7 @@
 //! CMSL references. A reference is null, or points to one or more local objects or running servers.
 //!
-//! A reference to a local object is a reference-counted handle: the object stays alive as long as a
-//! handle exists anywhere, including in a Rust local. References compare by identity. Only the
-//! [`Heap`](super::heap::Heap) accesses the objects themselves.
+//! References compare by identity. Only the [`Heap`](super::heap::Heap) accesses the objects
+//! themselves.
 
 use super::class::Class;
 use crate::identity::ServerId;
@@ -12,15 +11,13 @@ use std::fmt;
 use std::marker::PhantomData;
 use std::sync::Arc;
 
-/// An object's id, which is the same on all replicas, and its slot in the local heap.
-#[derive(Debug)]
-pub struct Cell {
+/// A local object: its id, which is the same on all replicas, and its place in the local heap.
+#[derive(Debug, Clone, Copy)]
+pub struct Handle {
     pub(crate) id: u64,
     pub(crate) slot: u32,
+    pub(crate) table: u16,
 }
-
-/// A reference-counted handle to a local object.
-pub type Handle = Arc<Cell>;
 
 /// A running server.
 #[derive(Debug, Clone, Copy)]
@@ -31,7 +28,7 @@ pub struct Server {
 }
 
 /// One element of a reference.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Copy, Default)]
 pub enum Item {
     #[default]
     Null,
@@ -50,6 +47,7 @@ pub enum Identity {
 }
 
 impl Item {
+    #[inline]
     #[must_use]
     pub fn identity(&self) -> Identity {
         match self {
@@ -61,16 +59,132 @@ impl Item {
 }
 
 impl PartialEq for Item {
+    #[inline]
     fn eq(&self, other: &Item) -> bool {
         self.identity() == other.identity()
     }
 }
 
-/// The item or items that a reference points to.
+/// The slot of a reference whose first item is not a local object. No table has it.
+const NO_SLOT: u32 = u32::MAX;
+
+/// The item or items that a reference points to, in two words.
 #[derive(Debug, Clone)]
 pub(crate) enum Target {
-    One(Item),
-    Many(Arc<[Item]>),
+    One(Packed),
+    Many {
+        items: Arc<Vec<Item>>,
+        /// The slot of the first item, so that finding an object needs no branch.
+        slot: u32,
+    },
+}
+
+/// An [`Item`] whose variants all have the same fields.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Packed {
+    id: u64,
+    slot: u32,
+    /// The table of an object, or the low bits of a server's class number.
+    number: u16,
+    number_high: u8,
+    kind: Kind,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Kind {
+    Null,
+    Local,
+    Server,
+}
+
+impl Packed {
+    #[inline]
+    const fn of(item: Item) -> Packed {
+        let (kind, id, slot, number) = match item {
+            Item::Null => (Kind::Null, 0, NO_SLOT, 0),
+            Item::Local(Handle { id, slot, table }) => (Kind::Local, id, slot, table as u32),
+            Item::Server(Server { id, class }) => (Kind::Server, id.0, NO_SLOT, class),
+        };
+        Packed {
+            id,
+            slot,
+            number: number as u16,
+            number_high: (number >> 16) as u8,
+            kind,
+        }
+    }
+
+    #[inline]
+    fn item(self) -> Item {
+        match self.kind {
+            Kind::Null => Item::Null,
+            Kind::Local => Item::Local(Handle {
+                id: self.id,
+                slot: self.slot,
+                table: self.number,
+            }),
+            Kind::Server => Item::Server(Server {
+                id: ServerId(self.id),
+                class: u32::from(self.number_high) << 16 | u32::from(self.number),
+            }),
+        }
+    }
+}
+
+impl Target {
+    pub(super) fn many(items: Vec<Item>) -> Target {
+        let slot = Packed::of(items.first().copied().unwrap_or_default()).slot;
+        let items = Arc::new(items);
+        Target::Many { items, slot }
+    }
+
+    /// Returns the slot of the first object in the table of the reference's class.
+    #[inline]
+    pub(super) fn slot(&self) -> u32 {
+        match self {
+            Target::One(Packed { slot, .. }) | Target::Many { slot, .. } => *slot,
+        }
+    }
+
+    #[inline]
+    pub(super) fn first(&self) -> Item {
+        match self {
+            Target::One(packed) => packed.item(),
+            Target::Many { items, .. } => items.first().copied().unwrap_or_default(),
+        }
+    }
+
+    #[inline]
+    pub(super) fn at(&self, index: usize) -> Option<Item> {
+        match self {
+            Target::Many { items, .. } => items.get(index).copied(),
+            _ => (index == 0).then(|| self.first()),
+        }
+    }
+
+    #[inline]
+    pub(super) fn items(&self) -> impl ExactSizeIterator<Item = Item> {
+        let count = match self {
+            Target::Many { items, .. } => items.len(),
+            _ => 1,
+        };
+        (0..count).map(|index| self.at(index).unwrap_or_default())
+    }
+
+    #[inline]
+    fn order(&self, other: &Target) -> Ordering {
+        match (self, other) {
+            (Target::One(one), Target::One(other)) => {
+                (one.kind, one.id).cmp(&(other.kind, other.id))
+            }
+            _ => self.order_of_items(other),
+        }
+    }
+
+    fn order_of_items(&self, other: &Target) -> Ordering {
+        let others = other.items().map(|item| item.identity());
+        self.items().map(|item| item.identity()).cmp(others)
+    }
 }
 
 /// A reference to one or more objects of class `T` or of classes derived from it, or null.
@@ -80,11 +194,13 @@ pub struct Ref<T> {
 }
 
 impl<T> Ref<T> {
+    #[inline]
     #[must_use]
     pub const fn null() -> Ref<T> {
-        Ref::of(Target::One(Item::Null))
+        Ref::to(Item::Null)
     }
 
+    #[inline]
     pub(crate) const fn of(target: Target) -> Ref<T> {
         Ref {
             target,
@@ -92,73 +208,83 @@ impl<T> Ref<T> {
         }
     }
 
+    #[inline]
+    pub(crate) const fn to(item: Item) -> Ref<T> {
+        Ref::of(Target::One(Packed::of(item)))
+    }
+
+    #[inline]
     pub(crate) fn local(handle: Handle) -> Ref<T> {
-        Ref::of(Target::One(Item::Local(handle)))
+        Ref::to(Item::Local(handle))
     }
 
     pub(crate) fn running(server: Server) -> Ref<T> {
-        Ref::of(Target::One(Item::Server(server)))
+        Ref::to(Item::Server(server))
     }
 
     /// Returns a reference to all of `items`, in order. A single item gives a plain reference.
     #[must_use]
     pub fn group(items: Vec<Item>) -> Ref<T> {
-        match <[Item; 1]>::try_from(items) {
-            Ok([item]) => Ref::of(Target::One(item)),
-            Err(items) => Ref::of(Target::Many(items.into())),
+        match *items {
+            [item] => Ref::to(item),
+            _ => Ref::of(Target::many(items)),
         }
     }
 
     /// Formats the targets of the reference. Local objects are shown by id.
     pub(crate) fn write_targets(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let item = |item: &Item, f: &mut fmt::Formatter<'_>| match item {
-            Item::Null => f.write_str("null"),
-            Item::Local(handle) => write!(f, "#{}", handle.id),
-            Item::Server(server) => write!(f, "{}", server.id),
-        };
-        match &self.target {
-            Target::One(one) => item(one, f),
-            Target::Many(items) => items.iter().zip(0..).try_for_each(|(one, place)| {
-                if place > 0 {
-                    f.write_str(" and ")?;
-                }
-                item(one, f)
-            }),
-        }
+        self.items().zip(0..).try_for_each(|(item, place)| {
+            if place > 0 {
+                f.write_str(" and ")?;
+            }
+            match item {
+                Item::Null => f.write_str("null"),
+                Item::Local(handle) => write!(f, "#{}", handle.id),
+                Item::Server(server) => write!(f, "{}", server.id),
+            }
+        })
     }
 
     /// Returns the targets of the reference. A null reference has one null item.
-    #[must_use]
-    pub fn items(&self) -> &[Item] {
-        match &self.target {
-            Target::One(item) => std::slice::from_ref(item),
-            Target::Many(items) => items,
-        }
+    #[inline]
+    pub fn items(&self) -> impl ExactSizeIterator<Item = Item> {
+        self.target.items()
     }
 
     /// Returns the first item, which is used wherever a single object is required.
+    #[inline]
     #[must_use]
-    pub fn first(&self) -> &Item {
-        self.items().first().unwrap_or(&Item::Null)
+    pub fn first(&self) -> Item {
+        self.target.first()
     }
 
+    #[inline]
     #[must_use]
     pub fn is_null(&self) -> bool {
-        matches!(&self.target, Target::One(Item::Null))
+        matches!(
+            self.target,
+            Target::One(Packed {
+                kind: Kind::Null,
+                ..
+            })
+        )
     }
 
     /// Converts to a reference to `B`, a base class of `T`.
+    #[inline]
     #[must_use]
     pub fn upcast<B: Class>(&self) -> Ref<B> {
         Ref::of(self.target.clone())
     }
 
+    #[inline]
     pub(crate) fn retyped<B>(&self) -> Ref<B> {
         Ref::of(self.target.clone())
     }
 }
 
 impl<T> Clone for Ref<T> {
+    #[inline]
     fn clone(&self) -> Ref<T> {
         Ref::of(self.target.clone())
     }
@@ -171,8 +297,9 @@ impl<T> Default for Ref<T> {
 }
 
 impl<T> PartialEq for Ref<T> {
+    #[inline]
     fn eq(&self, other: &Ref<T>) -> bool {
-        self.items() == other.items()
+        self.cmp(other).is_eq()
     }
 }
 
@@ -186,9 +313,9 @@ impl<T> PartialOrd for Ref<T> {
 
 /// Orders by identity, for lookup tables. The language does not expose this order.
 impl<T> Ord for Ref<T> {
+    #[inline]
     fn cmp(&self, other: &Ref<T>) -> Ordering {
-        let others = other.items().iter().map(Item::identity);
-        self.items().iter().map(Item::identity).cmp(others)
+        self.target.order(&other.target)
     }
 }
 
@@ -196,7 +323,7 @@ impl<T> fmt::Debug for Ref<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Ref<{}>", type_name::<T>())?;
         f.debug_list()
-            .entries(self.items().iter().map(Item::identity))
+            .entries(self.items().map(|item| item.identity()))
             .finish()
     }
 }

@@ -16,7 +16,7 @@ pub fn refresh<T>(reference: &Ref<T>, cx: &mut Context) -> Outcome<()> {
     if reference.is_null() {
         return Err(Raised::null());
     }
-    let servers = reference.items().iter().filter_map(|item| match item {
+    let servers = reference.items().filter_map(|item| match item {
         Item::Server(server) => Some(server.id),
         Item::Local(_) | Item::Null => None,
     });

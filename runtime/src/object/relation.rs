@@ -12,6 +12,7 @@ use super::context::Context;
 use super::exception::Outcome;
 use super::graph::Encoder;
 use super::reference::{Identity, Item, Ref};
+use super::store::AnyStore;
 use super::value::{Bag, BagEdit, Edit, List, ListEdit, SET, Set, SetEdit, Value};
 use std::collections::BTreeMap;
 
@@ -25,6 +26,8 @@ pub trait Related<D: Class>: Value {
 
     fn members(&self) -> List<Ref<D>>;
 
+    fn has(&self, member: &Ref<D>) -> bool;
+
     /// Returns the edit that adds `member`, or `None` if it is already present.
     fn adding(&self, member: &Ref<D>) -> Option<Self::Change>;
 
@@ -32,12 +35,53 @@ pub trait Related<D: Class>: Value {
     fn removing(&self, member: &Ref<D>) -> Option<Self::Change>;
 }
 
+/// An edit of one side of a relation.
+pub trait Relating<A, D>: Edit<A> {
+    /// Returns the member that the edit may remove from `side` and the one that it may add, or null for
+    /// either. Returns `None` if it can affect any number of members.
+    fn affected(&self, side: &A) -> Option<[Ref<D>; 2]>;
+}
+
+impl<A: Value, D> Relating<A, D> for Replace<A> {
+    fn affected(&self, _: &A) -> Option<[Ref<D>; 2]> {
+        None
+    }
+}
+
+impl<D: Class> Relating<List<Ref<D>>, D> for ListEdit<Ref<D>> {
+    fn affected(&self, side: &List<Ref<D>>) -> Option<[Ref<D>; 2]> {
+        Some(match self {
+            Self::Append(member) | Self::Insert(_, member) => [Ref::null(), member.clone()],
+            Self::Remove(index) => [side.at(*index).ok()?, Ref::null()],
+            Self::Put(index, member) => [side.at(*index).ok()?, member.clone()],
+            Self::Clear => return None,
+        })
+    }
+}
+
+macro_rules! relating {
+    ($($edit:ident for $side:ident),*) => {$(
+        impl<D: Class> Relating<$side<Ref<D>>, D> for $edit<Ref<D>> {
+            fn affected(&self, _: &$side<Ref<D>>) -> Option<[Ref<D>; 2]> {
+                match self {
+                    Self::Insert(member) => Some([Ref::null(), member.clone()]),
+                    Self::Remove(member) => Some([member.clone(), Ref::null()]),
+                    Self::Clear => None,
+                }
+            }
+        }
+    )*};
+}
+
+relating!(SetEdit for Set, BagEdit for Bag);
+
 /// An edit that replaces the whole value.
+#[derive(Clone)]
 pub struct Replace<T>(T);
 
 impl<T: Value> Edit<T> for Replace<T> {
-    fn perform(&self, value: &mut T) -> Outcome<()> {
-        *value = self.0.clone();
+    fn perform(self, value: &mut T) -> Outcome<()> {
+        *value = self.0;
         Ok(())
     }
 
@@ -52,8 +96,11 @@ impl<D: Class> Related<D> for Ref<D> {
     const ONE: bool = true;
 
     fn members(&self) -> List<Ref<D>> {
-        let alone = |item: &Item| Ref::group(vec![item.clone()]);
-        self.items().iter().map(alone).collect()
+        self.items().map(Ref::to).collect()
+    }
+
+    fn has(&self, member: &Ref<D>) -> bool {
+        self == member
     }
 
     fn adding(&self, member: &Ref<D>) -> Option<Replace<Ref<D>>> {
@@ -71,6 +118,10 @@ impl<D: Class> Related<D> for List<Ref<D>> {
 
     fn members(&self) -> List<Ref<D>> {
         self.clone()
+    }
+
+    fn has(&self, member: &Ref<D>) -> bool {
+        self.iter().any(|other| other.first() == member.first())
     }
 
     fn adding(&self, member: &Ref<D>) -> Option<ListEdit<Ref<D>>> {
@@ -91,6 +142,10 @@ impl<D: Class> Related<D> for Set<Ref<D>> {
         self.elements()
     }
 
+    fn has(&self, member: &Ref<D>) -> bool {
+        self.contains(member)
+    }
+
     fn adding(&self, member: &Ref<D>) -> Option<SetEdit<Ref<D>>> {
         (!self.contains(member)).then(|| SetEdit::Insert(member.clone()))
     }
@@ -107,6 +162,10 @@ impl<D: Class> Related<D> for Bag<Ref<D>> {
 
     fn members(&self) -> List<Ref<D>> {
         self.elements()
+    }
+
+    fn has(&self, member: &Ref<D>) -> bool {
+        self.contains(member)
     }
 
     fn adding(&self, member: &Ref<D>) -> Option<BagEdit<Ref<D>>> {
@@ -149,7 +208,7 @@ impl<T: Class> Ref<T> {
         field: Field<C, A>,
         inverse: Field<D, B>,
         value: A,
-        cx: &mut Context,
+        cx: &mut Context<impl AnyStore + ?Sized>,
     ) -> Outcome<()>
     where
         C: Class,
@@ -169,8 +228,8 @@ impl<T: Class> Ref<T> {
         &self,
         field: Field<C, A>,
         inverse: Field<D, B>,
-        edit: impl Edit<A>,
-        cx: &mut Context,
+        edit: impl Relating<A, D>,
+        cx: &mut Context<impl AnyStore + ?Sized>,
     ) -> Outcome<()>
     where
         C: Class,
@@ -178,15 +237,28 @@ impl<T: Class> Ref<T> {
         A: Related<D>,
         B: Related<C>,
     {
-        let this: Ref<C> = Ref::group(vec![self.first().clone()]);
+        let (this, cx) = (Ref::<C>::to(self.first()), AnyStore::erased_mut(cx));
+        let affected = edit.affected((field.of)(this.read(cx)?));
+        // Release 0.2.0 always compared all members, and counted the lists that it made of them.
+        let is_plain = |all: &[Ref<D>; 2]| all.iter().all(|member| member.items().len() == 1);
+        if let Some([removed, added]) = affected.filter(|it| is_plain(it) && !cx.is_legacy_call) {
+            this.edit(field, edit, cx)?;
+            if matches!(removed.first(), Item::Local(_))
+                && !(field.of)(this.read(cx)?).has(&removed)
+            {
+                leave(&this, &removed, inverse, cx)?;
+            }
+            if matches!(added.first(), Item::Local(_)) {
+                join(&this, field, &added, inverse, cx)?;
+            }
+            return Ok(());
+        }
         let before = local_members(&this, field, cx)?;
         this.edit(field, edit, cx)?;
         let after = local_members(&this, field, cx)?;
         for (identity, member) in &before {
-            if !after.contains_key(identity)
-                && let Some(change) = (inverse.of)(member.read(cx)?).removing(&this)
-            {
-                member.edit(inverse, change, cx)?;
+            if !after.contains_key(identity) {
+                leave(&this, member, inverse, cx)?;
             }
         }
         for (identity, member) in &after {
@@ -195,6 +267,20 @@ impl<T: Class> Ref<T> {
             }
         }
         Ok(())
+    }
+}
+
+/// Removes `this` from the inverse side of `member`, which was just removed from `this`.
+#[track_caller]
+fn leave<C: Class, D: Class, B: Related<C>>(
+    this: &Ref<C>,
+    member: &Ref<D>,
+    inverse: Field<D, B>,
+    cx: &mut Context,
+) -> Outcome<()> {
+    match (inverse.of)(member.read(cx)?).removing(this) {
+        Some(change) => member.edit(inverse, change, cx),
+        None => Ok(()),
     }
 }
 

@@ -7,11 +7,14 @@
 use super::call::{Arguments, decode_reply, encode_arguments};
 use super::class::{Class, ClassInfo};
 use super::context::Context;
-use super::exception::{Outcome, Predefined, Raised};
+use super::exception::{Cause, Outcome, Predefined, Raised};
 use super::graph::Encoder;
+use super::heap::Pending;
 use super::observe;
 use super::parameters::append_names;
-use super::reference::{Item, Ref, Server};
+use super::reference::{Handle, Item, Ref, Server};
+use super::store::AnyStore;
+use super::tracer::trace_value;
 use super::value::{Array, List, Text, Value};
 use super::{
     ARGUMENT_BYTES_MAX, Damaged, Decoder, Host, arguments_too_large, checked_arguments, method_name,
@@ -95,22 +98,43 @@ pub fn call<T: Value>(
     decode_reply(&reply.body, cx)
 }
 
+/// Like [`call`], for a reference that Rust code holds.
+///
+/// # Errors
+/// As [`call`], or `null_reference` if the reference is not one to a server.
+#[track_caller]
+pub fn call_at<T: Value>(
+    server: &Ref<impl Class>,
+    number: u64,
+    arguments: impl Arguments,
+    cx: &mut Context,
+) -> Outcome<T> {
+    match server.server()? {
+        Some(server) => call(server, number, arguments, cx),
+        None => Err(Raised::null()),
+    }
+}
+
 /// `invoke object->method (arguments)`: sends a call of method `number` to a server and returns
 /// immediately. For a local object, `locally` runs the method to completion instead.
 ///
 /// # Errors
 /// `null_reference`, `server_failed`, `reentrant_call`.
 #[track_caller]
-pub fn invoke<C, A: Arguments, T: Value>(
+pub fn invoke<C, A: Arguments, T: Value, S: AnyStore + ?Sized>(
     object: &Ref<C>,
     number: u64,
     arguments: A,
-    locally: impl FnOnce(&Ref<C>, A, &mut Context) -> Outcome<T>,
-    cx: &mut Context,
+    locally: impl FnOnce(&Ref<C>, A, &mut Context<S>) -> Outcome<T>,
+    cx: &mut Context<S>,
 ) -> Outcome<Future<T>> {
     let Some(server) = object.server()? else {
-        return Ok(Future::done(locally(object, arguments, cx)));
+        let outcome = locally(object, arguments, cx);
+        let future = Future::default();
+        future.complete(&mut future.lock(), outcome, S::erased_mut(cx));
+        return Ok(future);
     };
+    let cx = S::erased_mut(cx);
     let class = cx.heap().class_at(server.class);
     let mut encoded = encode_call(class, number, &arguments, cx)?;
     let target = Target::Invoke(server.id);
@@ -162,18 +186,38 @@ impl<T: Clone> Future<T> {
         }
     }
 
-    /// Returns an already completed future, for a call to a local object.
-    #[must_use]
-    pub fn done(outcome: Outcome<T>) -> Future<T> {
-        Future::with(State::Done(outcome))
-    }
-
     fn lock(&self) -> MutexGuard<'_, Shared<T>> {
         self.shared.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
+impl<T: Value> Pending for Mutex<Shared<T>> {
+    fn reset(&self) {
+        self.lock().unwrap_or_else(PoisonError::into_inner).state = State::Empty;
+    }
+
+    fn trace(&self, visit: &mut dyn FnMut(Handle)) {
+        match &self.lock().unwrap_or_else(PoisonError::into_inner).state {
+            State::Done(Ok(value)) => trace_value(value, visit),
+            State::Done(Err(raised)) => {
+                if let Cause::Object(object) = raised.cause() {
+                    trace_value(object, visit);
+                }
+            }
+            State::Empty | State::Sent(..) => {}
+        }
+    }
+}
+
 impl<T: Value> Future<T> {
+    fn complete(&self, shared: &mut Shared<T>, outcome: Outcome<T>, cx: &mut Context) {
+        if T::REFERENCES || outcome.is_err() {
+            let future = Arc::downgrade(&self.shared);
+            cx.heap.watch(future);
+        }
+        shared.state = State::Done(outcome);
+    }
+
     /// Returns the reply, waiting for it if necessary. Later calls return the same reply.
     ///
     /// # Errors
@@ -196,7 +240,7 @@ impl<T: Value> Future<T> {
                 return raise_call_error(reply.map(|_| T::default()));
             }
             let outcome = raise_call_error(reply).and_then(|reply| decode_reply(&reply.body, cx));
-            shared.state = State::Done(outcome);
+            self.complete(&mut shared, outcome, cx);
         }
         match &shared.state {
             State::Done(outcome) => outcome.clone(),
@@ -549,7 +593,7 @@ pub(crate) fn running_server<T: Class>(name: &Text, cx: &mut Context) -> Outcome
         ));
     };
     Ok(Some(match cx.heap().served() {
-        Some((root, own)) if own.id == id => Ref::local(Arc::clone(root)),
+        Some((root, own)) if own.id == id => Ref::local(root),
         Some(_) | None => Ref::running(Server { id, class }),
     }))
 }
@@ -597,7 +641,6 @@ pub fn delete<T>(reference: &Ref<T>, cx: &mut Context) -> Outcome<()> {
     let own = cx.heap().served();
     let servers: Vec<ServerId> = reference
         .items()
-        .iter()
         .filter_map(|item| match item {
             Item::Server(server) => Some(server.id),
             Item::Local(handle) => {

@@ -17,10 +17,9 @@ use super::class::{ClassInfo, Object};
 use super::definition::RULES_MARK;
 use super::heap::Heap;
 use super::reference::Handle;
-use super::tracer::{TraceEvent, Tracer};
+use super::tracer::trace_value;
 use crate::schema::Type;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 /// Returns the rules of a server class in a program with these classes.
 pub(super) fn of(server: &ClassInfo, classes: &[ClassInfo]) -> String {
@@ -73,16 +72,10 @@ fn storable<'a>(server: &'a ClassInfo, classes: &'a [ClassInfo]) -> Vec<&'a Clas
 /// `None`.
 fn references(object: &dyn Object, place: Option<usize>) -> Vec<Handle> {
     let mut handles = Vec::new();
-    let mut visit = |met: TraceEvent<'_>| {
-        if let TraceEvent::Handle { handle, .. } = met {
-            handles.push(Arc::clone(handle));
-        }
-    };
-    let mut tracer = Tracer::new(&mut visit);
     let mut number = 0;
     object.all(&mut |attribute| {
         if place.is_none_or(|place| place == number) {
-            attribute.trace(&mut tracer);
+            trace_value(attribute, &mut |handle| handles.push(handle));
         }
         number += 1;
     });
@@ -169,13 +162,12 @@ impl Heap {
     /// Returns the objects reachable from the root. Garbage is excluded, because it may violate any
     /// rule.
     fn reachable(&self) -> Objects {
-        let mut is_met = vec![false; self.handles.len()];
+        let mut met = BTreeSet::new();
         let mut objects = Objects::new();
-        let mut open: Vec<Handle> = self.root().cloned().into_iter().collect();
+        let mut open: Vec<Handle> = self.root().into_iter().collect();
         while let Some(handle) = open.pop() {
-            let is_met = is_met.get_mut(handle.slot as usize);
-            if is_met.is_some_and(|is_met| !std::mem::replace(is_met, true))
-                && let Some(object) = self.object(&handle)
+            if met.insert(handle.id)
+                && let Some(object) = self.object(handle)
                 && let Some(class) = self.class_number(object.class_name())
             {
                 open.extend(references(object, None));
@@ -200,7 +192,7 @@ impl Heap {
             for &(place, own, other) in inverses.iter().filter(|it| relations.contains(it.1)) {
                 let pairs = links.entry((own, other)).or_default();
                 for handle in handles {
-                    let members = self.object(handle).map(|it| references(it, Some(place)));
+                    let members = self.object(*handle).map(|it| references(it, Some(place)));
                     let members = members.into_iter().flatten();
                     pairs.extend(members.map(|member| (handle.id, member.id)));
                 }

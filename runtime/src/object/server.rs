@@ -7,55 +7,36 @@
 //! its reply is stored for retries.
 
 use super::call::{Answer, Call, encode_raised, misread};
-use super::cells::{CellAccess, CellAttributes, NOT_ANALYSED};
-use super::class::Class;
-use super::context::{Code, Context};
+use super::cells::{CellAccess, CellAttributes};
+use super::class::ClassInfo;
+use super::context::Code;
+use super::definition::{Classes, Definitions};
 use super::exception::{Cause, Outcome, Predefined, Raised};
+use super::graph::MESSAGE_BYTES_MAX;
 use super::header::{Header, Headers};
+use super::heap::{Garbage, Heap, Marking, NoDelta, Writes};
 use super::observe::{self, Executions};
 use super::parameters::{self, Names};
-use super::reference::Ref;
 use super::refusal::{exhausted_without_position, named, stopped, too_large};
 use super::replies::{Replies, Reply, identify};
 use super::rules;
+use super::served::{Dispatch, NewDispatch};
 use super::unknown::convert_escaping;
 use super::{
     Damaged, EFFECT_BYTES_MAX, Environment, Execution, Frozen, Service, Summary, Surplus, Verdict,
 };
 use crate::call::{RESET_CLOCK, ROLL_BACK, is_read_only, read_only};
-use crate::limits;
+use crate::limits::{self, Exceeded};
 use crate::wire::Wire;
 use std::sync::Arc;
 
-/// The call dispatch that the compiler generates for each server class.
-pub trait Served: Class {
-    /// Runs the constructor that `call` selects, and returns the new object.
-    ///
-    /// # Errors
-    /// The exception that the constructor raises.
-    fn construct_served(call: &Call<'_>, cx: &mut Context) -> Outcome<Ref<Self>>;
-
-    /// Runs the method that `call` selects.
-    ///
-    /// # Errors
-    /// The exception that the method raises.
-    fn serve(this: &Ref<Self>, call: &Call<'_>, cx: &mut Context) -> Outcome<Answer>;
-
-    /// The attributes that can hold cells under `protocol register`.
-    const CELLS: CellAttributes = Err(NOT_ANALYSED);
-
-    /// Returns the cell that `call` uses under `protocol register`.
-    ///
-    /// # Errors
-    /// `server_failed` if the method is unknown, or its arguments cannot be read.
-    fn cell(call: &Call<'_>, _cx: &mut Context) -> Outcome<CellAccess> {
-        Err(call.unknown())
-    }
-}
-
-/// One replica of a server of class `T`.
-pub struct ServerObject<T> {
-    context: Context,
+/// One replica of a server.
+pub(super) struct Replica {
+    class: &'static ClassInfo,
+    code: &'static Code,
+    cells: CellAttributes,
+    dispatch: Box<dyn Dispatch>,
+    new_dispatch: NewDispatch,
     replies: Replies,
     headers: Headers,
     executions: Executions,
@@ -66,39 +47,64 @@ pub struct ServerObject<T> {
     /// Whether no delta or snapshot has changed the state since the last `review`.
     is_reviewed: bool,
     ignores_surplus: bool,
-    root: std::marker::PhantomData<fn() -> T>,
+    writes: Writes,
 }
 
-impl<T: Served> ServerObject<T> {
+impl Replica {
     /// Creates a replica without state.
-    #[must_use]
-    pub fn blank(code: &'static Code) -> ServerObject<T> {
-        ServerObject {
-            context: Context::of_replica(code),
+    pub(super) fn boxed(
+        (class, code): (&'static ClassInfo, &'static Code),
+        cells: CellAttributes,
+        new_dispatch: NewDispatch,
+    ) -> Box<dyn Service> {
+        Box::new(Replica {
+            class,
+            code,
+            cells,
+            dispatch: new_dispatch(code, Classes::of(code.classes)),
+            new_dispatch,
             replies: Replies::default(),
             headers: Headers::default(),
             executions: Executions::default(),
             has_refused: false,
-            rules: rules::of(&T::INFO, code.classes),
+            rules: rules::of(class, code.classes),
             is_reviewed: true,
             ignores_surplus: false,
-            root: std::marker::PhantomData,
+            writes: Writes::Compared,
+        })
+    }
+
+    fn heap(&self) -> &Heap {
+        self.dispatch.context().heap()
+    }
+
+    fn heap_mut(&mut self) -> &mut Heap {
+        self.dispatch.context_mut().heap_mut()
+    }
+
+    /// Returns a dispatcher with an empty heap that decodes data like this replica's.
+    fn blank_dispatch(&self) -> Box<dyn Dispatch> {
+        let mut blank = (self.new_dispatch)(self.code, Arc::clone(&self.heap().classes));
+        blank.context_mut().heap_mut().read_like(self.heap());
+        blank
+    }
+
+    /// Returns the called method as `class::method`, or only the class if it has no such method.
+    fn name_of(&self, call: &Call<'_>, environment: &Environment) -> String {
+        let mut calls = environment.calls.iter();
+        match calls.find(|(_, known)| read_only(*known) == read_only(call.number)) {
+            Some((method, _)) => format!("{}::{method}", self.class.name),
+            None => self.class.name.to_owned(),
         }
     }
 
-    /// Like `blank`, but boxed for the kernel.
-    #[must_use]
-    pub fn boxed(code: &'static Code) -> Box<dyn Service> {
-        Box::new(ServerObject::<T>::blank(code))
-    }
-
     /// Executes a call of the kernel itself, or one of the program.
-    fn dispatch(&mut self, call: &[u8], environment: &Environment) -> Execution {
+    fn execute_any(&mut self, call: &[u8], environment: &Environment) -> Execution {
         let method = call
             .first_chunk()
             .map_or(0, |bytes| u64::from_le_bytes(*bytes));
         if method == RESET_CLOCK {
-            self.context.heap_mut().push_empty_record();
+            self.heap_mut().push_empty_record();
             self.replies.push(None);
             let reset = self.headers.reset_time(environment);
             let reset = reset.map(|(bound, delta)| (bound.to_le_bytes().to_vec(), delta));
@@ -116,7 +122,7 @@ impl<T: Served> ServerObject<T> {
             Some(surplus) => self.without_effect(&surplus.reason),
             None => self.execute_once(call, environment),
         };
-        let latest = self.context.take_latest_time();
+        let latest = self.dispatch.context_mut().take_latest_time();
         self.headers.executed(
             &mut execution.delta,
             latest,
@@ -135,7 +141,12 @@ impl<T: Served> ServerObject<T> {
         if !self.surplus().is_none_or(is_listed) {
             return self.without_effect("it has other attributes to drop");
         }
-        match self.context.heap_mut().drop_surplus(&self.rules) {
+        match self
+            .dispatch
+            .context_mut()
+            .heap_mut()
+            .drop_surplus(&self.rules)
+        {
             Ok(delta) => {
                 self.replies.push(None);
                 Execution {
@@ -144,13 +155,14 @@ impl<T: Served> ServerObject<T> {
                     verdict: Verdict::Completed,
                 }
             }
-            Err(why) => self.without_effect(&why),
+            Err(NoDelta::Other(why)) => self.without_effect(&why),
+            Err(NoDelta::TooLarge) => self.without_effect("its classes are too large"),
         }
     }
 
     /// Returns an execution that raises `server_failed` without running a method.
     fn without_effect(&mut self, why: &str) -> Execution {
-        self.context.heap_mut().push_empty_record();
+        self.heap_mut().push_empty_record();
         self.replies.push(None);
         Execution {
             delta: Vec::new(),
@@ -164,7 +176,7 @@ impl<T: Served> ServerObject<T> {
         let (call, names) = parameters::split(call);
         let id = environment.request_id;
         if let Some(repeated) = id.and_then(|id| self.replies.repeated(id, || identify(call))) {
-            self.context.heap_mut().push_empty_record();
+            self.heap_mut().push_empty_record();
             self.replies.push(None);
             return repeated;
         }
@@ -180,8 +192,8 @@ impl<T: Served> ServerObject<T> {
             // The result is too large, so an exception replaces it. That exception is stored under
             // the request id, because the method may have called other servers and a retry must not
             // run it again.
-            self.context.heap_mut().undo_newest();
-            self.context.heap_mut().push_empty_record();
+            self.heap_mut().undo_newest();
+            self.heap_mut().push_empty_record();
             execution = Execution {
                 delta: Vec::new(),
                 reply: too_large(call, bytes, environment),
@@ -200,19 +212,29 @@ impl<T: Served> ServerObject<T> {
         names: Option<Names<'_>>,
         environment: &Environment,
     ) -> Execution {
-        self.context
-            .enter(environment, self.headers.floor(environment.timing));
-        self.context.is_legacy_call = names.is_none();
-        self.context.heap_mut().start(names.map(|_| &*self.rules));
-        let outcome = limits::within(environment.limits, || self.run(call, names, environment));
+        let cx = self.dispatch.context_mut();
+        cx.enter(environment, self.headers.floor(environment.timing));
+        cx.is_legacy_call = names.is_none();
+        let writes = names.map_or(Writes::Logged, |_| self.writes);
+        cx.heap_mut().start(names.map(|_| &*self.rules), writes);
+        let outcome = limits::within(environment.limits, || {
+            if names.is_none() {
+                limits::count_as_legacy();
+            }
+            self.run(call, names, environment)
+        });
         let outcome = outcome
-            .unwrap_or_else(|exceeded| Err(stopped(T::INFO.name, exceeded, call, environment)))
+            .unwrap_or_else(|exceeded| Err(stopped(self.class.name, exceeded, call, environment)))
             .and_then(|answer| {
-                let delta = self.context.heap_mut().complete();
+                let delta = self.heap_mut().complete();
                 // On failure, `complete` has rolled back. The empty record is pushed below.
-                delta
-                    .map(|delta| (answer, delta))
-                    .map_err(exhausted_without_position)
+                delta.map(|delta| (answer, delta)).map_err(|why| match why {
+                    NoDelta::TooLarge => {
+                        let exceeded = Exceeded::Changes(MESSAGE_BYTES_MAX);
+                        stopped(self.class.name, exceeded, call, environment)
+                    }
+                    NoDelta::Other(why) => exhausted_without_position(why),
+                })
             });
         match outcome {
             Ok((Answer(reply), delta)) => Execution {
@@ -221,11 +243,11 @@ impl<T: Served> ServerObject<T> {
                 verdict: Verdict::Completed,
             },
             Err(raised) => {
-                let raised = named(T::INFO.name, raised, call, environment);
-                let raised = convert_escaping(raised, &self.context);
-                observe::raised(&raised, &self.context);
-                let reply = encode_raised(&raised, &self.context);
-                self.context.heap_mut().abandon();
+                let raised = named(self.class.name, raised, call, environment);
+                let raised = convert_escaping(raised, self.dispatch.context());
+                observe::raised(&raised, self.dispatch.context());
+                let reply = encode_raised(&raised, self.dispatch.context());
+                self.heap_mut().abandon();
                 let verdict = match raised.cause() {
                     Cause::Predefined(Predefined::PreconditionFailed, _) => {
                         Verdict::PreconditionFailed
@@ -251,44 +273,42 @@ impl<T: Served> ServerObject<T> {
         let Some(call) = Call::parse(call) else {
             return Err(Raised::server_failed("an empty call"));
         };
-        if let Some(parameter) = names.and_then(|names| names.moved(&T::INFO, call.number)) {
+        if let Some(parameter) = names.and_then(|names| names.moved(self.class, call.number)) {
             let why = format!(
                 "parameter `{parameter}` of `{}` has another position in the caller's program",
-                name_of::<T>(&call, environment)
+                self.name_of(&call, environment)
             );
             self.refuse(&why);
             return Err(misread(&why));
         }
-        let cx = &mut self.context;
-        let (answer, call) = match cx.heap().root().map(Arc::clone) {
+        let (answer, call) = match self.heap().root() {
             Some(root) => {
-                let this = Ref::local(root);
-                let answer = T::serve(&this, &call, cx);
+                let answer = self.dispatch.serve(root, &call);
                 match call.with_read_only_flipped() {
-                    Some(call) => (T::serve(&this, &call, cx), call),
+                    Some(call) => (self.dispatch.serve(root, &call), call),
                     None => (answer, call),
                 }
             }
-            None => (Self::construct(&call, cx), call),
+            None => (self.construct(&call), call),
         };
         if let Some(why) = call.refusal() {
-            self.refuse(&format!("`{}`: {why}", name_of::<T>(&call, environment)));
+            self.refuse(&format!("`{}`: {why}", self.name_of(&call, environment)));
         }
         answer
     }
 
-    fn construct(call: &Call<'_>, cx: &mut Context) -> Outcome<Answer> {
-        cx.heap_mut().expect_root(T::INFO.name);
-        let this = T::construct_served(call, cx)?;
-        let root = Arc::clone(this.handle()?);
-        cx.heap_mut().set_root(root);
-        super::call::answer(&(), cx)
+    fn construct(&mut self, call: &Call<'_>) -> Outcome<Answer> {
+        let class = self.class.name;
+        self.heap_mut().expect_root(class);
+        let root = self.dispatch.construct(call)?;
+        self.heap_mut().set_root(root);
+        super::call::answer(&(), self.dispatch.context())
     }
 
     /// Records that the running call was refused before its method started, and logs a warning.
     fn refuse(&mut self, why: &str) {
         self.has_refused = true;
-        let warnings = &mut self.context.heap_mut().warnings;
+        let warnings = &mut self.heap_mut().warnings;
         warnings.add(&format!("a call was refused: {why}"));
     }
 }
@@ -299,29 +319,20 @@ fn unfit_for_register(why: &str) -> Raised {
     Raised::server_failed(why).without_runtime_position()
 }
 
-/// Returns the called method as `class::method`, or only the class if it has no such method.
-fn name_of<T: Class>(call: &Call<'_>, environment: &Environment) -> String {
-    let mut calls = environment.calls.iter();
-    match calls.find(|(_, known)| read_only(*known) == read_only(call.number)) {
-        Some((method, _)) => format!("{}::{method}", T::INFO.name),
-        None => T::INFO.name.to_owned(),
-    }
-}
-
-impl<T: Served> Service for ServerObject<T> {
+impl Service for Replica {
     fn classes(&self) -> Vec<String> {
-        self.context.heap().class_texts()
+        self.heap().class_texts()
     }
 
     fn set_legacy_classes(&mut self, classes: &[String]) {
-        self.context.heap_mut().set_legacy_classes(classes);
+        self.heap_mut().set_legacy_classes(classes);
     }
 
     fn execute(&mut self, call: &[u8], environment: &Environment) -> Execution {
-        let (call, running) = Executions::start(call, environment.server, &self.context);
-        let mut execution = self.dispatch(call, environment);
+        let (call, running) = Executions::start(call, environment.server, self.dispatch.context());
+        let mut execution = self.execute_any(call, environment);
         self.executions
-            .finish(running, &mut execution, &self.context);
+            .finish(running, &mut execution, self.dispatch.context());
         execution
     }
 
@@ -354,43 +365,39 @@ impl<T: Served> Service for ServerObject<T> {
     }
 
     fn source_positions(&self) -> Vec<&'static str> {
-        self.context.source_positions()
+        self.dispatch.context().source_positions()
     }
 
     fn has_same_classes(&self) -> bool {
-        self.context.heap().has_same_classes()
+        self.heap().has_same_classes()
     }
 
     fn apply(&mut self, delta: &[u8]) -> Result<(), Damaged> {
         let (delta, execution) = Executions::split(delta);
         let (header, delta) = Header::split(delta)?;
         let (reply, delta) = Reply::in_delta(delta)?;
-        self.context.heap_mut().apply(delta)?;
+        self.heap_mut().apply(delta)?;
         self.is_reviewed &= delta.is_empty();
         self.replies.push(reply);
         self.headers.applied(header);
         self.executions.applied(execution);
-        self.context.heap_mut().collect_if_due();
         Ok(())
     }
 
     fn review(&mut self) -> Result<(), Damaged> {
         if !self.is_reviewed {
-            self.context.heap_mut().review(&self.rules)?;
+            self.dispatch.context_mut().heap_mut().review(&self.rules)?;
             self.is_reviewed = true;
         }
         Ok(())
     }
 
     fn skip_surplus(&mut self) {
-        self.context.heap_mut().skipped.is_allowed = true;
+        self.heap_mut().skipped.is_allowed = true;
     }
 
     fn surplus(&self) -> Option<Surplus> {
-        self.context
-            .heap()
-            .surplus()
-            .filter(|_| !self.ignores_surplus)
+        self.heap().surplus().filter(|_| !self.ignores_surplus)
     }
 
     fn ignore_surplus(&mut self) {
@@ -399,7 +406,7 @@ impl<T: Served> Service for ServerObject<T> {
     }
 
     fn cell_attributes(&self) -> CellAttributes {
-        T::CELLS
+        self.cells
     }
 
     fn cell_of(
@@ -408,45 +415,56 @@ impl<T: Served> Service for ServerObject<T> {
         environment: &Environment,
     ) -> Result<CellAccess, Box<Execution>> {
         let (bytes, _) = parameters::split(observe::without_id(call));
-        self.context.heap_mut().start(None);
-        let cx = &mut self.context;
+        self.heap_mut().start(None, Writes::Compared);
         let access = limits::within(environment.limits, || {
-            let (Some(call), Ok(_)) = (Call::parse(bytes), T::CELLS) else {
-                let why = T::CELLS.err().unwrap_or("the call is empty");
+            let (Some(call), Ok(_)) = (Call::parse(bytes), self.cells) else {
+                let why = self.cells.err().unwrap_or("the call is empty");
                 return Err(unfit_for_register(why));
             };
-            let access = T::cell(&call, cx);
+            let access = self.dispatch.cell(&call);
             call.with_read_only_flipped()
-                .map_or(access, |call| T::cell(&call, cx))
+                .map_or(access, |call| self.dispatch.cell(&call))
         });
         let access = access
-            .unwrap_or_else(|exceeded| Err(stopped(T::INFO.name, exceeded, bytes, environment)))
+            .unwrap_or_else(|exceeded| Err(stopped(self.class.name, exceeded, bytes, environment)))
             .map_err(|raised| Execution {
                 delta: Vec::new(),
                 reply: encode_raised(
-                    &named(T::INFO.name, raised, bytes, environment),
-                    &self.context,
+                    &named(self.class.name, raised, bytes, environment),
+                    self.dispatch.context(),
                 ),
                 verdict: Verdict::Raised,
             });
-        self.context.heap_mut().abandon();
-        self.context.heap_mut().undo_newest();
+        self.heap_mut().abandon();
+        self.heap_mut().undo_newest();
         access.map_err(Box::new)
     }
 
+    fn log_every_write(&mut self) {
+        self.writes = Writes::Logged;
+    }
+
+    fn marking(&mut self) -> Option<Marking> {
+        self.heap_mut().marking()
+    }
+
+    fn sweep(&mut self, garbage: &mut Garbage) -> Box<dyn Send> {
+        Box::new(self.heap_mut().sweep(garbage))
+    }
+
     fn take_warnings(&mut self) -> Vec<String> {
-        self.context.heap_mut().warnings.take()
+        self.heap_mut().warnings.take()
     }
 
     fn undo(&mut self) {
-        self.context.heap_mut().undo_newest();
+        self.heap_mut().undo_newest();
         self.replies.undo();
         self.headers.undo();
         self.executions.undo();
     }
 
     fn discard_undo(&mut self) {
-        self.context.heap_mut().discard_oldest_undo();
+        self.heap_mut().discard_oldest_undo();
         self.replies.discard_undo();
         self.headers.discard_undo();
         self.executions.discard_undo();
@@ -457,7 +475,7 @@ impl<T: Served> Service for ServerObject<T> {
     }
 
     fn freeze(&self) -> Frozen {
-        let committed = self.context.heap().committed();
+        let committed = self.heap().committed();
         let replies = self.replies.committed();
         let header = self.headers.committed();
         Box::new(move || committed.snapshot(replies.append_to(header.prefix())))
@@ -466,8 +484,9 @@ impl<T: Served> Service for ServerObject<T> {
     fn restore(&mut self, snapshot: &[u8]) -> Result<(), Damaged> {
         let (header, snapshot) = Header::split(snapshot)?;
         let (replies, snapshot) = Replies::in_snapshot(snapshot)?;
-        let heap = self.context.heap().with_snapshot(snapshot)?;
-        *self.context.heap_mut() = heap;
+        let mut restored = self.blank_dispatch();
+        restored.context_mut().heap_mut().load_snapshot(snapshot)?;
+        self.dispatch = restored;
         self.replies = replies;
         self.headers = Headers::restored(header.unwrap_or_default());
         self.executions = Executions::default();
@@ -476,12 +495,12 @@ impl<T: Served> Service for ServerObject<T> {
     }
 
     fn hash(&self) -> [u8; 32] {
-        let objects = blake3::hash(&self.context.heap().committed().objects());
+        let objects = blake3::hash(&self.heap().committed().objects());
         self.replies.committed().hash_with(objects.into())
     }
 
     fn summary(&self) -> Option<Summary> {
-        let committed = self.context.heap().committed();
+        let committed = self.heap().committed();
         let replies = self.replies.committed();
         Some(Box::new(move || {
             let mut digest = committed.digest();
@@ -493,11 +512,12 @@ impl<T: Served> Service for ServerObject<T> {
     fn describe(&self) -> String {
         // The live state may include uncommitted changes, so encode the committed state and restore
         // it, as another replica would.
-        let heap = self.context.heap();
-        let committed = heap.committed();
-        let definitions = Some(heap.no_definitions());
-        match heap.restored(committed.next_id(), &committed.objects(), definitions) {
-            Ok(heap) => heap.describe(),
+        let committed = self.heap().committed();
+        let definitions = Some(Definitions::none(&self.heap().classes));
+        let mut copy = self.blank_dispatch();
+        let heap = copy.context_mut().heap_mut();
+        match heap.load(committed.next_id(), &committed.objects(), definitions) {
+            Ok(()) => heap.describe(),
             Err(damaged) => damaged.to_string(),
         }
     }

@@ -7,6 +7,7 @@
 
 use super::context::Context;
 use super::exception::{Outcome, Raised};
+use super::store::AnyStore;
 use std::hint::black_box;
 
 /// Maximum stack usage of nested calls. The rest of the stack is reserved for the frames that lead
@@ -24,6 +25,7 @@ impl Stack {
         Self(here())
     }
 
+    #[inline]
     fn used(self) -> usize {
         // Works for either direction of stack growth.
         self.0.abs_diff(here())
@@ -37,22 +39,29 @@ fn here() -> usize {
     std::ptr::from_ref(black_box(&marker)).addr()
 }
 
-impl Context {
+impl<S: AnyStore + ?Sized> Context<S> {
     /// Checks the stack usage. Called on entry to every function that may be recursive.
     ///
     /// # Errors
     /// `resource_exhausted` if calls are nested too deeply.
+    #[inline]
     #[track_caller]
     pub fn descend(&self) -> Outcome<()> {
         crate::limits::in_time();
         if self.stack().used() < CALLS_BYTES_MAX {
             return Ok(());
         }
-        Err(Raised::resource_exhausted(format!(
-            "calls are nested too deeply: {} MiB of stack are used",
-            CALLS_BYTES_MAX >> 20
-        )))
+        Err(too_deep())
     }
+}
+
+#[cold]
+#[track_caller]
+fn too_deep() -> Raised {
+    Raised::resource_exhausted(format!(
+        "calls are nested too deeply: {} MiB of stack are used",
+        CALLS_BYTES_MAX >> 20
+    ))
 }
 
 #[cfg(test)]

@@ -83,10 +83,9 @@ impl UnknownObject {
 impl Heap {
     /// Returns the surplus of the committed state and of the uncommitted commands.
     pub(super) fn surplus(&self) -> Option<Surplus> {
-        let committed = self.undo.front().map_or(usize::MAX, |undo| undo.defined);
         let mut found: Vec<&Surplus> = Vec::new();
         for (class, first) in &self.skipped.classes {
-            let current = self.definitions.current(*class, committed);
+            let current = self.current_definitions(*class);
             // Release 0.1.0 stored no definitions in the state, so the class may have none. In that
             // case, use the surplus that was recorded when its objects were decoded.
             found.extend(current.is_empty().then_some(first));

@@ -114,6 +114,11 @@ impl Writer {
         }
     }
 
+    /// Discards everything after the first `length` bytes.
+    pub fn truncate(&mut self, length: usize) {
+        self.bytes.truncate(length);
+    }
+
     /// Returns the number of bytes written so far.
     #[must_use]
     pub fn len(&self) -> usize {

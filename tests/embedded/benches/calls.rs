@@ -57,7 +57,7 @@ async fn compare(node: &Node, name: &'static str, durable: bool) -> Fallible<Acc
     let mut rounds = Vec::new();
     for _ in 0..ROUNDS {
         let cmsl = node
-            .run(move |cx| bank::program::repeat(name.into(), CALLS, cx))
+            .run(move |cx| bank::program::repeat(name.into(), CALLS, &mut cx.with_store()))
             .await?;
         rounds.push((tokio::spawn(repeat(account.clone())).await??, cmsl));
     }

@@ -37,6 +37,7 @@ fn start_main(start: Start) -> i32 {
 }
 
 fn main() {
+    cmsl_runtime::object::collect_eagerly();
     let classes: Vec<ServerClass> = PROGRAMS
         .iter()
         .flat_map(|(_, program)| program.classes)
@@ -96,6 +97,7 @@ mod own;
 use cmsl_runtime::object::Program;
 
 fn main() {
+    cmsl_runtime::object::collect_eagerly();
     own::main(PROGRAMS);
 }
 ";

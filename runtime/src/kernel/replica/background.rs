@@ -1,6 +1,6 @@
 //! Work on a server's state that is too slow for the core (the `Host` state machine), and so runs
-//! on another thread: serialising a snapshot, and loading a snapshot with the commands that follow
-//! it.
+//! on another thread: serialising a snapshot, loading a snapshot with the commands that follow it,
+//! and collecting garbage.
 //!
 //! Serialising blocks nothing, because the state is [frozen](Service::freeze) first. Loading takes
 //! the *service*, the object that holds the state, out of the replica until the task is done, so
@@ -13,7 +13,7 @@ use crate::identity::ServerId;
 use crate::kernel::fatal::Fatal;
 use crate::kernel::host::Effect;
 use crate::kernel::job::Incarnation;
-use crate::object::{Damaged, Frozen, Service};
+use crate::object::{Damaged, Frozen, Garbage, Marking, Service};
 use crate::protocol::LogIndex;
 use std::any::Any;
 use std::collections::VecDeque;
@@ -33,6 +33,9 @@ enum TaskKind {
     Measure(Frozen),
     Show(ClientId, SerializeState),
     Read(Reading),
+    Mark(Marking),
+    /// Frees the objects that one step has removed, before the next step for the rest of the garbage.
+    Free(Box<dyn Send>, Garbage),
     /// Drops a value, because freeing a large amount of memory is slow too.
     Drop(Box<dyn Any + Send>),
 }
@@ -59,6 +62,7 @@ enum TaskResult {
     Measured(usize),
     Shown(ClientId, Shown),
     Read(Reading),
+    Found(Garbage),
     Dropped,
 }
 
@@ -89,6 +93,14 @@ impl BackgroundTask {
             TaskKind::Read(mut reading) => {
                 reading.run();
                 TaskResult::Read(reading)
+            }
+            TaskKind::Mark(marking) => TaskResult::Found(marking()),
+            TaskKind::Free(objects, garbage) => {
+                drop(objects);
+                match garbage.is_empty() {
+                    true => TaskResult::Dropped,
+                    false => TaskResult::Found(garbage),
+                }
             }
             TaskKind::Drop(what) => {
                 drop(what);
@@ -128,7 +140,7 @@ impl Reading {
                 Work::Undo => self.service.undo(),
                 Work::DiscardUndo => self.service.discard_undo(),
                 Work::Committed(_) => {}
-                Work::Execute { .. } | Work::TakeSnapshot(_) => {
+                Work::Execute { .. } | Work::TakeSnapshot(_) | Work::Sweep(_) => {
                     unreachable!("only loading work is passed to the background")
                 }
             }
@@ -144,7 +156,7 @@ fn reads(work: &Work) -> Option<(usize, Option<LogIndex>)> {
         Work::Apply(delta) => Some((delta.len(), None)),
         Work::Committed(log_index) => Some((0, Some(*log_index))),
         Work::Undo | Work::DiscardUndo => Some((0, None)),
-        Work::Execute { .. } | Work::TakeSnapshot(_) => None,
+        Work::Execute { .. } | Work::TakeSnapshot(_) | Work::Sweep(_) => None,
     }
 }
 
@@ -172,6 +184,24 @@ impl Replica {
         cx: &mut HostContext<'_>,
     ) {
         self.run_task(TaskKind::Show(client, state), cx);
+    }
+
+    /// Starts looking for garbage in the background, if a collection is due.
+    pub(super) fn mark_in_background(&self, service: &mut dyn Service, cx: &mut HostContext<'_>) {
+        if let Some(marking) = service.marking() {
+            self.run_task(TaskKind::Mark(marking), cx);
+        }
+    }
+
+    /// Removes some garbage from the state, and frees it in the background.
+    pub(super) fn sweep(
+        &self,
+        mut garbage: Garbage,
+        service: &mut dyn Service,
+        cx: &mut HostContext<'_>,
+    ) {
+        let objects = service.sweep(&mut garbage);
+        self.run_task(TaskKind::Free(objects, garbage), cx);
     }
 
     fn run_task(&self, what: TaskKind, cx: &mut HostContext<'_>) {
@@ -233,6 +263,10 @@ impl Replica {
             }
             TaskResult::Measured(bytes) => self.measured(bytes, cx)?,
             TaskResult::Shown(client, shown) => self.begin_to_show(client, shown, cx),
+            TaskResult::Found(garbage) => {
+                self.state.work.push_back(Work::Sweep(garbage));
+                self.perform(cx, &mut inner)?;
+            }
             TaskResult::Dropped => {}
             TaskResult::Read(mut reading) => {
                 reading.work.append(&mut self.state.work);

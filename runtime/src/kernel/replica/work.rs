@@ -4,7 +4,7 @@
 use super::execution::{Execute, nothing};
 use super::{HostContext, InternalInput, Replica};
 use crate::kernel::fatal::Fatal;
-use crate::object::Service;
+use crate::object::{Garbage, Service};
 use crate::protocol::{Bytes, LogIndex, Output};
 use crate::wire::Part;
 use std::collections::VecDeque;
@@ -38,8 +38,13 @@ pub(super) enum Work {
     Undo,
     DiscardUndo,
     Committed(LogIndex),
-    Install { log_index: LogIndex, state: Part },
+    Install {
+        log_index: LogIndex,
+        state: Part,
+    },
     TakeSnapshot(LogIndex),
+    /// One step of removing garbage.
+    Sweep(Garbage),
 }
 
 impl Work {
@@ -117,6 +122,8 @@ impl Replica {
                 Work::Apply(_) | Work::Undo | Work::DiscardUndo if self.versions.fit.is_unfit() => {
                 }
                 Work::Execute(execute) => {
+                    // The queue of a busy leader may never be empty while it has the service.
+                    self.mark_in_background(service.as_mut(), cx);
                     self.execute(execute, service, cx, inner);
                     continue;
                 }
@@ -145,13 +152,15 @@ impl Replica {
                 Work::TakeSnapshot(log_index) => {
                     self.write_in_background(log_index, service.as_ref(), cx)
                 }
+                Work::Sweep(garbage) => self.sweep(garbage, service.as_mut(), cx),
             }
             self.note_surplus(service.as_ref(), cx, inner);
             self.time_bound = service.time_bound();
             self.census = service.census();
             self.state.service = Some(service);
         }
-        if let Some(service) = self.state.service.take() {
+        if let Some(mut service) = self.state.service.take() {
+            self.mark_in_background(service.as_mut(), cx);
             self.note_incumbent(service.as_ref(), cx.program, inner);
             self.census = service.census();
             self.state.service = Some(service);

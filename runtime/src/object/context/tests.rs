@@ -3,7 +3,7 @@
 use super::{Code, Context};
 use crate::limits::{CallLimits, Exceeded, within};
 use crate::object::class::{Class, ClassInfo};
-use crate::object::value::Text;
+use crate::object::value::{List, Text};
 
 #[derive(Clone, Default)]
 struct Blob {
@@ -28,17 +28,19 @@ const LIMITS: CallLimits = CallLimits {
 
 /// Creates 1,000 objects of 10 kB in one call and keeps the first `kept`. Returns the number of
 /// objects in the heap.
-fn churn(limits: CallLimits, kept: usize) -> Result<usize, Exceeded> {
+fn churn(limits: CallLimits, kept: i32) -> Result<usize, Exceeded> {
     let mut cx = Context::of_replica(&CODE);
     let text = "a".repeat(10_000);
     within(limits, || {
-        let mut blobs = Vec::new();
+        let (mut blobs, mut collector) = (List::new(), cx.collector::<1>());
         for id in 1..=1000 {
+            collector.run(0, &[&blobs], &mut cx);
             let _text = Text::from(text.as_str());
             let blob = cx.create(Blob { _text });
             assert_eq!(blob.handle().ok().map(|handle| handle.id), Some(id));
-            blobs.push(blob);
-            blobs.truncate(kept);
+            if blobs.length() < kept {
+                blobs.append(blob);
+            }
         }
         cx.objects()
     })
@@ -54,10 +56,11 @@ fn garbage_does_not_exhaust_the_memory_of_a_call() {
 }
 
 #[test]
-fn counted_call_triggers_no_collection_for_memory() {
-    let limits = CallLimits {
-        memory_bytes: 12 << 20,
+fn collection_does_not_lower_the_total_of_a_counted_call() {
+    let limits = |mebibytes: u64| CallLimits {
+        memory_bytes: mebibytes << 20,
         ..CallLimits::DETERMINISTIC
     };
-    assert_eq!(churn(limits, 0), Ok(1000));
+    assert!(matches!(churn(limits(12), 0), Ok(..100)));
+    assert_eq!(churn(limits(9), 0), Err(Exceeded::Memory(9 << 20)));
 }

@@ -44,7 +44,8 @@ impl Classes {
             return Some(&OutcomeUnknown::INFO);
         }
         let number = usize::try_from(number).ok()?;
-        PREDEFINED.iter().chain(self.own).nth(number)
+        let own = || self.own.get(number - PREDEFINED.len());
+        PREDEFINED.get(number).or_else(own)
     }
 
     /// Returns the CMSL name of the class with this Rust type, for error messages.

@@ -4,7 +4,7 @@
 //! The input is either a whole value or an *edit*: the encoded change to one attribute in a delta,
 //! which replaces the value or changes a collection in place.
 
-use crate::object::value::SET;
+use crate::object::value::edit::{self, APPEND, END, SET, SEVERAL, keyed, list};
 use crate::object::{Damaged, Decoder};
 use crate::schema::{Kind, Type, place_of, whole};
 use crate::wire::Writer;
@@ -153,17 +153,36 @@ fn plain(was: &str, is: &str, from: &mut Decoder<'_>, to: &mut Writer) -> Result
     Ok(())
 }
 
-/// Returns the layout of a collection edit: whether it starts with an index, and how many values
-/// follow.
-fn parts(collection: Kind, edit: u8) -> Result<(bool, usize), Damaged> {
+/// The parts of an edit of a collection that follow its tag.
+#[derive(Clone, Copy)]
+enum Part {
+    /// An `i64`.
+    Index,
+    /// A varint.
+    Number,
+    /// A value of the collection's first or second type argument.
+    Value(usize),
+    /// A count, and that many elements.
+    Run,
+    /// An edit of a value of the first or second type argument.
+    Edit(usize),
+}
+
+fn parts(collection: Kind, tag: u8) -> Result<&'static [Part], Damaged> {
     use Kind::{Array, Bag, List, Map, Set};
-    Ok(match (collection, edit) {
-        (List | Array(_), 1) | (Set | Bag, 1 | 2) | (Map, 2) => (false, 1),
-        (List | Array(_), 2 | 4) => (true, 1),
-        (List | Array(_), 3) => (true, 0),
-        (Map, 1) => (false, 2),
-        (List | Array(_), 5) | (Set | Bag | Map, 3) => (false, 0),
-        _ => return Err(Damaged::new("unknown edit of a collection")),
+    use Part::{Edit, Index, Number, Run, Value};
+    Ok(match (collection, tag) {
+        (List | Array(_), list::APPEND) | (Set | Bag, keyed::INSERT) => &[Value(0)],
+        (Set | Bag | Map, keyed::REMOVE) => &[Value(0)],
+        (List | Array(_), list::INSERT | list::PUT) => &[Index, Value(0)],
+        (List | Array(_), list::REMOVE) => &[Index],
+        (List | Array(_), list::WITHIN) => &[Number, Edit(0)],
+        (List | Array(_), list::PUT_RUN | list::INSERT_RUN) => &[Number, Run],
+        (List | Array(_), list::REMOVE_RUN) => &[Number, Number],
+        (Map, keyed::INSERT) => &[Value(0), Value(1)],
+        (Map, keyed::WITHIN) => &[Value(0), Edit(1)],
+        (List | Array(_), list::CLEAR) | (Set | Bag | Map, keyed::CLEAR) => &[],
+        _ => return Err(edit::unknown()),
     })
 }
 
@@ -174,23 +193,18 @@ pub(in crate::object) fn skip_value(
     is_edit: bool,
     from: &mut Decoder<'_>,
 ) -> Result<(), Damaged> {
-    let edit = if is_edit { from.reader().u8()? } else { SET };
-    let (count, of) = match ty {
-        Type::Reference(_) => return from.skip_reference(),
-        Type::Collection(_, of) if edit == SET => (from.reader().count(1)?, of.as_slice()),
-        Type::Collection(kind, of) => {
-            let (has_index, types) = parts(*kind, edit)?;
-            if has_index {
-                from.reader().i64()?;
+    let skip: Copier = |ty, _, from, _| skip_value(ty, false, from);
+    match ty {
+        _ if is_edit => copy_edit((ty, ty), skip, from, &mut Writer::new()),
+        Type::Reference(_) => from.skip_reference(),
+        Type::Collection(_, of) => {
+            for _ in 0..from.reader().count(1)? {
+                of.iter().try_for_each(|of| skip_value(of, false, from))?;
             }
-            (1, of.get(..types).unwrap_or(of))
+            Ok(())
         }
-        _ => return convert(ty, ty, from, &mut Writer::new()),
-    };
-    for _ in 0..count {
-        of.iter().try_for_each(|of| skip_value(of, false, from))?;
+        _ => convert(ty, ty, from, &mut Writer::new()),
     }
-    Ok(())
 }
 
 /// Like [`convert`], for an edit of a value.
@@ -200,42 +214,74 @@ pub(in crate::object) fn convert_edit(
     from: &mut Decoder<'_>,
     to: &mut Writer,
 ) -> Result<(), Damaged> {
-    let edit = from.reader().u8()?;
-    to.u8(edit);
-    if edit == SET {
-        return convert(was, is, from, to);
-    }
+    copy_edit((was, is), convert, from, to)
+}
+
+type Copier = fn(&Type, &Type, &mut Decoder<'_>, &mut Writer) -> Result<(), Damaged>;
+
+/// Copies an edit, and uses `copy` for the values in it.
+fn copy_edit(
+    (was, is): (&Type, &Type),
+    copy: Copier,
+    from: &mut Decoder<'_>,
+    to: &mut Writer,
+) -> Result<(), Damaged> {
     let (Type::Collection(kind, of), Type::Collection(_, others)) = (was, is) else {
-        return Err(Damaged::new(
-            "in-place edit of a value that is not a collection",
-        ));
+        let is_text = matches!(was, Type::Plain(name) if name == "string" || name == "::bytes");
+        let tag = from.reader().u8()?;
+        to.u8(tag);
+        return match tag == SET || (tag == APPEND && is_text) {
+            true => copy(was, is, from, to),
+            false => Err(edit::unknown()),
+        };
     };
-    let (has_index, types) = parts(*kind, edit)?;
-    if has_index {
-        to.i64(from.reader().i64()?);
-    }
-    for (of, other) in of.iter().zip(others).take(types) {
-        convert(of, other, from, to)?;
-    }
+    let argument = |place: usize| {
+        of.get(place)
+            .zip(others.get(place))
+            .ok_or_else(edit::unknown)
+    };
+    to.u8(SEVERAL);
+    edit::read_each(from, &mut |tag, from| {
+        to.u8(tag);
+        if tag == SET {
+            return copy(was, is, from, to);
+        }
+        for part in parts(*kind, tag)? {
+            match *part {
+                Part::Index => to.i64(from.reader().i64()?),
+                Part::Number => to.varint(from.reader().varint()?),
+                Part::Value(place) => argument(place).and_then(|it| copy(it.0, it.1, from, to))?,
+                Part::Edit(place) => copy_edit(argument(place)?, copy, from, to)?,
+                Part::Run => {
+                    let ((was, is), count) = (argument(0)?, from.reader().count(1)?);
+                    to.length(count);
+                    (0..count).try_for_each(|_| copy(was, is, from, to))?;
+                }
+            }
+        }
+        Ok(())
+    })?;
+    to.u8(END);
     Ok(())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::object::definition::Classes;
     use crate::object::heap::Heap;
 
     #[test]
     fn lengthened_array_is_padded_with_zeros() {
         let types = ["short[2]", "int[3]"].map(|text| Type::parse(text).unwrap());
         let stored = [SET, 2, 7, 0, 8, 0];
-        let mut heap = Heap::new(&[]);
+        let mut heap = Heap::<()>::new(Classes::of(&[]));
         let mut from = Decoder::copy(&stored, true, &mut heap);
         let mut to = Writer::new();
         convert_edit(&types[0], &types[1], &mut from, &mut to).unwrap();
         assert_eq!(
             to.into_bytes(),
-            [SET, 3, 7, 0, 0, 0, 8, 0, 0, 0, 0, 0, 0, 0]
+            [SEVERAL, SET, 3, 7, 0, 0, 0, 8, 0, 0, 0, 0, 0, 0, 0, END]
         );
     }
 }

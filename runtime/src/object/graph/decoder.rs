@@ -9,11 +9,14 @@
 //! matched. Every reference is checked against the class that this program declares for it, because
 //! a class may have lost a base. A stored attribute that a newer version added, and that this
 //! program lacks, is called *surplus*.
+//!
+//! An object is referenced before its class is known. The declared class of the reference determines
+//! its table, because all classes of a hierarchy share one. An object that so far only skipped
+//! references have mentioned is *unplaced*.
 
 use crate::identity::ServerId;
 use crate::object::Damaged;
-use crate::object::arena::own;
-use crate::object::class::{Attribute, Object};
+use crate::object::class::{Attribute, Class, Object};
 use crate::object::definition::{
     Conversion, DefaultAttribute, Definition, Definitions, Step, converted, skip_value,
 };
@@ -22,6 +25,7 @@ use crate::object::reference::{Handle, Item, Ref, Server, Target};
 use crate::object::surplus::UnknownObject;
 use crate::wire::{Reader, WireError, Writer};
 use std::any::TypeId;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 impl From<WireError> for Damaged {
@@ -37,16 +41,19 @@ pub struct Decoder<'h> {
     copies: Option<Copies>,
     /// The number of objects that are referenced but not yet decoded (state encoding).
     pending_objects: usize,
+    /// The ids of those that are unplaced.
+    unplaced: BTreeSet<u64>,
     /// Whether classes are identified by definitions. Release 0.1.0 identified them by number.
     is_defined: bool,
-    /// Deferred type checks: the slot of each object that was referenced before it was decoded, and
+    /// Deferred type checks: each object that was referenced before it was decoded, and
     /// the class that it must have or derive from.
-    expected: Vec<(u32, TypeId)>,
+    expected: Vec<(Handle, TypeId)>,
 }
 
 /// The decoding state of a copy.
 struct Copies {
-    named: Vec<Handle>,
+    /// The id of each referenced object, and its handle unless it is unplaced.
+    named: Vec<(u64, Option<Handle>)>,
     /// Number of objects in `named` whose decoding has started.
     begun: usize,
     definitions: Definitions,
@@ -65,6 +72,7 @@ impl<'h> Decoder<'h> {
             heap,
             copies: Some(copies),
             pending_objects: 0,
+            unplaced: BTreeSet::new(),
             is_defined: has_names,
             expected: Vec::new(),
         }
@@ -77,6 +85,7 @@ impl<'h> Decoder<'h> {
             heap,
             copies: None,
             pending_objects: 0,
+            unplaced: BTreeSet::new(),
             is_defined,
             expected: Vec::new(),
         }
@@ -92,15 +101,20 @@ impl<'h> Decoder<'h> {
     }
 
     /// Decodes a reference to objects of class `T` or of derived classes.
-    pub(crate) fn reference_to<T: 'static>(&mut self) -> Result<Ref<T>, Damaged> {
-        let reference = self.reference()?;
-        let class = TypeId::of::<T>();
+    pub(crate) fn reference_to<T: Class>(&mut self) -> Result<Ref<T>, Damaged> {
+        let class = (TypeId::of::<T>(), const { T::INFO.table });
+        self.checked_reference(class)
+            .map(|reference| Ref::of(reference.target))
+    }
+
+    fn checked_reference(&mut self, (class, table): (TypeId, u16)) -> Result<Ref<()>, Damaged> {
+        let reference = self.reference(table)?;
         for item in reference.items() {
             match item {
                 Item::Null => {}
                 Item::Local(handle) => match self.heap.object(handle) {
                     Some(object) => self.check_class(object, class)?,
-                    None => self.expected.push((handle.slot, class)),
+                    None => self.expected.push((handle, class)),
                 },
                 Item::Server(server) => {
                     if let Some(info) = self.heap.class_at(server.class) {
@@ -129,22 +143,31 @@ impl<'h> Decoder<'h> {
         )))
     }
 
-    /// Decodes a reference without checking the classes of its objects.
-    ///
-    /// # Errors
-    /// [`Damaged`] if the bytes are not a reference.
-    pub fn reference<T>(&mut self) -> Result<Ref<T>, Damaged> {
+    /// Decodes a reference to objects in this table, without checking their classes.
+    fn reference(&mut self, table: u16) -> Result<Ref<()>, Damaged> {
         let tag = self.reader.u8()?;
         if tag != 3 {
-            return Ok(Ref::of(Target::One(self.item(tag)?)));
+            return self.item(tag, Some(table)).map(Ref::to);
         }
         let count = self.reader.count(1)?;
         let mut items = Vec::new();
         for _ in 0..count {
             let tag = self.reader.u8()?;
-            items.push(self.item(tag)?);
+            items.push(self.item(tag, Some(table))?);
         }
-        Ok(Ref::of(Target::Many(items.into())))
+        Ok(Ref::of(Target::many(items)))
+    }
+
+    /// Decodes the reference to the root object of a state, and returns its id.
+    pub(in crate::object) fn root(&mut self) -> Result<Option<u64>, Damaged> {
+        match self.reader.u8()? {
+            0 => Ok(None),
+            1 => {
+                let id = self.reader.varint()?;
+                self.resolve_id(id, None).map(|_| Some(id))
+            }
+            _ => Err(Damaged::new("the root is not an object")),
+        }
     }
 
     /// Skips a reference that no attribute will store. In a surplus attribute, it may refer to
@@ -160,7 +183,7 @@ impl<'h> Decoder<'h> {
                     self.reader.u64()?;
                     self.definition()?;
                 }
-                tag => drop(self.item(tag)?),
+                tag => _ = self.item(tag, None)?,
             }
         }
         Ok(())
@@ -171,12 +194,17 @@ impl<'h> Decoder<'h> {
         self.copies.is_none() && self.heap.skipped.has_any()
     }
 
-    fn item(&mut self, tag: u8) -> Result<Item, Damaged> {
+    /// Decodes one target of a reference. Without a table, an unplaced object stays so, and yields null.
+    fn item(&mut self, tag: u8, table: Option<u16>) -> Result<Item, Damaged> {
         match tag {
             0 => Ok(Item::Null),
             1 => {
                 let name = self.reader.varint()?;
-                self.resolve_object(name).map(Item::Local)
+                let handle = match self.copies {
+                    Some(_) => self.resolve_copy(name, table)?,
+                    None => self.resolve_id(name, table)?,
+                };
+                Ok(handle.map_or(Item::Null, Item::Local))
             }
             2 => {
                 let id = ServerId(self.reader.u64()?);
@@ -188,7 +216,7 @@ impl<'h> Decoder<'h> {
                     return Err(Damaged::new("a server of an unknown class"));
                 }
                 Ok(match self.heap.served() {
-                    Some((root, own)) if own.id == id => Item::Local(Arc::clone(root)),
+                    Some((root, own)) if own.id == id => Item::Local(root),
                     Some(_) | None => Item::Server(Server { id, class }),
                 })
             }
@@ -196,26 +224,32 @@ impl<'h> Decoder<'h> {
         }
     }
 
-    fn resolve_object(&mut self, name: u64) -> Result<Handle, Damaged> {
-        let Some(copies) = &mut self.copies else {
-            if let Some(handle) = self.heap.object_with_id(name) {
-                return Ok(handle);
-            }
-            self.pending_objects += 1;
-            return Ok(self.heap.reserve(Some(name)));
-        };
-        let position = usize::try_from(name).unwrap_or(usize::MAX);
-        if let Some(handle) = copies.named.get(position) {
-            return Ok(Arc::clone(handle));
+    fn resolve_id(&mut self, id: u64, table: Option<u16>) -> Result<Option<Handle>, Damaged> {
+        if let Some(handle) = self.heap.object_with_id(id) {
+            return Ok(Some(handle));
         }
+        let is_known = match table {
+            Some(_) => self.unplaced.remove(&id),
+            None => !self.unplaced.insert(id),
+        };
+        self.pending_objects += usize::from(!is_known);
+        table.map(|table| self.heap.reserve(id, table)).transpose()
+    }
+
+    fn resolve_copy(&mut self, name: u64, table: Option<u16>) -> Result<Option<Handle>, Damaged> {
+        let unordered = || Damaged::new("objects are not numbered in order");
+        let copies = self.copies.as_mut().ok_or_else(unordered)?;
+        let position = usize::try_from(name).unwrap_or(usize::MAX);
         // Each object that is still to be decoded needs at least one byte of the remaining input.
         let waiting = copies.named.len().saturating_sub(copies.begun);
-        if position != copies.named.len() || waiting > self.reader.remaining() {
-            return Err(Damaged::new("objects are not numbered in order"));
+        if position == copies.named.len() && waiting <= self.reader.remaining() {
+            copies.named.push((self.heap.allocator.new_id(), None));
         }
-        let handle = self.heap.reserve(None);
-        copies.named.push(Arc::clone(&handle));
-        Ok(handle)
+        let (id, handle) = copies.named.get_mut(position).ok_or_else(unordered)?;
+        if handle.is_none() {
+            *handle = table.map(|table| self.heap.allocator.place(*id, table));
+        }
+        Ok(*handle)
     }
 
     /// Decodes the objects that the values refer to, and checks that the input is used up.
@@ -223,38 +257,65 @@ impl<'h> Decoder<'h> {
     /// # Errors
     /// [`Damaged`] if an object is missing or bytes are left over.
     pub(crate) fn finish(mut self) -> Result<(), Damaged> {
-        if self.copies.is_some() {
-            while let Some(handle) = self.next_copy() {
-                self.object(&handle)?;
-            }
-        } else {
-            while self.reader.remaining() > 0 {
-                let id = self.reader.varint()?;
-                let named = self.heap.object_with_id(id);
-                let handle = named
-                    .filter(|handle| self.pending_objects > 0 && self.heap.object(handle).is_none())
-                    .ok_or_else(|| Damaged::new("an encoded object is not referenced"))?;
-                self.pending_objects -= 1;
-                self.object(&handle)?;
-            }
-            if self.pending_objects > 0 {
-                return Err(Damaged::new("a referenced object is missing"));
-            }
+        while let Some(position) = self.next_copy() {
+            let object = self.object()?;
+            let handle = self.resolve_copy(position, Some(object.info().table))?;
+            self.store(handle, object)?;
         }
-        for &(slot, class) in &self.expected {
-            if let Some(object) = self.heap.objects.at(slot) {
-                self.check_class(&**object, class)?;
+        while self.copies.is_none() && self.reader.remaining() > 0 {
+            let id = self.reader.varint()?;
+            let handle = self.heap.object_with_id(id);
+            let is_pending = match handle {
+                Some(handle) => self.pending_objects > 0 && self.heap.object(handle).is_none(),
+                None => self.unplaced.contains(&id),
+            };
+            if !is_pending {
+                return Err(Damaged::new("an encoded object is not referenced"));
+            }
+            self.pending_objects -= 1;
+            let object = self.object()?;
+            let handle = match handle {
+                Some(_) => handle,
+                None => self.resolve_id(id, Some(object.info().table))?,
+            };
+            self.store(handle, object)?;
+        }
+        if self.pending_objects > 0 {
+            return Err(Damaged::new("a referenced object is missing"));
+        }
+        for &(handle, class) in &self.expected {
+            if let Some(object) = self.heap.object(handle) {
+                self.check_class(object, class)?;
             }
         }
         Ok(self.reader.finish()?)
     }
 
-    /// Returns the next referenced object to decode, and marks it as started.
-    fn next_copy(&mut self) -> Option<Handle> {
-        let copies = self.copies.as_mut()?;
-        let next = copies.named.get(copies.begun).cloned()?;
+    /// Puts a decoded object into the slot that was reserved for it.
+    fn store(&mut self, handle: Option<Handle>, object: Box<dyn Object>) -> Result<(), Damaged> {
+        let table = self.heap.allocator.existing(object.info().table);
+        if let Some(handle) = handle.filter(|handle| handle.table == table) {
+            self.heap.fill_slot(handle, object);
+            return Ok(());
+        }
+        // A reference that expects a class of another hierarchy has reserved the slot.
+        let id = handle.map(|handle| handle.id);
+        for (_, class) in self.expected.iter().filter(|it| Some(it.0.id) == id) {
+            self.check_class(&*object, *class)?;
+        }
+        Err(Damaged::new(
+            "an object is not of the class of its reference",
+        ))
+    }
+
+    /// Returns the number of the next referenced object to decode, and marks it as started.
+    fn next_copy(&mut self) -> Option<u64> {
+        let copies = self
+            .copies
+            .as_mut()
+            .filter(|it| it.begun < it.named.len())?;
         copies.begun += 1;
-        Some(next)
+        Some(copies.begun as u64 - 1)
     }
 
     /// The class definitions decoded so far.
@@ -281,12 +342,9 @@ impl<'h> Decoder<'h> {
             return Ok(());
         }
         for handle in self.heap.objects_of(*class) {
-            let copy = self.heap.change(&handle).map(|object| object.copied());
-            let Some(mut copy) = copy else { continue };
-            if let Some(object) = own(&mut copy) {
-                self.reset_attributes(begun, object)?;
-            }
-            self.heap.fill_slot(&handle, copy);
+            Heap::lend(self, handle, |this, object| {
+                this.reset_attributes(begun, object)
+            })?;
         }
         Ok(())
     }
@@ -349,7 +407,7 @@ impl<'h> Decoder<'h> {
             return self.definition();
         }
         let object = self.heap.object_with_id(id);
-        let class = object.and_then(|object| Some(self.heap.object(&object)?.class_name()));
+        let class = object.and_then(|object| Some(self.heap.object(object)?.class_name()));
         let number = class.and_then(|class| self.heap.class_number(class));
         let mut first = self.heap.first.iter();
         Ok(first.find(|first| first.number().ok() == number).cloned())
@@ -396,12 +454,13 @@ impl<'h> Decoder<'h> {
             heap: &mut *self.heap,
             copies: self.copies.take(),
             pending_objects: std::mem::take(&mut self.pending_objects),
+            unplaced: std::mem::take(&mut self.unplaced),
             is_defined: self.is_defined,
             expected: std::mem::take(&mut self.expected),
         };
         let result = read(&mut inner);
         (self.copies, self.pending_objects) = (inner.copies, inner.pending_objects);
-        self.expected = inner.expected;
+        (self.expected, self.unplaced) = (inner.expected, inner.unplaced);
         result
     }
 
@@ -456,7 +515,7 @@ impl<'h> Decoder<'h> {
         self.reset_attributes(&reading.new, object)
     }
 
-    fn object(&mut self, handle: &Handle) -> Result<(), Damaged> {
+    fn object(&mut self) -> Result<Box<dyn Object>, Damaged> {
         let definition = self.definition()?;
         if let Some(types) = definition.as_ref().and_then(|it| it.foreign())
             && self.skips()
@@ -464,24 +523,20 @@ impl<'h> Decoder<'h> {
             types
                 .iter()
                 .try_for_each(|ty| skip_value(ty, false, self))?;
-            self.heap
-                .fill_slot(handle, Arc::new(UnknownObject(definition)));
-            return Ok(());
+            return Ok(Box::new(UnknownObject(definition)));
         }
         let class = match &definition {
             Some(definition) => u64::from(definition.number()?),
             None => self.reader.varint()?,
         };
         let unknown = || Damaged::new("an object of an unknown class");
-        let mut made = self.heap.blank(class).ok_or_else(unknown)?;
-        let object = own(&mut made).ok_or_else(unknown)?;
+        let mut object = self.heap.blank(class).ok_or_else(unknown)?;
         if let Some(definition) = &definition
             && let Some(reading) = definition.reading()?
         {
             self.heap.skipped.note(definition)?;
-            self.converted_object(reading, object)?;
-            self.heap.fill_slot(handle, made);
-            return Ok(());
+            self.converted_object(reading, &mut *object)?;
+            return Ok(object);
         }
         let mut result = Ok(());
         object.all_mut(&mut |attribute| {
@@ -489,8 +544,6 @@ impl<'h> Decoder<'h> {
                 result = attribute.decode(self);
             }
         });
-        result?;
-        self.heap.fill_slot(handle, made);
-        Ok(())
+        result.map(|()| object)
     }
 }

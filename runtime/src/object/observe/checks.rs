@@ -28,7 +28,7 @@ thread_local! {
     static FAILED: RefCell<Option<FailedCheck>> = const { RefCell::new(None) };
 }
 
-impl Context {
+impl<S: ?Sized> Context<S> {
     /// Whether this build can report the operands of a failed check.
     pub const SHOWS_OPERANDS: bool = cfg!(feature = "sim");
 

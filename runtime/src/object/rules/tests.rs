@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::object::class::{Attribute, Class};
+use crate::object::definition::Classes;
 use crate::object::reference::Ref;
 use crate::wire::Writer;
 
@@ -60,10 +61,10 @@ impl Class for Pet {
 /// the attribute `pet::of`.
 fn is_accepted(relation: &str) -> bool {
     const CLASSES: &[ClassInfo] = &[Keeper::INFO, Owner::INFO, Pet::INFO];
-    let mut heap = Heap::new(CLASSES);
-    let pet = Ref::local(heap.create(Arc::new(Pet::default())));
+    let heap: &mut Heap = &mut Heap::<()>::new(Classes::of(CLASSES));
+    let pet = Ref::local(heap.create(Box::new(Pet::default())));
     let base = Keeper { pet };
-    let root = heap.create(Arc::new(Owner { base }));
+    let root = heap.create(Box::new(Owner { base }));
     heap.set_root(root);
     let recorded =
         format!("{RULES_MARK}\nowner inverse {relation} pet::of\npet inverse pet::of {relation}");

@@ -1,7 +1,7 @@
 //! `T name[n]`: an array of fixed length. Assignment copies the elements.
 
-use super::{Edit, List, ListEdit, Value};
-use crate::object::{Damaged, Decoder, Encoder, Item, Outcome, Raised, Ref, Tracer};
+use super::{Edit, List, ListEdit, Parts, Value, View, ViewMut};
+use crate::object::{Class, Damaged, Decoder, Encoder, Outcome, Raised, Ref, Tracer};
 use std::fmt;
 
 /// Maximum length of an array. A longer one raises `resource_exhausted` rather than exhausting the
@@ -30,11 +30,12 @@ impl<T: Value> Array<T> {
             )));
         }
         Ok(Array {
-            items: (0..length).map(|_| T::default()).collect(),
+            items: List::of_defaults(length as usize),
         })
     }
 
     /// Returns the number of elements.
+    #[inline]
     #[must_use]
     pub fn length(&self) -> i32 {
         self.items.length()
@@ -44,15 +45,58 @@ impl<T: Value> Array<T> {
     ///
     /// # Errors
     /// `index_out_of_range`
+    #[inline]
     #[track_caller]
     pub fn at(&self, index: i64) -> Outcome<T> {
         self.items.at(index)
+    }
+
+    /// Borrows the element at `index`.
+    ///
+    /// # Errors
+    /// `index_out_of_range`
+    #[inline]
+    #[track_caller]
+    pub fn at_ref(&self, index: i64) -> Outcome<&T> {
+        self.items.at_ref(index)
+    }
+
+    /// Borrows the element at `index` for writing.
+    ///
+    /// # Errors
+    /// `index_out_of_range`
+    #[inline]
+    #[track_caller]
+    pub fn at_mut(&mut self, index: i64) -> Outcome<&mut T> {
+        self.items.at_mut(index)
+    }
+
+    #[doc(hidden)]
+    #[inline]
+    #[must_use]
+    pub fn view(&self) -> View<'_, T> {
+        self.items.view()
+    }
+
+    #[doc(hidden)]
+    #[inline]
+    pub fn view_mut(&mut self) -> ViewMut<'_, T> {
+        self.items.view_mut()
+    }
+
+    pub(crate) fn as_list(&mut self) -> &mut List<T> {
+        &mut self.items
+    }
+
+    pub(super) fn into_elements(self) -> impl Iterator<Item = T> {
+        self.items.into_iter()
     }
 
     /// Replaces the element at `index`.
     ///
     /// # Errors
     /// `index_out_of_range`
+    #[inline]
     #[track_caller]
     pub fn put(&mut self, index: i64, item: T) -> Outcome<()> {
         self.items.put(index, item)
@@ -83,26 +127,25 @@ impl<T: Value> Array<T> {
     }
 }
 
-impl<T: 'static> Array<Ref<T>> {
+impl<T: Class> Array<Ref<T>> {
     /// Combines the elements, including nulls, into one reference. In CMSL, a reference can denote
     /// several objects, which `x[i]` selects, much as a C++ pointer can point to an array.
     #[must_use]
     pub fn group(&self) -> Ref<T> {
-        Ref::group(self.items.iter().map(|item| item.first().clone()).collect())
+        Ref::group(self.items.iter().map(Ref::first).collect())
     }
 
     /// Splits a reference to several objects into an array with one element per object.
     #[must_use]
     pub fn of_group(group: &Ref<T>) -> Array<Ref<T>> {
-        let single = |item: &Item| Ref::group(vec![item.clone()]);
         Array {
-            items: group.items().iter().map(single).collect(),
+            items: group.items().map(Ref::to).collect(),
         }
     }
 
     /// Converts the elements to references to the base class `B`.
     #[must_use]
-    pub fn upcast<B: crate::object::Class>(&self) -> Array<Ref<B>> {
+    pub fn upcast<B: Class>(&self) -> Array<Ref<B>> {
         Array {
             items: self.items.iter().map(Ref::upcast).collect(),
         }
@@ -117,6 +160,20 @@ impl<T: Value> Default for Array<T> {
 
 impl<T: Value> Value for Array<T> {
     const REFERENCES: bool = T::REFERENCES;
+    const HAS_PARTS: bool = true;
+    const NOMINAL_BYTES: usize = 72;
+
+    fn is_identical(&self, other: &Self) -> bool {
+        self.items.is_identical(&other.items)
+    }
+
+    fn encoded_bytes(&self, budget: usize) -> usize {
+        self.items.encoded_bytes(budget)
+    }
+
+    fn write_edit(&self, old: &Self, out: &mut Encoder) -> bool {
+        self.items.write_edit(&old.items, out)
+    }
 
     fn write(&self, out: &mut Encoder) {
         self.items.write(out);
@@ -142,12 +199,28 @@ impl<T: Value> Value for Array<T> {
 }
 
 impl<T: Value> Edit<Array<T>> for ListEdit<T> {
+    #[inline(always)]
     #[track_caller]
-    fn perform(&self, array: &mut Array<T>) -> Outcome<()> {
+    fn perform(self, array: &mut Array<T>) -> Outcome<()> {
         self.perform(&mut array.items)
     }
 
     fn log(&self, out: &mut Encoder) {
         Edit::<List<T>>::log(self, out);
+    }
+}
+
+impl<T: Value> Parts for Array<T> {
+    type Key = i64;
+    type Part = T;
+
+    #[inline]
+    #[track_caller]
+    fn part_mut(&mut self, index: &i64) -> Outcome<&mut T> {
+        self.items.at_mut(*index)
+    }
+
+    fn log_part(&self, index: &i64, out: &mut Encoder) {
+        self.items.log_part(index, out);
     }
 }

@@ -1,5 +1,6 @@
 //! `bytes`: an immutable sequence of octets.
 
+use super::edit::{self, APPEND, SET};
 use super::text::STRING_BYTES_MAX;
 use super::{List, Text, Value};
 use crate::limits;
@@ -71,6 +72,22 @@ impl Bytes {
     pub fn join(&self, other: &Self) -> Outcome<Self> {
         bounded(self.len() + other.len())?;
         Ok(Self::from([&**self, &**other].concat()))
+    }
+
+    /// `+=`: appends `other`, in place unless a copy shares the octets.
+    ///
+    /// # Errors
+    /// `resource_exhausted` if the result exceeds 64 MiB.
+    #[track_caller]
+    pub fn push(&mut self, other: &Self) -> Outcome<()> {
+        bounded(self.len() + other.len())?;
+        limits::make(other.len());
+        if Arc::get_mut(&mut self.0).is_none() {
+            limits::hold(self.len() + SHARED_BYTES);
+        }
+        limits::hold(other.len());
+        Arc::make_mut(&mut self.0).extend_from_slice(other);
+        Ok(())
     }
 
     /// Returns `count` octets, starting at index `from`.
@@ -159,7 +176,9 @@ impl Default for Bytes {
 
 impl From<Vec<u8>> for Bytes {
     fn from(octets: Vec<u8>) -> Self {
-        limits::take(octets.len() + SHARED_BYTES);
+        limits::reserve(octets.len());
+        limits::make(octets.len() + SHARED_BYTES);
+        limits::hold(octets.len() + SHARED_BYTES);
         Self(Arc::new(octets))
     }
 }
@@ -190,6 +209,32 @@ impl fmt::Debug for Bytes {
 }
 
 impl Value for Bytes {
+    const HAS_PARTS: bool = true;
+    const NOMINAL_BYTES: usize = 8;
+
+    fn encoded_bytes(&self, _: usize) -> usize {
+        1 + self.len()
+    }
+
+    fn write_edit(&self, old: &Self, out: &mut Encoder) -> bool {
+        if self == old {
+            return false;
+        }
+        let appended = self.strip_prefix(&**old);
+        out.out().u8(appended.map_or(SET, |_| APPEND));
+        out.out().bytes(appended.unwrap_or(self));
+        true
+    }
+
+    fn perform_logged(&mut self, from: &mut Decoder<'_>) -> Result<(), Damaged> {
+        match from.reader().u8()? {
+            SET => *self = Self::read(from)?,
+            APPEND => self.push(&Self::read(from)?).map_err(Damaged::new)?,
+            _ => return Err(edit::unknown()),
+        }
+        Ok(())
+    }
+
     fn write(&self, out: &mut Encoder) {
         out.out().bytes(self);
     }

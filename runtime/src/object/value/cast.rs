@@ -17,9 +17,12 @@ pub enum Wide {
 impl Wide {
     /// Truncates to an integer. Returns `None` for NaN and for values far outside the range of all
     /// integer types.
+    #[inline]
     fn integer(self) -> Option<i128> {
         match self {
             Wide::Integer(value) => Some(value),
+            // The processor converts only to 64 bits.
+            Wide::Float(value) if value.abs() < 9e18 => Some(i128::from(value as i64)),
             Wide::Float(value) if value.abs() < 1e30 => Some(value as i128),
             Wide::Float(_) => None,
         }
@@ -46,9 +49,11 @@ pub trait Castable: Copy {
 macro_rules! integers {
     ($($ty:ty),*) => {$(
         impl Castable for $ty {
+            #[inline]
             fn widened(self) -> Wide {
                 Wide::Integer(i128::from(self))
             }
+            #[inline]
             fn narrowed(wide: Wide) -> Option<$ty> {
                 <$ty>::try_from(wide.integer()?).ok()
             }
@@ -59,18 +64,22 @@ macro_rules! integers {
 integers!(u8, i16, i32, i64, u16, u32, u64);
 
 impl Castable for char {
+    #[inline]
     fn widened(self) -> Wide {
         Wide::Integer(i128::from(u32::from(self)))
     }
+    #[inline]
     fn narrowed(wide: Wide) -> Option<char> {
         char::from_u32(u32::try_from(wide.integer()?).ok()?)
     }
 }
 
 impl Castable for f64 {
+    #[inline]
     fn widened(self) -> Wide {
         Wide::Float(self)
     }
+    #[inline]
     fn narrowed(wide: Wide) -> Option<f64> {
         Some(match wide {
             Wide::Integer(value) => value as f64,
@@ -80,9 +89,11 @@ impl Castable for f64 {
 }
 
 impl Castable for f32 {
+    #[inline]
     fn widened(self) -> Wide {
         Wide::Float(f64::from(self))
     }
+    #[inline]
     fn narrowed(wide: Wide) -> Option<f32> {
         Some(match wide {
             Wide::Integer(value) => value as f32,
@@ -92,9 +103,11 @@ impl Castable for f32 {
 }
 
 impl<T: Enumeration> Castable for T {
+    #[inline]
     fn widened(self) -> Wide {
         Wide::Integer(i128::from(self.number()))
     }
+    #[inline]
     fn narrowed(wide: Wide) -> Option<T> {
         let number = wide.integer()?;
         T::ALL
@@ -108,15 +121,20 @@ impl<T: Enumeration> Castable for T {
 ///
 /// # Errors
 /// `arithmetic_error` if `T` cannot represent the value.
+#[inline]
 #[track_caller]
 pub fn cast<T: Castable>(value: impl Castable) -> Outcome<T> {
     let wide = value.widened();
     match T::narrowed(wide) {
         Some(value) => Ok(value),
-        None => Err(Raised::arithmetic(format!(
-            "{wide} does not fit the type it is cast to"
-        ))),
+        None => Err(does_not_fit(wide)),
     }
+}
+
+#[cold]
+#[track_caller]
+fn does_not_fit(wide: Wide) -> Raised {
+    Raised::arithmetic(format!("{wide} does not fit the type it is cast to"))
 }
 
 /// An enumeration declared in a CMSL program.

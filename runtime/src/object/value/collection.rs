@@ -1,73 +1,49 @@
-//! Parts common to all collections: edits, keys, and lineages.
-//!
-//! Collections are persistent trees, so copies of a collection share tree nodes. A *lineage* is a
-//! marker through which the garbage collector detects that sharing.
+//! The traits of collections and their keys.
 
+use super::map::{Entries, InInsertionOrder, Sorted};
 use super::{List, Value};
-use crate::limits;
-use crate::object::{Encoder, Future, Outcome, Ref};
+use crate::object::{Class, Encoder, Future, Outcome, Ref};
 use std::cmp::Ordering;
-use std::sync::Arc;
-use std::sync::atomic::AtomicUsize;
-use std::sync::atomic::Ordering::Relaxed;
 
-/// An in-place edit of a collection, which can be applied locally and logged for the other
-/// replicas.
-pub trait Edit<T> {
+/// One operation on a collection that is an attribute.
+pub trait Edit<T>: Clone {
     /// Applies the edit. If it fails, the value is unchanged.
     ///
     /// # Errors
     /// `index_out_of_range` if the edit has an invalid index.
     #[track_caller]
-    fn perform(&self, value: &mut T) -> Outcome<()>;
+    fn perform(self, value: &mut T) -> Outcome<()>;
 
     /// Encodes the edit for [`Value::perform_logged`].
     fn log(&self, out: &mut Encoder);
 }
 
-/// A marker shared by all copies of a collection, which may therefore share nodes.
-///
-/// Its reference count is the number of copies. The garbage collector relies on that count for
-/// collections of references. Other collections use a lineage only to account for the memory of
-/// their nodes.
-#[derive(Debug, Clone, Default)]
-pub struct Lineage(pub(crate) Option<Arc<Slack>>);
+/// A collection whose elements can be changed in place.
+pub trait Parts: Value {
+    /// The index or key that selects an element.
+    type Key;
+    /// The type of the elements.
+    type Part;
 
-/// The bytes of unused capacity in a collection's nodes that have been counted against a call's
-/// memory limit. A node has room for many elements, so this is most of the size of a short
-/// collection.
-#[derive(Debug, Default)]
-pub(crate) struct Slack(AtomicUsize);
+    /// Borrows an element for writing.
+    ///
+    /// # Errors
+    /// `index_out_of_range` or `no_such_element`
+    #[track_caller]
+    fn part_mut(&mut self, key: &Self::Key) -> Outcome<&mut Self::Part>;
 
-impl Lineage {
-    /// Updates the memory accounting before an edit that leaves about `slack_bytes` of unused
-    /// capacity.
-    #[inline]
-    pub(crate) fn change(&mut self, has_references: bool, slack_bytes: usize) {
-        if !has_references {
-            // Editing a copy gives it its own nodes, so it needs its own lineage.
-            self.0.take_if(|slack| Arc::strong_count(slack) > 1);
-            if slack_bytes == 0 {
-                return;
-            }
-        }
-        let Slack(counted) = &**self.0.get_or_insert_default();
-        if slack_bytes > counted.load(Relaxed) {
-            limits::hold(slack_bytes.saturating_sub(counted.swap(slack_bytes, Relaxed)));
-        }
-    }
-}
-
-impl Drop for Slack {
-    fn drop(&mut self) {
-        limits::release(*self.0.get_mut());
-    }
+    /// Encodes an edit that replaces an element with its present value.
+    fn log_part(&self, key: &Self::Key, out: &mut Encoder);
 }
 
 /// A type that can be an element of a set or bag, or a key of a map.
 pub trait Key: Value {
     /// Whether keys of this type are iterated in insertion order, instead of ascending order.
     const PLACED: bool = false;
+
+    /// The representation of a map with such keys.
+    #[doc(hidden)]
+    type Entries<V: Value>: Entries<Self, V>;
 
     /// The total order used for lookups. Two keys compare as equal if they are equal by `==`, or if
     /// neither is equal to itself (NaN).
@@ -95,6 +71,9 @@ pub(crate) fn lexicographic<'a, T: 'a>(
 macro_rules! ordered_keys {
     ($($ty:ty),*) => {$(
         impl Key for $ty {
+            type Entries<V: Value> = Sorted<Self, V>;
+
+            #[inline]
             fn order(&self, other: &Self) -> Ordering {
                 self.cmp(other)
             }
@@ -122,6 +101,8 @@ ordered_keys!(
 );
 
 impl<T: super::Enumeration> Key for T {
+    type Entries<V: Value> = Sorted<Self, V>;
+
     fn order(&self, other: &Self) -> Ordering {
         self.cmp(other)
     }
@@ -131,6 +112,8 @@ impl<T: super::Enumeration> Key for T {
 macro_rules! floating_keys {
     ($($ty:ty),*) => {$(
         impl Key for $ty {
+            type Entries<V: Value> = Sorted<Self, V>;
+
             fn order(&self, other: &Self) -> Ordering {
                 let by_nan = || self.is_nan().cmp(&other.is_nan());
                 self.partial_cmp(other).unwrap_or_else(by_nan)
@@ -146,7 +129,9 @@ macro_rules! placed_keys {
     ($($ty:ty),*) => {$(
         impl Key for $ty {
             const PLACED: bool = true;
+            type Entries<V: Value> = InInsertionOrder<Self, V>;
 
+            #[inline]
             fn order(&self, other: &Self) -> Ordering {
                 self.cmp(other)
             }
@@ -156,8 +141,9 @@ macro_rules! placed_keys {
 
 placed_keys!((), super::Error, super::Blob);
 
-impl<T: 'static> Key for Ref<T> {
+impl<T: Class> Key for Ref<T> {
     const PLACED: bool = true;
+    type Entries<V: Value> = InInsertionOrder<Self, V>;
 
     fn order(&self, other: &Self) -> Ordering {
         self.cmp(other)
@@ -166,6 +152,7 @@ impl<T: 'static> Key for Ref<T> {
 
 impl<T: Clone + Send + 'static> Key for Future<T> {
     const PLACED: bool = true;
+    type Entries<V: Value> = InInsertionOrder<Self, V>;
 
     fn order(&self, other: &Self) -> Ordering {
         self.identity().cmp(&other.identity())
@@ -174,6 +161,7 @@ impl<T: Clone + Send + 'static> Key for Future<T> {
 
 impl<T: Key> Key for List<T> {
     const PLACED: bool = true;
+    type Entries<V: Value> = InInsertionOrder<Self, V>;
 
     fn order(&self, other: &Self) -> Ordering {
         lexicographic(self.iter(), other.iter(), T::order)

@@ -1,4 +1,5 @@
-//! Iteration for `for (T x : collection)`.
+//! Iteration for `for (T x : collection)`. An iterator owns a copy of the collection, and does no
+//! work for the elements that the loop never reaches.
 
 use super::{Array, Bag, Bytes, Key, List, Map, Set, Text, Value};
 
@@ -28,7 +29,7 @@ impl<T: Value> Each for Array<T> {
     type Item = T;
 
     fn elements_in_order(self) -> impl Iterator<Item = T> {
-        self.elements().into_iter()
+        self.into_elements()
     }
 }
 
@@ -36,7 +37,7 @@ impl<T: Key> Each for Set<T> {
     type Item = T;
 
     fn elements_in_order(self) -> impl Iterator<Item = T> {
-        self.elements().into_iter()
+        self.into_elements()
     }
 }
 
@@ -44,7 +45,7 @@ impl<T: Key> Each for Bag<T> {
     type Item = T;
 
     fn elements_in_order(self) -> impl Iterator<Item = T> {
-        self.elements().into_iter()
+        self.into_elements()
     }
 }
 
@@ -52,7 +53,7 @@ impl<K: Key, V: Value> Each for Map<K, V> {
     type Item = K;
 
     fn elements_in_order(self) -> impl Iterator<Item = K> {
-        self.keys().into_iter()
+        self.into_keys()
     }
 }
 
@@ -60,7 +61,12 @@ impl Each for Text {
     type Item = char;
 
     fn elements_in_order(self) -> impl Iterator<Item = char> {
-        self.chars().collect::<Vec<_>>().into_iter()
+        let mut offset = 0;
+        std::iter::from_fn(move || {
+            let char = self.get(offset..)?.chars().next()?;
+            offset += char.len_utf8();
+            Some(char)
+        })
     }
 }
 

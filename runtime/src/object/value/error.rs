@@ -41,6 +41,12 @@ impl fmt::Display for Error {
 }
 
 impl Value for Error {
+    const NOMINAL_BYTES: usize = 24;
+
+    fn encoded_bytes(&self, budget: usize) -> usize {
+        size_of::<i32>() + self.message.encoded_bytes(budget)
+    }
+
     fn write(&self, out: &mut Encoder) {
         out.out().i32(self.code);
         self.message.write(out);

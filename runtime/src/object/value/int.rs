@@ -34,33 +34,43 @@ pub trait Integer: Copy + Display + Sized {
 macro_rules! integers {
     ($($ty:ty, $abs:expr;)*) => {$(
         impl Integer for $ty {
+            #[inline]
             fn checked_add(self, other: Self) -> Option<Self> {
                 self.checked_add(other)
             }
+            #[inline]
             fn checked_sub(self, other: Self) -> Option<Self> {
                 self.checked_sub(other)
             }
+            #[inline]
             fn checked_mul(self, other: Self) -> Option<Self> {
                 self.checked_mul(other)
             }
+            #[inline]
             fn checked_div(self, other: Self) -> Option<Self> {
                 self.checked_div(other)
             }
+            #[inline]
             fn checked_rem(self, other: Self) -> Option<Self> {
                 self.checked_rem(other)
             }
+            #[inline]
             fn checked_neg(self) -> Option<Self> {
                 self.checked_neg()
             }
+            #[inline]
             fn checked_abs(self) -> Option<Self> {
                 $abs(self)
             }
+            #[inline]
             fn checked_shl(self, bits: u32) -> Option<Self> {
                 self.checked_shl(bits)
             }
+            #[inline]
             fn checked_shr(self, bits: u32) -> Option<Self> {
                 self.checked_shr(bits)
             }
+            #[inline]
             fn wide(self) -> i128 {
                 i128::from(self)
             }
@@ -78,11 +88,36 @@ integers! {
     u64, Some;
 }
 
+/// The operations that can fail, for error messages.
+#[derive(Clone, Copy)]
+enum Operation {
+    Binary(char),
+    Negate,
+    Abs,
+    Shift,
+}
+
+/// Creates the exception. It is not generic, so that each operation adds little code to a program.
+#[cold]
 #[track_caller]
-fn fit<T: Integer>(result: Option<T>, what: impl FnOnce() -> String) -> Outcome<T> {
+fn failure(operation: Operation, a: i128, b: i128) -> Raised {
+    Raised::arithmetic(match operation {
+        Operation::Binary(sign @ ('/' | '%')) if b == 0 => {
+            format!("{a} {sign} 0: division by zero")
+        }
+        Operation::Binary(sign) => format!("{a} {sign} {b} overflows"),
+        Operation::Negate => format!("-({a}) overflows"),
+        Operation::Abs => format!("abs ({a}) overflows"),
+        Operation::Shift => format!("a shift by {b} bits"),
+    })
+}
+
+#[inline]
+#[track_caller]
+fn fit<T: Integer>(result: Option<T>, operation: Operation, a: T, b: impl Integer) -> Outcome<T> {
     match result {
         Some(value) => Ok(value),
-        None => Err(Raised::arithmetic(what())),
+        None => Err(failure(operation, a.wide(), b.wide())),
     }
 }
 
@@ -90,99 +125,93 @@ fn fit<T: Integer>(result: Option<T>, what: impl FnOnce() -> String) -> Outcome<
 ///
 /// # Errors
 /// `arithmetic_error` on overflow.
+#[inline]
 #[track_caller]
 pub fn add<T: Integer>(a: T, b: T) -> Outcome<T> {
-    fit(a.checked_add(b), || format!("{a} + {b} overflows"))
+    fit(a.checked_add(b), Operation::Binary('+'), a, b)
 }
 
 /// Returns `a - b`.
 ///
 /// # Errors
 /// `arithmetic_error` on overflow.
+#[inline]
 #[track_caller]
 pub fn sub<T: Integer>(a: T, b: T) -> Outcome<T> {
-    fit(a.checked_sub(b), || format!("{a} - {b} overflows"))
+    fit(a.checked_sub(b), Operation::Binary('-'), a, b)
 }
 
 /// Returns `a * b`.
 ///
 /// # Errors
 /// `arithmetic_error` on overflow.
+#[inline]
 #[track_caller]
 pub fn mul<T: Integer>(a: T, b: T) -> Outcome<T> {
-    fit(a.checked_mul(b), || format!("{a} * {b} overflows"))
-}
-
-fn division_failure<T: Integer>(a: T, b: T, sign: &str) -> String {
-    if b.wide() == 0 {
-        format!("{a} {sign} 0: division by zero")
-    } else {
-        format!("{a} {sign} {b} overflows")
-    }
+    fit(a.checked_mul(b), Operation::Binary('*'), a, b)
 }
 
 /// Returns `a / b`, rounded towards zero.
 ///
 /// # Errors
 /// `arithmetic_error` if `b` is zero or the quotient overflows.
+#[inline]
 #[track_caller]
 pub fn div<T: Integer>(a: T, b: T) -> Outcome<T> {
-    fit(a.checked_div(b), || division_failure(a, b, "/"))
+    fit(a.checked_div(b), Operation::Binary('/'), a, b)
 }
 
 /// Returns `a % b`, with the sign of `a`.
 ///
 /// # Errors
 /// `arithmetic_error` if `b` is zero or the quotient overflows.
+#[inline]
 #[track_caller]
 pub fn rem<T: Integer>(a: T, b: T) -> Outcome<T> {
-    fit(a.checked_rem(b), || division_failure(a, b, "%"))
+    fit(a.checked_rem(b), Operation::Binary('%'), a, b)
 }
 
 /// Returns `-a`.
 ///
 /// # Errors
 /// `arithmetic_error` on overflow.
+#[inline]
 #[track_caller]
 pub fn neg<T: Integer>(a: T) -> Outcome<T> {
-    fit(a.checked_neg(), || format!("-({a}) overflows"))
+    fit(a.checked_neg(), Operation::Negate, a, a)
 }
 
 /// Returns the absolute value of `a`.
 ///
 /// # Errors
 /// `arithmetic_error` on overflow.
+#[inline]
 #[track_caller]
 pub fn abs<T: Integer>(a: T) -> Outcome<T> {
-    fit(a.checked_abs(), || format!("abs ({a}) overflows"))
+    fit(a.checked_abs(), Operation::Abs, a, a)
 }
 
-#[track_caller]
-fn width<B: Integer>(bits: B) -> Outcome<u32> {
-    match u32::try_from(bits.wide()) {
-        Ok(width) => Ok(width),
-        Err(_) => Err(Raised::arithmetic(format!("a shift by {bits} bits"))),
-    }
+#[inline]
+fn width<B: Integer>(bits: B) -> u32 {
+    u32::try_from(bits.wide()).unwrap_or(u32::MAX)
 }
 
 /// Returns `a << bits`.
 ///
 /// # Errors
 /// `arithmetic_error` if `bits` is negative or not less than the width of the type.
+#[inline]
 #[track_caller]
 pub fn shl<T: Integer, B: Integer>(a: T, bits: B) -> Outcome<T> {
-    fit(a.checked_shl(width(bits)?), || {
-        format!("a shift by {bits} bits")
-    })
+    fit(a.checked_shl(width(bits)), Operation::Shift, a, bits)
 }
 
 /// Returns `a >> bits`.
 ///
 /// # Errors
 /// `arithmetic_error` if `bits` is negative or not less than the width of the type.
+#[inline]
 #[track_caller]
 pub fn shr<T: Integer, B: Integer>(a: T, bits: B) -> Outcome<T> {
-    fit(a.checked_shr(width(bits)?), || {
-        format!("a shift by {bits} bits")
-    })
+    fit(a.checked_shr(width(bits)), Operation::Shift, a, bits)
 }

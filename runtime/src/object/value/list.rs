@@ -1,46 +1,206 @@
-//! `list<T>`: a sequence of elements, stored in a tree. Copies of a list share the tree's nodes
-//! until one of the copies is changed.
+//! `list<T>`: a sequence of elements.
+//!
+//! A list is *flat*, with all elements in one buffer, as long as that is cheap. A long list becomes a
+//! [rope] when it is changed while a copy shares it, or when an insertion or removal would move many
+//! elements. It becomes flat again once the slower accesses to the rope have cost as much as copying
+//! it. Nothing that a program can observe depends on the representation.
 
-use super::{Described, Edit, Lineage, SET, Value, listed};
-use crate::limits::Held;
+mod edits;
+mod rope;
+mod shifts;
+mod view;
+
+pub use edits::ListEdit;
+pub(crate) use shifts::Command;
+pub use view::{View, ViewMut};
+
+use super::buffer::Buffer;
+use super::tree::{Cursor, Leaf};
+use super::{Described, Value, edit, listed};
+use crate::limits;
 use crate::object::{Damaged, Decoder, Encoder, Outcome, Raised, Tracer};
-use imbl::Vector;
-use imbl::shared_ptr::DefaultSharedPtr;
-use imbl::vector::ConsumingIter;
+use rope::{Piece, Rope};
+use shifts::Shifts;
 use std::fmt;
+use std::mem::{needs_drop, take};
+use std::ops::Range;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use triomphe::Arc;
 
-/// Capacity of a [`Vector`] node, in elements.
-const NODE_LENGTH: usize = 64;
-/// Approximate size of the branch node that a list needs once it outgrows one node.
-const BRANCH_BYTES: usize = 1536;
-/// Maximum total size of the elements that a [`Vector`] stores inline, without a node.
-const INLINE_BYTES: usize = 56;
+/// A list of at most this many elements is always edited as a flat one. If the elements have a fixed
+/// size, it also records no shifts, because all of it is cheap to log.
+const SHORT_MAX: usize = 64;
+/// Maximum number of bytes that an insertion or removal moves in a flat list.
+const MOVED_BYTES_MAX: usize = 16 << 10;
+/// The number of bytes that can be copied in the time of one access to a rope.
+const BYTES_PER_ACCESS: usize = 512;
+/// The same, as a number of elements that have reference counts.
+const CLONES_PER_ACCESS: usize = 4;
 
 /// A CMSL `list`. Cloning is cheap, because clones share their elements until they are changed.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub struct List<T: Clone> {
-    items: Vector<Held<T>>,
-    lineage: Lineage,
+    /// Empty if the rope is not.
+    flat: Buffer<T>,
+    tree: Option<Arc<Tree<T>>>,
+}
+
+#[derive(Default)]
+struct Tree<T: Clone> {
+    rope: Rope<T>,
+    /// The accesses to the rope since it was last copied or had elements moved.
+    accesses: AtomicUsize,
+    shifts: Shifts,
+}
+
+impl<T: Clone> Clone for Tree<T> {
+    fn clone(&self) -> Self {
+        Self {
+            rope: self.rope.clone(),
+            accesses: AtomicUsize::new(0),
+            shifts: self.shifts.clone(),
+        }
+    }
+}
+
+/// Converts an index. A negative one becomes too large for any list.
+#[inline]
+pub(super) fn position(index: i64) -> usize {
+    usize::try_from(index.cast_unsigned()).unwrap_or(usize::MAX)
 }
 
 impl<T: Value> List<T> {
     /// Creates an empty list.
+    #[inline]
     #[must_use]
     pub fn new() -> List<T> {
         List::default()
     }
 
-    /// Returns the number of elements.
-    #[must_use]
-    pub fn length(&self) -> i32 {
-        i32::try_from(self.items.len()).unwrap_or(i32::MAX)
+    pub(super) fn of_defaults(length: usize) -> List<T> {
+        // Every future is a new object, and release 0.2.0 counted every string.
+        if needs_drop::<T>() || limits::is_legacy() {
+            return (0..length).map(|_| T::default()).collect();
+        }
+        limits::make(length * T::NOMINAL_BYTES);
+        limits::reserve(length * size_of::<T>());
+        let flat = Buffer::filled(T::default(), length);
+        List { flat, tree: None }
     }
 
+    #[inline]
+    fn len(&self) -> usize {
+        match (self.flat.len(), &self.tree) {
+            (0, Some(tree)) => tree.rope.len(),
+            (length, _) => length,
+        }
+    }
+
+    /// Returns the number of elements.
+    #[inline]
+    #[must_use]
+    pub fn length(&self) -> i32 {
+        i32::try_from(self.len()).unwrap_or(i32::MAX)
+    }
+
+    fn rope(&self) -> Option<&Rope<T>> {
+        let tree = self.tree.as_ref();
+        tree.map(|tree| &tree.rope).filter(|rope| rope.len() > 0)
+    }
+
+    fn cursor(&self) -> Cursor<'_, Piece<T>, usize> {
+        Rope::cursor(self.rope(), &self.flat)
+    }
+
+    /// Returns some of the elements from `index` on: at least one, unless there are none.
+    fn run(&self, index: usize) -> &[T] {
+        let (items, offset) = match self.rope().and_then(|rope| rope.piece(index)) {
+            Some((piece, offset)) => (&**piece, offset),
+            None => (&*self.flat, index),
+        };
+        items.get(offset..).unwrap_or_default()
+    }
+
+    /// Like `run`, for writing. `index` must be in range.
+    fn run_mut(&mut self, index: usize) -> &mut [T] {
+        let run = match self.stays_flat(0) {
+            true => self.flat.as_mut().get_mut(index..),
+            false => self.as_rope().rope.run_mut(index),
+        };
+        run.expect("the index should be in range")
+    }
+
+    /// Whether the list is flat, and cheap to edit if that moves this many elements.
+    fn stays_flat(&mut self, moved: usize) -> bool {
+        self.rope().is_none()
+            && (self.flat.len() <= Piece::<T>::WIDTH
+                || (self.flat.is_unique() && moved * size_of::<T>() <= MOVED_BYTES_MAX))
+    }
+
+    fn tree_mut(&mut self) -> &mut Tree<T> {
+        Arc::make_mut(self.tree.get_or_insert_with(|| Arc::new(Tree::default())))
+    }
+
+    fn as_rope(&mut self) -> &mut Tree<T> {
+        if !self.flat.is_empty() {
+            self.tree_mut().rope = Rope::of(take(&mut self.flat));
+        }
+        self.tree_mut()
+    }
+
+    fn flatten(&mut self) {
+        let tree = self.tree_mut();
+        *tree.accesses.get_mut() = 0;
+        self.flat = take(&mut tree.rope).into_flat();
+        self.tree.take_if(|tree| !tree.shifts.are_current());
+    }
+
+    /// Counts a write to a rope, and flattens the rope if that has become worthwhile.
+    fn count_write(&mut self) {
+        let Some(length) = self.rope().map(Rope::len) else {
+            return;
+        };
+        let bytes = length * size_of::<T>();
+        let worthwhile = match needs_drop::<T>() {
+            true => length / CLONES_PER_ACCESS,
+            false => bytes / BYTES_PER_ACCESS,
+        };
+        let accesses = self.tree_mut().accesses.get_mut();
+        *accesses += 1;
+        // The copy must not bring the call close to its memory limit.
+        if *accesses > worthwhile.max(SHORT_MAX / 4) && bytes <= limits::room().0 / 4 {
+            self.flatten();
+        }
+    }
+
+    #[cold]
     #[track_caller]
-    fn position(&self, index: i64, limit: usize) -> Outcome<usize> {
-        match usize::try_from(index) {
-            Ok(position) if position < limit => Ok(position),
-            _ => Err(Raised::index(index, self.items.len() as i64)),
+    fn out_of_range(&self, index: i64) -> Raised {
+        Raised::index(index, self.len() as i64)
+    }
+
+    /// Borrows the element at `index`, counting from 0.
+    ///
+    /// # Errors
+    /// `index_out_of_range`
+    #[inline]
+    #[track_caller]
+    pub fn at_ref(&self, index: i64) -> Outcome<&T> {
+        match (self.flat.get(position(index))).or_else(|| self.at_slowly(position(index))) {
+            Some(item) => Ok(item),
+            None => Err(self.out_of_range(index)),
+        }
+    }
+
+    #[cold]
+    fn at_slowly(&self, index: usize) -> Option<&T> {
+        self.count_read();
+        self.run(index).first()
+    }
+
+    fn count_read(&self) {
+        if let Some(Tree { accesses, .. }) = self.tree.as_deref() {
+            accesses.store(accesses.load(Relaxed) + 1, Relaxed);
         }
     }
 
@@ -48,15 +208,33 @@ impl<T: Value> List<T> {
     ///
     /// # Errors
     /// `index_out_of_range`
+    #[inline]
     #[track_caller]
     pub fn at(&self, index: i64) -> Outcome<T> {
-        match usize::try_from(index)
-            .ok()
-            .and_then(|position| self.items.get(position))
-        {
-            Some(item) => Ok(item.value.clone()),
-            None => Err(Raised::index(index, self.items.len() as i64)),
+        Ok(self.at_ref(index)?.clone())
+    }
+
+    /// Borrows the element at `index` for writing.
+    ///
+    /// # Errors
+    /// `index_out_of_range`
+    #[inline]
+    #[track_caller]
+    pub fn at_mut(&mut self, index: i64) -> Outcome<&mut T> {
+        if position(index) < self.flat.len() && !limits::is_legacy() && self.flat.is_unique() {
+            return Ok(&mut self.flat.unique_mut()[position(index)]);
         }
+        if position(index) >= self.len() {
+            return Err(self.out_of_range(index));
+        }
+        Ok(self.at_mut_in_shared(position(index)))
+    }
+
+    #[cold]
+    fn at_mut_in_shared(&mut self, index: usize) -> &mut T {
+        limits::make_or_check(T::NOMINAL_BYTES);
+        self.count_write();
+        &mut self.run_mut(index)[0]
     }
 
     /// Returns the first element.
@@ -65,8 +243,8 @@ impl<T: Value> List<T> {
     /// `no_such_element` if the list is empty.
     #[track_caller]
     pub fn first(&self) -> Outcome<T> {
-        match self.items.front() {
-            Some(item) => Ok(item.value.clone()),
+        match self.run(0).first() {
+            Some(item) => Ok(item.clone()),
             None => Err(Raised::no_such_element("first () of an empty list")),
         }
     }
@@ -77,8 +255,8 @@ impl<T: Value> List<T> {
     /// `no_such_element` if the list is empty.
     #[track_caller]
     pub fn last(&self) -> Outcome<T> {
-        match self.items.back() {
-            Some(item) => Ok(item.value.clone()),
+        match self.run(self.len().saturating_sub(1)).first() {
+            Some(item) => Ok(item.clone()),
             None => Err(Raised::no_such_element("last () of an empty list")),
         }
     }
@@ -86,27 +264,25 @@ impl<T: Value> List<T> {
     /// Whether an element equals `item`.
     #[must_use]
     pub fn contains(&self, item: &T) -> bool {
-        self.iter().any(|other| other == item)
-    }
-
-    /// Counts a new element against the running call's memory limit, and aborts the call if the
-    /// limit is exceeded.
-    #[inline]
-    fn element(&mut self, item: T) -> Held<T> {
-        let element = Held::new(item, size_of::<T>());
-        let slack_bytes = match self.items.len() + 1 {
-            length if length * size_of::<T>() <= INLINE_BYTES => 0,
-            length if length <= NODE_LENGTH => NODE_LENGTH * size_of::<T>(),
-            _ => NODE_LENGTH * size_of::<T>() + BRANCH_BYTES,
-        };
-        self.lineage.change(T::REFERENCES, slack_bytes);
-        element
+        match self.rope() {
+            None => self.flat.contains(item),
+            Some(_) => self.iter().any(|other| other == item),
+        }
     }
 
     /// Adds an element at the end.
+    #[inline]
     pub fn append(&mut self, item: T) {
-        let element = self.element(item);
-        self.items.push_back(element);
+        limits::make(T::NOMINAL_BYTES);
+        if !self.flat.is_empty() && self.flat.is_unique() {
+            return self.flat.push(item);
+        }
+        self.append_to_shared(item);
+    }
+
+    fn append_to_shared(&mut self, item: T) {
+        self.count_write();
+        self.insert_at(self.len(), item);
     }
 
     /// Inserts an element before `index`. An index equal to the length appends.
@@ -115,10 +291,22 @@ impl<T: Value> List<T> {
     /// `index_out_of_range`
     #[track_caller]
     pub fn insert(&mut self, index: i64, item: T) -> Outcome<()> {
-        let position = self.position(index, self.items.len() + 1)?;
-        let element = self.element(item);
-        self.items.insert(position, element);
+        if position(index) > self.len() {
+            return Err(self.out_of_range(index));
+        }
+        limits::make(T::NOMINAL_BYTES);
+        if position(index) < self.len() {
+            self.record_shift(position(index), true);
+        }
+        self.insert_at(position(index), item);
         Ok(())
+    }
+
+    fn insert_at(&mut self, index: usize, item: T) {
+        match self.stays_flat(self.len() - index) {
+            true => self.flat.insert(index, item),
+            false => self.as_rope().rope.insert(index, item),
+        }
     }
 
     /// Removes the element at `index`.
@@ -127,20 +315,60 @@ impl<T: Value> List<T> {
     /// `index_out_of_range`
     #[track_caller]
     pub fn remove(&mut self, index: i64) -> Outcome<()> {
-        let position = self.position(index, self.items.len())?;
-        self.items.remove(position);
+        if position(index) >= self.len() {
+            return Err(self.out_of_range(index));
+        }
+        if position(index) + 1 < self.len() {
+            self.record_shift(position(index), false);
+        }
+        self.remove_at(position(index));
         Ok(())
+    }
+
+    fn remove_at(&mut self, index: usize) {
+        // A rope removes its first element without moving the others.
+        let is_queue = index == 0 && self.len() > SHORT_MAX;
+        if !is_queue && self.stays_flat(self.len() - index) {
+            self.flat.remove(index);
+            return;
+        }
+        let rope = &mut self.as_rope().rope;
+        rope.remove(index);
+        if rope.len() <= SHORT_MAX / 4 {
+            self.flatten();
+        }
+    }
+
+    fn remove_range(&mut self, range: Range<usize>) {
+        if range.len() <= SHORT_MAX {
+            return range.clone().for_each(|_| self.remove_at(range.start));
+        }
+        let rope = &mut self.as_rope().rope;
+        rope.remove_range(range);
+        if rope.len() <= SHORT_MAX / 4 {
+            self.flatten();
+        }
+    }
+
+    /// Notes that an insertion or removal is about to move the elements behind it.
+    fn record_shift(&mut self, index: usize, is_insertion: bool) {
+        if self.tree.is_some() {
+            *self.tree_mut().accesses.get_mut() = 0;
+        }
+        let has_fixed_size = !T::HAS_PARTS && T::NOMINAL_BYTES <= size_of::<u64>();
+        if Command::is_running() && (!has_fixed_size || self.len() > SHORT_MAX) {
+            self.tree_mut().shifts.record(index, is_insertion);
+        }
     }
 
     /// Replaces the element at `index`.
     ///
     /// # Errors
     /// `index_out_of_range`
+    #[inline]
     #[track_caller]
     pub fn put(&mut self, index: i64, item: T) -> Outcome<()> {
-        let position = self.position(index, self.items.len())?;
-        let element = self.element(item);
-        self.items.set(position, element);
+        *self.at_mut(index)? = item;
         Ok(())
     }
 
@@ -151,22 +379,35 @@ impl<T: Value> List<T> {
 
     /// Iterates over the elements in order.
     pub fn iter(&self) -> impl Iterator<Item = &T> {
-        self.items.iter().map(|item| &item.value)
+        self.cursor()
+    }
+
+    /// Whether both lists have the same representation in memory.
+    fn is(&self, other: &Self) -> bool {
+        let address = |list: &Self| list.rope().map(std::ptr::from_ref);
+        self.flat.is(&other.flat) && address(self) == address(other)
     }
 }
 
 impl<T: Clone> Default for List<T> {
+    #[inline]
     fn default() -> List<T> {
         List {
-            items: Vector::new(),
-            lineage: Lineage::default(),
+            flat: Buffer::default(),
+            tree: None,
         }
     }
 }
 
 impl<T: Value> PartialEq for List<T> {
     fn eq(&self, other: &List<T>) -> bool {
-        self.items == other.items
+        self.len() == other.len() && self.iter().eq(other.iter())
+    }
+}
+
+impl<T: Value + fmt::Debug> fmt::Debug for List<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_list().entries(self.iter()).finish()
     }
 }
 
@@ -184,137 +425,132 @@ impl<T: Value> IntoIterator for List<T> {
     type Item = T;
     type IntoIter = IntoIter<T>;
 
-    fn into_iter(self) -> IntoIter<T> {
-        IntoIter(self.items.into_iter())
+    fn into_iter(mut self) -> IntoIter<T> {
+        let buffer = take(&mut self.flat);
+        let range = 0..buffer.len();
+        IntoIter {
+            current: Piece { buffer, range },
+            later: 0..self.len(),
+            list: self,
+        }
     }
 }
 
 /// An owning iterator over the elements of a list.
-pub struct IntoIter<T>(ConsumingIter<Held<T>, DefaultSharedPtr>);
+pub struct IntoIter<T: Clone> {
+    current: Piece<T>,
+    /// The indices in `list` of the elements that follow `current`.
+    later: Range<usize>,
+    list: List<T>,
+}
 
-impl<T: Clone> Iterator for IntoIter<T> {
+impl<T: Value> IntoIter<T> {
+    #[cold]
+    fn next_piece(&mut self) -> Option<usize> {
+        let (piece, offset) = self.list.rope()?.piece(self.later.start)?;
+        let count = (piece.len() - offset).min(self.later.len());
+        let start = piece.range.start + offset;
+        self.current = Piece {
+            buffer: piece.buffer.clone(),
+            range: start..start + count,
+        };
+        self.later.start += count;
+        self.current.range.next()
+    }
+}
+
+impl<T: Value> Iterator for IntoIter<T> {
     type Item = T;
 
     #[inline]
     fn next(&mut self) -> Option<T> {
-        self.0.next().map(|item| item.value)
+        let index = self.current.range.next().or_else(|| self.next_piece())?;
+        self.current.buffer.get(index).cloned()
     }
 
     fn size_hint(&self) -> (usize, Option<usize>) {
-        self.0.size_hint()
+        let count = self.current.range.len() + self.later.len();
+        (count, Some(count))
     }
 }
 
-impl<T: Clone> DoubleEndedIterator for IntoIter<T> {
+impl<T: Value> DoubleEndedIterator for IntoIter<T> {
     fn next_back(&mut self) -> Option<T> {
-        self.0.next_back().map(|item| item.value)
+        match self.later.next_back() {
+            Some(index) => self.list.run(index).first().cloned(),
+            None => self
+                .current
+                .buffer
+                .get(self.current.range.next_back()?)
+                .cloned(),
+        }
     }
 }
 
-impl<T: Clone> ExactSizeIterator for IntoIter<T> {}
+impl<T: Value> ExactSizeIterator for IntoIter<T> {}
 
-impl<T: Clone> std::iter::FusedIterator for IntoIter<T> {}
+impl<T: Value> std::iter::FusedIterator for IntoIter<T> {}
 
 impl<T: Value> Value for List<T> {
     const REFERENCES: bool = T::REFERENCES;
+    const HAS_PARTS: bool = true;
+    const NOMINAL_BYTES: usize = 72;
 
     fn write(&self, out: &mut Encoder) {
-        out.out().length(self.items.len());
-        for item in self.iter() {
-            item.write(out);
-        }
+        self.write_range(0..self.len(), out);
     }
 
     fn read(from: &mut Decoder<'_>) -> Result<List<T>, Damaged> {
         let count = from.reader().count(1)?;
         let mut list = List::new();
+        if count > 0 {
+            list.flat = Buffer::with_capacity(count.min(Piece::<T>::WIDTH));
+        }
         for _ in 0..count {
-            list.append(T::read(from)?);
+            let item = T::read(from)?;
+            limits::make(T::NOMINAL_BYTES);
+            list.flat.push(item);
         }
         Ok(list)
     }
 
     fn describe(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        listed(f, ['[', ']'], self.items.len(), self.iter().map(Described))
+        listed(f, ['[', ']'], self.len(), self.iter().map(Described))
     }
 
     fn trace(&self, tracer: &mut Tracer<'_>) {
         if T::REFERENCES {
-            tracer.collection(&self.lineage, |tracer| {
-                for item in self.iter() {
-                    item.trace(tracer);
-                }
-            });
+            self.iter().for_each(|item| item.trace(tracer));
         }
+    }
+
+    fn is_identical(&self, other: &Self) -> bool {
+        let mut pairs = self.iter().zip(other.iter());
+        self.is(other) || (self.len() == other.len() && pairs.all(|(a, b)| a.is_identical(b)))
+    }
+
+    fn encoded_bytes(&self, budget: usize) -> usize {
+        match self.len() > budget {
+            true => self.len(),
+            false => edit::total_bytes(self.iter(), budget, T::encoded_bytes),
+        }
+    }
+
+    fn write_edit(&self, old: &Self, out: &mut Encoder) -> bool {
+        // The shifts may be wrong for `old`, so equal lists can yield an edit. Whether they share
+        // their memory must not decide that.
+        let has_shifts = self
+            .tree
+            .as_ref()
+            .is_some_and(|tree| tree.shifts.are_current());
+        (has_shifts || !self.is(old))
+            && edit::write_several(self, out, |out| {
+                self.write_differences(old, out);
+                true
+            })
     }
 
     fn perform_logged(&mut self, from: &mut Decoder<'_>) -> Result<(), Damaged> {
-        let edit = match from.reader().u8()? {
-            SET => {
-                *self = List::read(from)?;
-                return Ok(());
-            }
-            1 => ListEdit::Append(T::read(from)?),
-            2 => ListEdit::Insert(from.reader().i64()?, T::read(from)?),
-            3 => ListEdit::Remove(from.reader().i64()?),
-            4 => ListEdit::Put(from.reader().i64()?, T::read(from)?),
-            5 => ListEdit::Clear,
-            _ => return Err(Damaged::new("unknown edit of a list")),
-        };
-        edit.perform(self)
-            .map_err(|_| Damaged::new("the index of a list edit is out of range"))
-    }
-}
-
-/// An in-place edit of a list.
-#[derive(Debug, Clone, PartialEq)]
-pub enum ListEdit<T> {
-    /// Adds an element at the end.
-    Append(T),
-    /// Inserts an element before an index.
-    Insert(i64, T),
-    /// Removes the element at an index.
-    Remove(i64),
-    /// Replaces the element at an index.
-    Put(i64, T),
-    /// Removes all elements.
-    Clear,
-}
-
-impl<T: Value> Edit<List<T>> for ListEdit<T> {
-    #[track_caller]
-    fn perform(&self, list: &mut List<T>) -> Outcome<()> {
-        match self {
-            ListEdit::Append(item) => list.append(item.clone()),
-            ListEdit::Insert(index, item) => list.insert(*index, item.clone())?,
-            ListEdit::Remove(index) => list.remove(*index)?,
-            ListEdit::Put(index, item) => list.put(*index, item.clone())?,
-            ListEdit::Clear => list.clear(),
-        }
-        Ok(())
-    }
-
-    fn log(&self, out: &mut Encoder) {
-        match self {
-            ListEdit::Append(item) => {
-                out.out().u8(1);
-                item.write(out);
-            }
-            ListEdit::Insert(index, item) => {
-                out.out().u8(2);
-                out.out().i64(*index);
-                item.write(out);
-            }
-            ListEdit::Remove(index) => {
-                out.out().u8(3);
-                out.out().i64(*index);
-            }
-            ListEdit::Put(index, item) => {
-                out.out().u8(4);
-                out.out().i64(*index);
-                item.write(out);
-            }
-            ListEdit::Clear => out.out().u8(5),
-        }
+        edit::read_each(from, &mut |tag, from| self.perform_tagged(tag, from))
     }
 }

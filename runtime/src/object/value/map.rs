@@ -2,78 +2,65 @@
 //! references and collections, are iterated in insertion order. A map is stored in a tree, and its
 //! copies share the tree's nodes until one of the copies is changed.
 
+mod insertion_order;
+mod sorted;
+
+pub use insertion_order::InInsertionOrder;
+pub use sorted::Sorted;
+
 use super::collection::lexicographic;
-use super::{Edit, Key, Lineage, List, SET, Value, listed};
-use crate::limits::Held;
+use super::edit::{self, SET, keyed as tag};
+use super::{Edit, Key, List, Parts, Value, listed};
+use crate::limits;
 use crate::object::{Damaged, Decoder, Encoder, Outcome, Raised, Tracer};
-use imbl::OrdMap;
 use std::cmp::Ordering;
 use std::fmt;
 
-/// Wraps a key so that it is compared by `Key::order`, for lookups.
-#[derive(Debug, Clone)]
-struct LookupKey<K>(K);
-
-/// Wraps a key so that it sorts in iteration order: by `place`, then by key. `place` is the key's
-/// position in insertion order, or 0 for keys that are iterated in ascending order.
-#[derive(Debug, Clone)]
-struct IterationKey<K> {
-    place: u64,
-    key: LookupKey<K>,
+/// The storage of a map. The type of the keys selects the implementation.
+pub trait Entries<K: 'static, V>: Clone + Default + Send + Sync + 'static {
+    fn len(&self) -> usize;
+    /// Whether both share all their memory.
+    fn is(&self, other: &Self) -> bool;
+    /// Returns the stored key that matches `key`, and its value.
+    fn entry(&self, key: &K) -> Option<(&K, &V)>;
+    fn value_mut(&mut self, key: &K) -> Option<&mut V>;
+    /// Returns whether the key is new. An equal key that was present is replaced, and keeps its position.
+    fn insert(&mut self, key: K, value: V) -> bool;
+    fn remove(&mut self, key: &K) -> Option<V>;
+    fn iter<'a>(&'a self) -> impl Iterator<Item = (&'a K, &'a V)>
+    where
+        V: 'a;
+    fn into_mapped<R>(self, map: impl Fn(&K, &V) -> R) -> impl Iterator<Item = R>;
+    /// Reports the steps that turn `old` into these entries, until `report` returns false. Entries
+    /// in shared memory are left out.
+    fn compare(&self, old: &Self, report: &mut dyn FnMut(&K, Difference<'_, V>) -> bool);
 }
 
-impl<K: Key> Ord for LookupKey<K> {
-    fn cmp(&self, other: &LookupKey<K>) -> Ordering {
-        self.0.order(&other.0)
-    }
+/// The fate of one key between two versions of a map.
+pub enum Difference<'a, V> {
+    Removed(&'a V),
+    Added(&'a V),
+    /// The old and the new value, which may be equal.
+    Kept(&'a V, &'a V),
 }
 
-impl<K: Key> Ord for IterationKey<K> {
-    fn cmp(&self, other: &IterationKey<K>) -> Ordering {
-        let places = self.place.cmp(&other.place);
-        places.then_with(|| self.key.cmp(&other.key))
-    }
+/// Whether a key is equal to itself, which one that contains a NaN is not.
+#[expect(clippy::eq_op, reason = "that is the test")]
+pub(super) fn is_findable<K: Key>(key: &K) -> bool {
+    key == key
 }
-
-macro_rules! compared_by_order {
-    ($($name:ident),*) => {$(
-        impl<K: Key> PartialEq for $name<K> {
-            fn eq(&self, other: &$name<K>) -> bool {
-                self.cmp(other).is_eq()
-            }
-        }
-
-        impl<K: Key> Eq for $name<K> {}
-
-        impl<K: Key> PartialOrd for $name<K> {
-            fn partial_cmp(&self, other: &$name<K>) -> Option<Ordering> {
-                Some(self.cmp(other))
-            }
-        }
-    )*};
-}
-
-compared_by_order!(LookupKey, IterationKey);
-
-/// Capacity of an [`OrdMap`] node, in entries.
-const NODE_LENGTH: usize = 16;
-
-/// The value of an entry. It counts against the call's memory limit with the size of two entries,
-/// because tree nodes are about half full.
-type Entry<K, V> = Held<V, [(IterationKey<K>, V); 2]>;
 
 /// A CMSL `map`. Keys are iterated in ascending order, or in insertion order if their type has no
 /// order in CMSL. Cloning is cheap.
 #[derive(Clone)]
-pub struct Map<K: Clone, V: Clone> {
-    entries: OrdMap<IterationKey<K>, Entry<K, V>>,
-    /// The position of each key, if keys are iterated in insertion order.
-    places: OrdMap<LookupKey<K>, u64>,
-    next_place: u64,
-    lineage: Lineage,
+pub struct Map<K: Key, V: Value> {
+    pub(super) entries: K::Entries<V>,
 }
 
 impl<K: Key, V: Value> Map<K, V> {
+    const ENTRY_BYTES: usize =
+        ((8 + K::NOMINAL_BYTES).next_multiple_of(8) + V::NOMINAL_BYTES).next_multiple_of(8);
+
     /// Creates an empty map.
     #[must_use]
     pub fn new() -> Map<K, V> {
@@ -86,27 +73,10 @@ impl<K: Key, V: Value> Map<K, V> {
         i32::try_from(self.entries.len()).unwrap_or(i32::MAX)
     }
 
-    fn placed(&self, key: &K) -> Option<IterationKey<K>> {
-        let key = LookupKey(key.clone());
-        let place = if K::PLACED {
-            *self.places.get(&key)?
-        } else {
-            0
-        };
-        Some(IterationKey { place, key })
-    }
-
-    /// Returns the stored key that matches `key`, and its value.
-    #[must_use]
-    pub(super) fn entry(&self, key: &K) -> Option<(&K, &V)> {
-        let (placed, value) = self.entries.get_key_value(&self.placed(key)?)?;
-        Some((&placed.key.0, &value.value))
-    }
-
     /// Returns the value for `key`, or `None` if the key is absent.
     #[must_use]
     pub fn value(&self, key: &K) -> Option<&V> {
-        Some(self.entry(key)?.1)
+        Some(self.entries.entry(key)?.1)
     }
 
     /// Returns a clone of the value for `key`.
@@ -115,10 +85,32 @@ impl<K: Key, V: Value> Map<K, V> {
     /// `no_such_element` if the key is absent.
     #[track_caller]
     pub fn get(&self, key: &K) -> Outcome<V> {
+        Ok(self.at_ref(key)?.clone())
+    }
+
+    /// Borrows the value for `key`.
+    ///
+    /// # Errors
+    /// `no_such_element` if the key is absent.
+    #[track_caller]
+    pub fn at_ref(&self, key: &K) -> Outcome<&V> {
         match self.value(key) {
-            Some(value) => Ok(value.clone()),
-            None => Err(Raised::no_such_element("a key that is not in the map")),
+            Some(value) => Ok(value),
+            None => Err(missing_key()),
         }
+    }
+
+    /// Borrows the value for `key` for writing.
+    ///
+    /// # Errors
+    /// `no_such_element` if the key is absent.
+    #[track_caller]
+    pub fn at_mut(&mut self, key: &K) -> Outcome<&mut V> {
+        let Some(value) = self.entries.value_mut(key) else {
+            return Err(missing_key());
+        };
+        limits::make_or_check(Self::ENTRY_BYTES);
+        Ok(value)
     }
 
     /// Whether the map contains `key`.
@@ -129,37 +121,13 @@ impl<K: Key, V: Value> Map<K, V> {
 
     /// Inserts an entry, or replaces the value of an existing key.
     pub fn set(&mut self, key: K, value: V) {
-        let bytes = size_of::<(IterationKey<K>, V)>();
-        let value = Held::new(value, bytes);
-        let has_references = K::REFERENCES || V::REFERENCES;
-        self.lineage.change(has_references, NODE_LENGTH * bytes);
-        let key = LookupKey(key);
-        let place = if K::PLACED {
-            self.assign_position(&key)
-        } else {
-            0
-        };
-        self.entries.insert(IterationKey { place, key }, value);
-    }
-
-    fn assign_position(&mut self, key: &LookupKey<K>) -> u64 {
-        let next_place = self.next_place + 1;
-        if !equal(&key.0, &key.0) {
-            // A key that is not equal to itself can never be looked up, so it is not indexed.
-            self.next_place = next_place;
-            return next_place;
-        }
-        let place = *self.places.entry(key.clone()).or_insert(next_place);
-        self.next_place = self.next_place.max(place);
-        place
+        let is_counted = self.entries.insert(key, value) || limits::is_legacy();
+        limits::make(if is_counted { Self::ENTRY_BYTES } else { 0 });
     }
 
     /// Removes the entry for `key`, if there is one.
     pub fn remove(&mut self, key: &K) {
-        if let Some(placed) = self.placed(key) {
-            self.entries.remove(&placed);
-            self.places.remove(&placed.key);
-        }
+        self.entries.remove(key);
     }
 
     /// Removes all entries.
@@ -170,10 +138,12 @@ impl<K: Key, V: Value> Map<K, V> {
     /// Returns the keys in order.
     #[must_use]
     pub fn keys(&self) -> List<K> {
-        self.entries
-            .keys()
-            .map(|placed| placed.key.0.clone())
-            .collect()
+        self.iter().map(|(key, _)| key.clone()).collect()
+    }
+
+    pub(super) fn into_keys(self) -> impl Iterator<Item = K> {
+        limits::make_if_legacy(self.entries.len(), K::NOMINAL_BYTES);
+        self.entries.into_mapped(|key, _| key.clone())
     }
 
     /// Returns the values in the order of their keys.
@@ -184,20 +154,51 @@ impl<K: Key, V: Value> Map<K, V> {
 
     /// Iterates over the entries in order.
     pub fn iter(&self) -> impl Iterator<Item = (&K, &V)> {
-        self.entries
-            .iter()
-            .map(|(placed, value)| (&placed.key.0, &value.value))
+        self.entries.iter()
+    }
+
+    /// Appends the edits that turn `old` into this map. Returns false if edits cannot do that.
+    fn write_differences(&self, old: &Self, out: &mut Encoder) -> bool {
+        let mut is_expressible = true;
+        self.entries.compare(&old.entries, &mut |key, difference| {
+            match difference {
+                Difference::Kept(old, new) if !is_findable(key) => {
+                    is_expressible = new.is_identical(old);
+                }
+                Difference::Removed(_) => {
+                    is_expressible = is_findable(key);
+                    write_key(tag::REMOVE, key, out);
+                }
+                Difference::Kept(old, new) if V::HAS_PARTS => {
+                    edit::write_within((old, new), out, |out| write_key(tag::WITHIN, key, out));
+                }
+                Difference::Kept(old, new) if new.is_identical(old) => {}
+                Difference::Added(new) | Difference::Kept(_, new) => {
+                    write_key(tag::INSERT, key, out);
+                    new.write(out);
+                }
+            }
+            is_expressible && !out.is_full()
+        });
+        is_expressible
     }
 }
 
-impl<K: Clone, V: Clone> Default for Map<K, V> {
+pub(super) fn write_key(tag: u8, key: &impl Key, out: &mut Encoder) {
+    out.out().u8(tag);
+    key.write(out);
+}
+
+#[cold]
+#[track_caller]
+fn missing_key() -> Raised {
+    Raised::no_such_element("a key that is not in the map")
+}
+
+impl<K: Key, V: Value> Default for Map<K, V> {
     fn default() -> Map<K, V> {
-        Map {
-            entries: OrdMap::new(),
-            places: OrdMap::new(),
-            next_place: 0,
-            lineage: Lineage::default(),
-        }
+        let entries = K::Entries::default();
+        Map { entries }
     }
 }
 
@@ -205,19 +206,19 @@ impl<K: Clone, V: Clone> Default for Map<K, V> {
 impl<K: Key, V: Value> PartialEq for Map<K, V> {
     fn eq(&self, other: &Map<K, V>) -> bool {
         self.entries.len() == other.entries.len()
-            && self
-                .iter()
-                .all(|(key, value)| other.entry(key).is_some_and(|found| found == (key, value)))
+            && self.iter().all(|(key, value)| {
+                other
+                    .entries
+                    .entry(key)
+                    .is_some_and(|found| found == (key, value))
+            })
     }
-}
-
-fn equal<K: Key>(key: &K, other: &K) -> bool {
-    key == other
 }
 
 /// Compares the entries in lookup order, because equal maps may differ in insertion order.
 impl<K: Key, V: Key> Key for Map<K, V> {
     const PLACED: bool = true;
+    type Entries<W: Value> = InInsertionOrder<Self, W>;
 
     fn order(&self, other: &Map<K, V>) -> Ordering {
         let sorted = |map: &Map<K, V>| {
@@ -242,10 +243,15 @@ impl<K: Key, V: Key> Key for Map<K, V> {
 
 impl<K: Key, V: Value> Value for Map<K, V> {
     const REFERENCES: bool = K::REFERENCES || V::REFERENCES;
+    const HAS_PARTS: bool = true;
+    const NOMINAL_BYTES: usize = 64;
 
     fn write(&self, out: &mut Encoder) {
         out.out().length(self.entries.len());
         for (key, value) in self.iter() {
+            if out.is_full() {
+                return;
+            }
             key.write(out);
             value.write(out);
         }
@@ -274,30 +280,72 @@ impl<K: Key, V: Value> Value for Map<K, V> {
 
     fn trace(&self, tracer: &mut Tracer<'_>) {
         if Self::REFERENCES {
-            tracer.collection(&self.lineage, |tracer| {
-                for (key, value) in self.iter() {
-                    key.trace(tracer);
-                    value.trace(tracer);
-                }
-                for key in self.places.keys() {
-                    key.0.trace(tracer);
-                }
-            });
+            for (key, value) in self.iter() {
+                key.trace(tracer);
+                value.trace(tracer);
+            }
         }
     }
 
-    fn perform_logged(&mut self, from: &mut Decoder<'_>) -> Result<(), Damaged> {
-        match from.reader().u8()? {
-            SET => *self = Map::read(from)?,
-            1 => {
-                let key = K::read(from)?;
-                self.set(key, V::read(from)?);
-            }
-            2 => self.remove(&K::read(from)?),
-            3 => self.clear(),
-            _ => return Err(Damaged::new("unknown edit of a map")),
+    fn is_identical(&self, other: &Self) -> bool {
+        let mut pairs = self.iter().zip(other.iter());
+        self.entries.is(&other.entries)
+            || (self.entries.len() == other.entries.len()
+                && pairs.all(|(a, b)| a.0.is_identical(b.0) && a.1.is_identical(b.1)))
+    }
+
+    fn encoded_bytes(&self, budget: usize) -> usize {
+        if self.entries.len() > budget {
+            return self.entries.len();
         }
-        Ok(())
+        edit::total_bytes(self.iter(), budget, |(key, value), rest| {
+            key.encoded_bytes(rest) + value.encoded_bytes(rest)
+        })
+    }
+
+    fn write_edit(&self, old: &Self, out: &mut Encoder) -> bool {
+        let is_cleared = self.entries.len() == 0 && old.entries.len() > 0;
+        !self.entries.is(&old.entries)
+            && edit::write_several(self, out, |out| {
+                !is_cleared && self.write_differences(old, out)
+            })
+    }
+
+    fn perform_logged(&mut self, from: &mut Decoder<'_>) -> Result<(), Damaged> {
+        edit::read_each(from, &mut |tag, from| {
+            match tag {
+                SET => *self = Map::read(from)?,
+                tag::INSERT => {
+                    let key = K::read(from)?;
+                    self.set(key, V::read(from)?);
+                }
+                tag::REMOVE => self.remove(&K::read(from)?),
+                tag::CLEAR => self.clear(),
+                tag::WITHIN => match self.entries.value_mut(&K::read(from)?) {
+                    Some(value) => value.perform_logged(from)?,
+                    None => return Err(Damaged::new("an edit of a key that is not in its map")),
+                },
+                _ => return Err(edit::unknown()),
+            }
+            Ok(())
+        })
+    }
+}
+
+impl<K: Key, V: Value> Parts for Map<K, V> {
+    type Key = K;
+    type Part = V;
+
+    #[track_caller]
+    fn part_mut(&mut self, key: &K) -> Outcome<&mut V> {
+        self.at_mut(key)
+    }
+
+    fn log_part(&self, key: &K, out: &mut Encoder) {
+        if let Some(value) = self.value(key) {
+            write_key(tag::INSERT, key, out);
+            value.write(out);
+        }
     }
 }
 
@@ -313,10 +361,11 @@ pub enum MapEdit<K, V> {
 }
 
 impl<K: Key, V: Value> Edit<Map<K, V>> for MapEdit<K, V> {
-    fn perform(&self, map: &mut Map<K, V>) -> Outcome<()> {
+    #[inline(always)]
+    fn perform(self, map: &mut Map<K, V>) -> Outcome<()> {
         match self {
-            MapEdit::Set(key, value) => map.set(key.clone(), value.clone()),
-            MapEdit::Remove(key) => map.remove(key),
+            MapEdit::Set(key, value) => map.set(key, value),
+            MapEdit::Remove(key) => map.remove(&key),
             MapEdit::Clear => map.clear(),
         }
         Ok(())
@@ -325,15 +374,11 @@ impl<K: Key, V: Value> Edit<Map<K, V>> for MapEdit<K, V> {
     fn log(&self, out: &mut Encoder) {
         match self {
             MapEdit::Set(key, value) => {
-                out.out().u8(1);
-                key.write(out);
+                write_key(tag::INSERT, key, out);
                 value.write(out);
             }
-            MapEdit::Remove(key) => {
-                out.out().u8(2);
-                key.write(out);
-            }
-            MapEdit::Clear => out.out().u8(3),
+            MapEdit::Remove(key) => write_key(tag::REMOVE, key, out),
+            MapEdit::Clear => out.out().u8(tag::CLEAR),
         }
     }
 }

@@ -11,8 +11,6 @@ macro_rules! functions {
 }
 
 functions! {
-    /// The square root.
-    sqrt(x) = sqrt;
     /// The cube root.
     cbrt(x) = cbrt;
     /// The sine.
@@ -57,6 +55,13 @@ functions! {
     round(x) = round;
     /// Rounds towards zero to an integer.
     trunc(x) = trunc;
+}
+
+/// The square root. IEEE 754 defines its result exactly, so the processor's instruction can be used.
+#[inline]
+#[must_use]
+pub fn sqrt(x: f64) -> f64 {
+    x.sqrt()
 }
 
 /// Returns the lesser of two values. If one of them is NaN, returns the other.

@@ -1,16 +1,18 @@
 //! The `Value` implementations for numbers, booleans, chars and references.
 
 use super::{Show, Value};
-use crate::object::{Damaged, Decoder, Encoder, Ref, Tracer};
+use crate::object::{Class, Damaged, Decoder, Encoder, Ref, Tracer};
 use std::fmt;
 
 macro_rules! numbers {
     ($($ty:ty: $name:ident),*) => {$(
         impl Value for $ty {
+            #[inline]
             fn write(&self, out: &mut Encoder) {
                 out.out().$name(*self);
             }
 
+            #[inline]
             fn read(from: &mut Decoder<'_>) -> Result<$ty, Damaged> {
                 Ok(from.reader().$name()?)
             }
@@ -52,6 +54,11 @@ impl Value for char {
 
 /// Every NaN is encoded with the same bits, because NaN bit patterns are machine-dependent.
 impl Value for f64 {
+    #[inline]
+    fn is_identical(&self, other: &Self) -> bool {
+        self.to_bits() == other.to_bits() || (self.is_nan() && other.is_nan())
+    }
+
     fn write(&self, out: &mut Encoder) {
         out.out().f64(if self.is_nan() { f64::NAN } else { *self });
     }
@@ -66,6 +73,11 @@ impl Value for f64 {
 }
 
 impl Value for f32 {
+    #[inline]
+    fn is_identical(&self, other: &Self) -> bool {
+        self.to_bits() == other.to_bits() || (self.is_nan() && other.is_nan())
+    }
+
     fn write(&self, out: &mut Encoder) {
         let bits = if self.is_nan() {
             f32::NAN.to_bits()
@@ -84,8 +96,13 @@ impl Value for f32 {
     }
 }
 
-impl<T: 'static> Value for Ref<T> {
+impl<T: Class> Value for Ref<T> {
     const REFERENCES: bool = true;
+    const NOMINAL_BYTES: usize = 24;
+
+    fn encoded_bytes(&self, _: usize) -> usize {
+        4 * self.items().len()
+    }
 
     fn write(&self, out: &mut Encoder) {
         out.reference(self);

@@ -1,19 +1,23 @@
 //! `set<T>` and `bag<T>`, both implemented as maps whose keys are the elements.
 
-use super::{Edit, Key, List, Map, SET, Value};
+use super::edit::{self, SET, keyed as tag};
+use super::map::{Difference, Entries, InInsertionOrder, is_findable, write_key};
+use super::{Described, Edit, Key, List, Map, Value, listed};
+use crate::limits;
 use crate::object::{Damaged, Decoder, Encoder, Outcome, Tracer};
 use std::cmp::Ordering;
 use std::fmt;
+use std::iter::repeat_n;
 
 /// A CMSL `set`. It orders its elements as a [`Map`] orders its keys.
 #[derive(Clone)]
-pub struct Set<T: Clone> {
+pub struct Set<T: Key> {
     items: Map<T, ()>,
 }
 
 /// A CMSL `bag`: a multiset, which counts the occurrences of each element.
 #[derive(Clone)]
-pub struct Bag<T: Clone> {
+pub struct Bag<T: Key> {
     counts: Map<T, u32>,
     length: i32,
 }
@@ -59,6 +63,14 @@ impl<T: Key> Set<T> {
     pub fn elements(&self) -> List<T> {
         self.items.keys()
     }
+
+    pub(super) fn into_elements(self) -> impl Iterator<Item = T> {
+        self.items.into_keys()
+    }
+
+    fn iter(&self) -> impl Iterator<Item = &T> {
+        self.items.iter().map(|(item, ())| item)
+    }
 }
 
 impl<T: Key> Bag<T> {
@@ -77,7 +89,7 @@ impl<T: Key> Bag<T> {
     /// Returns the stored element that equals `item`, and its count. A NaN equals nothing, so it is
     /// never found.
     fn entry(&self, item: &T) -> Option<(&T, u32)> {
-        let (known, count) = self.counts.entry(item)?;
+        let (known, count) = self.counts.entries.entry(item)?;
         (known == item).then_some((known, *count))
     }
 
@@ -89,7 +101,7 @@ impl<T: Key> Bag<T> {
 
     /// Adds an element. If an equal element is present, keeps that one and increments its count.
     pub fn insert(&mut self, item: T) {
-        let (item, count) = match self.counts.entry(&item) {
+        let (item, count) = match self.counts.entries.entry(&item) {
             Some((known, count)) => (known.clone(), *count),
             None => (item, 0),
         };
@@ -115,14 +127,57 @@ impl<T: Key> Bag<T> {
     /// Returns the elements in order, including duplicates.
     #[must_use]
     pub fn elements(&self) -> List<T> {
-        self.counts
-            .iter()
-            .flat_map(|(item, count)| (0..*count).map(|_| item.clone()))
-            .collect()
+        self.iter().cloned().collect()
+    }
+
+    pub(super) fn into_elements(self) -> impl Iterator<Item = T> {
+        limits::make_if_legacy(self.length as usize, T::NOMINAL_BYTES);
+        let runs = self.counts.entries;
+        runs.into_mapped(|item, count| repeat_n(item.clone(), *count as usize))
+            .flatten()
+    }
+
+    fn iter(&self) -> impl Iterator<Item = &T> {
+        let runs = self.counts.iter();
+        runs.flat_map(|(item, count)| repeat_n(item, *count as usize))
     }
 }
 
-impl<T: Clone> Default for Set<T> {
+/// Appends the edits that turn the `old` elements into the `new` ones, each of which occurs `count`
+/// times. Returns false if edits cannot do that, or if nothing remains.
+fn write_differences<T: Key, C: Value>(
+    (old, new): (&Map<T, C>, &Map<T, C>),
+    count: fn(&C) -> u32,
+    out: &mut Encoder,
+) -> bool {
+    if new.length() == 0 {
+        return old.length() == 0;
+    }
+    let mut is_expressible = true;
+    new.entries.compare(&old.entries, &mut |item, difference| {
+        let (before, after) = match difference {
+            Difference::Removed(old) => (count(old), 0),
+            Difference::Added(new) => (0, count(new)),
+            Difference::Kept(old, new) => (count(old), count(new)),
+        };
+        is_expressible = before <= after || is_findable(item);
+        let tag = if before < after {
+            tag::INSERT
+        } else {
+            tag::REMOVE
+        };
+        for _ in 0..before.abs_diff(after) {
+            if out.is_full() {
+                return false;
+            }
+            write_key(tag, item, out);
+        }
+        is_expressible
+    });
+    is_expressible
+}
+
+impl<T: Key> Default for Set<T> {
     fn default() -> Set<T> {
         Set {
             items: Map::default(),
@@ -130,7 +185,7 @@ impl<T: Clone> Default for Set<T> {
     }
 }
 
-impl<T: Clone> Default for Bag<T> {
+impl<T: Key> Default for Bag<T> {
     fn default() -> Bag<T> {
         Bag {
             counts: Map::default(),
@@ -153,6 +208,7 @@ impl<T: Key> PartialEq for Bag<T> {
 
 impl<T: Key> Key for Set<T> {
     const PLACED: bool = true;
+    type Entries<V: Value> = InInsertionOrder<Self, V>;
 
     fn order(&self, other: &Set<T>) -> Ordering {
         self.items.order(&other.items)
@@ -161,6 +217,7 @@ impl<T: Key> Key for Set<T> {
 
 impl<T: Key> Key for Bag<T> {
     const PLACED: bool = true;
+    type Entries<V: Value> = InInsertionOrder<Self, V>;
 
     fn order(&self, other: &Bag<T>) -> Ordering {
         self.counts.order(&other.counts)
@@ -188,12 +245,21 @@ impl<T: Key> FromIterator<T> for Bag<T> {
 }
 
 macro_rules! collection_of_elements {
-    ($name:ident, $edit:ident, $field:ident, $what:literal) => {
+    ($name:ident, $edit:ident, $field:ident, $what:literal, $bytes:literal, $count:expr) => {
         impl<T: Key> Value for $name<T> {
             const REFERENCES: bool = T::REFERENCES;
+            const HAS_PARTS: bool = true;
+            const NOMINAL_BYTES: usize = $bytes;
 
             fn write(&self, out: &mut Encoder) {
-                self.elements().write(out);
+                limits::make_if_legacy(self.length() as usize, T::NOMINAL_BYTES);
+                out.out().length(self.length() as usize);
+                for item in self.iter() {
+                    if out.is_full() {
+                        return;
+                    }
+                    item.write(out);
+                }
             }
 
             fn read(from: &mut Decoder<'_>) -> Result<$name<T>, Damaged> {
@@ -201,22 +267,45 @@ macro_rules! collection_of_elements {
             }
 
             fn describe(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                self.elements().describe(f)
+                listed(
+                    f,
+                    ['[', ']'],
+                    self.length() as usize,
+                    self.iter().map(Described),
+                )
             }
 
             fn trace(&self, tracer: &mut Tracer<'_>) {
                 self.$field.trace(tracer);
             }
 
+            fn is_identical(&self, other: &Self) -> bool {
+                self.$field.is_identical(&other.$field)
+            }
+
+            fn encoded_bytes(&self, budget: usize) -> usize {
+                edit::total_bytes(self.iter(), budget, T::encoded_bytes)
+            }
+
+            fn write_edit(&self, old: &Self, out: &mut Encoder) -> bool {
+                let versions = (&old.$field, &self.$field);
+                !self.$field.entries.is(&old.$field.entries)
+                    && edit::write_several(self, out, |out| {
+                        write_differences(versions, $count, out)
+                    })
+            }
+
             fn perform_logged(&mut self, from: &mut Decoder<'_>) -> Result<(), Damaged> {
-                match from.reader().u8()? {
-                    SET => *self = $name::read(from)?,
-                    1 => self.insert(T::read(from)?),
-                    2 => self.remove(&T::read(from)?),
-                    3 => self.clear(),
-                    _ => return Err(Damaged::new(concat!("unknown edit of a ", $what))),
-                }
-                Ok(())
+                edit::read_each(from, &mut |tag, from| {
+                    match tag {
+                        SET => *self = $name::read(from)?,
+                        tag::INSERT => self.insert(T::read(from)?),
+                        tag::REMOVE => self.remove(&T::read(from)?),
+                        tag::CLEAR => self.clear(),
+                        _ => return Err(edit::unknown()),
+                    }
+                    Ok(())
+                })
             }
         }
 
@@ -232,10 +321,11 @@ macro_rules! collection_of_elements {
         }
 
         impl<T: Key> Edit<$name<T>> for $edit<T> {
-            fn perform(&self, value: &mut $name<T>) -> Outcome<()> {
+            #[inline(always)]
+            fn perform(self, value: &mut $name<T>) -> Outcome<()> {
                 match self {
-                    $edit::Insert(item) => value.insert(item.clone()),
-                    $edit::Remove(item) => value.remove(item),
+                    $edit::Insert(item) => value.insert(item),
+                    $edit::Remove(item) => value.remove(&item),
                     $edit::Clear => value.clear(),
                 }
                 Ok(())
@@ -243,20 +333,14 @@ macro_rules! collection_of_elements {
 
             fn log(&self, out: &mut Encoder) {
                 match self {
-                    $edit::Insert(item) => {
-                        out.out().u8(1);
-                        item.write(out);
-                    }
-                    $edit::Remove(item) => {
-                        out.out().u8(2);
-                        item.write(out);
-                    }
-                    $edit::Clear => out.out().u8(3),
+                    $edit::Insert(item) => write_key(tag::INSERT, item, out),
+                    $edit::Remove(item) => write_key(tag::REMOVE, item, out),
+                    $edit::Clear => out.out().u8(tag::CLEAR),
                 }
             }
         }
     };
 }
 
-collection_of_elements!(Set, SetEdit, items, "set");
-collection_of_elements!(Bag, BagEdit, counts, "bag");
+collection_of_elements!(Set, SetEdit, items, "set", 64, |()| 1);
+collection_of_elements!(Bag, BagEdit, counts, "bag", 72, |count| *count);

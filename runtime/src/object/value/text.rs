@@ -1,24 +1,71 @@
-//! `string`: immutable UTF-8. Lengths and indices count chars, not bytes.
+//! `string`: UTF-8 text. Lengths and indices count chars, not bytes.
 
+mod storage;
+
+use super::edit::{self, APPEND, SET};
 use super::{List, Value};
 use crate::limits;
 use crate::object::{Damaged, Decoder, Encoder, Outcome, Raised};
+use std::cmp::Ordering;
 use std::fmt;
+use std::hash::{Hash, Hasher};
 use std::ops::Deref;
-use std::sync::Arc;
+use storage::Storage;
 
 /// Maximum size, in bytes, of a string that a program builds. A longer one raises
 /// `resource_exhausted` rather than exhausting the memory of the process.
 pub const STRING_BYTES_MAX: usize = 1 << 26;
 
-/// Approximate memory overhead of a string, in bytes.
-const SHARED_BYTES: usize = 32;
+/// The nominal size of a string in addition to its bytes.
+const OVERHEAD_BYTES: usize = 32;
+/// A concatenation shares its left operand instead of copying it, if that operand has at least this
+/// many bytes and is [`SHARING_RATIO`] times as long as the right one.
+const SHARING_BYTES_MIN: usize = 4096;
+const SHARING_RATIO: usize = 8;
 
-/// A CMSL `string`. Clones share the bytes.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Text(Arc<str>);
+/// A CMSL `string`. Cloning takes constant time.
+#[derive(Clone)]
+pub struct Text(Storage);
+
+/// A borrow of a string for the duration of a loop that only indexes it.
+pub struct TextView<'a> {
+    /// Empty unless the string is ASCII and in one piece.
+    ascii: &'a [u8],
+    length: i32,
+    text: &'a Text,
+}
+
+impl TextView<'_> {
+    #[inline]
+    #[must_use]
+    pub fn length(&self) -> i32 {
+        self.length
+    }
+
+    #[inline]
+    #[track_caller]
+    pub fn at(&self, index: i64) -> Outcome<char> {
+        let position = super::list::position(index);
+        let found = self.ascii.get(position).copied().map(char::from);
+        match found.or_else(|| self.text.0.search(position)) {
+            Some(char) => Ok(char),
+            None => Err(Raised::index(index, self.length.into())),
+        }
+    }
+}
 
 impl Text {
+    #[doc(hidden)]
+    #[inline]
+    #[must_use]
+    pub fn view(&self) -> TextView<'_> {
+        TextView {
+            ascii: self.0.ascii(),
+            length: self.length(),
+            text: self,
+        }
+    }
+
     /// Converts a `String`, enforcing the size limit for strings that a program builds.
     ///
     /// # Errors
@@ -29,29 +76,43 @@ impl Text {
         Ok(Text::from(text))
     }
 
+    /// Evaluates a string literal that consists of ASCII characters.
+    #[doc(hidden)]
+    #[inline]
+    #[must_use]
+    pub fn literal(text: &'static str) -> Text {
+        limits::make_if_legacy(1, text.len() + OVERHEAD_BYTES);
+        Text(Storage::Literal(text))
+    }
+
+    /// Evaluates a literal key of an element that is changed in place. Release 0.2.0 evaluated it
+    /// `evaluations` times.
+    #[doc(hidden)]
+    #[inline]
+    #[must_use]
+    pub fn key(text: &'static str, evaluations: usize) -> Text {
+        limits::make_if_legacy(evaluations, text.len() + OVERHEAD_BYTES);
+        Text(match text.is_ascii() {
+            true => Storage::Literal(text),
+            false => Storage::of(text),
+        })
+    }
+
     /// Returns the number of chars.
+    #[inline]
     #[must_use]
     pub fn length(&self) -> i32 {
-        i32::try_from(self.chars().count()).unwrap_or(i32::MAX)
+        i32::try_from(self.0.chars()).unwrap_or(i32::MAX)
     }
 
     /// Returns the char at `index`, counting from 0.
     ///
     /// # Errors
     /// `index_out_of_range`
+    #[inline]
     #[track_caller]
     pub fn at(&self, index: i64) -> Outcome<char> {
-        let found = usize::try_from(index).ok().and_then(|index| {
-            if self.is_ascii() {
-                self.as_bytes().get(index).map(|byte| char::from(*byte))
-            } else {
-                self.chars().nth(index)
-            }
-        });
-        match found {
-            Some(char) => Ok(char),
-            None => Err(Raised::index(index, self.length().into())),
-        }
+        self.view().at(index)
     }
 
     /// Concatenates two strings.
@@ -60,11 +121,33 @@ impl Text {
     /// `resource_exhausted` if the result exceeds 64 MiB.
     #[track_caller]
     pub fn join(&self, other: &Text) -> Outcome<Text> {
-        bounded(self.len() + other.len())?;
-        let mut joined = String::with_capacity(self.len() + other.len());
-        joined.push_str(self);
-        joined.push_str(other);
-        Ok(Text::from(joined))
+        let (left, right) = (self.0.bytes(), other.0.bytes());
+        bounded(left + right)?;
+        limits::make(left + right + OVERHEAD_BYTES);
+        if left >= SHARING_BYTES_MIN.max(right * SHARING_RATIO) {
+            let mut joined = self.clone();
+            joined.0.push(&other.0);
+            return Ok(joined);
+        }
+        Ok(Text(self.0.followed_by(&other.0)))
+    }
+
+    /// `+=`: appends `other`, in time proportional to its length.
+    ///
+    /// # Errors
+    /// `resource_exhausted` if the result exceeds 64 MiB.
+    #[inline]
+    #[track_caller]
+    pub fn push(&mut self, other: &Text) -> Outcome<()> {
+        let added = other.0.bytes();
+        let bytes = self.0.bytes() + added;
+        bounded(bytes)?;
+        limits::make(match limits::is_legacy() {
+            true => bytes + OVERHEAD_BYTES,
+            false => added,
+        });
+        self.0.push(&other.0);
+        Ok(())
     }
 
     /// Appends `part` to a string that is being built.
@@ -91,19 +174,17 @@ impl Text {
         if count < 0 || count > length - from {
             return Err(Raised::index(from.saturating_add(count), length));
         }
-        let skip = usize::try_from(from).unwrap_or(usize::MAX);
-        let take = usize::try_from(count).unwrap_or(usize::MAX);
-        Ok(Text::from(
-            self.chars().skip(skip).take(take).collect::<String>(),
-        ))
+        let parts = self.0.slice(from as usize..(from + count) as usize);
+        Ok(Text::from(&*parts))
     }
 
     /// Returns the char index of the first occurrence of `part`, or -1 if there is none.
     #[must_use]
     pub fn find(&self, part: &Text) -> i32 {
-        match self.0.find(&**part) {
+        match str::find(self, &**part) {
+            Some(bytes) if self.0.is_ascii() => i32::try_from(bytes).unwrap_or(i32::MAX),
             Some(bytes) => {
-                let before = self.0.get(..bytes).unwrap_or_default().chars().count();
+                let before = self.get(..bytes).unwrap_or_default().chars().count();
                 i32::try_from(before).unwrap_or(i32::MAX)
             }
             None => -1,
@@ -113,19 +194,19 @@ impl Text {
     /// Whether the string contains `part`.
     #[must_use]
     pub fn contains(&self, part: &Text) -> bool {
-        self.0.contains(&**part)
+        str::contains(self, &**part)
     }
 
     /// Whether the string starts with `part`.
     #[must_use]
     pub fn begins_with(&self, part: &Text) -> bool {
-        self.0.starts_with(&**part)
+        self.0.starts_with(&part.0)
     }
 
     /// Whether the string ends with `part`.
     #[must_use]
     pub fn finishes_with(&self, part: &Text) -> bool {
-        self.0.ends_with(&**part)
+        self.0.ends_with(&part.0)
     }
 
     /// Splits the string at each `separator`. An empty separator splits it into chars.
@@ -134,28 +215,28 @@ impl Text {
         if separator.is_empty() {
             return self
                 .chars()
-                .map(|char| Text::from(char.to_string()))
+                .map(|char| Text::from(&*char.encode_utf8(&mut [0; 4])))
                 .collect();
         }
-        self.0.split(&**separator).map(Text::from).collect()
+        str::split(self, &**separator).map(Text::from).collect()
     }
 
     /// Returns the string without leading and trailing white space.
     #[must_use]
     pub fn trimmed(&self) -> Text {
-        Text::from(self.0.trim())
+        Text::from(self.trim())
     }
 
     /// Returns the string in upper case.
     #[must_use]
     pub fn upper(&self) -> Text {
-        Text::from(self.0.to_uppercase())
+        Text::from(self.to_uppercase())
     }
 
     /// Returns the string in lower case.
     #[must_use]
     pub fn lower(&self) -> Text {
-        Text::from(self.0.to_lowercase())
+        Text::from(self.to_lowercase())
     }
 
     /// Parses the string as a `long`, ignoring surrounding white space.
@@ -164,7 +245,7 @@ impl Text {
     /// `arithmetic_error` if it is not an integer or is out of range.
     #[track_caller]
     pub fn to_integer(&self) -> Outcome<i64> {
-        match self.0.trim().parse() {
+        match self.trim().parse() {
             Ok(value) => Ok(value),
             Err(_) => Err(Raised::arithmetic(format!("\"{self}\" is not an integer"))),
         }
@@ -176,50 +257,78 @@ impl Text {
     /// `arithmetic_error` if it is not a number.
     #[track_caller]
     pub fn to_double(&self) -> Outcome<f64> {
-        match self.0.trim().parse() {
+        match self.trim().parse() {
             Ok(value) => Ok(value),
             Err(_) => Err(Raised::arithmetic(format!("\"{self}\" is not a number"))),
         }
     }
 }
 
+#[inline]
 #[track_caller]
 fn bounded(bytes: usize) -> Outcome<()> {
-    if bytes > STRING_BYTES_MAX {
-        return Err(Raised::resource_exhausted(format!(
+    #[cold]
+    #[track_caller]
+    fn too_long(bytes: usize) -> Raised {
+        Raised::resource_exhausted(format!(
             "a string of {bytes} bytes; at most {STRING_BYTES_MAX}"
-        )));
+        ))
+    }
+    if bytes > STRING_BYTES_MAX {
+        return Err(too_long(bytes));
     }
     Ok(())
-}
-
-impl Drop for Text {
-    #[inline]
-    fn drop(&mut self) {
-        if Arc::strong_count(&self.0) == 1 {
-            limits::release(self.0.len() + SHARED_BYTES);
-        }
-    }
 }
 
 impl Deref for Text {
     type Target = str;
 
+    #[inline]
     fn deref(&self) -> &str {
-        &self.0
+        self.0.as_str()
+    }
+}
+
+impl PartialEq for Text {
+    #[inline]
+    fn eq(&self, other: &Text) -> bool {
+        self.0.equals(&other.0)
+    }
+}
+
+impl Eq for Text {}
+
+impl PartialOrd for Text {
+    #[inline]
+    fn partial_cmp(&self, other: &Text) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl Ord for Text {
+    #[inline]
+    fn cmp(&self, other: &Text) -> Ordering {
+        (**self).cmp(other)
+    }
+}
+
+impl Hash for Text {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        (**self).hash(state);
     }
 }
 
 impl Default for Text {
+    #[inline]
     fn default() -> Text {
-        Text::from("")
+        Text::literal("")
     }
 }
 
 impl From<&str> for Text {
     fn from(text: &str) -> Text {
-        limits::take(text.len() + SHARED_BYTES);
-        Text(Arc::from(text))
+        limits::make(text.len() + OVERHEAD_BYTES);
+        Text(Storage::of(text))
     }
 }
 
@@ -231,19 +340,46 @@ impl From<String> for Text {
 
 impl fmt::Display for Text {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
+        self.0.pieces().try_for_each(|piece| f.write_str(piece))
     }
 }
 
 impl fmt::Debug for Text {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Debug::fmt(&*self.0, f)
+        fmt::Debug::fmt(&**self, f)
     }
 }
 
 impl Value for Text {
+    const HAS_PARTS: bool = true;
+    const NOMINAL_BYTES: usize = 16;
+
     fn write(&self, out: &mut Encoder) {
-        out.out().str(&self.0);
+        self.0.write_from(0, out.out());
+    }
+
+    fn encoded_bytes(&self, _: usize) -> usize {
+        1 + self.0.bytes()
+    }
+
+    fn write_edit(&self, old: &Text, out: &mut Encoder) -> bool {
+        let is_extended = self.0.starts_with(&old.0);
+        if is_extended && self.0.bytes() == old.0.bytes() {
+            return false;
+        }
+        let kept = if is_extended { old.0.bytes() } else { 0 };
+        out.out().u8(if kept > 0 { APPEND } else { SET });
+        self.0.write_from(kept, out.out());
+        true
+    }
+
+    fn perform_logged(&mut self, from: &mut Decoder<'_>) -> Result<(), Damaged> {
+        match from.reader().u8()? {
+            SET => *self = Text::read(from)?,
+            APPEND => self.push(&Text::read(from)?).map_err(Damaged::new)?,
+            _ => return Err(edit::unknown()),
+        }
+        Ok(())
     }
 
     fn read(from: &mut Decoder<'_>) -> Result<Text, Damaged> {

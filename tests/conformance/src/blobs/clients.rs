@@ -3,7 +3,7 @@
 use super::history::{Call, Outcome};
 use super::{Run, Step};
 use crate::recorders::program::client::CODE;
-use crate::recorders::program::{Recorder, blob_named, start_recorder, the_recorder};
+use crate::recorders::program::{Objects, Recorder, blob_named, start_recorder, the_recorder};
 use cmsl_runtime::client::{Connector, Settled, UnknownCall};
 use cmsl_runtime::identity::HostId;
 use cmsl_runtime::object::{Context, Outcome as Raises};
@@ -23,7 +23,7 @@ const STRIPES: usize = 3;
 pub(super) struct Session {
     run: Run,
     connector: Connector,
-    cx: Context,
+    cx: Context<Objects>,
     blobs: [Blob; BLOBS + 1],
 }
 
@@ -81,7 +81,7 @@ impl Session {
         let connector = run.connector();
         Self {
             run: run.clone(),
-            cx: Context::of_main(CODE, &[], connector.clone(), 0),
+            cx: Context::of_main(CODE, &[], connector.clone(), 0).with_store(),
             connector,
             blobs: Default::default(),
         }
@@ -155,7 +155,7 @@ impl Session {
     }
 }
 
-fn direct(blob: Blob, call: &Call, cx: &mut Context) -> Raises<Outcome> {
+fn direct(blob: Blob, call: &Call, cx: &mut Context<Objects>) -> Raises<Outcome> {
     let (bytes, done) = (|bytes: &[u8]| Bytes::from(bytes), |()| Outcome::Done);
     match call {
         Call::Read(offset, count) => blob
@@ -172,7 +172,7 @@ fn direct(blob: Blob, call: &Call, cx: &mut Context) -> Raises<Outcome> {
     }
 }
 
-fn relay(blob: Blob, call: &Call, cx: &mut Context) -> Raises<Outcome> {
+fn relay(blob: Blob, call: &Call, cx: &mut Context<Objects>) -> Raises<Outcome> {
     let Ok(recorder) = &the_recorder(cx) else {
         return Ok(Outcome::Failed);
     };

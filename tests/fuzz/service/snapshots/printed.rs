@@ -4,6 +4,8 @@ mod positions;
 
 use cmsl_runtime::prelude::*;
 
+type Context = cmsl_runtime::object::Context<Objects>;
+
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kind {
     #[default]
@@ -42,6 +44,7 @@ pub struct Part {
 
 impl Class for Part {
     const INFO: ClassInfo = ClassInfo::of::<Part>("part")
+        .in_table(1)
         .with(
             &[
                 ("name", "string"),
@@ -121,6 +124,7 @@ pub struct Wheel {
 
 impl Class for Wheel {
     const INFO: ClassInfo = ClassInfo::of::<Wheel>("wheel")
+        .in_table(1)
         .with(
             &[
                 ("name", "string"),
@@ -262,6 +266,7 @@ pub struct Store {
 
 impl Class for Store {
     const INFO: ClassInfo = ClassInfo::of::<Store>("store")
+        .in_table(2)
         .with(
             &[
                 ("title", "string"),
@@ -706,6 +711,8 @@ impl Store {
 }
 
 impl Served for Store {
+    type Store = Objects;
+
     fn construct_served(call: &Call<'_>, cx: &mut Context) -> Outcome<Ref<Self>> {
         match call.number {
             Store::CALL_NEW => {
@@ -799,10 +806,21 @@ impl Served for Store {
 }
 
 pub fn program_main(cx: &mut Context) -> Outcome<()> {
-    let s = start_server::<Store, _>(Store::CALL_NEW, (Text::from("a"), 3), ServerOptions::default(), cx)?;
-    Store::add(&s.one()?, Text::from("b"), 1.5, cx)?;
+    let s = start_server::<Store, _>(Store::CALL_NEW, (Text::literal("a"), 3), ServerOptions::default(), cx)?;
+    Store::add(&s.one()?, Text::literal("b"), 1.5, cx)?;
     println(format!("{}", show(&Store::all(&s.one()?, cx)?.length())), cx);
     Ok(())
+}
+
+cmsl_runtime::store! {
+    /// The tables that hold the program's objects.
+    pub struct Objects;
+    table 2 table_2: Store;
+    hierarchy 1 table_1: AnyPart {
+        Part(Part) in Part, Wheel.base;
+        Wheel(Wheel) in Wheel;
+    }
+    boxed Full;
 }
 
 /// The classes and source positions of the program, for the runtime.
@@ -840,7 +858,7 @@ fn start_main(start: Start) -> i32 {
     run_main(
         &CODE,
         start,
-        |cx| {
+        |cx: &mut Context| {
             program_main(cx)?;
             Ok(0)
         },

@@ -4,13 +4,13 @@
 //! view is therefore cheap, and it can be encoded or hashed on another thread while the heap
 //! changes.
 
-use super::arena::{Arena, Shared};
-use super::class::Object;
-use super::definition::{Classes, Definitions};
-use super::graph::Encoder;
-use super::heap::{DEFINED, Heap};
-use super::reference::{Handle, Ref};
+use super::{DEFINED, Heap};
 use crate::message::Digest;
+use crate::object::class::Object;
+use crate::object::definition::{Classes, Definitions};
+use crate::object::graph::Encoder;
+use crate::object::reference::{Handle, Ref};
+use crate::object::table::AnyTable;
 use crate::thread;
 use crate::wire::{Writer, checksum_from};
 use std::cell::Cell;
@@ -34,10 +34,11 @@ fn hash(bytes: &[u8]) -> [u8; 32] {
 
 /// The committed state, not yet encoded.
 pub(crate) struct Committed {
-    objects: Arena,
-    /// The committed values of the objects that uncommitted commands have changed, by slot.
-    before: BTreeMap<u32, Shared>,
-    root: Option<Handle>,
+    /// By table number.
+    pub(super) tables: Vec<Box<dyn AnyTable>>,
+    /// The committed values of the objects that uncommitted commands have changed, by id.
+    before: BTreeMap<u64, Box<dyn Object>>,
+    pub(super) root: Option<Handle>,
     /// One more than the highest id in the state.
     next_id: u64,
     /// The class definitions (stored attribute names and types) that later deltas refer to by
@@ -51,18 +52,18 @@ impl Heap {
     /// Captures the state without the uncommitted commands.
     pub(crate) fn committed(&self) -> Committed {
         let mut before = BTreeMap::new();
-        for record in self.undo.iter().rev() {
-            let saved = record.saved.iter();
-            before.extend(saved.map(|(slot, (_, object))| (*slot, Arc::clone(object))));
+        for (handle, object) in self.undo.iter().flat_map(|record| &record.saved) {
+            before.entry(handle.id).or_insert_with(|| object.copied());
         }
         let oldest = self.undo.front();
+        let tables = (0..).zip(&self.allocator.slots);
         Committed {
-            objects: self.objects.clone(),
+            tables: tables
+                .map(|(number, _)| self.table(number).frozen())
+                .collect(),
             before,
-            root: oldest
-                .map_or(self.root(), |oldest| oldest.root.as_ref())
-                .cloned(),
-            next_id: oldest.map_or(self.next_id, |oldest| oldest.first_new),
+            root: oldest.map_or(self.root, |oldest| oldest.root),
+            next_id: oldest.map_or(self.allocator.next_id, |oldest| oldest.first_new),
             definitions: self.definitions.clone(),
             defined: oldest.map_or(self.definitions.count(), |oldest| oldest.defined),
             classes: Arc::clone(&self.classes),
@@ -71,7 +72,7 @@ impl Heap {
 }
 
 impl Committed {
-    /// Appends a complete snapshot, for [`Heap::with_snapshot`].
+    /// Appends a complete snapshot, for [`Heap::load_snapshot`].
     pub(crate) fn snapshot(&self, mut out: Writer) -> Vec<u8> {
         out.u8(DEFINED);
         out.varint(self.next_id);
@@ -101,29 +102,25 @@ impl Committed {
         let mut encoder = Encoder::state(0, Definitions::none(&self.classes));
         *encoder.out() = out;
         encoder.parts = Some(AttributeChecksums::default());
-        encoder.reference::<()>(&match &self.root {
-            Some(root) => Ref::local(Arc::clone(root)),
-            None => Ref::null(),
-        });
+        encoder.reference::<()>(&self.root.map_or_else(Ref::null, Ref::local));
         let count = Cell::new(0_u32);
         let objects = encoder.finish(
-            |handle| {
+            &|handle| {
                 count.set(count.get().wrapping_add(1));
                 if count.get().is_multiple_of(OBJECTS_PER_YIELD) {
                     thread::yield_if_low_priority();
                 }
                 self.object(handle)
             },
-            |name| self.classes.number(name),
+            &self.classes,
         );
         let parts = encoder.parts.unwrap_or_default();
         (objects.unwrap_or_default(), parts)
     }
 
-    fn object(&self, handle: &Handle) -> Option<&dyn Object> {
-        let object = self.before.get(&handle.slot);
-        let object = object.or_else(|| self.objects.at(handle.slot));
-        object.map(AsRef::as_ref)
+    pub(super) fn object(&self, handle: Handle) -> Option<&dyn Object> {
+        let saved = self.before.get(&handle.id).map(AsRef::as_ref);
+        saved.or_else(|| self.tables.get(usize::from(handle.table))?.object(handle))
     }
 
     /// Returns one more than the highest id in the state.
@@ -135,11 +132,16 @@ impl Committed {
 /// A checksum of each attribute over all objects of its class. If two states diverge, these
 /// identify the attribute that differs.
 #[derive(Default)]
-pub(super) struct AttributeChecksums(BTreeMap<u32, Vec<u32>>);
+pub(in crate::object) struct AttributeChecksums(BTreeMap<u32, Vec<u32>>);
 
 impl AttributeChecksums {
     /// Encodes the attributes of `object`, and adds them to the checksums.
-    pub(super) fn with(mut self, class: u32, object: &dyn Object, out: &mut Encoder) -> Self {
+    pub(in crate::object) fn with(
+        mut self,
+        class: u32,
+        object: &dyn Object,
+        out: &mut Encoder,
+    ) -> Self {
         let sums = self.0.entry(class).or_default();
         let mut number = 0;
         object.all(&mut |attribute| {

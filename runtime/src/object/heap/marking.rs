@@ -1,0 +1,168 @@
+//! Garbage collection of a server's state, without pausing the server.
+//!
+//! Another thread marks the objects that are reachable in a [frozen](super::frozen) copy of the
+//! committed state. No later command can reach the others, so they are removed from the live heap in
+//! short steps, and freed on another thread again.
+
+use super::Heap;
+use super::collector::BYTES_PER_VISIT;
+use super::frozen::Committed;
+use super::slots::Marks;
+use crate::object::class::Object;
+use crate::object::reference::Handle;
+use crate::object::table::BLOCK_SLOTS;
+use crate::object::tracer::trace_object;
+use crate::thread;
+use std::sync::{Arc, Weak};
+
+/// Minimum number of new objects between two collections.
+const OBJECTS_MIN: usize = 4096;
+/// Minimum size of the deltas between two collections, if there are fewer new objects.
+const CHANGED_BYTES_MIN: usize = 16 << 20;
+/// The size with which a command counts in addition to its delta.
+const COMMAND_BYTES: usize = 64;
+/// Number of objects and references visited between two yields of the thread.
+const VISITS_PER_YIELD: usize = 4096;
+/// Maximum number of objects that one step removes.
+const STEP_OBJECTS_MAX: usize = 4096;
+/// Maximum number of blocks that one step changes. It must copy each that a snapshot shares.
+const STEP_BLOCKS_MAX: usize = 64;
+
+/// A closure that finds the garbage of a state on any thread.
+pub type Marking = Box<dyn FnOnce() -> Garbage + Send>;
+
+/// The unreachable objects that a heap has yet to remove.
+pub struct Garbage {
+    /// Identifies the collection. While this exists, the heap starts no other.
+    collection: Arc<()>,
+    /// Sorted by table and slot.
+    handles: Vec<Handle>,
+    live_objects: usize,
+    /// The cost of marking, as a number of bytes.
+    cost: usize,
+}
+
+impl Garbage {
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.handles.is_empty()
+    }
+}
+
+#[derive(Default)]
+pub(super) struct Schedule {
+    running: Weak<()>,
+    /// The number of objects after the last collection.
+    live_objects: usize,
+    /// The cost of the last collection, as a number of bytes.
+    cost: usize,
+    /// The size of the commands since then.
+    changed_bytes: usize,
+}
+
+impl Schedule {
+    pub(super) fn count_command(&mut self, delta_bytes: usize) {
+        self.changed_bytes = self
+            .changed_bytes
+            .saturating_add(COMMAND_BYTES + delta_bytes);
+    }
+
+    pub(super) fn restart(&mut self, live_objects: usize, cost: usize) {
+        (self.live_objects, self.cost) = (live_objects, cost);
+    }
+
+    /// A collection is due when the heap has doubled, or when the changes have paid for one. Changes
+    /// can turn objects into garbage without creating any, and a few objects can be large.
+    fn is_due(&self, objects: usize) -> bool {
+        let has_doubled = objects >= self.live_objects + self.live_objects.max(OBJECTS_MIN);
+        let is_paid = objects > 1 && self.changed_bytes >= self.cost.max(CHANGED_BYTES_MIN);
+        (has_doubled || is_paid) && self.running.strong_count() == 0
+    }
+}
+
+impl Heap {
+    /// Starts a collection if one is due.
+    pub(in crate::object) fn marking(&mut self) -> Option<Marking> {
+        // Do not collect while stored attributes that this program does not declare are being
+        // skipped. Objects that only those attributes refer to look like garbage, but later
+        // commands may still edit them.
+        if !self.markings.is_due(self.count()) || self.surplus().is_some() {
+            return None;
+        }
+        let collection = Arc::new(());
+        self.markings.running = Arc::downgrade(&collection);
+        self.markings.changed_bytes = 0;
+        self.markings.live_objects = self.count();
+        let (state, roots) = (self.committed(), self.held_by_futures());
+        Some(Box::new(move || state.garbage(roots, collection)))
+    }
+
+    /// Removes some of the garbage, and returns those objects so that another thread can free them.
+    pub(in crate::object) fn sweep(&mut self, garbage: &mut Garbage) -> Vec<Box<dyn Object>> {
+        let mut removed = Vec::new();
+        if !self
+            .markings
+            .running
+            .ptr_eq(&Arc::downgrade(&garbage.collection))
+        {
+            // A snapshot has replaced the heap.
+            garbage.handles = Vec::new();
+            return removed;
+        }
+        self.markings.restart(garbage.live_objects, garbage.cost);
+        let block_of = |handle: &Handle| (handle.table, handle.slot as usize / BLOCK_SLOTS);
+        for _ in 0..STEP_BLOCKS_MAX {
+            let next = garbage.handles.last().map(block_of);
+            let Some((table, block)) = next.filter(|_| removed.len() < STEP_OBJECTS_MAX) else {
+                break;
+            };
+            while let Some(handle) = garbage.handles.pop_if(|it| block_of(it) == (table, block)) {
+                removed.extend(self.table_mut(table).take(handle));
+                self.ids.remove(handle.id);
+                self.allocator.release(handle);
+            }
+            if self.allocator.slots[usize::from(table)].is_block_empty(block) {
+                self.table_mut(table).release_block(block);
+            }
+        }
+        removed
+    }
+}
+
+impl Committed {
+    fn garbage(self, mut open: Vec<Handle>, collection: Arc<()>) -> Garbage {
+        let (mut marks, mut visits) = (Marks::default(), 0_usize);
+        open.extend(self.root);
+        open.retain(|handle| marks.insert(*handle));
+        while let Some(handle) = open.pop() {
+            let mut visit = |handle| {
+                visits += 1;
+                if visits.is_multiple_of(VISITS_PER_YIELD) {
+                    thread::yield_if_low_priority();
+                }
+                if marks.insert(handle) {
+                    open.push(handle);
+                }
+            };
+            if let Some(object) = self.object(handle) {
+                trace_object(object, &mut visit);
+            }
+        }
+        let (mut handles, mut live_objects) = (Vec::new(), 0);
+        for (objects, table) in self.tables.iter().zip(0..) {
+            objects.each(&mut |id, slot| {
+                let handle = Handle { id, slot, table };
+                match marks.remove(handle) || id >= self.next_id() {
+                    true => live_objects += 1,
+                    false => handles.push(handle),
+                }
+            });
+        }
+        Garbage {
+            collection,
+            handles,
+            live_objects,
+            cost: (visits + live_objects) * BYTES_PER_VISIT,
+        }
+    }
+}

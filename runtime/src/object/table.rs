@@ -1,0 +1,233 @@
+//! Copy-on-write storage for the objects of one class, or of one class hierarchy.
+//!
+//! An object's index in its table is its *slot*. Slots are grouped in blocks, which a clone of the
+//! table shares, so cloning a table for a snapshot is cheap. The first write to an object after a clone
+//! copies one block, regardless of the size of the table.
+//!
+//! An object is *writable* if the running command has created it or saved its old value. Only then can
+//! generated code write to it without asking the heap.
+
+use super::class::{Class, Object};
+use super::reference::Handle;
+use std::any::Any;
+use std::num::NonZeroU64;
+use triomphe::Arc;
+
+/// Number of slots per block. Larger blocks make clones cheaper and first writes more expensive.
+pub(super) const BLOCK_SLOTS: usize = 256;
+
+/// The type of a table's objects: a class, or an enum of the classes of a hierarchy.
+pub trait Row: Clone + Send + Sync + 'static {
+    fn object(&self) -> &dyn Object;
+    fn object_mut(&mut self) -> &mut dyn Object;
+    fn boxed(self) -> Box<dyn Object>;
+
+    /// # Errors
+    /// Returns the object if its class does not belong in this table.
+    fn unboxed(object: Box<dyn Object>) -> Result<Self, Box<dyn Any>>;
+}
+
+impl<T: Class> Row for T {
+    fn object(&self) -> &dyn Object {
+        self
+    }
+
+    fn object_mut(&mut self) -> &mut dyn Object {
+        self
+    }
+
+    fn boxed(self) -> Box<dyn Object> {
+        Box::new(self)
+    }
+
+    fn unboxed(object: Box<dyn Object>) -> Result<Self, Box<dyn Any>> {
+        (object as Box<dyn Any>).downcast().map(|object| *object)
+    }
+}
+
+/// The row of the table for all classes that have no table of their own.
+pub(super) struct Boxed(Box<dyn Object>);
+
+impl Clone for Boxed {
+    fn clone(&self) -> Self {
+        Self(self.0.copied())
+    }
+}
+
+impl Row for Boxed {
+    fn object(&self) -> &dyn Object {
+        &*self.0
+    }
+
+    fn object_mut(&mut self) -> &mut dyn Object {
+        &mut *self.0
+    }
+
+    fn boxed(self) -> Box<dyn Object> {
+        self.0
+    }
+
+    fn unboxed(object: Box<dyn Object>) -> Result<Self, Box<dyn Any>> {
+        Ok(Self(object))
+    }
+}
+
+#[derive(Clone)]
+struct Entry<R> {
+    /// The object's id, followed by a bit that is set while it is writable.
+    tag: NonZeroU64,
+    row: R,
+}
+
+#[inline]
+fn tag(handle: Handle, is_writable: bool) -> NonZeroU64 {
+    NonZeroU64::new(handle.id << 1 | u64::from(is_writable)).unwrap_or(NonZeroU64::MAX)
+}
+
+#[derive(Clone)]
+pub struct Table<R> {
+    blocks: Vec<Arc<[Option<Entry<R>>]>>,
+}
+
+impl<R> Default for Table<R> {
+    fn default() -> Self {
+        Self { blocks: Vec::new() }
+    }
+}
+
+impl<R: Row> Table<R> {
+    #[inline]
+    fn in_slot(&self, slot: u32) -> Option<&Entry<R>> {
+        let block = self.blocks.get(slot as usize / BLOCK_SLOTS)?;
+        block.get(slot as usize % BLOCK_SLOTS)?.as_ref()
+    }
+
+    /// Returns a slot for writing, unless it does not exist or is shared.
+    #[inline]
+    fn own_slot(&mut self, slot: u32) -> Option<&mut Option<Entry<R>>> {
+        let block = self.blocks.get_mut(slot as usize / BLOCK_SLOTS)?;
+        Arc::get_mut(block)?.get_mut(slot as usize % BLOCK_SLOTS)
+    }
+
+    /// Finds nothing if the object has been removed, even if another has its slot.
+    fn entry(&self, handle: Handle) -> Option<&Entry<R>> {
+        let entry = self.in_slot(handle.slot);
+        entry.filter(|it| it.tag.get() >> 1 == handle.id)
+    }
+
+    #[inline]
+    fn slot_mut(&mut self, slot: u32) -> &mut Option<Entry<R>> {
+        if self.own_slot(slot).is_none() {
+            self.make_own(slot as usize);
+        }
+        self.own_slot(slot).expect("the slot should have been made")
+    }
+
+    /// Replaces the block of a slot with one that is unique and long enough. Only the first block
+    /// starts short, so that a table with few objects is small.
+    #[cold]
+    fn make_own(&mut self, slot: usize) {
+        let index = slot / BLOCK_SLOTS;
+        if self.blocks.len() <= index {
+            self.blocks.resize_with(index + 1, || Arc::from(Vec::new()));
+        }
+        let block = &mut self.blocks[index];
+        let mut entries = block.to_vec();
+        let length = (slot + 1).next_power_of_two().min(BLOCK_SLOTS);
+        entries.resize_with(length.max(block.len()), || None);
+        *block = Arc::from(entries);
+    }
+
+    #[inline]
+    #[must_use]
+    pub fn at(&self, slot: u32) -> Option<&R> {
+        Some(&self.in_slot(slot)?.row)
+    }
+
+    /// Returns the object only if it is writable.
+    #[inline]
+    pub fn at_mut(&mut self, slot: u32) -> Option<&mut R> {
+        let entry = self.own_slot(slot)?.as_mut()?;
+        (entry.tag.get() & 1 == 1).then_some(&mut entry.row)
+    }
+
+    /// Stores a writable object.
+    #[inline]
+    pub fn insert(&mut self, handle: Handle, row: R) {
+        let tag = tag(handle, true);
+        *self.slot_mut(handle.slot) = Some(Entry { tag, row });
+    }
+}
+
+/// A table, regardless of the type of its objects.
+pub trait AnyTable: Send + Sync {
+    fn object(&self, handle: Handle) -> Option<&dyn Object>;
+    fn is_writable(&self, handle: Handle) -> bool;
+    /// Sets whether an object is writable, and returns it.
+    fn set_writable(&mut self, handle: Handle, is_writable: bool) -> Option<&mut dyn Object>;
+    /// Stores a writable object. Returns false if its class does not belong in this table.
+    fn put(&mut self, handle: Handle, object: Box<dyn Object>) -> bool;
+    fn take(&mut self, handle: Handle) -> Option<Box<dyn Object>>;
+    /// Drops an object, and returns its size.
+    fn remove(&mut self, handle: Handle) -> Option<usize>;
+    /// Frees the memory of a block without objects.
+    fn release_block(&mut self, block: usize);
+    /// Visits the id and the slot of each object.
+    fn each(&self, visit: &mut dyn FnMut(u64, u32));
+    fn frozen(&self) -> Box<dyn AnyTable>;
+}
+
+impl<R: Row> AnyTable for Table<R> {
+    fn object(&self, handle: Handle) -> Option<&dyn Object> {
+        Some(self.entry(handle)?.row.object())
+    }
+
+    fn is_writable(&self, handle: Handle) -> bool {
+        self.entry(handle)
+            .is_some_and(|entry| entry.tag.get() & 1 == 1)
+    }
+
+    fn set_writable(&mut self, handle: Handle, is_writable: bool) -> Option<&mut dyn Object> {
+        self.entry(handle)?;
+        let entry = self.slot_mut(handle.slot).as_mut()?;
+        entry.tag = tag(handle, is_writable);
+        Some(entry.row.object_mut())
+    }
+
+    fn put(&mut self, handle: Handle, object: Box<dyn Object>) -> bool {
+        R::unboxed(object)
+            .map(|row| self.insert(handle, row))
+            .is_ok()
+    }
+
+    fn take(&mut self, handle: Handle) -> Option<Box<dyn Object>> {
+        self.entry(handle)?;
+        Some(self.slot_mut(handle.slot).take()?.row.boxed())
+    }
+
+    fn remove(&mut self, handle: Handle) -> Option<usize> {
+        let bytes = size_of_val(self.entry(handle)?.row.object());
+        *self.slot_mut(handle.slot) = None;
+        Some(bytes)
+    }
+
+    fn release_block(&mut self, block: usize) {
+        if let Some(block) = self.blocks.get_mut(block) {
+            *block = Arc::from(Vec::new());
+        }
+    }
+
+    fn each(&self, visit: &mut dyn FnMut(u64, u32)) {
+        for (block, first) in self.blocks.iter().zip((0..).step_by(BLOCK_SLOTS)) {
+            for (entry, slot) in block.iter().zip(first..) {
+                if let Some(entry) = entry {
+                    visit(entry.tag.get() >> 1, slot);
+                }
+            }
+        }
+    }
+
+    fn frozen(&self) -> Box<dyn AnyTable> {
+        Box::new(self.clone())
+    }
+}
