@@ -319,7 +319,7 @@ impl<T> Ref<T> {
     pub fn one(&self) -> Outcome<Ref<T>> {
         let first = match &self.target {
             Target::One(_) => self.clone(),
-            Target::Many { .. } => Ref::to(self.first()),
+            Target::Many(_) => Ref::to(self.first()),
         };
         match first.is_null() {
             true => Err(Raised::null()),

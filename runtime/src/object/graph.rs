@@ -165,7 +165,7 @@ impl Encoder {
     }
 
     fn target(&mut self, target: &Target) {
-        if let Target::Many { items, .. } = target {
+        if let Target::Many(items) = target {
             self.out.u8(3);
             self.out.length(items.len());
         }

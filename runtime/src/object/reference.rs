@@ -9,6 +9,7 @@ use std::any::type_name;
 use std::cmp::Ordering;
 use std::fmt;
 use std::marker::PhantomData;
+use std::num::NonZeroU64;
 use std::sync::Arc;
 
 /// A local object: its id, which is the same on all replicas, and its place in the local heap.
@@ -72,77 +73,82 @@ const NO_SLOT: u32 = u32::MAX;
 #[derive(Debug, Clone)]
 pub(crate) enum Target {
     One(Packed),
-    Many {
-        items: Arc<Vec<Item>>,
-        /// The slot of the first item, so that finding an object needs no branch.
-        slot: u32,
-    },
+    Many(Arc<Vec<Item>>),
 }
 
-/// An [`Item`] whose variants all have the same fields.
+const _: () = assert!(size_of::<Target>() == 16);
+
+/// An [`Item`] in two whole words. Smaller fields would be written one by one, and the processor would
+/// stall when it then copies the reference.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Packed {
     id: u64,
-    slot: u32,
-    /// The table of an object, or the low bits of a server's class number.
-    number: u16,
-    number_high: u8,
-    kind: Kind,
+    /// From the top: 8 bits of kind, 24 bits of table or class number, and 32 bits of slot.
+    rest: NonZeroU64,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Kind {
-    Null,
-    Local,
-    Server,
-}
+const NULL: u8 = 1;
+const LOCAL: u8 = 2;
+const SERVER: u8 = 3;
 
 impl Packed {
     #[inline]
     const fn of(item: Item) -> Packed {
         let (kind, id, slot, number) = match item {
-            Item::Null => (Kind::Null, 0, NO_SLOT, 0),
-            Item::Local(Handle { id, slot, table }) => (Kind::Local, id, slot, table as u32),
-            Item::Server(Server { id, class }) => (Kind::Server, id.0, NO_SLOT, class),
+            Item::Null => (NULL, 0, NO_SLOT, 0),
+            Item::Local(Handle { id, slot, table }) => (LOCAL, id, slot, table as u32),
+            Item::Server(Server { id, class }) => (SERVER, id.0, NO_SLOT, class),
         };
-        Packed {
-            id,
-            slot,
-            number: number as u16,
-            number_high: (number >> 16) as u8,
-            kind,
-        }
+        let rest = (kind as u64) << 56 | (number as u64 & 0xff_ffff) << 32 | slot as u64;
+        let rest = NonZeroU64::new(rest).expect("no kind is zero");
+        Packed { id, rest }
+    }
+
+    #[inline]
+    fn kind(self) -> u8 {
+        (self.rest.get() >> 56) as u8
+    }
+
+    #[inline]
+    fn slot(self) -> u32 {
+        self.rest.get() as u32
     }
 
     #[inline]
     fn item(self) -> Item {
-        match self.kind {
-            Kind::Null => Item::Null,
-            Kind::Local => Item::Local(Handle {
+        let number = (self.rest.get() >> 32) as u32 & 0xff_ffff;
+        match self.kind() {
+            LOCAL => Item::Local(Handle {
                 id: self.id,
-                slot: self.slot,
-                table: self.number,
+                slot: self.slot(),
+                table: number as u16,
             }),
-            Kind::Server => Item::Server(Server {
+            SERVER => Item::Server(Server {
                 id: ServerId(self.id),
-                class: u32::from(self.number_high) << 16 | u32::from(self.number),
+                class: number,
             }),
+            _ => Item::Null,
         }
     }
 }
 
 impl Target {
     pub(super) fn many(items: Vec<Item>) -> Target {
-        let slot = Packed::of(items.first().copied().unwrap_or_default()).slot;
-        let items = Arc::new(items);
-        Target::Many { items, slot }
+        Target::Many(Arc::new(items))
     }
 
     /// Returns the slot of the first object in the table of the reference's class.
     #[inline]
     pub(super) fn slot(&self) -> u32 {
         match self {
-            Target::One(Packed { slot, .. }) | Target::Many { slot, .. } => *slot,
+            Target::One(packed) => packed.slot(),
+            Target::Many(items) => {
+                std::hint::cold_path();
+                match items.first() {
+                    Some(Item::Local(handle)) => handle.slot,
+                    _ => NO_SLOT,
+                }
+            }
         }
     }
 
@@ -150,14 +156,14 @@ impl Target {
     pub(super) fn first(&self) -> Item {
         match self {
             Target::One(packed) => packed.item(),
-            Target::Many { items, .. } => items.first().copied().unwrap_or_default(),
+            Target::Many(items) => items.first().copied().unwrap_or_default(),
         }
     }
 
     #[inline]
     pub(super) fn at(&self, index: usize) -> Option<Item> {
         match self {
-            Target::Many { items, .. } => items.get(index).copied(),
+            Target::Many(items) => items.get(index).copied(),
             _ => (index == 0).then(|| self.first()),
         }
     }
@@ -165,7 +171,7 @@ impl Target {
     #[inline]
     pub(super) fn items(&self) -> impl ExactSizeIterator<Item = Item> {
         let count = match self {
-            Target::Many { items, .. } => items.len(),
+            Target::Many(items) => items.len(),
             _ => 1,
         };
         (0..count).map(|index| self.at(index).unwrap_or_default())
@@ -175,7 +181,7 @@ impl Target {
     fn order(&self, other: &Target) -> Ordering {
         match (self, other) {
             (Target::One(one), Target::One(other)) => {
-                (one.kind, one.id).cmp(&(other.kind, other.id))
+                (one.kind(), one.id).cmp(&(other.kind(), other.id))
             }
             _ => self.order_of_items(other),
         }
@@ -261,13 +267,7 @@ impl<T> Ref<T> {
     #[inline]
     #[must_use]
     pub fn is_null(&self) -> bool {
-        matches!(
-            self.target,
-            Target::One(Packed {
-                kind: Kind::Null,
-                ..
-            })
-        )
+        matches!(self.target, Target::One(packed) if packed.kind() == NULL)
     }
 
     /// Converts to a reference to `B`, a base class of `T`.

@@ -186,7 +186,10 @@ impl<T: Value> List<T> {
     #[inline]
     #[track_caller]
     pub fn at_ref(&self, index: i64) -> Outcome<&T> {
-        match (self.flat.get(position(index))).or_else(|| self.at_slowly(position(index))) {
+        if let Some(item) = self.flat.get(position(index)) {
+            return Ok(item);
+        }
+        match self.at_slowly(position(index)) {
             Some(item) => Ok(item),
             None => Err(self.out_of_range(index)),
         }
@@ -281,6 +284,13 @@ impl<T: Value> List<T> {
     }
 
     fn append_to_shared(&mut self, item: T) {
+        if let Some(tree) = self.tree.as_mut().and_then(Arc::get_mut)
+            && *tree.accesses.get_mut() < SHORT_MAX / 4
+            && let Some(mut queue) = tree.rope.as_queue()
+        {
+            *tree.accesses.get_mut() += 1;
+            return queue.push(item);
+        }
         self.count_write();
         self.insert_at(self.len(), item);
     }
@@ -315,6 +325,18 @@ impl<T: Value> List<T> {
     /// `index_out_of_range`
     #[track_caller]
     pub fn remove(&mut self, index: i64) -> Outcome<()> {
+        if index == 0
+            && let Some(tree) = self.tree.as_mut().and_then(Arc::get_mut)
+            && tree.rope.len() > SHORT_MAX
+            && let Some(mut queue) = tree.rope.as_queue()
+        {
+            *tree.accesses.get_mut() = 0;
+            if Command::is_running() {
+                tree.shifts.record(0, false);
+            }
+            queue.pop();
+            return Ok(());
+        }
         if position(index) >= self.len() {
             return Err(self.out_of_range(index));
         }

@@ -206,12 +206,10 @@ impl<K: Key, V: Value> Default for Map<K, V> {
 impl<K: Key, V: Value> PartialEq for Map<K, V> {
     fn eq(&self, other: &Map<K, V>) -> bool {
         self.entries.len() == other.entries.len()
-            && self.iter().all(|(key, value)| {
-                other
-                    .entries
-                    .entry(key)
-                    .is_some_and(|found| found == (key, value))
-            })
+            && match K::PLACED {
+                true => (self.iter()).all(|entry| other.entries.entry(entry.0) == Some(entry)),
+                false => self.iter().eq(other.iter()),
+            }
     }
 }
 

@@ -46,8 +46,10 @@ impl TextView<'_> {
     #[track_caller]
     pub fn at(&self, index: i64) -> Outcome<char> {
         let position = super::list::position(index);
-        let found = self.ascii.get(position).copied().map(char::from);
-        match found.or_else(|| self.text.0.search(position)) {
+        if let Some(byte) = self.ascii.get(position) {
+            return Ok(char::from(*byte));
+        }
+        match self.text.0.search(position) {
             Some(char) => Ok(char),
             None => Err(Raised::index(index, self.length.into())),
         }

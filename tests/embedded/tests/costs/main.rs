@@ -155,7 +155,7 @@ fn instructions_grow_as_documented() {
     for (operation, number) in operations.iter().zip(1..) {
         let growth = instructions(operations.len() + number) / instructions(number);
         println!("{growth:5.2}  {}", operation.code);
-        if growth > if operation.is_linear { 13.0 } else { 1.4 } {
+        if growth > if operation.is_linear { 11.0 } else { 1.4 } {
             wrong.push(operation.code);
         }
     }

@@ -190,7 +190,42 @@ fn apply<T: Clone + Default>(
     }
 }
 
+/// A rope that consists of one extensible piece, and can be changed at both ends without a search.
+pub struct Queue<'a, T: Clone> {
+    piece: &'a mut Piece<T>,
+    /// The lengths that the rope and its branch store.
+    lengths: [&'a mut usize; 2],
+}
+
+impl<T: Clone + Default> Queue<'_, T> {
+    #[inline]
+    pub fn push(&mut self, item: T) {
+        self.piece.buffer.push(item);
+        self.piece.range.end += 1;
+        self.lengths.iter_mut().for_each(|length| **length += 1);
+    }
+
+    /// Removes the first element, which must not be the only one.
+    #[inline]
+    pub fn pop(&mut self) {
+        self.piece.remove(0);
+        self.lengths.iter_mut().for_each(|length| **length -= 1);
+    }
+}
+
 impl<T: Clone + Default> Rope<T> {
+    #[inline]
+    pub fn as_queue(&mut self) -> Option<Queue<'_, T>> {
+        if self.children.len() != 1 || !self.children.is_unique() {
+            return None;
+        }
+        let [(length, Node::Leaf(piece))] = self.children.unique_mut() else {
+            return None;
+        };
+        let lengths = [length, &mut self.length];
+        piece.is_extensible().then_some(Queue { piece, lengths })
+    }
+
     pub fn of(buffer: Buffer<T>) -> Self {
         if buffer.is_empty() {
             return Self::default();

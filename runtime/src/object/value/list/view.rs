@@ -85,22 +85,22 @@ impl<'a, T: Value> View<'a, T> {
         self.length
     }
 
-    #[inline]
+    #[inline(always)]
     #[track_caller]
     pub fn at_ref(&self, index: i64) -> Outcome<&'a T> {
-        let find =
-            |(items, first): (&'a [T], usize)| items.get(position(index).wrapping_sub(first));
-        let found = find(self.window.get()).or_else(|| {
-            self.window.set(self.list.window(position(index)));
-            find(self.window.get())
-        });
-        match found {
+        let (at, (items, first)) = (position(index), self.window.get());
+        if let Some(item) = items.get(at.wrapping_sub(first)) {
+            return Ok(item);
+        }
+        let (items, first) = self.list.window(at);
+        self.window.set((items, first));
+        match items.get(at.wrapping_sub(first)) {
             Some(item) => Ok(item),
             None => Err(out_of_range(index, self.length)),
         }
     }
 
-    #[inline]
+    #[inline(always)]
     #[track_caller]
     pub fn at(&self, index: i64) -> Outcome<T> {
         Ok(self.at_ref(index)?.clone())
@@ -114,17 +114,21 @@ impl<T: Value> ViewMut<'_, T> {
         self.length
     }
 
-    #[inline]
+    #[inline(always)]
     #[track_caller]
     pub fn at_ref(&self, index: i64) -> Outcome<&T> {
-        let slowly = || self.list.as_deref()?.at_slowly(position(index));
-        match self.flat.get(position(index)).or_else(slowly) {
-            Some(item) => Ok(item),
-            None => Err(out_of_range(index, self.length)),
+        if let Some(item) = self.flat.get(position(index)) {
+            return Ok(item);
         }
+        if let Some(list) = &self.list
+            && let Some(item) = list.at_slowly(position(index))
+        {
+            return Ok(item);
+        }
+        Err(out_of_range(index, self.length))
     }
 
-    #[inline]
+    #[inline(always)]
     #[track_caller]
     pub fn at(&self, index: i64) -> Outcome<T> {
         Ok(self.at_ref(index)?.clone())
