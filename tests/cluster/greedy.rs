@@ -94,7 +94,7 @@ impl Served for Greedy {
                 let mut all = List::new();
                 loop {
                     in_time();
-                    all.append(Text::new(format!("something {}", all.length()))?);
+                    all.append(Text::new(format!("{:500}", all.length()))?);
                 }
             }
             CHANGE => {

@@ -75,7 +75,7 @@ impl Replicas {
     }
 
     fn commit(&mut self, delta: &[u8]) {
-        self.follower.apply(delta).unwrap();
+        self.follower.apply(delta).expect("the delta is valid");
         self.follower.discard_undo();
         self.leader.discard_undo();
     }
