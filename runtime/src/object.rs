@@ -33,6 +33,7 @@ mod class;
 mod context;
 mod definition;
 mod describe;
+pub(crate) mod disposal;
 mod exception;
 mod external;
 mod graph;

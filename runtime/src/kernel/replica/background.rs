@@ -1,10 +1,10 @@
 //! Work on a server's state that is too slow for the core (the `Host` state machine), and so runs
 //! on another thread: serialising a snapshot, loading a snapshot with the commands that follow it,
-//! and collecting garbage.
+//! applying a large delta, collecting garbage, and freeing large values.
 //!
-//! Serialising blocks nothing, because the state is [frozen](Service::freeze) first. Loading takes
-//! the *service*, the object that holds the state, out of the replica until the task is done, so
-//! the server executes nothing in that time.
+//! Serialising blocks nothing, because the state is [frozen](Service::freeze) first. Loading and
+//! applying take the *service*, the object that holds the state, out of the replica until the task is
+//! done, so the server executes nothing in that time.
 
 use super::show::{SerializeState, Shown};
 use super::work::Work;
@@ -13,13 +13,18 @@ use crate::identity::ServerId;
 use crate::kernel::fatal::Fatal;
 use crate::kernel::host::Effect;
 use crate::kernel::job::Incarnation;
-use crate::object::{Damaged, Frozen, Garbage, Marking, Service};
-use crate::protocol::LogIndex;
+use crate::object::{Damaged, Frozen, Garbage, Marking, Service, disposal};
+use crate::protocol::{Bytes, LogIndex};
 use std::any::Any;
 use std::collections::VecDeque;
 
 /// Snapshots and deltas that together exceed this size are loaded in the background.
 const BYTES_MAX: usize = 1 << 20;
+/// A delta that exceeds this size can take more than a millisecond, and is applied in the background.
+const DELTA_BYTES_MAX: usize = 16 << 10;
+/// If more than this is waiting to be applied, the core applies it. That stops the host from accepting
+/// commands faster than it can apply them.
+const BACKLOG_BYTES_MAX: usize = 64 << 20;
 
 /// Work to run outside the core.
 pub struct BackgroundTask {
@@ -33,6 +38,7 @@ enum TaskKind {
     Measure(Frozen),
     Show(ClientId, SerializeState),
     Read(Reading),
+    Apply(Box<dyn Service>, Bytes),
     Mark(Marking),
     /// Frees the objects that one step has removed, before the next step for the rest of the garbage.
     Free(Box<dyn Send>, Garbage),
@@ -62,6 +68,7 @@ enum TaskResult {
     Measured(usize),
     Shown(ClientId, Shown),
     Read(Reading),
+    Applied(Box<dyn Service>, Result<(), Damaged>),
     Found(Garbage),
     Dropped,
 }
@@ -80,7 +87,10 @@ impl BackgroundTask {
     /// Whether the task may run at low priority, because no client is waiting for it.
     #[must_use]
     pub fn can_wait(&self) -> bool {
-        !matches!(self.what, TaskKind::Read(_) | TaskKind::Show(..))
+        !matches!(
+            self.what,
+            TaskKind::Read(_) | TaskKind::Apply(..) | TaskKind::Show(..)
+        )
     }
 
     /// Runs the task. May be called on any thread.
@@ -93,6 +103,10 @@ impl BackgroundTask {
             TaskKind::Read(mut reading) => {
                 reading.run();
                 TaskResult::Read(reading)
+            }
+            TaskKind::Apply(mut service, delta) => {
+                let result = service.apply(&delta);
+                TaskResult::Applied(service, result)
             }
             TaskKind::Mark(marking) => TaskResult::Found(marking()),
             TaskKind::Free(objects, garbage) => {
@@ -204,6 +218,32 @@ impl Replica {
         self.run_task(TaskKind::Free(objects, garbage), cx);
     }
 
+    /// Runs an operation that drops values, and leaves it to the background to free the large ones.
+    pub(super) fn freeing(&self, operation: impl FnOnce(), cx: &mut HostContext<'_>) {
+        let postponed = disposal::within_budget(operation);
+        if !postponed.is_empty() {
+            cx.effects
+                .push(BackgroundTask::drop(self.entry.id, postponed));
+        }
+    }
+
+    pub(super) fn is_applied_in_background(&self, delta: &[u8]) -> bool {
+        let waiting = self.state.work.iter().filter_map(reads);
+        delta.len() > DELTA_BYTES_MAX
+            && !self.state.is_loading
+            && self.entry.id != ServerId::DIRECTORY
+            && waiting.map(|(bytes, _)| bytes).sum::<usize>() <= BACKLOG_BYTES_MAX
+    }
+
+    pub(super) fn apply_in_background(
+        &self,
+        delta: Bytes,
+        service: Box<dyn Service>,
+        cx: &mut HostContext<'_>,
+    ) {
+        self.run_task(TaskKind::Apply(service, delta), cx);
+    }
+
     fn run_task(&self, what: TaskKind, cx: &mut HostContext<'_>) {
         let (server, incarnation) = (self.entry.id, self.incarnation.clone());
         let background = Box::new(BackgroundTask {
@@ -268,6 +308,11 @@ impl Replica {
                 self.perform(cx, &mut inner)?;
             }
             TaskResult::Dropped => {}
+            TaskResult::Applied(service, result) => {
+                self.reads(result, cx, &mut inner)?;
+                self.put_back(service, cx, &mut inner);
+                self.perform(cx, &mut inner)?;
+            }
             TaskResult::Read(mut reading) => {
                 reading.work.append(&mut self.state.work);
                 self.state.work = reading.work;

@@ -343,6 +343,25 @@ fn operations_wait_for_the_running_method_but_writes_do_not() {
 }
 
 #[test]
+fn large_delta_is_applied_outside_the_core_and_in_order() {
+    let mut bench = Bench::constructed();
+    let apply = Output::Apply {
+        log_index: LogIndex(2),
+        delta: vec![0; 1 << 20].into(),
+    };
+    bench.emit([apply, Output::Undo]).unwrap();
+    assert_eq!(bench.seen(), [""; 0]);
+    let Some(Effect::BackgroundTask(task)) = bench.effects.pop() else {
+        panic!("no task was started")
+    };
+    let done = task.run();
+    bench
+        .with(|replica, cx| replica.task_done(done, cx))
+        .unwrap();
+    assert_eq!(bench.seen(), ["apply", "undo"]);
+}
+
+#[test]
 fn damaged_delta_stops_the_host() {
     let delta = Bytes::from(&b"damaged"[..]);
     let stopped = Bench::constructed().emit([Output::Apply {

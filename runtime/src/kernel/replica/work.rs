@@ -127,10 +127,14 @@ impl Replica {
                     self.execute(execute, service, cx, inner);
                     continue;
                 }
+                Work::Apply(delta) if self.is_applied_in_background(&delta) => {
+                    self.apply_in_background(delta, service, cx);
+                    continue;
+                }
                 Work::Apply(delta) => self.reads(service.apply(&delta), cx, inner)?,
                 Work::Undo => {
                     self.versions.fit.undoes(self.state.committed);
-                    service.undo();
+                    self.freeing(|| service.undo(), cx);
                 }
                 Work::DiscardUndo => {
                     // Without a log, the state can change while the index stays the same.
@@ -138,7 +142,7 @@ impl Replica {
                         self.hashes.forget();
                     }
                     self.hashes.changed_after = Some(self.state.committed);
-                    service.discard_undo();
+                    self.freeing(|| service.discard_undo(), cx);
                 }
                 Work::Committed(log_index) => {
                     self.state.committed = log_index.0;
@@ -154,10 +158,7 @@ impl Replica {
                 }
                 Work::Sweep(garbage) => self.sweep(garbage, service.as_mut(), cx),
             }
-            self.note_surplus(service.as_ref(), cx, inner);
-            self.time_bound = service.time_bound();
-            self.census = service.census();
-            self.state.service = Some(service);
+            self.put_back(service, cx, inner);
         }
         if let Some(mut service) = self.state.service.take() {
             self.mark_in_background(service.as_mut(), cx);
@@ -167,6 +168,19 @@ impl Replica {
         }
         self.watch_time(cx);
         self.after_work(cx, inner)
+    }
+
+    /// Returns the service to the replica after an operation.
+    pub(super) fn put_back(
+        &mut self,
+        service: Box<dyn Service>,
+        cx: &mut HostContext<'_>,
+        inner: &mut VecDeque<InternalInput>,
+    ) {
+        self.note_surplus(service.as_ref(), cx, inner);
+        self.time_bound = service.time_bound();
+        self.census = service.census();
+        self.state.service = Some(service);
     }
 
     /// Prepares for the operation at the front of the queue.

@@ -9,6 +9,7 @@ use super::{Heap, LEGACY_OVERHEAD_BYTES, OVERHEAD_BYTES, legacy_layout};
 use crate::limits::{self, Exceeded};
 use crate::object::class::{Attribute, Object};
 use crate::object::definition::{Definition, Definitions};
+use crate::object::disposal;
 use crate::object::graph::{Encoder, MESSAGE_BYTES_MAX};
 use crate::object::reference::{Handle, Ref};
 use crate::object::value::Command;
@@ -341,7 +342,10 @@ impl Heap {
     }
 
     pub(in crate::object) fn discard_oldest_undo(&mut self) {
-        self.undo.pop_front();
+        if let Some(Undo { mut saved, .. }) = self.undo.pop_front() {
+            let cost = saved.len();
+            disposal::limit(&mut saved, cost);
+        }
     }
 
     /// Returns the definitions of a class in the committed state and in the uncommitted commands.

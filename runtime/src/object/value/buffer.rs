@@ -4,15 +4,24 @@
 //! and a write copies a buffer only if it is shared.
 
 use crate::limits;
+use crate::object::disposal;
 use ecow::EcoVec;
+use std::mem::needs_drop;
 use std::ops::Deref;
 
 /// Approximate size of a buffer's header, its spare capacity and the allocator's overhead.
 const OVERHEAD_BYTES: usize = 64;
+/// The number of bytes that the system unmaps in the time of dropping one element.
+const BYTES_PER_DROP: usize = 1024;
 
-pub struct Buffer<T>(EcoVec<T>);
+/// The bounds of anything that a buffer holds.
+pub trait Element: Clone + Send + Sync + 'static {}
 
-impl<T> Buffer<T> {
+impl<T: Clone + Send + Sync + 'static> Element for T {}
+
+pub struct Buffer<T: Element>(EcoVec<T>);
+
+impl<T: Element> Buffer<T> {
     /// Whether no other collection shares the buffer.
     #[inline]
     pub fn is_unique(&mut self) -> bool {
@@ -28,9 +37,7 @@ impl<T> Buffer<T> {
         limits::hold(OVERHEAD_BYTES);
         Self(EcoVec::with_capacity(capacity.max(1)))
     }
-}
 
-impl<T: Clone> Buffer<T> {
     pub fn of(items: &[T], capacity: usize) -> Self {
         let mut buffer = Self::with_capacity(capacity.max(items.len()));
         buffer.extend(items);
@@ -83,6 +90,13 @@ impl<T: Clone> Buffer<T> {
         self.0.insert(index, item);
     }
 
+    /// Makes room for one more element, without doubling the capacity as `insert` would.
+    pub fn grow_slowly(&mut self) {
+        if self.len() == self.0.capacity() && self.0.is_unique() {
+            self.reallocate(self.len() / 4 + 1);
+        }
+    }
+
     pub fn remove(&mut self, index: usize) -> T {
         self.unshare(0);
         limits::release(size_of::<T>());
@@ -97,28 +111,28 @@ impl<T: Clone> Buffer<T> {
 
     /// Moves the elements from `at` on into a new buffer.
     pub fn split_off(&mut self, at: usize) -> Self {
-        let mut right = Self::with_capacity(self.len() - at);
-        self.unshare(0);
-        right.0.extend(self.0.drain(at..));
+        let (left, right) = self.split_at(at);
+        let right = Self::of(right, 0);
+        *self = Self::of(left, 0);
         right
     }
 }
 
-impl<T> Default for Buffer<T> {
+impl<T: Element> Default for Buffer<T> {
     #[inline]
     fn default() -> Self {
         Self(EcoVec::new())
     }
 }
 
-impl<T: Clone> Clone for Buffer<T> {
+impl<T: Element> Clone for Buffer<T> {
     #[inline]
     fn clone(&self) -> Self {
         Self(self.0.clone())
     }
 }
 
-impl<T> Deref for Buffer<T> {
+impl<T: Element> Deref for Buffer<T> {
     type Target = [T];
 
     #[inline]
@@ -127,10 +141,15 @@ impl<T> Deref for Buffer<T> {
     }
 }
 
-impl<T> Drop for Buffer<T> {
+impl<T: Element> Drop for Buffer<T> {
     fn drop(&mut self) {
         if self.0.capacity() > 0 && self.0.is_unique() {
             limits::release(OVERHEAD_BYTES + size_of_val::<[T]>(self));
+            let cost = match needs_drop::<T>() {
+                true => self.len(),
+                false => size_of_val::<[T]>(self) / BYTES_PER_DROP,
+            };
+            disposal::limit(&mut self.0, cost);
         }
     }
 }

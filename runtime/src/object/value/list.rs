@@ -14,7 +14,7 @@ pub use edits::ListEdit;
 pub(crate) use shifts::Command;
 pub use view::{View, ViewMut};
 
-use super::buffer::Buffer;
+use super::buffer::{Buffer, Element};
 use super::tree::{Cursor, Leaf};
 use super::{Described, Value, edit, listed};
 use crate::limits;
@@ -39,21 +39,21 @@ const CLONES_PER_ACCESS: usize = 4;
 
 /// A CMSL `list`. Cloning is cheap, because clones share their elements until they are changed.
 #[derive(Clone)]
-pub struct List<T: Clone> {
+pub struct List<T: Element> {
     /// Empty if the rope is not.
     flat: Buffer<T>,
     tree: Option<Arc<Tree<T>>>,
 }
 
 #[derive(Default)]
-struct Tree<T: Clone> {
+struct Tree<T: Element> {
     rope: Rope<T>,
     /// The accesses to the rope since it was last copied or had elements moved.
     accesses: AtomicUsize,
     shifts: Shifts,
 }
 
-impl<T: Clone> Clone for Tree<T> {
+impl<T: Element> Clone for Tree<T> {
     fn clone(&self) -> Self {
         Self {
             rope: self.rope.clone(),
@@ -411,7 +411,7 @@ impl<T: Value> List<T> {
     }
 }
 
-impl<T: Clone> Default for List<T> {
+impl<T: Element> Default for List<T> {
     #[inline]
     fn default() -> List<T> {
         List {
@@ -459,7 +459,7 @@ impl<T: Value> IntoIterator for List<T> {
 }
 
 /// An owning iterator over the elements of a list.
-pub struct IntoIter<T: Clone> {
+pub struct IntoIter<T: Element> {
     current: Piece<T>,
     /// The indices in `list` of the elements that follow `current`.
     later: Range<usize>,

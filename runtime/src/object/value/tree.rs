@@ -3,21 +3,21 @@
 //! A branch stores a *summary* with each child: its number of elements in a list, or its first key
 //! in a map. All leaves have the same depth, and no node but the root is empty.
 
-use super::buffer::Buffer;
+use super::buffer::{Buffer, Element};
 use std::ops::Deref;
 
 /// A branch is split when it has this many children.
 pub const BRANCH_WIDTH: usize = 32;
 
 #[derive(Clone)]
-pub enum Node<L, S> {
+pub enum Node<L: Element, S: Element> {
     Leaf(L),
     Branch(Children<L, S>),
 }
 
 pub type Children<L, S> = Buffer<(S, Node<L, S>)>;
 
-pub trait Leaf: Clone + Deref<Target = [Self::Item]> {
+pub trait Leaf: Element + Deref<Target = [Self::Item]> {
     type Item;
     /// Two leaves are merged only if the result has fewer elements than this.
     const WIDTH: usize;
@@ -26,7 +26,7 @@ pub trait Leaf: Clone + Deref<Target = [Self::Item]> {
     fn extend(&mut self, items: &[Self::Item]);
 }
 
-pub trait Summary<L>: Clone {
+pub trait Summary<L: Element>: Element {
     /// Summarises a node that is not empty.
     fn of(node: &Node<L, Self>) -> Self;
 
@@ -90,26 +90,19 @@ pub fn split<L: Leaf, S: Summary<L>>(children: &mut Children<L, S>, at: usize, k
 
 /// Removes a child that has become empty, or merges a small one with a neighbour.
 pub fn shrink<L: Leaf, S: Summary<L>>(children: &mut Children<L, S>, at: usize) {
-    let width = |at: usize| children.get(at).map(|(_, child)| child.width());
-    let Some((_, child)) = children.get(at) else {
-        return;
-    };
-    let (own, full) = (child.width(), child.full_width());
+    let (own, full) = (children[at].1.width(), children[at].1.full_width());
     if own == 0 {
         children.remove(at);
         return;
     }
-    if own > full / 4 {
-        return;
-    }
-    let fits = |neighbour: &usize| width(*neighbour).is_some_and(|width| width + own < full);
-    let Some(neighbour) = [at.wrapping_sub(1), at + 1].into_iter().find(fits) else {
-        return;
+    let fits = |other: usize| other < children.len() && children[other].1.width() + own < full;
+    let first = match own <= full / 4 {
+        true if fits(at.wrapping_sub(1)) => at - 1,
+        true if fits(at + 1) => at,
+        _ => return,
     };
-    let (_, right) = children.remove(at.max(neighbour));
-    let Some((summary, left)) = children.as_mut().get_mut(at.min(neighbour)) else {
-        return;
-    };
+    let (_, right) = children.remove(first + 1);
+    let (summary, left) = &mut children.as_mut()[first];
     match (&mut *left, &right) {
         (Node::Leaf(left), Node::Leaf(right)) => left.extend(right),
         (Node::Branch(left), Node::Branch(right)) => left.extend(right),
@@ -119,7 +112,7 @@ pub fn shrink<L: Leaf, S: Summary<L>>(children: &mut Children<L, S>, at: usize) 
 }
 
 /// A position in a tree.
-pub struct Cursor<'a, L: Leaf, S> {
+pub struct Cursor<'a, L: Leaf, S: Element> {
     /// The rest of the current leaf.
     items: &'a [L::Item],
     /// The nodes that follow it, for each level from the root down.
@@ -229,7 +222,7 @@ impl<'a, L: Leaf, S: Summary<L>> Iterator for Cursor<'a, L, S> {
 }
 
 /// An iterator that owns a tree and yields its leaves.
-pub struct Leaves<L, S>(Vec<(Children<L, S>, usize)>);
+pub struct Leaves<L: Element, S: Element>(Vec<(Children<L, S>, usize)>);
 
 impl<L: Leaf, S: Summary<L>> Leaves<L, S> {
     pub fn new(children: Option<Children<L, S>>) -> Self {

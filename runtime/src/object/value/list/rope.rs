@@ -5,24 +5,24 @@
 //! copies only that.
 
 use crate::limits;
-use crate::object::value::buffer::Buffer;
+use crate::object::value::buffer::{Buffer, Element};
 use crate::object::value::tree::{self, BRANCH_WIDTH, Children, Cursor, Leaf, Node, Summary};
 use std::mem::needs_drop;
 use std::ops::{Deref, Range};
 
 #[derive(Clone, Default)]
-pub struct Piece<T: Clone> {
+pub struct Piece<T: Element> {
     pub buffer: Buffer<T>,
     pub range: Range<usize>,
 }
 
 #[derive(Clone, Default)]
-pub struct Rope<T: Clone> {
+pub struct Rope<T: Element> {
     children: Children<Piece<T>, usize>,
     length: usize,
 }
 
-impl<T: Clone> Deref for Piece<T> {
+impl<T: Element> Deref for Piece<T> {
     type Target = [T];
 
     #[inline]
@@ -31,7 +31,7 @@ impl<T: Clone> Deref for Piece<T> {
     }
 }
 
-impl<T: Clone> Leaf for Piece<T> {
+impl<T: Element> Leaf for Piece<T> {
     type Item = T;
     /// Copying this many elements takes a few hundred nanoseconds at most.
     const WIDTH: usize = match size_of::<T>() {
@@ -52,7 +52,7 @@ impl<T: Clone> Leaf for Piece<T> {
     }
 }
 
-impl<T: Clone> Piece<T> {
+impl<T: Element> Piece<T> {
     fn of(buffer: Buffer<T>) -> Self {
         let range = 0..buffer.len();
         Self { buffer, range }
@@ -103,7 +103,7 @@ impl<T: Clone> Piece<T> {
     }
 }
 
-impl<T: Clone> Summary<Piece<T>> for usize {
+impl<T: Element> Summary<Piece<T>> for usize {
     fn of(node: &Node<Piece<T>, usize>) -> usize {
         match node {
             Node::Leaf(piece) => piece.len(),
@@ -147,7 +147,7 @@ enum Change<T> {
 }
 
 /// Applies a change below a branch of `length` elements. The branch itself may become too wide.
-fn apply<T: Clone + Default>(
+fn apply<T: Element + Default>(
     children: &mut Children<Piece<T>, usize>,
     (length, index): (usize, usize),
     change: Change<T>,
@@ -191,13 +191,13 @@ fn apply<T: Clone + Default>(
 }
 
 /// A rope that consists of one extensible piece, and can be changed at both ends without a search.
-pub struct Queue<'a, T: Clone> {
+pub struct Queue<'a, T: Element> {
     piece: &'a mut Piece<T>,
     /// The lengths that the rope and its branch store.
     lengths: [&'a mut usize; 2],
 }
 
-impl<T: Clone + Default> Queue<'_, T> {
+impl<T: Element + Default> Queue<'_, T> {
     #[inline]
     pub fn push(&mut self, item: T) {
         self.piece.buffer.push(item);
@@ -213,7 +213,7 @@ impl<T: Clone + Default> Queue<'_, T> {
     }
 }
 
-impl<T: Clone + Default> Rope<T> {
+impl<T: Element + Default> Rope<T> {
     #[inline]
     pub fn as_queue(&mut self) -> Option<Queue<'_, T>> {
         if self.children.len() != 1 || !self.children.is_unique() {

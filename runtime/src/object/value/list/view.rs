@@ -7,11 +7,12 @@
 use super::{List, position};
 use crate::limits;
 use crate::object::value::Value;
+use crate::object::value::buffer::Element;
 use crate::object::{Outcome, Raised};
 use std::cell::Cell;
 
 /// A shared borrow of a list.
-pub struct View<'a, T: Clone> {
+pub struct View<'a, T: Element> {
     /// The elements that were accessed last, and the index of the first of them.
     window: Cell<(&'a [T], usize)>,
     length: i32,
@@ -19,7 +20,7 @@ pub struct View<'a, T: Clone> {
 }
 
 /// A mutable borrow of a list.
-pub struct ViewMut<'a, T: Clone> {
+pub struct ViewMut<'a, T: Element> {
     /// All elements, or none if `list` is present.
     flat: &'a mut [T],
     length: i32,

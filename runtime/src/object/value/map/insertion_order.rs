@@ -1,10 +1,11 @@
 //! The entries of a map whose keys have no order in CMSL, and are visited in insertion order.
 
 use super::{Difference, Entries, Sorted};
+use crate::object::value::buffer::Element;
 use crate::object::value::{Key, Value};
 
 #[derive(Clone)]
-pub struct InInsertionOrder<K, V> {
+pub struct InInsertionOrder<K: Element, V: Element> {
     /// The entries by their *place*, which grows with each new key. Replicas that hold the same map
     /// can have different places.
     entries: Sorted<u64, (K, V)>,
@@ -12,7 +13,7 @@ pub struct InInsertionOrder<K, V> {
     next_place: u64,
 }
 
-impl<K, V> Default for InInsertionOrder<K, V> {
+impl<K: Element, V: Element> Default for InInsertionOrder<K, V> {
     fn default() -> Self {
         Self {
             entries: Sorted::default(),

@@ -2,7 +2,7 @@
 
 use super::{Difference, Entries};
 use crate::object::value::Key;
-use crate::object::value::buffer::Buffer;
+use crate::object::value::buffer::{Buffer, Element};
 use crate::object::value::tree::{self, Cursor, Leaf, Leaves, Summary};
 use std::cmp::Ordering;
 
@@ -13,12 +13,12 @@ type Node<K, V> = tree::Node<Buffer<(K, V)>, First<K>>;
 pub struct First<K>(K);
 
 #[derive(Clone)]
-pub struct Sorted<K, V> {
+pub struct Sorted<K: Element, V: Element> {
     root: Node<K, V>,
     length: usize,
 }
 
-impl<K: Clone, V: Clone> Leaf for Buffer<(K, V)> {
+impl<K: Element, V: Element> Leaf for Buffer<(K, V)> {
     type Item = (K, V);
     const WIDTH: usize = 32;
 
@@ -31,7 +31,7 @@ impl<K: Clone, V: Clone> Leaf for Buffer<(K, V)> {
     }
 }
 
-impl<K: Clone, V: Clone> Summary<Buffer<(K, V)>> for First<K> {
+impl<K: Element, V: Element> Summary<Buffer<(K, V)>> for First<K> {
     fn of(node: &Node<K, V>) -> Self {
         let key = match node {
             Node::Leaf(entries) => entries.first().map(|(key, _)| key),
@@ -86,7 +86,7 @@ impl Edge {
 }
 
 /// Returns `None` if the key was present. The node itself may become full.
-fn insert<K: Key, V: Clone>(node: &mut Node<K, V>, key: K, value: V) -> Option<Edge> {
+fn insert<K: Key, V: Element>(node: &mut Node<K, V>, key: K, value: V) -> Option<Edge> {
     match node {
         Node::Leaf(entries) => match search(entries, &key) {
             Ok(at) => {
@@ -94,6 +94,7 @@ fn insert<K: Key, V: Clone>(node: &mut Node<K, V>, key: K, value: V) -> Option<E
                 None
             }
             Err(at) => {
+                entries.grow_slowly();
                 entries.insert(at, (key, value));
                 Some(Edge::of(at, entries.len()))
             }
@@ -116,7 +117,7 @@ fn insert<K: Key, V: Clone>(node: &mut Node<K, V>, key: K, value: V) -> Option<E
 }
 
 /// Returns the removed value, and whether its key was the first of the node.
-fn remove<K: Key, V: Clone>(node: &mut Node<K, V>, key: &K) -> Option<(V, bool)> {
+fn remove<K: Key, V: Element>(node: &mut Node<K, V>, key: &K) -> Option<(V, bool)> {
     match node {
         Node::Leaf(entries) => {
             let at = search(entries, key).ok()?;
@@ -135,7 +136,7 @@ fn remove<K: Key, V: Clone>(node: &mut Node<K, V>, key: &K) -> Option<(V, bool)>
     }
 }
 
-impl<K, V> Default for Sorted<K, V> {
+impl<K: Element, V: Element> Default for Sorted<K, V> {
     fn default() -> Self {
         Self {
             root: tree::Node::Leaf(Buffer::default()),
@@ -144,7 +145,7 @@ impl<K, V> Default for Sorted<K, V> {
     }
 }
 
-impl<K: Key, V: Clone> Sorted<K, V> {
+impl<K: Key, V: Element> Sorted<K, V> {
     pub(super) fn cursor(&self) -> Cursor<'_, Buffer<(K, V)>, First<K>> {
         match &self.root {
             Node::Leaf(entries) => Cursor::new(entries, &[]),
@@ -153,7 +154,7 @@ impl<K: Key, V: Clone> Sorted<K, V> {
     }
 }
 
-impl<K: Key, V: Clone + Send + Sync + 'static> Entries<K, V> for Sorted<K, V> {
+impl<K: Key, V: Element> Entries<K, V> for Sorted<K, V> {
     #[inline]
     fn len(&self) -> usize {
         self.length
