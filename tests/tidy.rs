@@ -28,10 +28,11 @@ const CRATES: [(&str, &[&str]); 10] = [
 ];
 
 /// The top-level modules of the runtime, lowest first. A module may use only those before it.
-const LAYERS: [&str; 28] = [
+const LAYERS: [&str; 29] = [
     "clock",
     "wire",
     "json",
+    "once",
     "random",
     "thread",
     "signals",

@@ -41,6 +41,8 @@ pub mod message;
 #[doc(hidden)]
 pub mod object;
 #[cfg(feature = "host")]
+mod once;
+#[cfg(feature = "host")]
 mod output;
 #[cfg(feature = "host")]
 pub mod outside;

@@ -15,7 +15,8 @@ const TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Cargo settings for the test programs and their runtime. An unoptimised build takes a fifth of
 /// the time, and few tests are CPU-bound.
-const CARGO_SETTINGS: &str = "[profile.dev]\nopt-level = 0\ndebug = false\nincremental = false\n";
+const CARGO_SETTINGS: &str =
+    "[profile.dev]\nopt-level = 0\ndebug-assertions = true\nincremental = false\n";
 
 /// Returns the root folder of the workspace.
 #[must_use]

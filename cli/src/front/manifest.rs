@@ -4,17 +4,25 @@ use crate::project::Project;
 use std::path::Path;
 use toml::{Table, Value};
 
-/// The two build profiles. Line tables are enough debug information to show source locations.
-/// Release builds keep Rust's overflow checks, for arithmetic that the CMSL compiler does not check
-/// itself, because a replica with wrong state is worse than a stopped one.
+/// The two build profiles. The first leaves out whatever adds build time without much speed: debug
+/// information, the standard library's debug assertions and link-time optimisation. Both keep Rust's
+/// overflow checks, for arithmetic that the CMSL compiler does not check itself, because a replica with
+/// wrong state is worse than a stopped one.
 const PROFILES: &str = "\
 [profile.dev]
 opt-level = 1
-debug = \"line-tables-only\"
+debug = false
+debug-assertions = false
+overflow-checks = true
+lto = \"off\"
 
-# Parsing arguments needs no speed, and optimising clap would take four times as long.
-[profile.dev.package.clap_builder]
-opt-level = 0
+[profile.dev.package]
+cmsl-runtime.incremental = false
+# Little time is spent in these crates, and optimising them would take three times as long.
+clap_builder.opt-level = 0
+rustix.opt-level = 0
+rustls.opt-level = 0
+rustls-webpki.opt-level = 0
 
 [profile.release]
 debug = \"line-tables-only\"

@@ -8,6 +8,7 @@
 use super::{Bookmarks, CallError, Client, Nested};
 use crate::clock::Time;
 use crate::identity::ServerId;
+use crate::once::erasable;
 use crate::thread;
 use crate::transport::Access;
 use crate::wire::Wire;
@@ -244,6 +245,18 @@ impl Connector {
         &self,
         operation: impl FnOnce(&mut Client) -> Result<T, CallError>,
     ) -> Result<T, CallError> {
+        let mut result = None;
+        self.with_erased(&mut erasable(|client: &mut Client| {
+            result = Some(operation(client)?);
+            Ok(())
+        }))?;
+        Ok(result.expect("the operation should have run"))
+    }
+
+    fn with_erased(
+        &self,
+        operation: &mut dyn FnMut(&mut Client) -> Result<(), CallError>,
+    ) -> Result<(), CallError> {
         thread::waits();
         let mut shared = self.lock();
         if self.stopped.load(Ordering::Relaxed) {

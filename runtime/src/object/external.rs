@@ -8,6 +8,7 @@ use super::remote::raise_call_error;
 use super::value::{Enumeration, Value};
 use super::{Damaged, Decoder, Encoder};
 use crate::limits;
+use crate::once::erasable;
 use std::any::Any;
 use std::cell::{Cell, RefCell};
 use std::fmt::{self, Display};
@@ -103,6 +104,14 @@ pub fn drawn<T: Value>(
     live: impl FnOnce(&mut Context) -> Outcome<T>,
     cx: &mut Context,
 ) -> Outcome<T> {
+    drawn_erased(&mut erasable(live), cx)
+}
+
+#[track_caller]
+fn drawn_erased<T: Value>(
+    live: &mut dyn FnMut(&mut Context) -> Outcome<T>,
+    cx: &mut Context,
+) -> Outcome<T> {
     let journaled = cx.connector().ok().filter(|known| known.is_journaled());
     let Some(connector) = journaled.cloned() else {
         return live(cx);
@@ -135,6 +144,13 @@ thread_local! {
 /// `exception` with the message and location of the panic.
 #[track_caller]
 pub fn embedded<R>(call: impl FnOnce() -> R) -> Outcome<R> {
+    let mut result = None;
+    embedded_erased(&mut erasable(|_: &mut ()| result = Some(call())))?;
+    Ok(result.expect("the code should have returned or panicked"))
+}
+
+#[track_caller]
+fn embedded_erased(call: &mut dyn FnMut(&mut ())) -> Outcome<()> {
     static HOOK: Once = Once::new();
     HOOK.call_once(|| {
         let report = panic::take_hook();
@@ -151,10 +167,10 @@ pub fn embedded<R>(call: impl FnOnce() -> R) -> Outcome<R> {
     let was_inside = IS_INSIDE.replace(true);
     // The code has no access to the server's state, so a panic can only leave its own data
     // inconsistent.
-    let outcome = panic::catch_unwind(AssertUnwindSafe(call));
+    let outcome = panic::catch_unwind(AssertUnwindSafe(|| call(&mut ())));
     IS_INSIDE.set(was_inside);
     match outcome {
-        Ok(value) => Ok(value),
+        Ok(()) => Ok(()),
         // Not a real panic: the code exceeded a limit of the running call.
         Err(end) if limits::exceeded(&*end).is_some() => panic::resume_unwind(end),
         Err(panic) => {

@@ -177,6 +177,20 @@ impl Target {
         (0..count).map(|index| self.at(index).unwrap_or_default())
     }
 
+    /// Formats the targets of the reference. Local objects are shown by id.
+    pub(crate) fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.items().zip(0..).try_for_each(|(item, place)| {
+            if place > 0 {
+                f.write_str(" and ")?;
+            }
+            match item {
+                Item::Null => f.write_str("null"),
+                Item::Local(handle) => write!(f, "#{}", handle.id),
+                Item::Server(server) => write!(f, "{}", server.id),
+            }
+        })
+    }
+
     #[inline]
     fn order(&self, other: &Target) -> Ordering {
         match (self, other) {
@@ -235,20 +249,6 @@ impl<T> Ref<T> {
             [item] => Ref::to(item),
             _ => Ref::of(Target::many(items)),
         }
-    }
-
-    /// Formats the targets of the reference. Local objects are shown by id.
-    pub(crate) fn write_targets(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.items().zip(0..).try_for_each(|(item, place)| {
-            if place > 0 {
-                f.write_str(" and ")?;
-            }
-            match item {
-                Item::Null => f.write_str("null"),
-                Item::Local(handle) => write!(f, "#{}", handle.id),
-                Item::Server(server) => write!(f, "{}", server.id),
-            }
-        })
     }
 
     /// Returns the targets of the reference. A null reference has one null item.

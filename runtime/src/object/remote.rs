@@ -477,15 +477,26 @@ pub(crate) type Create = fn(&mut Client, &ServerSpec) -> Result<Vec<ServerId>, C
 /// Like `start_server`, with arguments that are already encoded.
 #[track_caller]
 pub(crate) fn start_encoded<T: Class>(
-    (constructor, arguments): (u64, &[u8]),
+    constructor: (u64, &[u8]),
     options: ServerOptions,
     create: Create,
     cx: &mut Context,
 ) -> Outcome<Ref<T>> {
+    Ok(start_class(&T::INFO, constructor, options, create, cx)?.retyped())
+}
+
+#[track_caller]
+fn start_class(
+    info: &ClassInfo,
+    (constructor, arguments): (u64, &[u8]),
+    options: ServerOptions,
+    create: Create,
+    cx: &mut Context,
+) -> Outcome<Ref<()>> {
     if arguments.len() > ARGUMENT_BYTES_MAX && !cx.is_legacy_call {
         let why = arguments_too_large(
-            T::INFO.name,
-            method_name(T::INFO.calls, constructor),
+            info.name,
+            method_name(info.calls, constructor),
             arguments.len(),
         );
         return Err(Raised::resource_exhausted(why));
@@ -494,7 +505,7 @@ pub(crate) fn start_encoded<T: Class>(
     let hosts = options.hosts.iter().flat_map(List::iter);
     let durable_by_model = options.model != Model::Correct;
     let spec = ServerSpec {
-        class: T::INFO.stored_name().to_owned(),
+        class: info.stored_name().to_owned(),
         args,
         count: size(options.size)?,
         replicas: property("replicas", options.replicas, 1)?,
@@ -511,7 +522,7 @@ pub(crate) fn start_encoded<T: Class>(
     if spec.count == 0 {
         return Ok(Ref::group(Vec::new()));
     }
-    let class = class_number::<T>(cx)?;
+    let class = class_number(info.name, cx)?;
     let connector = cx.connector()?.clone();
     match connector.with(|client| create(client, &spec)) {
         Err(CallError::Raised(body)) => {
@@ -579,7 +590,7 @@ pub fn find_server<T: Class>(name: &Text, cx: &mut Context) -> Outcome<Ref<T>> {
 /// Like `find_server`, but returns `None` if there is no such server.
 #[track_caller]
 pub(crate) fn running_server<T: Class>(name: &Text, cx: &mut Context) -> Outcome<Option<Ref<T>>> {
-    let classes = searched_classes::<T>(cx);
+    let classes = searched_classes(T::INFO.name, ClassInfo::derives_from::<T>, cx);
     let found = raise_call_error(cx.connector()?.with(|client| client.find(&classes, name)))?;
     let Some((class, id)) = found else {
         return Ok(None);
@@ -599,11 +610,12 @@ pub(crate) fn running_server<T: Class>(name: &Text, cx: &mut Context) -> Outcome
 }
 
 /// Returns the class names that `find<T>` searches, in order.
-fn searched_classes<T: Class>(cx: &Context) -> Vec<&'static str> {
-    let derived = cx
-        .classes()
-        .iter()
-        .filter(|class| class.derives_from::<T>());
+fn searched_classes(
+    name: &str,
+    is_derived: fn(&ClassInfo) -> bool,
+    cx: &Context,
+) -> Vec<&'static str> {
+    let derived = cx.classes().iter().filter(|class| is_derived(class));
     let mut classes: Vec<&ClassInfo> = derived.collect();
     // The journal stores a digest of this request, and a replay must match it. Versions of a
     // program that differ only in the order of their declarations count as the same code, so the
@@ -613,13 +625,12 @@ fn searched_classes<T: Class>(cx: &Context) -> Vec<&'static str> {
         classes.sort_by_key(|class| class.stored_name());
     }
     // A server of class `T` itself takes precedence over servers of derived classes.
-    classes.sort_by_key(|class| class.name != T::INFO.name);
+    classes.sort_by_key(|class| class.name != name);
     classes.into_iter().flat_map(ClassInfo::names).collect()
 }
 
 #[track_caller]
-fn class_number<T: Class>(cx: &Context) -> Outcome<u32> {
-    let name = T::INFO.name;
+fn class_number(name: &str, cx: &Context) -> Outcome<u32> {
     match cx.heap().class_number(name) {
         Some(number) => Ok(number),
         None => Err(Raised::server_failed(format!(
@@ -635,6 +646,11 @@ fn class_number<T: Class>(cx: &Context) -> Outcome<u32> {
 /// `null_reference`, `server_failed`.
 #[track_caller]
 pub fn delete<T>(reference: &Ref<T>, cx: &mut Context) -> Outcome<()> {
+    delete_servers(&reference.retyped(), cx)
+}
+
+#[track_caller]
+fn delete_servers(reference: &Ref<()>, cx: &mut Context) -> Outcome<()> {
     if reference.is_null() {
         return Err(Raised::null());
     }

@@ -84,9 +84,21 @@ fn tag(handle: Handle, is_writable: bool) -> NonZeroU64 {
     NonZeroU64::new(handle.id << 1 | u64::from(is_writable)).unwrap_or(NonZeroU64::MAX)
 }
 
+type Block<R> = Arc<[Option<Entry<R>>]>;
+
+/// Returns a block of `length` slots that starts with copies of `entries`.
+fn block_of<R: Clone>(entries: &[Option<Entry<R>>], length: usize) -> Block<R> {
+    let slots = (0..length).map(|slot| match slot < entries.len() {
+        true => entries[slot].clone(),
+        false => None,
+    });
+    Arc::from_header_and_iter((), slots).into()
+}
+
+/// The methods are compiled once for each class of a program, so they avoid iterator adapters.
 #[derive(Clone)]
 pub struct Table<R> {
-    blocks: Vec<Arc<[Option<Entry<R>>]>>,
+    blocks: Vec<Block<R>>,
 }
 
 impl<R> Default for Table<R> {
@@ -111,8 +123,10 @@ impl<R: Row> Table<R> {
 
     /// Finds nothing if the object has been removed, even if another has its slot.
     fn entry(&self, handle: Handle) -> Option<&Entry<R>> {
-        let entry = self.in_slot(handle.slot);
-        entry.filter(|it| it.tag.get() >> 1 == handle.id)
+        match self.in_slot(handle.slot) {
+            Some(entry) if entry.tag.get() >> 1 == handle.id => Some(entry),
+            _ => None,
+        }
     }
 
     #[inline]
@@ -128,14 +142,12 @@ impl<R: Row> Table<R> {
     #[cold]
     fn make_own(&mut self, slot: usize) {
         let index = slot / BLOCK_SLOTS;
-        if self.blocks.len() <= index {
-            self.blocks.resize_with(index + 1, || Arc::from(Vec::new()));
+        while self.blocks.len() <= index {
+            self.blocks.push(block_of(&[], 0));
         }
         let block = &mut self.blocks[index];
-        let mut entries = block.to_vec();
         let length = (slot + 1).next_power_of_two().min(BLOCK_SLOTS);
-        entries.resize_with(length.max(block.len()), || None);
-        *block = Arc::from(entries);
+        *block = block_of(block, length.max(block.len()));
     }
 
     #[inline]
@@ -183,8 +195,7 @@ impl<R: Row> AnyTable for Table<R> {
     }
 
     fn is_writable(&self, handle: Handle) -> bool {
-        self.entry(handle)
-            .is_some_and(|entry| entry.tag.get() & 1 == 1)
+        matches!(self.entry(handle), Some(entry) if entry.tag.get() & 1 == 1)
     }
 
     fn set_writable(&mut self, handle: Handle, is_writable: bool) -> Option<&mut dyn Object> {
@@ -213,16 +224,14 @@ impl<R: Row> AnyTable for Table<R> {
 
     fn release_block(&mut self, block: usize) {
         if let Some(block) = self.blocks.get_mut(block) {
-            *block = Arc::from(Vec::new());
+            *block = block_of(&[], 0);
         }
     }
 
     fn each(&self, visit: &mut dyn FnMut(u64, u32)) {
-        for (block, first) in self.blocks.iter().zip((0..).step_by(BLOCK_SLOTS)) {
-            for (entry, slot) in block.iter().zip(first..) {
-                if let Some(entry) = entry {
-                    visit(entry.tag.get() >> 1, slot);
-                }
+        for slot in 0..self.blocks.len() * BLOCK_SLOTS {
+            if let Some(entry) = self.in_slot(slot as u32) {
+                visit(entry.tag.get() >> 1, slot as u32);
             }
         }
     }

@@ -23,8 +23,14 @@ fn find_ignores_the_order_of_declarations_except_in_legacy_calls() {
     };
     let mut cx = Context::of_replica(&CODE);
     let sorted = ["shop", "bakery", "store", "kiosk"];
-    assert_eq!(searched_classes::<Shop>(&cx), sorted);
+    assert_eq!(
+        searched_classes(Shop::INFO.name, ClassInfo::derives_from::<Shop>, &cx),
+        sorted
+    );
     cx.is_legacy_call = true;
     let declared = ["shop", "kiosk", "bakery", "store"];
-    assert_eq!(searched_classes::<Shop>(&cx), declared);
+    assert_eq!(
+        searched_classes(Shop::INFO.name, ClassInfo::derives_from::<Shop>, &cx),
+        declared
+    );
 }

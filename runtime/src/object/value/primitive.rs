@@ -117,6 +117,6 @@ impl<T: Class> Value for Ref<T> {
     }
 
     fn describe(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.write_targets(f)
+        self.target.write(f)
     }
 }

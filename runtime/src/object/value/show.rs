@@ -95,13 +95,16 @@ pub(super) fn listed(
     f: &mut fmt::Formatter<'_>,
     [begin, end]: [char; 2],
     count: usize,
-    elements: impl Iterator<Item = impl fmt::Display>,
+    mut elements: impl Iterator<Item = impl fmt::Display>,
 ) -> fmt::Result {
     let more = count.saturating_sub(LISTED_MAX);
     write!(f, "{begin}")?;
-    for (element, place) in elements.take(LISTED_MAX).zip(0..) {
-        let comma = if place == 0 { "" } else { ", " };
-        write!(f, "{comma}{element}")?;
+    for place in 0..LISTED_MAX {
+        let Some(element) = elements.next() else {
+            break;
+        };
+        f.write_str(if place == 0 { "" } else { ", " })?;
+        write!(f, "{element}")?;
     }
     if more > 0 {
         write!(f, " … and {more} more")?;
