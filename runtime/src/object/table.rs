@@ -182,8 +182,9 @@ pub trait AnyTable: Send + Sync {
     fn take(&mut self, handle: Handle) -> Option<Box<dyn Object>>;
     /// Drops an object, and returns its size.
     fn remove(&mut self, handle: Handle) -> Option<usize>;
-    /// Frees the memory of a block without objects.
-    fn release_block(&mut self, block: usize);
+    /// Removes some objects of one block, and returns their memory so that another thread can free it.
+    /// `is_emptied` says that the block has no others.
+    fn detach(&mut self, handles: &[Handle], is_emptied: bool) -> Box<dyn Send>;
     /// Visits the id and the slot of each object.
     fn each(&self, visit: &mut dyn FnMut(u64, u32));
     fn frozen(&self) -> Box<dyn AnyTable>;
@@ -222,10 +223,16 @@ impl<R: Row> AnyTable for Table<R> {
         Some(bytes)
     }
 
-    fn release_block(&mut self, block: usize) {
-        if let Some(block) = self.blocks.get_mut(block) {
-            *block = block_of(&[], 0);
+    fn detach(&mut self, handles: &[Handle], is_emptied: bool) -> Box<dyn Send> {
+        let block = &mut self.blocks[handles[0].slot as usize / BLOCK_SLOTS];
+        let copy = block_of(block, if is_emptied { 0 } else { block.len() });
+        let old = std::mem::replace(block, copy);
+        if !is_emptied {
+            for handle in handles {
+                *self.slot_mut(handle.slot) = None;
+            }
         }
+        Box::new(old)
     }
 
     fn each(&self, visit: &mut dyn FnMut(u64, u32)) {

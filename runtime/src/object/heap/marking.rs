@@ -8,7 +8,6 @@ use super::Heap;
 use super::collector::BYTES_PER_VISIT;
 use super::frozen::Committed;
 use super::slots::Marks;
-use crate::object::class::Object;
 use crate::object::reference::Handle;
 use crate::object::table::BLOCK_SLOTS;
 use crate::object::tracer::trace_object;
@@ -25,7 +24,7 @@ const COMMAND_BYTES: usize = 64;
 const VISITS_PER_YIELD: usize = 4096;
 /// Maximum number of objects that one step removes.
 const STEP_OBJECTS_MAX: usize = 4096;
-/// Maximum number of blocks that one step changes. It must copy each that a snapshot shares.
+/// Maximum number of blocks that one step copies.
 const STEP_BLOCKS_MAX: usize = 64;
 
 /// A closure that finds the garbage of a state on any thread.
@@ -97,8 +96,8 @@ impl Heap {
         Some(Box::new(move || state.garbage(roots, collection)))
     }
 
-    /// Removes some of the garbage, and returns those objects so that another thread can free them.
-    pub(in crate::object) fn sweep(&mut self, garbage: &mut Garbage) -> Vec<Box<dyn Object>> {
+    /// Removes some of the garbage, and returns its memory so that another thread can free it.
+    pub(in crate::object) fn sweep(&mut self, garbage: &mut Garbage) -> Vec<Box<dyn Send>> {
         let mut removed = Vec::new();
         if !self
             .markings
@@ -111,19 +110,22 @@ impl Heap {
         }
         self.markings.restart(garbage.live_objects, garbage.cost);
         let block_of = |handle: &Handle| (handle.table, handle.slot as usize / BLOCK_SLOTS);
-        for _ in 0..STEP_BLOCKS_MAX {
-            let next = garbage.handles.last().map(block_of);
-            let Some((table, block)) = next.filter(|_| removed.len() < STEP_OBJECTS_MAX) else {
-                break;
-            };
-            while let Some(handle) = garbage.handles.pop_if(|it| block_of(it) == (table, block)) {
-                removed.extend(self.table_mut(table).take(handle));
+        let mut objects = 0;
+        while removed.len() < STEP_BLOCKS_MAX
+            && objects < STEP_OBJECTS_MAX
+            && let Some(handles) = (garbage.handles)
+                .chunk_by(|one, other| block_of(one) == block_of(other))
+                .next_back()
+        {
+            for handle in handles {
                 self.ids.remove(handle.id);
-                self.allocator.release(handle);
+                self.allocator.release(*handle);
             }
-            if self.allocator.slots[usize::from(table)].is_block_empty(block) {
-                self.table_mut(table).release_block(block);
-            }
+            let ((table, block), count) = (block_of(&handles[0]), handles.len());
+            let is_emptied = self.allocator.slots[usize::from(table)].is_block_empty(block);
+            removed.push(self.table_mut(table).detach(handles, is_emptied));
+            garbage.handles.truncate(garbage.handles.len() - count);
+            objects += count;
         }
         removed
     }
