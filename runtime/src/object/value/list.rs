@@ -244,9 +244,14 @@ impl<T: Value> List<T> {
     ///
     /// # Errors
     /// `no_such_element` if the list is empty.
+    #[inline]
     #[track_caller]
     pub fn first(&self) -> Outcome<T> {
-        match self.run(0).first() {
+        let first = match (self.flat.first(), &self.tree) {
+            (None, Some(tree)) => tree.rope.first(),
+            (first, _) => first,
+        };
+        match first {
             Some(item) => Ok(item.clone()),
             None => Err(Raised::no_such_element("first () of an empty list")),
         }
@@ -283,6 +288,7 @@ impl<T: Value> List<T> {
         self.append_to_shared(item);
     }
 
+    #[inline]
     fn append_to_shared(&mut self, item: T) {
         if let Some(tree) = self.tree.as_mut().and_then(Arc::get_mut)
             && *tree.accesses.get_mut() < SHORT_MAX / 4
@@ -291,6 +297,11 @@ impl<T: Value> List<T> {
             *tree.accesses.get_mut() += 1;
             return queue.push(item);
         }
+        self.append_slowly(item);
+    }
+
+    #[inline(never)]
+    fn append_slowly(&mut self, item: T) {
         self.count_write();
         self.insert_at(self.len(), item);
     }
@@ -323,6 +334,7 @@ impl<T: Value> List<T> {
     ///
     /// # Errors
     /// `index_out_of_range`
+    #[inline]
     #[track_caller]
     pub fn remove(&mut self, index: i64) -> Outcome<()> {
         if index == 0
@@ -337,6 +349,11 @@ impl<T: Value> List<T> {
             queue.pop();
             return Ok(());
         }
+        self.remove_anywhere(index)
+    }
+
+    #[track_caller]
+    fn remove_anywhere(&mut self, index: i64) -> Outcome<()> {
         if position(index) >= self.len() {
             return Err(self.out_of_range(index));
         }

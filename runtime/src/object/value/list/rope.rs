@@ -208,7 +208,12 @@ impl<T: Element + Default> Queue<'_, T> {
     /// Removes the first element, which must not be the only one.
     #[inline]
     pub fn pop(&mut self) {
-        self.piece.remove(0);
+        let range = &mut self.piece.range;
+        if needs_drop::<T>() || range.start >= range.len().max(Piece::<T>::WIDTH) {
+            self.piece.remove(0);
+        } else {
+            range.start += 1;
+        }
         self.lengths.iter_mut().for_each(|length| **length -= 1);
     }
 }
@@ -238,6 +243,17 @@ impl<T: Element + Default> Rope<T> {
     #[inline]
     pub fn len(&self) -> usize {
         self.length
+    }
+
+    #[inline]
+    pub fn first(&self) -> Option<&T> {
+        let mut children = &self.children;
+        loop {
+            match &children.first()?.1 {
+                Node::Leaf(piece) => return piece.buffer.get(piece.range.start),
+                Node::Branch(inner) => children = inner,
+            }
+        }
     }
 
     /// Returns a cursor over `before`, followed by the rope's elements.

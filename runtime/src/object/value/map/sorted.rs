@@ -85,9 +85,23 @@ impl Edge {
     }
 }
 
-/// Returns `None` if the key was present. The node itself may become full.
-fn insert<K: Key, V: Element>(node: &mut Node<K, V>, key: K, value: V) -> Option<Edge> {
+fn follows<K: Key>(key: &K, last: Option<&K>) -> bool {
+    matches!(last, Some(last) if last.order(key).is_lt())
+}
+
+/// Returns `None` if the key was present. The node itself may become full. If it is the last of its
+/// level, its end is tried first, because keys often ascend, and always do in a snapshot.
+fn insert<K: Key, V: Element>(
+    node: &mut Node<K, V>,
+    is_last: bool,
+    key: K,
+    value: V,
+) -> Option<Edge> {
     match node {
+        Node::Leaf(entries) if is_last && follows(&key, entries.last().map(|it| &it.0)) => {
+            entries.push((key, value));
+            Some(Edge::of(entries.len() - 1, entries.len()))
+        }
         Node::Leaf(entries) => match search(entries, &key) {
             Ok(at) => {
                 *entries.as_mut().get_mut(at)? = (key, value);
@@ -100,10 +114,13 @@ fn insert<K: Key, V: Element>(node: &mut Node<K, V>, key: K, value: V) -> Option
             }
         },
         Node::Branch(children) => {
-            let at = route(children, &key);
+            let at = match is_last && follows(&key, children.last().map(|it| &it.0.0)) {
+                true => children.len() - 1,
+                false => route(children, &key),
+            };
             let outer = Edge::of(at, children.len());
             let (first, child) = children.as_mut().get_mut(at)?;
-            let edge = insert(child, key, value)?;
+            let edge = insert(child, is_last && outer.is_last, key, value)?;
             if edge.is_first {
                 *first = First::of(child);
             }
@@ -194,7 +211,7 @@ impl<K: Key, V: Element> Entries<K, V> for Sorted<K, V> {
     }
 
     fn insert(&mut self, key: K, value: V) -> bool {
-        let Some(edge) = insert(&mut self.root, key, value) else {
+        let Some(edge) = insert(&mut self.root, true, key, value) else {
             return false;
         };
         self.length += 1;
