@@ -64,7 +64,7 @@ pub struct ReplicaStatus {
     pub leader_changes: u64,
     /// The number of log syncs since this replica started. One sync can cover many commands.
     pub syncs: u64,
-    /// The canonical hash of the committed state, or `None` while a method is running.
+    /// The canonical hash of the committed state, or `None` while a command is executed or applied.
     pub state_hash: Option<[u8; 32]>,
     /// The hosts whose replicas have two-way contact with this one, including its own host.
     pub hears: Vec<HostId>,

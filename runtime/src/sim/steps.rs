@@ -150,7 +150,7 @@ impl Simulation {
                 (Quorum::Overlapping, false) => "joins, epoch",
             };
             let state = core.and_then(|core| core.describe(about.server));
-            let state = state.unwrap_or_else(|| "a method is running".to_owned());
+            let state = state.unwrap_or_else(|| "busy".to_owned());
             let mut state = state.lines();
             let first = state.next().unwrap_or("");
             lines.push(format!(

@@ -236,11 +236,12 @@ impl Replica {
     }
 
     pub(super) fn apply_in_background(
-        &self,
+        &mut self,
         delta: Bytes,
         service: Box<dyn Service>,
         cx: &mut HostContext<'_>,
     ) {
+        self.state.is_applying = true;
         self.run_task(TaskKind::Apply(service, delta), cx);
     }
 
@@ -309,8 +310,10 @@ impl Replica {
             }
             TaskResult::Dropped => {}
             TaskResult::Applied(service, result) => {
+                self.state.is_applying = false;
                 self.reads(result, cx, &mut inner)?;
                 self.put_back(service, cx, &mut inner);
+                self.show_postponed(cx);
                 self.perform(cx, &mut inner)?;
             }
             TaskResult::Read(mut reading) => {

@@ -110,13 +110,14 @@ impl Hashes {
 }
 
 impl Replica {
-    /// Returns the hash of the committed state if it has already been computed.
+    /// Returns the hash of the committed state if it has already been computed. Returns `None` while a
+    /// delta is applied, because `kernel rollback` takes a hash as proof that the replica can read its data.
     pub(in crate::kernel) fn known_hash(&self) -> Option<[u8; 32]> {
         let (committed, hash) = self.hashes.last?;
-        (committed == self.state.committed).then_some(hash)
+        (committed == self.state.committed && !self.state.is_applying).then_some(hash)
     }
 
-    /// Returns a job that hashes the committed state. Returns `None` while a method runs, while
+    /// Returns a job that hashes the committed state. Returns `None` while the service is in use, while
     /// another hash is in progress, if this program cannot read the whole state, or if the state
     /// can only be hashed synchronously.
     pub(in crate::kernel) fn hash_job(&mut self) -> Option<HashJob> {

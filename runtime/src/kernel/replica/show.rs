@@ -4,7 +4,7 @@
 use super::{BackgroundTask, ClientId, HostContext, Replica};
 use crate::kernel::host::Effect;
 use crate::message::{StatePiece, ToClient};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 const PIECE_BYTES: usize = 1 << 20;
 /// Maximum number of concurrent inspections. Each holds a copy of the state.
@@ -17,13 +17,18 @@ pub(super) struct Inspections {
     shown: BTreeMap<ClientId, Option<Shown>>,
     /// Number of states still being serialised for clients that have disconnected.
     unwanted: usize,
+    /// The clients that have asked while a delta was being applied.
+    postponed: BTreeSet<ClientId>,
 }
 
 impl Inspections {
     /// Returns the clients that wait for their first chunk.
     pub fn waiting(&self) -> impl Iterator<Item = ClientId> {
         let waiting = self.shown.iter().filter(|(_, shown)| shown.is_none());
-        waiting.map(|(client, _)| *client)
+        waiting
+            .map(|(client, _)| client)
+            .chain(&self.postponed)
+            .copied()
     }
 }
 
@@ -58,8 +63,16 @@ impl Replica {
         } else if let Some(state) = self.committed_state() {
             self.inspections.shown.insert(client, None);
             self.show_in_background(client, state, cx);
+        } else if self.state.is_applying {
+            self.inspections.postponed.insert(client);
         } else {
             self.send_state(client, None, cx.effects);
+        }
+    }
+
+    pub(super) fn show_postponed(&mut self, cx: &mut HostContext<'_>) {
+        for client in std::mem::take(&mut self.inspections.postponed) {
+            self.show(client, (0, 0), cx);
         }
     }
 
@@ -107,6 +120,7 @@ impl Replica {
 
     /// Releases the state held for a disconnected client.
     pub(super) fn stop_showing(&mut self, client: ClientId, effects: &mut Vec<Effect>) {
+        self.inspections.postponed.remove(&client);
         match self.inspections.shown.remove(&client) {
             Some(Some(shown)) => effects.push(BackgroundTask::drop(self.entry.id, shown)),
             Some(None) => self.inspections.unwanted += 1,
@@ -125,7 +139,7 @@ impl Replica {
         effects.push(Effect::ToClient { to, message });
     }
 
-    /// Formats the committed state for a human reader. Returns `None` while a method runs.
+    /// Formats the committed state for a human reader. Returns `None` while the service is in use.
     pub(in crate::kernel) fn describe(&self) -> Option<String> {
         Some(self.state.service.as_ref()?.describe())
     }

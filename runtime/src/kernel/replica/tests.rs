@@ -362,6 +362,33 @@ fn large_delta_is_applied_outside_the_core_and_in_order() {
 }
 
 #[test]
+fn inspection_waits_for_a_large_delta_and_status_has_no_hash_meanwhile() {
+    let mut bench = Bench::constructed();
+    assert!(bench.replica.status(Time::ZERO).state_hash.is_some());
+    let apply = Output::Apply {
+        log_index: LogIndex(2),
+        delta: vec![0; 1 << 20].into(),
+    };
+    bench.emit([apply]).unwrap();
+    let hash = bench.replica.status(Time::ZERO).state_hash;
+    bench.with(|replica, cx| replica.show(ClientId(1), (0, 0), cx));
+    let mut states = Vec::new();
+    while let Some(effect) = bench.effects.pop() {
+        match effect {
+            Effect::BackgroundTask(task) => bench
+                .with(|replica, cx| replica.task_done(task.run(), cx))
+                .unwrap(),
+            Effect::ToClient {
+                message: ToClient::ReplicaState { state, .. },
+                ..
+            } => states.push(state.is_some()),
+            _ => {}
+        }
+    }
+    assert_eq!((hash, states), (None, vec![true]));
+}
+
+#[test]
 fn damaged_delta_stops_the_host() {
     let delta = Bytes::from(&b"damaged"[..]);
     let stopped = Bench::constructed().emit([Output::Apply {

@@ -11,8 +11,10 @@ use std::collections::VecDeque;
 
 /// The service of a replica, and the operations that wait for it.
 pub(super) struct State {
-    /// `None` while a method runs or the state is being loaded in the background.
+    /// `None` while a method runs, or while a snapshot or a delta is loaded in the background.
     pub service: Option<Box<dyn Service>>,
+    /// Whether a delta is being applied in the background.
+    pub is_applying: bool,
     pub work: VecDeque<Work>,
     /// The log index of the last committed command that the service has applied.
     pub committed: u64,
@@ -24,6 +26,7 @@ impl State {
     pub fn new(service: Box<dyn Service>) -> Self {
         Self {
             service: Some(service),
+            is_applying: false,
             work: VecDeque::new(),
             committed: 0,
             is_loading: true,
