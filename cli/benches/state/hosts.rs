@@ -99,7 +99,7 @@ impl Hosts {
     }
 
     /// Returns a command that runs the program's `main` with these words as its arguments.
-    pub fn client(&self, arguments: &str) -> Command {
+    fn client(&self, arguments: &str) -> Command {
         let mut command = Command::new(&self.program);
         command
             .args(arguments.split(' '))

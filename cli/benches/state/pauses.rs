@@ -4,7 +4,6 @@ use crate::Outcome;
 use crate::hosts::Hosts;
 use std::fs;
 use std::path::Path;
-use std::process::Stdio;
 use std::time::Instant;
 
 const HEARTBEAT_MICROSECONDS: f64 = 50_000.0;
@@ -14,26 +13,31 @@ const USUAL_SECONDS: u32 = 10;
 const BUSY_SECONDS: u32 = 3;
 
 /// Prints the longest time for which a host does not answer, while all objects are replaced and then
-/// dropped at once. A second client measures it by calling an empty server on each host in turn.
+/// dropped at once. A second client measures it by calling an empty server on each host in turn. The
+/// same calls to an idle cluster show how much of that is time spent waiting for a processor.
 pub fn collection(program: &Path, objects: u64) -> Outcome<()> {
-    let hosts = Hosts::new(program, 3)?;
+    let (hosts, idle) = (Hosts::new(program, 3)?, Hosts::new(program, 1)?);
     hosts.fill("objects", objects, 0)?;
     for (what, command) in [
         ("replacing", format!("fill objects {objects} 0")),
         ("dropping", "clear".to_owned()),
     ] {
-        let probe = hosts.client("probe").stdout(Stdio::piped()).spawn()?;
-        let worked = hosts.main(&command);
-        hosts.main("finish")?;
-        let printed = String::from_utf8(probe.wait_with_output()?.stdout)?;
-        worked?;
-        let times = sorted(&[printed])?;
-        let longest = percentile(&times, 100.0)?;
+        let (ours, control) = std::thread::scope(|scope| {
+            let probes = [&hosts, &idle].map(|it| scope.spawn(|| it.main("probe").ok()));
+            let worked = hosts.main(&command);
+            let finished = [&hosts, &idle].map(|it| it.main("finish"));
+            let [ours, control] = probes.map(|probe| probe.join().ok().flatten());
+            finished.into_iter().try_fold(worked?, |_, next| next)?;
+            Outcome::Ok(ours.zip(control).ok_or("a probe failed")?)
+        })?;
+        let (ours, control) = (sorted(&[ours])?, sorted(&[control])?);
+        let longest = percentile(&ours, 100.0)?;
         println!(
-            "{what} {objects} objects: 99.9 % of {} calls to other servers take at most {} us, and the \
-             longest takes {longest} us: {:.2} times the heartbeat (limit 0.2)",
-            times.len(),
-            percentile(&times, 99.9)?,
+            "{what} {objects} objects: calls to other servers take up to {longest} us (99.9 %: {}), \
+             and those to an idle cluster {} us (99.9 %: {}): {:.2} times the heartbeat (limit 0.2)",
+            percentile(&ours, 99.9)?,
+            percentile(&control, 100.0)?,
+            percentile(&control, 99.9)?,
             longest as f64 / HEARTBEAT_MICROSECONDS
         );
     }

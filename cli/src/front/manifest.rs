@@ -5,7 +5,7 @@ use std::path::Path;
 use toml::{Table, Value};
 
 /// The two build profiles. The first leaves out whatever adds build time without much speed: debug
-/// information, the standard library's debug assertions and link-time optimisation. Both keep Rust's
+/// information, debug assertions and link-time optimisation. Both keep Rust's
 /// overflow checks, for arithmetic that the CMSL compiler does not check itself, because a replica with
 /// wrong state is worse than a stopped one.
 const PROFILES: &str = "\
