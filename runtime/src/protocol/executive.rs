@@ -543,6 +543,7 @@ impl Protocol for Executive {
         }
         self.step_down_if_required(out);
         self.run_local_read(out);
+        self.continue_compaction();
         self.end_step(ticked, out);
     }
 

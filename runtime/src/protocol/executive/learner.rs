@@ -143,6 +143,7 @@ impl Executive {
         }
         self.journal_committed(&command);
         self.log.push(Arc::clone(&command));
+        self.snapshots.note_committed(&command);
         self.prev_vote.remove(&log_index);
         self.early.remove(&log_index);
         self.members_committed(&command, out);

@@ -9,6 +9,9 @@ use super::message::Frontier;
 use crate::clock::Time;
 use crate::protocol::LogIndex;
 
+/// The size of the commands that one step of a compaction frees.
+const COMPACTED_BYTES_MAX: usize = 1 << 20;
+
 /// The part of the committed log that has not been compacted.
 #[derive(Debug, Clone)]
 pub struct Log {
@@ -118,9 +121,17 @@ impl Log {
         self.bytes_since_snapshot = 0;
     }
 
-    /// Drops commands up to `log_index` from memory, but keeps the last `keep`.
-    pub fn compact(&mut self, log_index: LogIndex, keep: usize) {
-        while self.commands.len() > keep && self.drop_first(log_index) {}
+    /// Drops commands up to `log_index` from memory, but keeps the last ones that are within both a
+    /// number and a size. It stops early to keep the step short, and returns whether it has finished.
+    pub fn compact(&mut self, log_index: LogIndex, (keep, keep_bytes): (usize, usize)) -> bool {
+        let floor = self.bytes.saturating_sub(COMPACTED_BYTES_MAX);
+        while (self.commands.len() > keep || self.bytes > keep_bytes) && self.drop_first(log_index)
+        {
+            if self.bytes < floor {
+                return false;
+            }
+        }
+        true
     }
 
     /// Drops commands up to `log_index` from memory until at most `keep_bytes` remain.
@@ -190,7 +201,7 @@ mod tests {
         assert_eq!(numbers(&log, 2, 1), [2]);
         assert_eq!(numbers(&log, 2, size), [2]);
         assert_eq!(numbers(&log, 2, size + 1), [2, 3]);
-        log.compact(LogIndex(3), 0);
+        log.compact(LogIndex(3), (0, 0));
         assert_eq!(log.base(), LogIndex(3));
         assert_eq!(numbers(&log, 3, usize::MAX), [] as [u64; 0]);
         assert_eq!(numbers(&log, 4, usize::MAX), [4, 5]);
@@ -203,7 +214,7 @@ mod tests {
     fn compact_keeps_requested_number_of_commands() {
         for (log_index, keep, base) in [(5, 2, 3), (5, 5, 0), (5, 9, 0), (2, 0, 2), (2, 4, 1)] {
             let mut log = log();
-            log.compact(LogIndex(log_index), keep);
+            assert!(log.compact(LogIndex(log_index), (keep, usize::MAX)));
             assert_eq!(
                 log.base(),
                 LogIndex(base),
@@ -211,6 +222,18 @@ mod tests {
             );
             assert!(log.is_sound());
         }
+    }
+
+    #[test]
+    fn a_long_log_is_compacted_in_several_steps() {
+        let mut log = log();
+        while log.bytes() < 3 * COMPACTED_BYTES_MAX {
+            log.push(command(log.next().0));
+        }
+        let last = log.last().log_index;
+        let steps = (1..).find(|_| log.compact(last, (usize::MAX, 0)));
+        assert!(steps >= Some(3), "{steps:?}");
+        assert_eq!((log.base(), log.bytes()), (last, 0));
     }
 
     #[test]

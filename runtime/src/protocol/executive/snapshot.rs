@@ -10,6 +10,7 @@
 //! kernel or simulator that performs the protocol's I/O and runs methods. The *first release* is
 //! 0.1.0, whose stored data is still accepted.
 
+mod tail;
 #[cfg(test)]
 mod tests;
 
@@ -27,6 +28,7 @@ use crate::protocol::offered::Offered;
 use crate::protocol::sessions::Sessions;
 use crate::protocol::{LogIndex, Output, ReplicaId, WriteSequence};
 use crate::wire::{Part, Reader, Wire, WireError, Writer};
+use tail::Tail;
 
 /// The part of a snapshot that is identical on all replicas.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -75,6 +77,8 @@ pub(super) struct Snapshots {
     pub(super) offered: Offered,
     /// The snapshot being received.
     pub(super) incoming: Option<Incoming>,
+    /// Whether commands that the latest snapshot covers have yet to be dropped from memory.
+    is_compacting: bool,
     /// Whether the driver could not take a snapshot, so that this replica compacts its log with a
     /// snapshot from the leader instead.
     pub(super) uses_leader_snapshot: bool,
@@ -87,6 +91,8 @@ struct Pending {
     sessions: Sessions,
     journal: Journal,
     configuration: Configuration,
+    /// All commands that have been committed after `last`.
+    tail: Tail,
 }
 
 impl Shared {
@@ -141,17 +147,24 @@ impl Shared {
 impl Saved {
     /// Encodes the snapshot. The service's state is not copied.
     pub(super) fn parts(&self) -> Vec<Part> {
-        let mut to = Writer::new();
+        self.parts_with(Tail::default())
+    }
+
+    /// Encodes the snapshot as if `committed` started with the commands of `tail`.
+    fn parts_with(&self, tail: Tail) -> Vec<Part> {
+        let (mut parts, mut to) = (Vec::from(self.shared.parts()), Writer::new());
         self.last_tried.write(&mut to);
         self.next_ballot.write(&mut to);
         to.sequence(&self.votes, |to, vote| vote.write(to));
-        to.sequence(&self.committed, |to, command| command.write(to));
+        to.length(tail.commands + self.committed.len());
+        tail.append(&mut parts, &mut to);
+        self.committed.iter().for_each(|it| it.write(&mut to));
         // Snapshots of the first release end here.
         if self.peer_state > Ballot::ZERO {
             self.peer_state.write(&mut to);
         }
-        let own = Part::from(to.into_bytes());
-        self.shared.parts().into_iter().chain([own]).collect()
+        parts.push(to.into_bytes().into());
+        parts
     }
 
     /// Decodes a snapshot, rejecting trailing bytes.
@@ -178,6 +191,14 @@ impl Snapshots {
     /// Whether the driver is taking a snapshot.
     pub(super) fn is_being_taken(&self) -> bool {
         self.pending.is_some()
+    }
+
+    pub(super) fn note_committed(&mut self, command: &Command) {
+        if let Some(pending) = &mut self.pending {
+            let before = pending.last.log_index.0 + pending.tail.commands as u64;
+            assert_eq!(command.log_index().0, before + 1, "the tail has no gap");
+            pending.tail.push(command);
+        }
     }
 
     /// Returns the latest snapshot in the form in which peers receive it.
@@ -212,6 +233,7 @@ impl Executive {
             sessions: self.sessions.clone(),
             journal: self.journal.clone(),
             configuration: self.configuration().clone(),
+            tail: Tail::default(),
         });
         let log_index = self.log.last().log_index;
         out.push(Output::TakeSnapshot { log_index });
@@ -253,12 +275,23 @@ impl Executive {
     /// Replaces the commands that a snapshot covers with the snapshot. Nothing waits for this
     /// write, because those commands are already durable.
     pub(super) fn compact_with(&mut self, shared: Shared, out: &mut Vec<Output>) {
-        let log_index = shared.last.log_index;
+        self.compact_with_tail(shared, Tail::default(), out);
+    }
+
+    fn compact_with_tail(&mut self, shared: Shared, tail: Tail, out: &mut Vec<Output>) {
         self.snapshots.pending = None;
-        self.save(shared, None, out);
-        self.log.compact(log_index, self.config.settings.log_keep);
-        self.log
-            .trim(log_index, self.config.settings.log_keep_bytes);
+        self.save(shared, tail, None, out);
+        self.snapshots.is_compacting = true;
+        self.continue_compaction();
+    }
+
+    /// Drops some more of the commands that the latest snapshot covers.
+    pub(super) fn continue_compaction(&mut self) {
+        if self.snapshots.is_compacting {
+            let (log_index, settings) = (self.snapshots.offered.log_index(), &self.config.settings);
+            let keep = (settings.log_keep, settings.log_keep_bytes);
+            self.snapshots.is_compacting = !self.log.compact(log_index, keep);
+        }
     }
 
     pub(super) fn handle_snapshot_taken(
@@ -283,7 +316,7 @@ impl Executive {
             configuration: Some(pending.configuration),
             state,
         };
-        self.compact_with(shared, out);
+        self.compact_with_tail(shared, pending.tail, out);
     }
 
     /// Saves a snapshot, together with all other persistent state, as the new start of stable
@@ -291,6 +324,7 @@ impl Executive {
     fn save(
         &mut self,
         shared: Shared,
+        tail: Tail,
         write_sequence: Option<WriteSequence>,
         out: &mut Vec<Output>,
     ) {
@@ -304,10 +338,13 @@ impl Executive {
             last_tried: self.last_tried,
             next_ballot: self.next_ballot,
             votes: self.prev_vote.values().cloned().collect(),
-            committed: self.log.from(log_index.next(), usize::MAX),
+            committed: self.log.from(
+                LogIndex(log_index.0 + tail.commands as u64).next(),
+                usize::MAX,
+            ),
             peer_state: self.peer_state,
         };
-        let snapshot = saved.parts();
+        let snapshot = saved.parts_with(tail);
         self.snapshots.uses_leader_snapshot = false;
         self.snapshots.keep(log_index, &snapshot, self.now);
         out.push(Output::SaveSnapshot {
@@ -345,7 +382,7 @@ impl Executive {
         self.stable.end_step(self.now, out);
         self.stable.covered_by_snapshot();
         let write_sequence = self.stable.write_sequence(self.now);
-        self.save(shared, Some(write_sequence), out);
+        self.save(shared, Tail::default(), Some(write_sequence), out);
         self.reset_catch_up_backoff();
         self.vote_for_early(out);
     }

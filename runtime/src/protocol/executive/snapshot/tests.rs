@@ -433,3 +433,24 @@ fn replica_that_cannot_take_a_snapshot_compacts_with_the_leaders() {
     let kept = [2, 3].map(|log_index| bench.replica.committed(LogIndex(log_index)).is_some());
     assert_eq!(kept, [false, true]);
 }
+
+#[test]
+fn commands_that_were_encoded_early_give_the_same_snapshot() {
+    let saved = |committed: &[Arc<Command>]| Saved {
+        shared: shared(5),
+        last_tried: Ballot::ZERO,
+        next_ballot: Ballot::ZERO,
+        votes: Vec::new(),
+        committed: committed.to_vec(),
+        peer_state: Ballot::ZERO.above(ReplicaId(1)),
+    };
+    let commands: Vec<_> = (6..60_000).map(command).collect();
+    let whole = saved(&commands).parts().concat();
+    for (early, has_more_parts) in [(0, false), (3, false), (commands.len() - 1, true)] {
+        let mut tail = Tail::default();
+        commands[..early].iter().for_each(|it| tail.push(it));
+        let parts = saved(&commands[early..]).parts_with(tail);
+        assert_eq!(parts.len() > 3, has_more_parts);
+        assert!(parts.concat() == whole, "with {early} early commands");
+    }
+}
