@@ -155,7 +155,8 @@ fn instructions_grow_as_documented() {
     for (operation, number) in operations.iter().zip(1..) {
         let growth = instructions(operations.len() + number) / instructions(number);
         println!("{growth:5.2}  {}", operation.code);
-        if growth > if operation.is_linear { 11.0 } else { 1.4 } {
+        // At the larger size, a tree has one more level whose node a write must copy.
+        if growth > if operation.is_linear { 11.0 } else { 1.5 } {
             wrong.push(operation.code);
         }
     }
