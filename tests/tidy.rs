@@ -119,6 +119,7 @@ const RESTRICTED: [(&str, &[&str]); 9] = [
         &[
             "clock",
             "wire",
+            "once",
             "thread",
             "random",
             "wall",

@@ -115,7 +115,7 @@ pub struct ClassInfo {
     pub name: &'static str,
     /// Creates an object whose attributes are all zero, empty or null.
     pub blank: fn() -> Box<dyn Object>,
-    /// The number of the [table](super::store) that holds the objects.
+    /// The number of the [table](super::Table) that holds the objects.
     pub table: u16,
     /// The name and type of each attribute, in order.
     pub attributes: &'static [(&'static str, &'static str)],

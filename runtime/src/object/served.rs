@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 /// The call dispatch that the compiler generates for each server class.
 pub trait Served: Class {
-    /// The program's [store](super::store).
+    /// The program's [store](super::Store).
     type Store: Store + Default;
 
     /// Runs the constructor that `call` selects, and returns the new object.
