@@ -1,9 +1,9 @@
 //! The insertions and removals that the running command has made in a list.
 //!
-//! They move the elements behind them, so comparing the list with its old version index by index
-//! would find all those elements changed. The *alignment* that results from the shifts says which
-//! elements to compare instead. It is only a hint: a wrong alignment gives a larger edit, never a
-//! wrong one.
+//! An insertion or removal, called a *shift*, changes the indices of all later elements. Comparing the
+//! list with its old version index by index would therefore find all those elements changed. The
+//! *alignment* that results from the shifts says which elements to compare instead. It is only a hint:
+//! a wrong alignment gives a larger edit, never a wrong one.
 
 use super::rope::Rope;
 use std::cell::Cell;

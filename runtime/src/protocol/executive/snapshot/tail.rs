@@ -1,7 +1,8 @@
 //! The commands that are committed while a snapshot is being taken.
 //!
-//! They are saved with the snapshot. A large state takes seconds to serialise, and encoding all
-//! commands of that time in one step would pause the host. So each is encoded when it is committed.
+//! A saved snapshot includes these commands. A large state takes seconds to serialise, and encoding all
+//! commands of that time in one step would pause the host. Each command is therefore encoded when it is
+//! committed.
 
 use crate::protocol::executive::command::Command;
 use crate::wire::{Part, Wire, Writer};
