@@ -1,0 +1,308 @@
+//! Asynchronous calls: `invoke`, `future<T>`, `result` and `accept`.
+
+use super::{encode_call, raise_call_error};
+use crate::client::{CallError, Ticket};
+use crate::object::call::{Arguments, decode_reply};
+use crate::object::context::Context;
+use crate::object::exception::{Cause, Outcome, Predefined, Raised};
+use crate::object::graph::Encoder;
+use crate::object::heap::Pending;
+use crate::object::reference::{Handle, Ref};
+use crate::object::store::AnyStore;
+use crate::object::tracer::trace_value;
+use crate::object::value::{Array, List, Value};
+use crate::object::{Damaged, Decoder, observe};
+use crate::world::{self, CallId, Observation, Target};
+use std::fmt;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+/// `invoke object->method (arguments)`: sends a call of method `number` to a server and returns
+/// immediately. For a local object, `locally` runs the method to completion instead.
+///
+/// # Errors
+/// `null_reference`, `server_failed`, `reentrant_call`.
+#[track_caller]
+pub fn invoke<C, A: Arguments, T: Value, S: AnyStore + ?Sized>(
+    object: &Ref<C>,
+    number: u64,
+    arguments: A,
+    locally: impl FnOnce(&Ref<C>, A, &mut Context<S>) -> Outcome<T>,
+    cx: &mut Context<S>,
+) -> Outcome<Future<T>> {
+    let Some(server) = object.server()? else {
+        let outcome = locally(object, arguments, cx);
+        let future = Future::default();
+        future.complete(&mut future.lock(), outcome, S::erased_mut(cx));
+        return Ok(future);
+    };
+    let cx = S::erased_mut(cx);
+    let class = cx.heap().class_at(server.class);
+    let mut encoded = encode_call(class, number, &arguments, cx)?;
+    let target = Target::Invoke(server.id);
+    let call = observe::send(target, (class, number), (&arguments, &mut encoded), cx);
+    let ticket = cx
+        .connector()?
+        .with(|client| client.invoke(server.id, number, &encoded));
+    let ticket = ticket.inspect_err(|error| observe::failed(call, error));
+    Ok(Future::with(State::Sent(raise_call_error(ticket)?, call)))
+}
+
+/// `future<T>`: a handle to the reply of one call. Clones share the reply.
+pub struct Future<T> {
+    shared: Arc<Mutex<Shared<T>>>,
+}
+
+impl<T> Clone for Future<T> {
+    fn clone(&self) -> Future<T> {
+        Future {
+            shared: Arc::clone(&self.shared),
+        }
+    }
+}
+
+struct Shared<T> {
+    state: State<T>,
+    accepted: bool,
+}
+
+enum State<T> {
+    Empty,
+    /// The call has an id only if it is observed.
+    Sent(Ticket, Option<CallId>),
+    Done(Outcome<T>),
+}
+
+impl<T: Clone> Future<T> {
+    /// Returns a key that identifies the future within this process.
+    pub(crate) fn identity(&self) -> usize {
+        Arc::as_ptr(&self.shared).addr()
+    }
+
+    fn with(state: State<T>) -> Future<T> {
+        Future {
+            shared: Arc::new(Mutex::new(Shared {
+                state,
+                accepted: false,
+            })),
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Shared<T>> {
+        self.shared.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl<T: Value> Pending for Mutex<Shared<T>> {
+    fn reset(&self) {
+        self.lock().unwrap_or_else(PoisonError::into_inner).state = State::Empty;
+    }
+
+    fn trace(&self, visit: &mut dyn FnMut(Handle)) {
+        match &self.lock().unwrap_or_else(PoisonError::into_inner).state {
+            State::Done(Ok(value)) => trace_value(value, visit),
+            State::Done(Err(raised)) => {
+                if let Cause::Object(object) = raised.cause() {
+                    trace_value(object, visit);
+                }
+            }
+            State::Empty | State::Sent(..) => {}
+        }
+    }
+}
+
+impl<T: Value> Future<T> {
+    fn complete(&self, shared: &mut Shared<T>, outcome: Outcome<T>, cx: &mut Context) {
+        if T::REFERENCES || outcome.is_err() {
+            let future = Arc::downgrade(&self.shared);
+            cx.heap.watch(future);
+        }
+        shared.state = State::Done(outcome);
+    }
+
+    /// Returns the reply, waiting for it if necessary. Later calls return the same reply.
+    ///
+    /// # Errors
+    /// The exception that the method raised, or `null_reference` if the future is unassigned.
+    #[track_caller]
+    pub fn result(&self, cx: &mut Context) -> Outcome<T> {
+        let mut shared = self.lock();
+        if let State::Sent(ticket, call) = shared.state {
+            let reply = cx.connector()?.with(|client| {
+                let reply = client.reply(ticket);
+                if !matches!(reply, Err(CallError::OutcomeUnknown { .. })) {
+                    client.forget(ticket);
+                }
+                reply
+            });
+            observe::answered(call, &reply);
+            if let Err(CallError::OutcomeUnknown { .. }) = &reply {
+                // Keep the request's ticket, so that the reply can still be read if `settle ()`
+                // finds that the call was executed.
+                return raise_call_error(reply.map(|_| T::default()));
+            }
+            let outcome = raise_call_error(reply).and_then(|reply| decode_reply(&reply.body, cx));
+            self.complete(&mut shared, outcome, cx);
+        }
+        match &shared.state {
+            State::Done(outcome) => outcome.clone(),
+            State::Sent(..) | State::Empty => Err(Raised::predefined(
+                Predefined::NullReference,
+                "a future of no invocation",
+            )),
+        }
+    }
+}
+
+impl<T> Default for Future<T> {
+    fn default() -> Future<T> {
+        Future {
+            shared: Arc::new(Mutex::new(Shared {
+                state: State::Empty,
+                accepted: false,
+            })),
+        }
+    }
+}
+
+impl<T> PartialEq for Future<T> {
+    fn eq(&self, other: &Future<T>) -> bool {
+        Arc::ptr_eq(&self.shared, &other.shared)
+    }
+}
+
+/// Futures cannot be copied to another process.
+impl<T: Clone + Send + 'static> Value for Future<T> {
+    fn write(&self, out: &mut Encoder) {
+        out.refuse("a future");
+    }
+
+    fn read(_: &mut Decoder<'_>) -> Result<Future<T>, Damaged> {
+        Ok(Future::default())
+    }
+
+    fn describe(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a future")
+    }
+}
+
+/// `f->result`: returns the reply, waiting for it if necessary. Later calls return the same reply.
+///
+/// # Errors
+/// The exception that the method raised, or `null_reference` if the future is unassigned.
+#[track_caller]
+pub fn result<T: Value>(future: &Future<T>, cx: &mut Context) -> Outcome<T> {
+    future.result(cx)
+}
+
+/// The argument of `accept`: a future, or an array or list of futures.
+pub trait Futures<T: Value> {
+    fn all(&self) -> List<Future<T>>;
+}
+
+impl<T: Value> Futures<T> for Future<T> {
+    fn all(&self) -> List<Future<T>> {
+        List::from_iter([self.clone()])
+    }
+}
+
+impl<T: Value> Futures<T> for List<Future<T>> {
+    fn all(&self) -> List<Future<T>> {
+        self.clone()
+    }
+}
+
+impl<T: Value> Futures<T> for Array<Future<T>> {
+    fn all(&self) -> List<Future<T>> {
+        self.elements()
+    }
+}
+
+/// `accept (futures, count)`: waits for the next reply among the first `count` futures, and returns
+/// its index.
+///
+/// # Errors
+/// `no_such_element` if all were already accepted, or `index_out_of_range` if there are fewer than
+/// `count` futures.
+#[track_caller]
+pub fn accept<T: Value>(futures: &impl Futures<T>, count: i64, cx: &mut Context) -> Outcome<i32> {
+    or_timeout(next_reply(&futures.all(), count, None, cx))
+}
+
+/// `accept (futures, count) timeout (seconds)`: returns `None` on timeout.
+///
+/// # Errors
+/// As [`accept`].
+#[track_caller]
+pub fn accept_within<T: Value>(
+    futures: &impl Futures<T>,
+    count: i64,
+    seconds: f64,
+    cx: &mut Context,
+) -> Outcome<Option<i32>> {
+    next_reply(&futures.all(), count, Some(seconds), cx)
+}
+
+/// Converts a timeout into an exception.
+///
+/// # Errors
+/// `timeout_expired` for `None`.
+#[track_caller]
+pub fn or_timeout(reply: Outcome<Option<i32>>) -> Outcome<i32> {
+    match reply? {
+        Some(place) => Ok(place),
+        None => Err(Raised::predefined(
+            Predefined::TimeoutExpired,
+            "no reply within the time given",
+        )),
+    }
+}
+
+#[track_caller]
+fn next_reply<T: Value>(
+    futures: &List<Future<T>>,
+    count: i64,
+    timeout: Option<f64>,
+    cx: &mut Context,
+) -> Outcome<Option<i32>> {
+    if count < 0 || count > i64::from(futures.length()) {
+        return Err(Raised::index(count, futures.length().into()));
+    }
+    let mut tickets = Vec::new();
+    let mut waiting = Vec::new();
+    let mut calls = Vec::new();
+    for (place, future) in (0i32..).zip(futures.iter()) {
+        if i64::from(place) >= count {
+            break;
+        }
+        let mut shared = future.lock();
+        match shared.state {
+            State::Done(_) if !shared.accepted => {
+                shared.accepted = true;
+                return Ok(Some(place));
+            }
+            State::Sent(ticket, call) if !shared.accepted => {
+                calls.extend(call);
+                tickets.push(ticket);
+                waiting.push((place, future));
+            }
+            State::Empty | State::Done(_) | State::Sent(..) => {}
+        }
+    }
+    if tickets.is_empty() {
+        return Err(Raised::no_such_element("no future is left to accept"));
+    }
+    let limit =
+        timeout.map(|seconds| Duration::try_from_secs_f64(seconds).unwrap_or(Duration::ZERO));
+    let ready = raise_call_error(
+        cx.connector()?
+            .with(|client| client.wait_any(&tickets, limit)),
+    )?;
+    let Some((place, future)) = ready.and_then(|ready| waiting.get(ready)) else {
+        let seconds = timeout.unwrap_or_default();
+        world::observe(|| Observation::TimedOut { calls, seconds });
+        return Ok(None);
+    };
+    future.lock().accepted = true;
+    Ok(Some(*place))
+}
