@@ -28,8 +28,9 @@ const CRATES: [(&str, &[&str]); 10] = [
 ];
 
 /// The top-level modules of the runtime, lowest first. A module may use only those before it.
-const LAYERS: [&str; 29] = [
+const LAYERS: [&str; 30] = [
     "clock",
+    "large",
     "wire",
     "json",
     "once",
@@ -106,7 +107,7 @@ const REEXPORTS: [(&str, &str); 2] = [("value", "object"), ("Outside", "outside"
 
 /// The modules that may use only some of the modules before them.
 const RESTRICTED: [(&str, &[&str]); 9] = [
-    ("wire", &[]),
+    ("wire", &["large"]),
     ("thread", &[]),
     ("identity", &["wire"]),
     ("storage", &["clock", "wire", "thread", "identity"]),

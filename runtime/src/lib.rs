@@ -31,6 +31,7 @@ mod json;
 #[cfg(feature = "host")]
 #[doc(hidden)]
 pub mod kernel;
+mod large;
 #[cfg(feature = "host")]
 #[doc(hidden)]
 pub mod limits;

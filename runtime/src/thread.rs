@@ -147,11 +147,16 @@ pub fn at_low_priority<T: Send + 'static>(run: impl FnOnce() -> T + Send + 'stat
     }
 }
 
+/// Whether this thread was started by `at_low_priority`.
+pub(crate) fn is_low_priority() -> bool {
+    IS_LOW_PRIORITY.get()
+}
+
 /// Yields the CPU if this thread was started by `at_low_priority`. Call it about every 0.1 ms:
 /// Linux lets a thread finish its time slice of several milliseconds even when a thread with a
 /// higher priority wakes up.
 pub fn yield_if_low_priority() {
-    if IS_LOW_PRIORITY.get() {
+    if is_low_priority() {
         std::thread::yield_now();
     }
 }

@@ -23,6 +23,7 @@ use super::class::Object;
 use super::definition::{Classes, Definitions};
 use super::heap::{AttributeChecksums, Heap};
 use super::reference::{Handle, Item, Ref, Server, Target};
+use crate::large;
 use crate::wire::Writer;
 use std::collections::{BTreeMap, VecDeque};
 
@@ -101,6 +102,20 @@ impl Encoder {
             refused: None,
             parts: None,
         }
+    }
+
+    /// Prepares the encoder for a large state, with buffers that are cheap to grow.
+    pub(super) fn enlarge(&mut self) {
+        let mut out = Writer::append_to(large::growable());
+        out.raw(self.out.as_slice());
+        self.out = out;
+        let queue = std::mem::replace(&mut self.queue, large::growable().into());
+        self.queue.extend(queue);
+    }
+
+    /// Frees the buffers of an enlarged encoder.
+    pub(super) fn free(self) {
+        large::free(self.queue.into());
     }
 
     /// Returns the output buffer, for appending plain values.

@@ -2,6 +2,7 @@
 //! fetches such data in *pieces*, one per request, and this module also chooses the size of the
 //! pieces.
 
+use crate::large;
 use std::borrow::Borrow;
 use std::fmt;
 use std::ops::{Deref, Range};
@@ -27,6 +28,16 @@ impl Part {
             whole: Arc::clone(&self.whole),
             range: begin + range.start..begin + range.end,
         })
+    }
+}
+
+impl Drop for Part {
+    fn drop(&mut self) {
+        if large::is_large(&self.whole)
+            && let Some(whole) = Arc::get_mut(&mut self.whole)
+        {
+            large::free(std::mem::take(whole));
+        }
     }
 }
 

@@ -15,6 +15,7 @@ use crate::kernel::host::Effect;
 use crate::kernel::job::Incarnation;
 use crate::object::{Damaged, Frozen, Garbage, Marking, Service, disposal};
 use crate::protocol::{Bytes, LogIndex};
+use crate::wire::Part;
 use std::any::Any;
 use std::collections::VecDeque;
 
@@ -98,7 +99,7 @@ impl BackgroundTask {
     pub fn run(self) -> Done {
         let what = match self.what {
             TaskKind::Write(log_index, frozen) => TaskResult::Written(log_index, frozen()),
-            TaskKind::Measure(frozen) => TaskResult::Measured(frozen().len()),
+            TaskKind::Measure(frozen) => TaskResult::Measured(Part::from(frozen()).len()),
             TaskKind::Show(client, state) => TaskResult::Shown(client, state()),
             TaskKind::Read(mut reading) => {
                 reading.run();

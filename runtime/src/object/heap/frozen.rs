@@ -5,6 +5,7 @@
 //! changes.
 
 use super::{DEFINED, Heap};
+use crate::large;
 use crate::message::Digest;
 use crate::object::class::Object;
 use crate::object::definition::{Classes, Definitions};
@@ -88,9 +89,11 @@ impl Committed {
     /// Returns the hash, the size and the per-attribute checksums of the encoded objects.
     pub(crate) fn digest(&self) -> Digest {
         let (objects, parts) = self.write(Writer::new());
+        let (hash, bytes) = (hash(&objects), objects.len() as u64);
+        large::free(objects);
         Digest {
-            hash: hash(&objects),
-            bytes: objects.len() as u64,
+            hash,
+            bytes,
             parts: parts.named(&self.classes),
         }
     }
@@ -101,6 +104,9 @@ impl Committed {
     fn write(&self, out: Writer) -> (Vec<u8>, AttributeChecksums) {
         let mut encoder = Encoder::state(0, Definitions::none(&self.classes));
         *encoder.out() = out;
+        if thread::is_low_priority() {
+            encoder.enlarge();
+        }
         encoder.parts = Some(AttributeChecksums::default());
         encoder.reference::<()>(&self.root.map_or_else(Ref::null, Ref::local));
         let count = Cell::new(0_u32);
@@ -114,8 +120,13 @@ impl Committed {
             },
             &self.classes,
         );
-        let parts = encoder.parts.unwrap_or_default();
-        (objects.unwrap_or_default(), parts)
+        let mut objects = objects.unwrap_or_default();
+        let parts = encoder.parts.take().unwrap_or_default();
+        if thread::is_low_priority() {
+            large::shrink(&mut objects);
+            encoder.free();
+        }
+        (objects, parts)
     }
 
     pub(super) fn object(&self, handle: Handle) -> Option<&dyn Object> {

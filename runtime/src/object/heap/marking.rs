@@ -8,6 +8,7 @@ use super::Heap;
 use super::collector::BYTES_PER_VISIT;
 use super::frozen::Committed;
 use super::slots::Marks;
+use crate::large;
 use crate::object::reference::Handle;
 use crate::object::table::BLOCK_SLOTS;
 use crate::object::tracer::trace_object;
@@ -45,6 +46,12 @@ impl Garbage {
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.handles.is_empty()
+    }
+}
+
+impl Drop for Garbage {
+    fn drop(&mut self) {
+        large::free(std::mem::take(&mut self.handles));
     }
 }
 
@@ -105,7 +112,7 @@ impl Heap {
             .ptr_eq(&Arc::downgrade(&garbage.collection))
         {
             // A snapshot has replaced the heap.
-            garbage.handles = Vec::new();
+            garbage.handles.clear();
             return removed;
         }
         self.markings.restart(garbage.live_objects, garbage.cost);
@@ -132,9 +139,10 @@ impl Heap {
 }
 
 impl Committed {
-    fn garbage(self, mut open: Vec<Handle>, collection: Arc<()>) -> Garbage {
+    fn garbage(self, roots: Vec<Handle>, collection: Arc<()>) -> Garbage {
         let (mut marks, mut visits) = (Marks::default(), 0_usize);
-        open.extend(self.root);
+        let mut open = large::growable();
+        open.extend(roots.into_iter().chain(self.root));
         open.retain(|handle| marks.insert(*handle));
         while let Some(handle) = open.pop() {
             let mut visit = |handle| {
@@ -150,7 +158,8 @@ impl Committed {
                 trace_object(object, &mut visit);
             }
         }
-        let (mut handles, mut live_objects) = (Vec::new(), 0);
+        // The stack is empty now, and the garbage reuses its buffer.
+        let (mut handles, mut live_objects) = (open, 0);
         for (objects, table) in self.tables.iter().zip(0..) {
             objects.each(&mut |id, slot| {
                 let handle = Handle { id, slot, table };
@@ -160,6 +169,7 @@ impl Committed {
                 }
             });
         }
+        large::shrink(&mut handles);
         Garbage {
             collection,
             handles,
