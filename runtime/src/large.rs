@@ -11,7 +11,8 @@ const MAPPED_BYTES: usize = 33 << 20;
 /// The amount that one step of [`shrink`] returns to the system. It takes less than a millisecond.
 const STEP_BYTES: usize = 2 << 20;
 
-/// Returns an empty buffer that is cheap to grow. Its capacity takes no memory until it is written.
+/// Returns an empty buffer that is cheap to grow. Its capacity takes no memory until it is written, but
+/// mapping and unmapping it is too slow for small amounts of data.
 #[cfg(feature = "host")]
 pub(crate) fn growable<T>() -> Vec<T> {
     let mut buffer = Vec::new();

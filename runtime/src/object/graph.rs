@@ -104,13 +104,10 @@ impl Encoder {
         }
     }
 
-    /// Prepares the encoder for a large state, with buffers that are cheap to grow.
+    /// Gives a new encoder buffers that are cheap to grow.
     pub(super) fn enlarge(&mut self) {
-        let mut out = Writer::append_to(large::growable());
-        out.raw(self.out.as_slice());
-        self.out = out;
-        let queue = std::mem::replace(&mut self.queue, large::growable().into());
-        self.queue.extend(queue);
+        self.out = Writer::append_to(large::growable());
+        self.queue = large::growable().into();
     }
 
     /// Frees the buffers of an enlarged encoder.

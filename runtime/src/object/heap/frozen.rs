@@ -22,6 +22,8 @@ use std::sync::Arc;
 const OBJECTS_PER_YIELD: u32 = 128;
 /// Number of bytes hashed between two yields of the thread. They take less than 0.1 ms.
 const HASHED_BYTES: usize = 256 << 10;
+/// A background thread encodes a state of more than this size into [large buffers](large::growable).
+const SMALL_BYTES_MAX: usize = 1 << 20;
 
 /// Hashes a possibly large buffer, yielding the thread at intervals.
 fn hash(bytes: &[u8]) -> [u8; 32] {
@@ -102,11 +104,28 @@ impl Committed {
     /// behind `extern` are encoded as null, which is safe because a class that holds them is never
     /// replicated.
     fn write(&self, out: Writer) -> (Vec<u8>, AttributeChecksums) {
-        let mut encoder = Encoder::state(0, Definitions::none(&self.classes));
+        let new_encoder = || Encoder::state(0, Definitions::none(&self.classes));
+        let (mut encoder, prefix_bytes) = (new_encoder(), out.len());
         *encoder.out() = out;
-        if thread::is_low_priority() {
-            encoder.enlarge();
+        if !thread::is_low_priority() {
+            return self.encode(&mut encoder);
         }
+        // The size of the state is unknown, so start again if it turns out to need large buffers.
+        encoder.stop_at(SMALL_BYTES_MAX);
+        let (begun, parts) = self.encode(&mut encoder);
+        if begun.len() <= SMALL_BYTES_MAX {
+            return (begun, parts);
+        }
+        let mut encoder = new_encoder();
+        encoder.enlarge();
+        encoder.out().raw(&begun[..prefix_bytes]);
+        let (mut objects, parts) = self.encode(&mut encoder);
+        large::shrink(&mut objects);
+        encoder.free();
+        (objects, parts)
+    }
+
+    fn encode(&self, encoder: &mut Encoder) -> (Vec<u8>, AttributeChecksums) {
         encoder.parts = Some(AttributeChecksums::default());
         encoder.reference::<()>(&self.root.map_or_else(Ref::null, Ref::local));
         let count = Cell::new(0_u32);
@@ -120,13 +139,8 @@ impl Committed {
             },
             &self.classes,
         );
-        let mut objects = objects.unwrap_or_default();
         let parts = encoder.parts.take().unwrap_or_default();
-        if thread::is_low_priority() {
-            large::shrink(&mut objects);
-            encoder.free();
-        }
-        (objects, parts)
+        (objects.unwrap_or_default(), parts)
     }
 
     pub(super) fn object(&self, handle: Handle) -> Option<&dyn Object> {

@@ -23,6 +23,8 @@ const CHANGED_BYTES_MIN: usize = 16 << 20;
 const COMMAND_BYTES: usize = 64;
 /// Number of objects and references visited between two yields of the thread.
 const VISITS_PER_YIELD: usize = 4096;
+/// With more objects than this, marking uses a [large buffer](large::growable).
+const SMALL_OBJECTS_MAX: usize = 64 << 10;
 /// Maximum number of objects that one step removes.
 const STEP_OBJECTS_MAX: usize = 4096;
 /// Maximum number of blocks that one step copies.
@@ -100,7 +102,16 @@ impl Heap {
         self.markings.changed_bytes = 0;
         self.markings.live_objects = self.count();
         let (state, roots) = (self.committed(), self.held_by_futures());
-        Some(Box::new(move || state.garbage(roots, collection)))
+        let is_large = self.count() > SMALL_OBJECTS_MAX;
+        Some(Box::new(move || {
+            let mut open = if is_large {
+                large::growable()
+            } else {
+                Vec::new()
+            };
+            open.extend(roots);
+            state.garbage(open, collection)
+        }))
     }
 
     /// Removes some of the garbage, and returns its memory so that another thread can free it.
@@ -139,10 +150,9 @@ impl Heap {
 }
 
 impl Committed {
-    fn garbage(self, roots: Vec<Handle>, collection: Arc<()>) -> Garbage {
+    fn garbage(self, mut open: Vec<Handle>, collection: Arc<()>) -> Garbage {
         let (mut marks, mut visits) = (Marks::default(), 0_usize);
-        let mut open = large::growable();
-        open.extend(roots.into_iter().chain(self.root));
+        open.extend(self.root);
         open.retain(|handle| marks.insert(*handle));
         while let Some(handle) = open.pop() {
             let mut visit = |handle| {

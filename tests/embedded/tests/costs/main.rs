@@ -4,6 +4,7 @@
 cmsl_runtime::include!("costs");
 
 use cmsl_runtime::object::{Environment, Service, Verdict, append_names};
+use cmsl_runtime::thread::at_low_priority;
 use std::process::Command;
 
 const PAGE: &str = include_str!("../../../../docs/book/src/reference/costs.md");
@@ -98,6 +99,19 @@ fn no_operation_logs_more_than_its_change() {
         assert!(bytes <= 64, "`{}` logs {bytes} bytes", operation.code);
     }
     assert!(replicas.leader.freeze()() == replicas.follower.freeze()());
+}
+
+/// A background thread starts again with other buffers once a snapshot exceeds 1 MiB.
+#[test]
+fn a_snapshot_is_the_same_on_a_background_thread() {
+    let sizes = [100, 5_000, 14_000].map(|size| {
+        let leader = Replicas::new(size).leader;
+        let (snapshot, digest) = (leader.freeze()(), leader.hash());
+        assert!(at_low_priority(leader.freeze()) == snapshot, "{size}");
+        assert_eq!(at_low_priority(move || leader.hash()), digest, "{size}");
+        snapshot.len() >> 20
+    });
+    assert_eq!(sizes, [0, 0, 1], "the sizes in MiB");
 }
 
 /// Valgrind writes the number of instructions to a new file each time that this returns.
