@@ -94,7 +94,9 @@ impl Served for Greedy {
                 let mut all = List::new();
                 loop {
                     in_time();
-                    all.append(Text::new(format!("{:500}", all.length()))?);
+                    // The length is far from a power of two. Otherwise glibc stores the text in the
+                    // buffer that `format!` has freed, which may belong to another thread's arena.
+                    all.append(Text::new(format!("{:600}", all.length()))?);
                 }
             }
             CHANGE => {
