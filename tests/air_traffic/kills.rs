@@ -50,7 +50,7 @@ fn on_protocol_logical_one_of_two_replicas_dies() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+#[ignore = "takes long"]
 fn two_leaders_one_after_the_other() {
     let flags = [
         "--kill",

@@ -21,7 +21,7 @@ fn says(hosts: &Hosts, program: &Path, word: &str) -> String {
 }
 
 #[test]
-#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+#[ignore = "takes long"]
 fn calls_count_once_through_a_restart_a_replacement_an_upgrade_and_a_restore() {
     let first = built("backoff/first/tally.cmsl", SOURCE);
     let edited = SOURCE.replace("total += 1;", "total += 10;");

@@ -148,7 +148,7 @@ fn a_large_state_is_rolled_back_and_compact_reports_it_until_then() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+#[ignore = "takes long"]
 fn a_host_that_missed_the_rollback_catches_up_and_a_backup_has_it() {
     for protocol in PROTOCOLS {
         let mut hosts = upgraded(protocol, &LATER);

@@ -55,7 +55,7 @@ fn answers_under_one_leader(
 }
 
 #[test]
-#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+#[ignore = "takes long"]
 fn hosts_with_slow_disks_find_a_leader_and_keep_it() {
     let folder = TempDir::new().unwrap();
     let (source, library) = (folder.path().join("slow.c"), folder.path().join("slow.so"));
