@@ -15,11 +15,12 @@ mod ty;
 
 pub use class::{Access, Class, Contract, ContractKind, Field, FieldKeyword, Member, MemberKind};
 pub use expr::{
-    Accept, BinaryOp, Expr, ExprKind, Fixity, Link, Literal, MemberAccess, StepOp, Timeout, UnaryOp,
+    Accept, BinaryOp, Collection, Expr, ExprKind, Fixity, Link, Literal, MemberAccess, StepOp,
+    Timeout, Timer, UnaryOp,
 };
 pub use item::{
-    BaseCall, Comment, CommentKind, Declarator, Doc, Enum, EnumValue, Extern, File, Function,
-    Import, Item, ItemKind, Module, Parameter, Typedef, Using, Variables,
+    Comment, CommentKind, Declarator, Doc, Enum, EnumValue, Extern, File, Function, Import,
+    Initialiser, Item, ItemKind, Module, Parameter, Typedef, Using, Variables,
 };
 pub use name::{FormerName, Name, Path};
 pub use server::{FailureModel, New, PROTOCOLS, Property, PropertyKind, Reads, Server};

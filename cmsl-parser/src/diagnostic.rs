@@ -32,6 +32,15 @@ pub struct Diagnostic {
     pub labels: Vec<Label>,
     /// A suggested fix.
     pub help: Option<String>,
+    /// The edits that carry out the help, if it is certain enough. They do not overlap.
+    pub fix: Box<[Edit]>,
+}
+
+/// A replacement of source text.
+#[derive(Debug, Clone)]
+pub struct Edit {
+    pub span: Span,
+    pub text: String,
 }
 
 /// A secondary location of a diagnostic.
@@ -53,6 +62,7 @@ impl Diagnostic {
             note: String::new(),
             labels: Vec::new(),
             help: None,
+            fix: Box::default(),
         }
     }
 
@@ -78,6 +88,26 @@ impl Diagnostic {
     pub fn help(mut self, help: impl Into<String>) -> Self {
         self.help = Some(help.into());
         self
+    }
+
+    /// Adds an edit to the fix.
+    #[must_use]
+    pub fn replace(mut self, span: Span, text: impl Into<String>) -> Self {
+        let text = text.into();
+        self.fix = self.fix.into_iter().chain([Edit { span, text }]).collect();
+        self
+    }
+
+    /// Adds an edit that inserts text at the start of `span`.
+    #[must_use]
+    pub fn insert_before(self, span: Span, text: impl Into<String>) -> Self {
+        self.replace(Span::new(span.file, span.start, span.start), text)
+    }
+
+    /// Adds an edit that inserts text at the end of `span`.
+    #[must_use]
+    pub fn insert_after(self, span: Span, text: impl Into<String>) -> Self {
+        self.replace(Span::new(span.file, span.end, span.end), text)
     }
 
     /// Returns the severity of the diagnostic's code.

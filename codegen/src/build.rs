@@ -16,7 +16,7 @@
 //! This defines a module `store` with a host type, a client for each server class, and a struct for
 //! each class that clients pass to servers. The package implements the program's `extern "rust"`
 //! declarations in a module `externs` at its root. Functions that take `outside: &mut Outside` must
-//! be defined in the file `src/externs.rs` itself.
+//! be defined in the file `src/externs.rs` or `src/externs/mod.rs` itself.
 //!
 //! `include!(concat!(env!("OUT_DIR"), "/store.rs"))` includes the module with the API of release
 //! 0.1.0 instead, which has `store::client` and `store::data`.
@@ -27,16 +27,21 @@
     reason = "build scripts need the real file system and environment"
 )]
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
 
 use cmsl_parser::diagnostic::{self, Colours};
 use cmsl_parser::{Diagnostic, Sources};
 
-use crate::embedding::{RustFile, embedding};
+use crate::embedding::{RustFile, embedding_in};
 use crate::emit::Derives;
 use crate::ir::Program;
 use crate::load::load;
 use crate::{emit, passes};
+
+/// The files that can contain the module `externs`.
+const EXTERNS: [&str; 2] = ["src/externs.rs", "src/externs/mod.rs"];
 
 /// Compiles the program at `path`, relative to the package root, into a module for `include!`.
 /// Cargo reruns the build script when any of the program's files changes.
@@ -73,6 +78,13 @@ impl Options {
         self
     }
 
+    /// Like [`serde`](Self::serde), with forms that suit a public API: timestamps, dates and times
+    /// in the format of RFC 3339, intervals such as `"1.5s"`, and `bytes` in Base64.
+    pub fn serde_for_api(mut self) -> Self {
+        self.derives = Derives::SerdeForApi;
+        self
+    }
+
     /// Like [`compile`], but with these options.
     pub fn compile(self, path: impl AsRef<Path>) {
         write_modules(path.as_ref(), self);
@@ -98,13 +110,21 @@ fn write_modules(path: &Path, options: Options) {
     let folder = PathBuf::from(std::env::var_os("OUT_DIR").expect("call this from a build script"));
     let name = path.file_stem().unwrap_or_default().to_string_lossy();
     let mut read = |path: &Path| {
-        println!("cargo::rerun-if-changed={}", path.display());
+        // Cargo would rerun the script in every build if it watched a missing file.
+        if path.exists() {
+            println!("cargo::rerun-if-changed={}", path.display());
+        }
         std::fs::read(path)
     };
-    let (program, sources, warnings) = checked(path, &name, &mut read).unwrap_or_else(|why| {
+    let checked = claim(&name, path).and_then(|()| checked(path, &name, &mut read));
+    let (program, sources, warnings) = checked.unwrap_or_else(|why| {
         eprint!("{why}");
         std::process::exit(1);
     });
+    if program.has_externals() && !EXTERNS.iter().any(|file| Path::new(file).exists()) {
+        // The file may be created later.
+        println!("cargo::rerun-if-changed=src");
+    }
     for warning in warnings {
         println!("cargo::warning={warning}");
     }
@@ -121,6 +141,22 @@ fn write_modules(path: &Path, options: Options) {
             panic!("cannot write {}: {why}", file.display());
         }
     }
+}
+
+/// Reserves the name of a module for one source file.
+fn claim(name: &str, path: &Path) -> Result<(), String> {
+    static CLAIMED: Mutex<BTreeMap<String, PathBuf>> = Mutex::new(BTreeMap::new());
+    let mut claimed = CLAIMED.lock().unwrap_or_else(PoisonError::into_inner);
+    let first = claimed
+        .entry(name.to_owned())
+        .or_insert_with(|| path.to_owned());
+    if first.canonicalize().ok() == path.canonicalize().ok() {
+        return Ok(());
+    }
+    let (first, second) = (first.display(), path.display());
+    Err(format!(
+        "`{first}` and `{second}` would both become the module `{name}`; rename one of the files\n"
+    ))
 }
 
 /// A program compiled to a Rust module.
@@ -166,7 +202,7 @@ fn checked(
     let (mut program, found) = passes::check(&loaded.sources, &loaded.files, &diagnostics);
     diagnostics.extend(found);
     if let Some(program) = program.as_mut().filter(|program| program.has_externals()) {
-        diagnostics.extend(embedding(program, &rust_code(read)));
+        diagnostics.extend(embedding_in(Some(name), program, &rust_code(read)));
     }
     diagnostic::sort(&mut diagnostics);
     let Some(program) = program.filter(|_| !diagnostics.iter().any(Diagnostic::is_error)) else {
@@ -183,15 +219,14 @@ fn checked(
     Ok((program, loaded.sources, warnings))
 }
 
-/// Reads the package's `src/externs.rs`, if it exists. Only signatures in that file are inspected.
+/// Reads the package's module `externs`, if it exists. Only signatures in its first file are inspected.
 fn rust_code(read: &mut dyn FnMut(&Path) -> std::io::Result<Vec<u8>>) -> Vec<RustFile> {
-    let name = "src/externs.rs";
-    let text = read(Path::new(name)).ok();
-    let text = text.and_then(|bytes| String::from_utf8(bytes).ok());
-    let file = text.map(|text| RustFile {
-        inside: "externs.rs".to_owned(),
-        name: name.to_owned(),
-        text,
+    let file = EXTERNS.into_iter().find_map(|name| {
+        Some(RustFile {
+            inside: "externs.rs".to_owned(),
+            name: name.to_owned(),
+            text: String::from_utf8(read(Path::new(name)).ok()?).ok()?,
+        })
     });
     file.into_iter().collect()
 }
@@ -251,6 +286,27 @@ mod tests {
         assert!(wrong.contains("E0701"), "{wrong}");
         // Without `src/externs.rs`, checking the externs is left to rustc.
         assert!(made(&[("a.cmsl", program)]).is_ok());
+    }
+
+    #[test]
+    fn extern_code_can_be_in_a_folder() {
+        let program = ("a.cmsl", "extern \"rust\" { long stamp (); }");
+        let why = made(&[program, ("src/externs/mod.rs", "pub fn other() {}")]).unwrap_err();
+        assert!(
+            why.contains("`src/externs/mod.rs` has no function `stamp`"),
+            "{why}"
+        );
+    }
+
+    #[test]
+    fn two_files_cannot_become_the_same_module() {
+        assert_eq!(claim("twice", Path::new("src/lib.rs")), Ok(()));
+        assert_eq!(claim("twice", Path::new("./src/lib.rs")), Ok(()));
+        let why = claim("twice", Path::new("src/build.rs")).unwrap_err();
+        assert!(
+            why.contains("would both become the module `twice`"),
+            "{why}"
+        );
     }
 
     #[test]

@@ -16,6 +16,7 @@ mod recursion;
 mod repeatable;
 mod sharing;
 mod turns;
+mod waiting;
 
 use crate::checker::Checker;
 
@@ -24,6 +25,7 @@ pub use crate::codes::stored;
 
 /// Runs all checks, and stores the effects of each function, method and constructor in the program.
 pub(crate) fn run(checker: &mut Checker<'_>) {
+    waiting::mark_timer_targets(checker);
     construction::include_in_first(checker);
     effects::follow(checker);
     for method in &mut checker.program.methods {
@@ -41,6 +43,7 @@ pub(crate) fn run(checker: &mut Checker<'_>) {
     reads::check(checker);
     cells::check(checker);
     backoff::check(checker);
+    waiting::check(checker);
     turns::check(checker);
     deadlock::check(checker);
     recursion::mark(checker);

@@ -80,6 +80,8 @@ pub(crate) struct Checker<'a> {
     pub replicated: Vec<Replicated>,
     /// The calls and effects of each class's initial attribute values and invariants.
     pub class_facts: BTreeMap<(ClassId, ClassPart), Facts>,
+    /// The default values of the last parameters of a function, method or constructor.
+    pub defaults: BTreeMap<crate::ir::CallTarget, Vec<crate::ir::Expr>>,
     /// The cross-reference index for editors, if one was requested.
     pub index: Option<Index>,
     /// Cached results for each body, reused for the next version of the program. `None` unless the
@@ -123,6 +125,7 @@ impl<'a> Checker<'a> {
             form,
             replicated: Vec::new(),
             class_facts: BTreeMap::new(),
+            defaults: BTreeMap::new(),
             index: None,
             bodies: None,
         };
@@ -155,12 +158,8 @@ impl<'a> Checker<'a> {
     }
 
     /// Records a use of a predefined item in the index, if there is one.
-    pub fn note_predefined(&mut self, span: Span, place: impl FnOnce() -> Option<usize>) {
-        if let Some(index) = &mut self.index
-            && let Some(place) = place()
-        {
-            index.note(span, Entity::Predefined(place));
-        }
+    pub fn note_predefined(&mut self, span: Span, entry: &crate::predefined::Entry) {
+        self.note(span, Entity::Predefined(entry.place));
     }
 
     pub fn class_name(&self, class: ClassId) -> &str {

@@ -4,6 +4,7 @@
 //! provide, are left to rustc.
 
 mod direct;
+mod passable;
 mod provided;
 mod signature;
 
@@ -15,7 +16,7 @@ use crate::emit::external_names::{self, overload};
 use crate::ir::{Body, CallTarget, ClassId, ClassKind, FunctionId, Program, Type};
 pub use direct::{direct_uses, lint_settings};
 use provided::{Function, Provided};
-use signature::Signature;
+use signature::{Signature, Types};
 
 /// A Rust source file that implements `extern` declarations.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -43,12 +44,25 @@ impl RustFile {
 /// parameter, the runtime's handle for time, randomness and I/O.
 #[must_use]
 pub fn embedding(program: &mut Program, files: &[RustFile]) -> Vec<Diagnostic> {
+    embedding_in(None, program, files)
+}
+
+/// Like [`embedding`]. `module` is the name of the module, if a Rust project includes the program.
+pub(crate) fn embedding_in(
+    module: Option<&str>,
+    program: &mut Program,
+    files: &[RustFile],
+) -> Vec<Diagnostic> {
     // Syntax errors are left to rustc.
     let (Some(root), Some(provided)) = (files.first(), Provided::of(files)) else {
         return Vec::new();
     };
     let mut found = Vec::new();
-    for mut declared in declarations(program) {
+    for mut declared in declarations(Types { program, module }) {
+        if let Some(error) = passable::check(program, declared.target, declared.span, files) {
+            found.push(error);
+            continue;
+        }
         let function = declared.provided(&provided);
         declared.signature.names_outside = function.is_some_and(signature::names_outside);
         if let Some(message) = declared.find_mismatch(&provided, &root.name) {
@@ -74,10 +88,13 @@ pub fn embedding_mismatch(program: &Program, line: &str, message: &str) -> Optio
     };
     let said = words(line);
     let occurs = |name: &str| said.iter().any(|word| word == name);
-    let named: Vec<Declared> = declarations(program)
-        .into_iter()
-        .filter(|declared| occurs(&declared.signature.name))
-        .collect();
+    let named: Vec<Declared> = declarations(Types {
+        program,
+        module: None,
+    })
+    .into_iter()
+    .filter(|declared| occurs(&declared.signature.name))
+    .collect();
     // `RadarFeed::new` matches both the class and its constructor. Prefer the constructor.
     let declared = named
         .iter()
@@ -101,7 +118,8 @@ struct Declared {
     signature: Signature,
 }
 
-fn declarations(program: &Program) -> Vec<Declared> {
+fn declarations(types: Types<'_>) -> Vec<Declared> {
+    let program = types.program;
     let mut all = Vec::new();
     let functions = program.functions.iter().enumerate();
     for (index, function) in functions.filter(|(_, item)| item.is_external) {
@@ -111,7 +129,7 @@ fn declarations(program: &Program) -> Vec<Declared> {
             class: None,
             is_class: false,
             signature: Signature::new(
-                program,
+                types,
                 overload(&function.name, function.overload),
                 &function.body,
                 function.result,
@@ -129,7 +147,7 @@ fn declarations(program: &Program) -> Vec<Declared> {
             target: None,
             class: Some(name.clone()),
             is_class: true,
-            signature: Signature::new(program, name.clone(), &Body::default(), Type::Void),
+            signature: Signature::new(types, name.clone(), &Body::default(), Type::Void),
         });
         for &id in &class.constructors {
             let constructor = program.constructor(id);
@@ -140,7 +158,7 @@ fn declarations(program: &Program) -> Vec<Declared> {
                     target: Some(CallTarget::Constructor(id)),
                     class: Some(name.clone()),
                     is_class: false,
-                    signature: Signature::new(program, new, &constructor.body, this),
+                    signature: Signature::new(types, new, &constructor.body, this),
                 });
             }
         }
@@ -152,7 +170,7 @@ fn declarations(program: &Program) -> Vec<Declared> {
                 target: Some(CallTarget::Method(id)),
                 class: Some(name.clone()),
                 is_class: false,
-                signature: Signature::new(program, own, &method.body, method.result).of_object(),
+                signature: Signature::new(types, own, &method.body, method.result).of_object(),
             });
         }
     }

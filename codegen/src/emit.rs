@@ -14,6 +14,7 @@
 //!   `this.edit(Track::POINTS, ListEdit::Append(point), cx)?`, which save the object so that the
 //!   change can be replicated or rolled back.
 
+mod agenda;
 mod arguments;
 mod attempt;
 mod body;
@@ -66,6 +67,7 @@ use print::Printer;
 use store::Tables;
 
 pub use embed::embed;
+pub(crate) use external::collection;
 pub use print::{InvalidRust, MapEntry, SourceMap};
 pub use service::{Derives, raised_by_servers, service};
 

@@ -15,7 +15,7 @@ use crate::ir::{
 };
 use crate::predefined;
 
-pub use describe::{Description, describe, effects_in_words, module_of};
+pub use describe::{Description, describe, describe_constructors, effects_in_words, module_of};
 
 /// An item that a name can refer to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -238,13 +238,36 @@ pub fn declared(program: &Program, entity: Entity) -> Option<Span> {
 
 /// Returns the names of the methods of a predefined type.
 #[must_use]
-pub fn method_names(ty: Type) -> Vec<&'static str> {
-    predefined::method_names(ty)
+pub fn method_names(program: &Program, ty: Type) -> Vec<&'static str> {
+    predefined::method_names(ty, &program.types)
+}
+
+/// Returns the overloads of a predefined function, or of a method of the type `owner`.
+#[must_use]
+pub fn predefined_overloads(program: &Program, owner: Option<Type>, name: &str) -> Vec<Entity> {
+    let entries: Vec<&predefined::Entry> = match owner {
+        Some(ty) => predefined::methods(ty, name, &program.types)
+            .iter()
+            .map(|it| it.0)
+            .collect(),
+        None => predefined::functions(name).collect(),
+    };
+    entries
+        .iter()
+        .map(|entry| Entity::Predefined(entry.place))
+        .collect()
 }
 
 /// Returns the names of the predefined functions.
 pub fn function_names() -> impl Iterator<Item = &'static str> {
-    predefined::function_names().chain(predefined::FORMATTING)
+    predefined::function_names()
+}
+
+/// Returns the heading in the manual, the declaration and the description of each predefined function
+/// and method.
+pub fn built_ins() -> impl Iterator<Item = [&'static str; 3]> {
+    let all = predefined::all().iter();
+    all.map(|entry| [entry.section, entry.declaration, entry.description])
 }
 
 /// Returns the predefined types whose names are not keywords.

@@ -26,12 +26,12 @@ mod types;
 mod visit;
 
 pub use allocation::Allocation;
-pub use builtin::{BlobMethod, Builtin};
+pub use builtin::{Builtin, Rust};
 pub use effects::Effects;
 pub use expr::{
     Accept, BinaryOp, CallTarget, Comparison, Conversion, Dispatch, Expr, ExprKind, FaultModel,
-    Link, LinkOp, Literal, Place, PlaceRoot, PlaceStep, Protocol, ServerCreation, StepKind, StepOp,
-    Template, TemplatePiece, Timeout, UnaryOp,
+    Layout, Link, LinkOp, Literal, Place, PlaceRoot, PlaceStep, Protocol, ServerCreation, Shape,
+    StepKind, StepOp, Template, TemplatePiece, Timeout, Timer, UnaryOp,
 };
 pub use items::{
     Body, CellUse, Cells, Class, ClassKind, Condition, Constructor, Documentation, Enumeration,

@@ -1,338 +1,104 @@
-//! The predefined types, functions and methods: their names and signatures.
-//!
-//! Name resolution, lowering and the language server all read these tables.
+//! The predefined types, and lookups in the [table] of predefined functions and methods.
 
 pub(crate) mod classes;
-mod documentation;
+mod signature;
+mod table;
 
-use crate::ir::{BlobMethod, Builtin, Type, Types};
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
 
-pub(crate) use documentation::{described, function, method};
+use crate::ir::{Builtin, Mutation, Template, Type, Types};
+use signature::Signature;
+pub(crate) use signature::{Bindings, Bound};
 
 /// The predefined types whose names are not keywords.
-pub(crate) const PREDEFINED_TYPES: [(&str, Type); 8] = [
+pub(crate) const PREDEFINED_TYPES: [(&str, Type); 10] = [
     ("blob", Type::Blob),
     ("bytes", Type::Bytes),
     ("date", Type::Date),
+    ("decimal", Type::Decimal),
     ("error", Type::Error),
     ("host", Type::Host),
     ("interval", Type::Interval),
     ("time", Type::Time),
+    ("timer", Type::Timer),
     ("timestamp", Type::Timestamp),
 ];
 
-/// Functions whose first argument is a format string.
-pub(crate) const FORMATTING: [&str; 3] = ["print", "println", "format"];
-
-/// Functions with fixed parameters: name, function, parameters, result.
-pub(crate) const FUNCTIONS: &[(&str, Builtin, &[Type], Type)] = &[
-    ("my_host", Builtin::MyHost, &[], Type::Host),
-    ("host", Builtin::HostByName, &[Type::String], Type::Host),
-    ("now", Builtin::Now, &[], Type::Timestamp),
-    ("sleep", Builtin::Sleep, &[Type::Double], Type::Void),
-    ("random", Builtin::Random, &[], Type::Double),
-    (
-        "error",
-        Builtin::MakeError,
-        &[Type::Int, Type::String],
-        Type::Error,
-    ),
-    ("sqrt", Builtin::Sqrt, &[Type::Double], Type::Double),
-    ("cbrt", Builtin::Cbrt, &[Type::Double], Type::Double),
-    ("sin", Builtin::Sin, &[Type::Double], Type::Double),
-    ("cos", Builtin::Cos, &[Type::Double], Type::Double),
-    ("tan", Builtin::Tan, &[Type::Double], Type::Double),
-    ("asin", Builtin::Asin, &[Type::Double], Type::Double),
-    ("acos", Builtin::Acos, &[Type::Double], Type::Double),
-    ("atan", Builtin::Atan, &[Type::Double], Type::Double),
-    (
-        "atan2",
-        Builtin::Atan2,
-        &[Type::Double, Type::Double],
-        Type::Double,
-    ),
-    ("sinh", Builtin::Sinh, &[Type::Double], Type::Double),
-    ("cosh", Builtin::Cosh, &[Type::Double], Type::Double),
-    ("tanh", Builtin::Tanh, &[Type::Double], Type::Double),
-    ("exp", Builtin::Exp, &[Type::Double], Type::Double),
-    ("log", Builtin::Log, &[Type::Double], Type::Double),
-    ("log2", Builtin::Log2, &[Type::Double], Type::Double),
-    ("log10", Builtin::Log10, &[Type::Double], Type::Double),
-    (
-        "pow",
-        Builtin::Pow,
-        &[Type::Double, Type::Double],
-        Type::Double,
-    ),
-    (
-        "hypot",
-        Builtin::Hypot,
-        &[Type::Double, Type::Double],
-        Type::Double,
-    ),
-    (
-        "fmod",
-        Builtin::Fmod,
-        &[Type::Double, Type::Double],
-        Type::Double,
-    ),
-    ("floor", Builtin::Floor, &[Type::Double], Type::Double),
-    ("ceil", Builtin::Ceil, &[Type::Double], Type::Double),
-    ("round", Builtin::Round, &[Type::Double], Type::Double),
-    ("trunc", Builtin::Trunc, &[Type::Double], Type::Double),
-    ("is_nan", Builtin::IsNan, &[Type::Double], Type::Boolean),
-    (
-        "parse_int",
-        Builtin::ParseInteger,
-        &[Type::String],
-        Type::Long,
-    ),
-    (
-        "parse_double",
-        Builtin::ParseDouble,
-        &[Type::String],
-        Type::Double,
-    ),
-    (
-        "date",
-        Builtin::MakeDate,
-        &[Type::Int, Type::Int, Type::Int],
-        Type::Date,
-    ),
-    (
-        "time",
-        Builtin::MakeTime,
-        &[Type::Int, Type::Int, Type::Double],
-        Type::Time,
-    ),
-    (
-        "timestamp",
-        Builtin::MakeTimestamp,
-        &[Type::Date, Type::Time],
-        Type::Timestamp,
-    ),
-    (
-        "interval",
-        Builtin::MakeInterval,
-        &[Type::Double],
-        Type::Interval,
-    ),
-];
-
-/// Functions that do not fit into `FUNCTIONS`, because their types depend on their arguments or
-/// because they return a list, whose type must first be interned.
-pub(crate) const GENERIC: [&str; 9] = [
-    "bytes",
-    "hosts",
-    "args",
-    "length",
-    "abs",
-    "min",
-    "max",
-    "to_string",
-    "refresh",
-];
-
-/// Methods of non-generic types: receiver type, name, method, parameters, result.
-pub(crate) const METHODS: &[(Type, &str, Builtin, &[Type], Type)] = &[
-    (
-        Type::String,
-        "contains",
-        Builtin::StringContains,
-        &[Type::String],
-        Type::Boolean,
-    ),
-    (
-        Type::String,
-        "starts_with",
-        Builtin::StringStartsWith,
-        &[Type::String],
-        Type::Boolean,
-    ),
-    (
-        Type::String,
-        "ends_with",
-        Builtin::StringEndsWith,
-        &[Type::String],
-        Type::Boolean,
-    ),
-    (
-        Type::String,
-        "substring",
-        Builtin::StringSubstring,
-        &[Type::Long, Type::Long],
-        Type::String,
-    ),
-    (
-        Type::String,
-        "find",
-        Builtin::StringFind,
-        &[Type::String],
-        Type::Int,
-    ),
-    (Type::String, "trim", Builtin::StringTrim, &[], Type::String),
-    (
-        Type::String,
-        "upper",
-        Builtin::StringUpper,
-        &[],
-        Type::String,
-    ),
-    (
-        Type::String,
-        "lower",
-        Builtin::StringLower,
-        &[],
-        Type::String,
-    ),
-    (
-        Type::Bytes,
-        "slice",
-        Builtin::BytesSlice,
-        &[Type::Long, Type::Long],
-        Type::Bytes,
-    ),
-    (
-        Type::Bytes,
-        "find",
-        Builtin::BytesFind,
-        &[Type::Bytes],
-        Type::Int,
-    ),
-    (Type::Bytes, "text", Builtin::BytesText, &[], Type::String),
-    (
-        Type::Blob,
-        "size",
-        Builtin::Blob(BlobMethod::Size),
-        &[],
-        Type::Long,
-    ),
-    (
-        Type::Blob,
-        "read",
-        Builtin::Blob(BlobMethod::Read),
-        &[Type::Long, Type::Long],
-        Type::Bytes,
-    ),
-    (
-        Type::Blob,
-        "write",
-        Builtin::Blob(BlobMethod::Write),
-        &[Type::Long, Type::Bytes],
-        Type::Void,
-    ),
-    (
-        Type::Blob,
-        "flip",
-        Builtin::Blob(BlobMethod::Flip),
-        &[Type::Long, Type::Bytes],
-        Type::Void,
-    ),
-    (
-        Type::Blob,
-        "append",
-        Builtin::Blob(BlobMethod::Append),
-        &[Type::Bytes],
-        Type::Long,
-    ),
-    (
-        Type::Blob,
-        "append_at",
-        Builtin::Blob(BlobMethod::AppendAt),
-        &[Type::Long, Type::Bytes],
-        Type::Void,
-    ),
-    (
-        Type::Blob,
-        "resize",
-        Builtin::Blob(BlobMethod::Resize),
-        &[Type::Long],
-        Type::Void,
-    ),
-    (Type::Host, "name", Builtin::HostName, &[], Type::String),
-    (Type::Date, "year", Builtin::DateYear, &[], Type::Int),
-    (Type::Date, "month", Builtin::DateMonth, &[], Type::Int),
-    (Type::Date, "day", Builtin::DateDay, &[], Type::Int),
-    (Type::Time, "hour", Builtin::TimeHour, &[], Type::Int),
-    (Type::Time, "minute", Builtin::TimeMinute, &[], Type::Int),
-    (Type::Time, "second", Builtin::TimeSecond, &[], Type::Double),
-    (
-        Type::Timestamp,
-        "date",
-        Builtin::TimestampDate,
-        &[],
-        Type::Date,
-    ),
-    (
-        Type::Timestamp,
-        "time",
-        Builtin::TimestampTime,
-        &[],
-        Type::Time,
-    ),
-    (
-        Type::Timestamp,
-        "nanoseconds",
-        Builtin::TimestampNanoseconds,
-        &[],
-        Type::Long,
-    ),
-    (
-        Type::Interval,
-        "seconds",
-        Builtin::IntervalSeconds,
-        &[],
-        Type::Double,
-    ),
-    (
-        Type::Interval,
-        "nanoseconds",
-        Builtin::IntervalNanoseconds,
-        &[],
-        Type::Long,
-    ),
-];
-
-/// Returns the parameter and return types of a predefined function, unless they depend on the
-/// arguments.
-pub(crate) fn predefined_signature(types: &mut Types, name: &str) -> Option<(Vec<Type>, Type)> {
-    let element = match name {
-        "hosts" => Some(Type::Host),
-        "args" => Some(Type::String),
-        _ => None,
-    };
-    if let Some(element) = element {
-        return Some((Vec::new(), Type::List(types.intern(element))));
-    }
-    let (.., parameters, result) = FUNCTIONS.iter().find(|(known, ..)| *known == name)?;
-    Some((parameters.to_vec(), *result))
+/// The code that a call is lowered to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Implementation {
+    Call(Builtin),
+    /// A method that changes its collection, and is therefore a statement.
+    Change(Mutation),
+    Formats(Template),
+    SortBy,
 }
 
-/// Returns the names of the predefined functions, for suggestions.
-pub(crate) fn function_names() -> impl Iterator<Item = &'static str> {
-    FUNCTIONS.iter().map(|(name, ..)| *name).chain(GENERIC)
+/// A predefined function or method.
+#[derive(Debug)]
+pub(crate) struct Entry {
+    /// The position in [`all`].
+    pub place: usize,
+    /// The heading under which the manual lists it.
+    pub section: &'static str,
+    pub declaration: &'static str,
+    pub description: &'static str,
+    pub signature: Signature,
+    pub implementation: Implementation,
 }
 
-/// Returns the method names of a predefined type, for suggestions.
-pub(crate) fn method_names(ty: Type) -> Vec<&'static str> {
-    match ty {
-        Type::List(_) => vec![
-            "append", "insert", "remove", "clear", "first", "last", "contains",
-        ],
-        Type::Set(_) | Type::Bag(_) => vec!["insert", "remove", "clear", "contains"],
-        Type::Map(..) => {
-            vec![
-                "set", "get", "remove", "clear", "contains", "keys", "values",
-            ]
+pub(crate) fn all() -> &'static [Entry] {
+    static ALL: LazyLock<Vec<Entry>> = LazyLock::new(|| {
+        let rows = table::TABLE.iter();
+        let rows = rows.flat_map(|&(section, rows)| rows.iter().map(move |row| (section, row)));
+        let entry = |(place, (section, &(declaration, implementation, description)))| Entry {
+            place,
+            section,
+            declaration,
+            description,
+            signature: Signature::parse(declaration),
+            implementation,
+        };
+        rows.enumerate().map(entry).collect()
+    });
+    &ALL
+}
+
+fn named(name: &str) -> impl Iterator<Item = &'static Entry> + use<> {
+    static BY_NAME: LazyLock<BTreeMap<&str, Vec<&Entry>>> = LazyLock::new(|| {
+        let mut by_name: BTreeMap<&str, Vec<&Entry>> = BTreeMap::new();
+        for entry in all() {
+            by_name.entry(entry.signature.name).or_default().push(entry);
         }
-        _ => METHODS
-            .iter()
-            .filter(|(owner, ..)| *owner == ty)
-            .map(|(_, name, ..)| *name)
-            .chain((ty == Type::String).then_some("split"))
-            .chain((ty == Type::Bytes).then_some("octets"))
-            .collect(),
-    }
+        by_name
+    });
+    BY_NAME.get(name).into_iter().flatten().copied()
+}
+
+/// Returns the overloads of a function.
+pub(crate) fn functions(name: &str) -> impl Iterator<Item = &'static Entry> + use<> {
+    named(name).filter(|entry| entry.signature.owner.is_none())
+}
+
+/// Returns the overloads of a method of `ty`.
+pub(crate) fn methods(ty: Type, name: &str, types: &Types) -> Vec<(&'static Entry, Bindings)> {
+    let bound = named(name).filter_map(|entry| Some((entry, entry.signature.bind(ty, types)?)));
+    bound.collect()
+}
+
+/// Returns the names of the predefined functions. A name is repeated for each overload.
+pub(crate) fn function_names() -> impl Iterator<Item = &'static str> {
+    let functions = all().iter().filter(|it| it.signature.owner.is_none());
+    functions.map(|entry| entry.signature.name)
+}
+
+pub(crate) fn method_names(ty: Type, types: &Types) -> Vec<&'static str> {
+    let signatures = all().iter().map(|entry| &entry.signature);
+    let methods = signatures.filter(|signature| signature.bind(ty, types).is_some());
+    let mut names: Vec<&str> = methods.map(|signature| signature.name).collect();
+    names.dedup();
+    names
 }
 
 pub(crate) fn predefined_type(name: &str) -> Option<Type> {
@@ -340,4 +106,20 @@ pub(crate) fn predefined_type(name: &str) -> Option<Type> {
         .iter()
         .find(|(known, _)| *known == name)
         .map(|&(_, ty)| ty)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn exactly_the_methods_that_change_a_collection_are_not_const() {
+        for entry in all().iter().filter(|it| it.signature.owner.is_some()) {
+            let is_const = match entry.implementation {
+                Implementation::Call(Builtin::Blob(_)) => continue,
+                implementation => matches!(implementation, Implementation::Call(_)),
+            };
+            assert_eq!(entry.signature.is_const, is_const, "{}", entry.declaration);
+        }
+    }
 }

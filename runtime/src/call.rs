@@ -7,6 +7,7 @@
 
 pub mod directory;
 mod first;
+pub(crate) mod queued;
 
 pub(crate) use first::FirstCalls;
 
@@ -62,9 +63,10 @@ pub(crate) const NEVER: u8 = 2;
 /// The tag of an encoded result, which follows that byte.
 pub(crate) const RESULT: u8 = 2;
 
-/// Whether `number` is one of the reserved method numbers from `SETTLE` to `REFUSE`.
+/// Whether `number` is one of the reserved method numbers from `SETTLE` to `REFUSE`, or concerns a
+/// queued call.
 pub(crate) fn is_reserved_method(number: u64) -> bool {
-    (REFUSE..=SETTLE).contains(&number)
+    (REFUSE..=SETTLE).contains(&number) || [queued::WITHDRAW, queued::AWAIT].contains(&number)
 }
 
 /// Returns the number that identifies a method or constructor in calls. It depends only on the name

@@ -25,6 +25,7 @@ mod session;
 mod task;
 mod unknown;
 mod voting;
+mod waiting;
 
 use crate::call::RESULT;
 use crate::clock::Time;
@@ -50,6 +51,7 @@ pub(crate) use bookmarks::Bookmarks;
 pub use connector::{Connector, Reached};
 pub(crate) use methods::{Batch, Executed, Methods, offer_methods};
 pub use nested::{Gate, Nested};
+pub(crate) use session::Place;
 pub(crate) use task::Progress;
 pub use unknown::{Settled, UnknownCall};
 

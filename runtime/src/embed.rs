@@ -24,6 +24,7 @@
 //! }
 //! ```
 
+mod api;
 mod backend;
 mod blob;
 mod call;
@@ -39,6 +40,7 @@ mod served;
 mod sessions;
 #[cfg(feature = "sim")]
 pub mod testing;
+mod waits;
 
 pub use crate::call::directory::{Reads, Replication};
 pub use crate::client::Model;
@@ -58,6 +60,9 @@ pub mod common {
 /// Items for generated code only.
 #[doc(hidden)]
 pub mod generated {
+    pub mod api {
+        pub use crate::embed::api::*;
+    }
     pub use super::convert::{Copied, Copying, FromValue, ToValue};
     pub use super::failure::{Kind, describe};
     pub use super::remote::{Arguments, Exceptions, Remote};

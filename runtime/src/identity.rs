@@ -22,7 +22,9 @@ pub use signature::{Signature, Signer};
 pub use trust::{Keys, Trust, read_keys};
 pub use version::{VERSION_MAX, VERSION_MIN};
 
-pub use session::{Caller, generation_of, is_of_reader, marked, random_bits_of};
+pub use session::{
+    Caller, generation_of, is_of_reader, is_own_session, marked, own_session, random_bits_of,
+};
 
 use std::fmt;
 

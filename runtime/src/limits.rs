@@ -21,7 +21,7 @@
 mod interrupt;
 
 pub use interrupt::Interrupt;
-pub(crate) use interrupt::sleep;
+pub(crate) use interrupt::{ABANDONED, is_interrupted, sleep};
 
 use crate::output::log_line;
 use std::any::Any;

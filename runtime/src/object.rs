@@ -26,6 +26,7 @@
 //! - Release numbers such as 0.1.0 are those of CMSL itself, whose stored data must stay readable.
 
 mod access;
+mod agenda;
 mod blob_store;
 mod call;
 mod cells;
@@ -50,7 +51,7 @@ mod refresh;
 mod refusal;
 mod relation;
 mod remote;
-mod replies;
+pub(crate) mod replies;
 mod rules;
 mod served;
 mod server;
@@ -59,11 +60,14 @@ mod store;
 mod stranger;
 mod surplus;
 mod table;
+mod token;
 mod tracer;
 mod unknown;
 pub mod value;
 mod warnings;
 
+pub(crate) use agenda::WAITING_MAX;
+pub use agenda::{Agenda, after, cancel, every};
 pub use blob_store::{BLOB_STORE, DEFAULT_CONSTRUCTOR, blob_error_text, layout_of};
 pub(crate) use blob_store::{map_in, with_map};
 pub use call::{Answer, Arguments, Call, Many, Parameters, answer};
@@ -110,6 +114,7 @@ pub use store::{AnyStore, Holds, Store};
 pub(crate) use stranger::UnknownClassService;
 pub use surplus::Surplus;
 pub use table::{AnyTable, Row, Table};
+pub use token::new_token;
 pub use tracer::Tracer;
 pub use unknown::OutcomeUnknown;
 pub(crate) use unknown::settle;
@@ -293,6 +298,22 @@ pub trait Service: Send {
     /// Returns the census of the committed state, if this is a blob store that has been constructed.
     fn census(&self) -> Option<Census> {
         None
+    }
+
+    /// Returns the committed timers and waiting calls, or `None` if the server has never had any.
+    fn agenda(&self) -> Option<std::sync::Arc<Agenda>> {
+        None
+    }
+
+    /// Returns the agenda after each uncommitted command, oldest first. Empty if there is no agenda.
+    fn uncommitted_agendas(&self) -> Vec<Option<std::sync::Arc<Agenda>>> {
+        Vec::new()
+    }
+
+    /// Whether the latest execution has dealt with its interrupt, by failing only the timer or the
+    /// waiting call that was running.
+    fn has_survived_interrupt(&self) -> bool {
+        false
     }
 
     /// Runs one call on the live state. `call` is the method number (u64, little-endian) followed

@@ -81,6 +81,10 @@ pub struct ReplicaStatus {
     /// so if it has returned a time that is ahead of the system clock, it waits for the clock to
     /// catch up.
     pub stands_still_until: Option<String>,
+    /// The number of calls that wait for their `when` condition.
+    pub waiting_calls: u64,
+    /// The number of timers that are set.
+    pub timers: u64,
     /// `None` unless the cluster is Byzantine.
     pub audit: Option<AuditStatus>,
 }

@@ -147,3 +147,24 @@ fn turns_takes_no_subclass_and_no_protocol() {
         assert!(outcome.stderr.contains(message), "{}", outcome.stderr);
     }
 }
+
+#[test]
+fn pages_list_every_built_in() {
+    let page = repository().join("docs/book/src/reference/functions.md");
+    let written = fs::read_to_string(&page).unwrap();
+    let (introduction, _) = written.split_once(" -->\n").unwrap();
+    let (mut text, mut last) = (format!("{introduction} -->\n"), "");
+    for [section, declaration, description] in cmsl_codegen::index::built_ins() {
+        if std::mem::replace(&mut last, section) != section {
+            text += &format!("\n## {section}\n\n| Declaration | Description |\n| --- | --- |\n");
+        }
+        text += &format!("| `{declaration}` | {description} |\n");
+    }
+    if std::env::var_os(UPDATE).is_some() {
+        return fs::write(page, text).unwrap();
+    }
+    assert_eq!(
+        written, text,
+        "run `{UPDATE}=1 cargo test -p cmsl-tests --test cli pages`"
+    );
+}

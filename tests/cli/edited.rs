@@ -2,6 +2,7 @@
 //! versions are in the folder `edited`. `tests/compiler/edits.rs` tests what `cmsl check` reports
 //! for such edits.
 
+use cmsl_harness::{Hosts, Process, Signal, until};
 use cmsl_tests::programs::start_hosts;
 use cmsl_tests::{Cmsl, Outcome, build, repository};
 use std::path::Path;
@@ -103,4 +104,66 @@ fn old_client_is_rejected_if_parameters_moved_but_served_if_names_changed() {
         assert!(line.contains(expected), "{printed}");
     }
     hosts.wait_for_log(expected[1]);
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn timers_are_restored_from_a_backup_into_an_edited_program() {
+    let (before, after) = (build(BEFORE), build(AFTER));
+    let command = |program: &Path, cluster: &str, words: &str| {
+        let mut command = Command::new(program);
+        command.args(words.split(' ')).env("CMSL_CLUSTER", cluster);
+        command
+    };
+    let output = |command| cmsl_tests::run(command).expect_status(0).stdout;
+    let mut hosts = Hosts::running(1, &before, &[]);
+    let (cluster, folder) = (hosts.address_list(), tempfile::tempdir().unwrap());
+    output(command(&before, &cluster, "alarm"));
+    let waiting = Process::spawn(&mut command(&before, &cluster, "wait"));
+    let shows = |text: &str| {
+        let status = || Cmsl::new(["status", "--cluster", &cluster]).run().stdout;
+        until(text, || status().contains(text).then_some(()));
+    };
+    // Abandoning a timer that never ends keeps the effects of the one before it.
+    output(command(&before, &cluster, "jam"));
+    let abandon = format!("kernel abandon s --data {}", hosts.data(0).display());
+    until("the timer to be abandoned", || {
+        let _ = cmsl_tests::run(command(&before, &cluster, &abandon));
+        hosts
+            .log(0)
+            .contains("`void spin()` failed: server_failed: an operator")
+            .then_some(())
+    });
+    assert_eq!(output(command(&before, &cluster, "count")), "1\n");
+    shows("waiting calls: 1, timers: 2");
+    let (file, data) = (folder.path().join("backup"), folder.path().join("data"));
+    output(command(
+        &before,
+        &cluster,
+        &format!("kernel backup {} --cluster {cluster}", file.display()),
+    ));
+    // A waiting call does not delay a host that is asked to stop.
+    hosts.stop(&[0], Signal::TERM);
+    drop(waiting);
+
+    let options = format!("--data {} --listen {cluster}", data.display());
+    output(command(
+        &after,
+        &cluster,
+        &format!("kernel restore {} --name a {options}", file.display()),
+    ));
+    let mut start = command(
+        &after,
+        &cluster,
+        &format!("kernel run {options} --with-parent"),
+    );
+    let mut host = Process::spawn_logged(&mut start, &folder.path().join("log"));
+    host.wait_until_listening();
+    assert_eq!(output(command(&after, &cluster, "alarm")), "0\n");
+    until("a warning", || {
+        host.log()
+            .contains("the timer for `void snooze()` failed")
+            .then_some(())
+    });
+    shows("waiting calls: 0, timers: 2");
 }

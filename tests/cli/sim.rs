@@ -470,7 +470,7 @@ fn invalid_duration_is_rejected() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+#[ignore = "takes long"]
 fn nested_calls_of_logical_servers_run_once_under_faults() {
     let folder = tempfile::tempdir().unwrap();
     let program = folder.path().join("payments.cmsl");
@@ -484,4 +484,32 @@ fn nested_calls_of_logical_servers_run_once_under_faults() {
             simulate(&program, &["--seed", seed, "--faults", "tolerated"]).expect_status(0);
         assert!(outcome.stdout.contains("\n900\n"), "{}", outcome.stdout);
     }
+}
+
+#[test]
+#[ignore = "takes long"]
+fn timers_and_waiting_calls_survive_faults() {
+    let program = cmsl_tests::repository().join("tests/cli/waiting.cmsl");
+    for protocol in ["executive", "logical", "timed"] {
+        let mut failed = 0;
+        for seed in 1..=8 {
+            let outcome =
+                simulate(&program, &["--seed", &seed.to_string(), "--", protocol]).expect_status(0);
+            assert!(
+                outcome.stdout.contains("all jobs were taken once"),
+                "{}",
+                outcome.stdout
+            );
+            failed += faults(&outcome);
+        }
+        assert!(failed >= 8, "too few faults were injected");
+    }
+    let wrong = simulate(&program, &["--faults", "none", "--", "wrong"]).expect_status(1);
+    assert!(
+        wrong
+            .stdout
+            .contains("-- found: assertion_failed: job != 3"),
+        "{}",
+        wrong.stdout
+    );
 }

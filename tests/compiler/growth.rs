@@ -259,6 +259,19 @@ const CONSTRUCTS: &[Construct] = &[
         let methods = each(n, |i| format!("int m{i} (int a);\n"));
         format!("extern \"rust\" {{ class c {{ {methods} }} }} void f (c x) {{ x->m1 (1); }}")
     }),
+    ("elements of a literal", |n| {
+        format!(
+            "map<int, list<long>> f () {{ return {{{}}}; }}",
+            list(n, |i| format!("{i}: [{i}]"))
+        )
+    }),
+    ("initialisers", |n| {
+        let (attributes, values) = (
+            list(n, |i| format!("a{i}")),
+            list(n, |i| format!("a{i} (x)")),
+        );
+        format!("class c {{ public: attribute int {attributes}; c (int x) : {values} {{ }} }}")
+    }),
     ("warnings", |n| {
         format!("int f (int x) {{ return 1; {} }}", "x = 1;\n".repeat(n))
     }),
@@ -270,7 +283,10 @@ const CONSTRUCTS: &[Construct] = &[
 const REPEATED: &[(&str, &str)] = &[
     ("ident", "a long name"),
     ("path", ""),
+    ("digits", "a long number"),
     ("number", "a long number"),
+    ("elements", "elements of a literal"),
+    ("initialisers", "initialisers"),
     ("string", "a long string"),
     ("character", ""),
     ("generic", ""),

@@ -19,6 +19,7 @@ mod growth;
 mod mistakes;
 mod mutate;
 mod printed;
+mod slips;
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;

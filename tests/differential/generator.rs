@@ -8,10 +8,12 @@
 //! Loops and call depth are bounded. Most kinds of exception are raised somewhere, and some are
 //! never caught. Each statement is on its own line, so that a line number identifies it.
 
+mod agenda;
 mod class;
 mod expr;
 mod function;
 mod ledger;
+mod library;
 mod object;
 mod program;
 mod random;
@@ -34,6 +36,17 @@ struct Signature {
     pure: bool,
 }
 
+impl Signature {
+    /// Whether the last parameter has a default value. Overloads and virtual methods have none.
+    fn has_default(&self) -> bool {
+        !self.name.starts_with(['o', 'm'])
+            && matches!(
+                self.parameters.last(),
+                Some(Ty::Int | Ty::Long | Ty::Double)
+            )
+    }
+}
+
 /// The generator's description of a class.
 #[derive(Clone, Debug)]
 struct Shape {
@@ -53,10 +66,10 @@ struct Generator {
     indent: usize,
     enums: Vec<(String, Vec<String>)>,
     classes: Vec<Shape>,
+    /// The types of the first attributes of the record `entry`, once it has been written.
+    entry: Vec<Ty>,
     functions: Vec<Signature>,
-    /// Types that need a helper function: `empties` for one that returns an empty collection,
-    /// `shown` for one that formats a value.
-    empties: Vec<Ty>,
+    /// Types that need a helper function that formats a value.
     shown: Vec<Ty>,
     scope: Vec<Variable>,
     names: usize,
@@ -87,8 +100,8 @@ pub fn program(seed: u64) -> String {
         indent: 0,
         enums: Vec::new(),
         classes: Vec::new(),
+        entry: Vec::new(),
         functions: Vec::new(),
-        empties: Vec::new(),
         shown: Vec::new(),
         scope: Vec::new(),
         names: 0,

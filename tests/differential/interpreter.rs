@@ -4,16 +4,20 @@
 //! It resolves names at run time and shares only the parser with the compiler, so a bug stays
 //! hidden only if both contain it. It assumes that the compiler has accepted the program. It
 //! abandons programs that use unsupported features: dates, hosts, named servers and embedded Rust.
-//! Replies always arrive in the order of the `invoke`s.
+//! Replies always arrive in the order of the `invoke`s, and time passes only while `main` waits.
 
+mod agenda;
 mod builtin;
 mod call;
 mod collection;
+mod decimal;
 mod expr;
 mod heap;
+mod methods;
 mod number;
 mod place;
 mod server;
+mod show;
 mod stmt;
 mod typing;
 mod value;
@@ -93,6 +97,7 @@ struct Interpreter<'a> {
     busy: Vec<usize>,
     /// Whether the next object to be allocated is a server.
     expects_server: bool,
+    agenda: agenda::Agenda<'a>,
     steps: u64,
     depth: u32,
 }
@@ -149,6 +154,7 @@ fn run_here(sources: &Sources, files: &[File], args: &[String]) -> Run {
         undo: Vec::new(),
         busy: Vec::new(),
         expects_server: false,
+        agenda: agenda::Agenda::default(),
         steps: 0,
         depth: 0,
     };

@@ -48,4 +48,7 @@ fn main() {
     cmsl_codegen::build::Options::new()
         .serde()
         .compile("tests/service/bank.cmsl");
+    cmsl_codegen::build::Options::new()
+        .serde_for_api()
+        .compile("tests/service/work.cmsl");
 }

@@ -20,6 +20,7 @@
 mod book;
 mod limits;
 mod lint;
+mod types;
 
 use cmsl_runtime::identity::Replication;
 use cmsl_tests::programs::{self, Bundle, LOGICAL, Place};

@@ -150,7 +150,7 @@ fn members(
         }
         Type::Future(_) => proposals.add("result", FIELD),
         Type::Error => proposals.add_all(["code", "message"], FIELD),
-        other => proposals.add_all(method_names(other), METHOD),
+        other => proposals.add_all(method_names(&place.root.analysis.program, other), METHOD),
     }
 }
 
@@ -298,6 +298,8 @@ fn names(place: &Place<'_>, scope: &Scope<'_>, proposals: &mut CompletionItems) 
     proposals.add_all(words::KEYWORDS, KEYWORD);
     let every = "for every ${1:i}, 0 <= ${1:i} < ${2:n}, {\n\t$0\n}";
     proposals.add_snippet("for every", SNIPPET, every);
+    // These words are not reserved, so a name of the program takes precedence.
+    proposals.add_all(["after", "every", "record", "when"], KEYWORD);
 }
 
 fn is_word(text: &str) -> bool {

@@ -9,6 +9,8 @@ use crate::Span;
 pub struct Class {
     /// Span of the `server` keyword before `class`, if present.
     pub server: Option<Span>,
+    /// Whether it is declared with `record`.
+    pub is_record: bool,
     pub name: Name,
     /// Former names of the class, oldest last, as in `class track was plot`. They let the program
     /// read objects that were stored before a rename.
@@ -22,8 +24,8 @@ pub struct Class {
 #[derive(Debug, Clone)]
 pub struct Member {
     pub doc: Option<Doc>,
-    /// Set by the preceding `public:` or `private:` label. Members of an extern class are public by
-    /// default.
+    /// Set by the preceding `public:` or `private:` label. Members of a record or an extern class are
+    /// public by default.
     pub access: Access,
     pub kind: MemberKind,
     /// Covers the first token to the last.
@@ -94,9 +96,11 @@ impl Field {
 pub enum FieldKeyword {
     Attribute,
     Relation,
+    /// The field of a record may have no keyword.
+    None,
 }
 
-/// `pre (p != null)`, `post (last () == p)`
+/// `pre (p != null)`, `post (last () == p)`, `when (is_open)`
 #[derive(Debug, Clone)]
 pub struct Contract {
     pub kind: ContractKind,
@@ -111,4 +115,6 @@ pub enum ContractKind {
     Pre,
     /// Checked after the body has run.
     Post,
+    /// A call waits until the condition holds.
+    When,
 }

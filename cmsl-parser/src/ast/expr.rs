@@ -85,8 +85,35 @@ pub enum ExprKind {
     Invoke(Box<Expr>),
     /// `accept (futures, n) timeout (seconds)`
     Accept(Box<Accept>),
+    /// `[1, 2]`, `{1, 2}`, `{"a": 1}`
+    Collection(Collection),
+    /// `x => x->price`, the argument of `sort_by`.
+    Selector { name: Name, key: Box<Expr> },
+    /// `after (30.0) expire (seat)`, `every (60.0) sweep ()`
+    Timer(Box<Timer>),
     /// An expression that failed to parse. The error has been reported.
     Error,
+}
+
+/// A literal of a collection or array.
+#[derive(Debug, Clone)]
+pub enum Collection {
+    /// `[1, 2]`
+    List(Vec<Expr>),
+    /// `{1, 2}`
+    Set(Vec<Expr>),
+    /// `{"a": 1}`
+    Map(Vec<(Expr, Expr)>),
+}
+
+/// `after (delay) method (arguments)`, or the same with `every`.
+#[derive(Debug, Clone)]
+pub struct Timer {
+    /// True for `every`.
+    pub repeats: bool,
+    pub delay: Expr,
+    pub method: Name,
+    pub arguments: Vec<Expr>,
 }
 
 /// One operator of a chain with its right operand: `+ b`.

@@ -152,10 +152,10 @@ pub struct Function {
     pub parameters: Vec<Parameter>,
     /// Span of the `const` after the parameters, if present.
     pub constant: Option<Span>,
-    /// The `pre` and `post` clauses, in source order.
+    /// The `pre`, `post` and `when` clauses, in source order.
     pub contracts: Vec<Contract>,
-    /// The call of the base class constructor. Only allowed in constructors.
-    pub base_call: Option<BaseCall>,
+    /// The list after the `:`. Only allowed in constructors.
+    pub initialisers: Vec<Initialiser>,
     /// `None` for a declaration without a definition.
     pub body: Option<Block>,
     /// Span from the first token up to the body. Diagnostics about the function underline it.
@@ -170,15 +170,17 @@ pub struct Parameter {
     pub name: Option<Name>,
     /// The array size, if the parameter is an array.
     pub size: Option<Expr>,
+    /// The value for a call that omits the argument.
+    pub default: Option<Expr>,
     pub span: Span,
 }
 
-/// A constructor's call of the base class constructor: `: square (1.0)`.
+/// A constructor's call of the base class constructor, `square (1.0)`, or its value for an
+/// attribute, `x (x)`.
 #[derive(Debug, Clone)]
-pub struct BaseCall {
-    pub class: Path,
+pub struct Initialiser {
+    pub name: Path,
     pub arguments: Vec<Expr>,
-    /// Excludes the colon.
     pub span: Span,
 }
 

@@ -96,11 +96,13 @@ pub struct For {
     pub body: Stmt,
 }
 
-/// `for (T x : collection) body`
+/// `for (T x : collection) body`, `for (K key, V value : map) body`
 #[derive(Debug, Clone)]
 pub struct ForIn {
     pub ty: Type,
     pub name: Name,
+    /// The second variable, for the values of a map.
+    pub value: Option<(Type, Name)>,
     pub collection: Expr,
     pub body: Stmt,
 }

@@ -26,7 +26,18 @@ const PREDEFINED: [&str; 15] = [
 ];
 
 /// Predefined value types that are not keywords.
-const VALUES: [&str; 6] = ["date", "time", "timestamp", "interval", "host", "error"];
+const VALUES: [&str; 10] = [
+    "blob",
+    "bytes",
+    "decimal",
+    "timer",
+    "date",
+    "time",
+    "timestamp",
+    "interval",
+    "host",
+    "error",
+];
 
 /// Maximum length of a typedef chain to follow. This also stops cycles.
 const TYPEDEFS_MAX: usize = 16;

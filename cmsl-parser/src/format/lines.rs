@@ -174,6 +174,8 @@ fn fitting(pieces: &[Piece<'_>], indent: usize) -> usize {
             break;
         }
         match piece.text {
+            "{" if piece.mark == Some(Mark::Literal) => depth += 1,
+            "}" if piece.mark == Some(Mark::LiteralEnd) => depth = depth.saturating_sub(1),
             "(" | "[" if !piece.is_comment => depth += 1,
             ")" | "]" if !piece.is_comment => depth = depth.saturating_sub(1),
             _ => {}

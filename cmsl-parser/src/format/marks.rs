@@ -28,7 +28,13 @@ pub(super) enum Mark {
     Access,
     /// The `:` after `public` or `private`.
     AccessEnd,
-    /// `pre` or `post`.
+    /// The opening bracket of a collection literal.
+    Literal,
+    /// Its closing bracket.
+    LiteralEnd,
+    /// The `:` between a key and its value.
+    KeyEnd,
+    /// `pre`, `post` or `when`.
     Contract,
     /// The name of a property in a `server` expression, such as `tolerance`.
     Property,
@@ -70,6 +76,13 @@ impl Marks {
                 }
                 Rule::cast => {
                     marks.insert(end - 1, Mark::CastEnd);
+                }
+                Rule::collection => {
+                    marks.insert(start, Mark::Literal);
+                    marks.insert(end - 1, Mark::LiteralEnd);
+                }
+                Rule::entry => {
+                    marks.insert(start, Mark::KeyEnd);
                 }
                 Rule::label => {
                     marks.insert(start, Mark::Label);

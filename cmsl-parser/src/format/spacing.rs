@@ -56,6 +56,11 @@ fn wants_space(before: &Piece<'_>, next: &Piece<'_>) -> bool {
     if before.is(&["(", "[", ".", "->", "::"]) || before.mark == Some(Mark::Prefix) {
         return false;
     }
+    match (before.mark, next.mark) {
+        (Some(Mark::Literal), _) | (_, Some(Mark::LiteralEnd | Mark::KeyEnd)) => return false,
+        (_, Some(Mark::Literal)) => return true,
+        _ => {}
+    }
     if next.is(&[";", ",", ")", "]", "[", ".", "->", "::"]) && next.mark != Some(Mark::Prefix) {
         return before.is_comment && !next.is(&[";", ",", ")", "]"]);
     }

@@ -49,6 +49,7 @@ pub(super) fn tokens<'a>(text: &'a str, comments: &[Comment]) -> Vec<Token<'a>> 
             None => token(text, at),
         };
         if found.is_empty() {
+            join_comments(&mut tokens);
             return tokens;
         }
         let between = text.get(before..at).unwrap_or_default();
@@ -66,6 +67,20 @@ pub(super) fn tokens<'a>(text: &'a str, comments: &[Comment]) -> Vec<Token<'a>> 
         });
         at += found.len();
         before = at;
+    }
+}
+
+/// Treats a block comment as the end of its line if only other comments follow it there.
+fn join_comments(tokens: &mut [Token<'_>]) {
+    let mut ends_line = false;
+    for token in tokens.iter_mut().rev() {
+        if token.kind == Kind::InlineComment && ends_line {
+            token.kind = match token.starts_line {
+                true => Kind::OwnLineComment,
+                false => Kind::TrailingComment,
+            };
+        }
+        ends_line = token.kind == Kind::TrailingComment;
     }
 }
 

@@ -41,10 +41,12 @@ pub(super) struct Walk<'a> {
     /// Index of the first token after the statements that share a line with their `case` label. The
     /// line does not end before that token.
     shared_line: usize,
-    /// Whether the current line is a `pre` or `post` clause.
+    /// Whether the current line is a `pre`, `post` or `when` clause.
     in_contract: bool,
     /// Whether the current line is an access specifier or a `switch` label.
     outdented: bool,
+    /// The comments that stood between a header and its `{`. They are printed after the brace.
+    before_brace: Vec<&'a str>,
 }
 
 impl<'a> Walk<'a> {
@@ -62,6 +64,7 @@ impl<'a> Walk<'a> {
             shared_line: 0,
             in_contract: false,
             outdented: false,
+            before_brace: Vec::new(),
         }
     }
 
@@ -156,6 +159,9 @@ impl<'a> Walk<'a> {
         if token.after_blank_line && !self.continued {
             self.lines.blank();
         }
+        if self.next_code().is_some_and(|next| self.opens_block(next)) {
+            self.end_line();
+        }
         let mut indent = self.line_indent();
         if self.continued {
             indent += super::lines::CONTINUATION_INDENT;
@@ -171,8 +177,21 @@ impl<'a> Walk<'a> {
     }
 
     fn trailing_comment(&mut self, token: Token<'a>) {
+        let rest = self.tokens.get(self.at..).unwrap_or_default().iter();
+        let mut rest = rest.skip_while(|next| next.kind == Kind::TrailingComment);
+        let brace_joins_line = rest.next().is_some_and(|next| self.opens_block(*next))
+            && rest
+                .next()
+                .is_some_and(|next| next.kind != Kind::TrailingComment);
+        if brace_joins_line && !self.in_contract && !self.pieces.is_empty() {
+            return self.before_brace.push(token.text);
+        }
         self.print();
         self.lines.trailing(token.text);
+    }
+
+    fn opens_block(&self, token: Token<'a>) -> bool {
+        token.is("{") && self.marks.get(token.start) != Some(Mark::Literal)
     }
 
     fn next_code(&self) -> Option<Token<'a>> {
@@ -201,6 +220,8 @@ impl<'a> Walk<'a> {
             self.blank_line(token);
         }
         match token.text {
+            _ if mark == Some(Mark::Literal) => self.brackets += 1,
+            _ if mark == Some(Mark::LiteralEnd) => self.brackets = self.brackets.saturating_sub(1),
             "{" => return self.open(token, mark),
             "}" => return self.close(token),
             "(" | "[" => self.brackets += 1,
@@ -261,16 +282,19 @@ impl<'a> Walk<'a> {
     }
 
     fn open(&mut self, token: Token<'a>, mark: Option<Mark>) {
-        if self.in_contract {
+        if self.in_contract || (self.pieces.is_empty() && self.continued) {
             self.end_line();
         }
         self.push(token);
-        if self.stays_on_its_line(mark) {
+        if self.before_brace.is_empty() && self.stays_on_its_line(mark) {
             self.braces.push(Braces::Inline);
         } else {
             // The braces span several lines. Their contents are not continuation lines, even if the
             // braces are inside parentheses.
             self.print();
+            for comment in std::mem::take(&mut self.before_brace) {
+                self.lines.trailing(comment);
+            }
             self.continued = false;
             self.braces.push(match mark {
                 Some(Mark::Sections) => Braces::Sections(false),

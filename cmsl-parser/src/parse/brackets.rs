@@ -163,10 +163,10 @@ impl Brackets {
     }
 
     /// Handles a `{`. Inside parentheses or square brackets, a block is only valid directly after a
-    /// `)`. After any other token, those brackets must be unclosed, so they are popped and
-    /// returned. Call this before `Lines::token` records the brace.
+    /// `)`, and a literal where an operand can start. After any other token, those brackets must be
+    /// unclosed, so they are popped and returned. Call this before `Lines::token` records the brace.
     pub fn block(&mut self, lines: &Lines) -> Vec<Bracket> {
-        if lines.last == b')' {
+        if b")([,=?:".contains(&lines.last) {
             return Vec::new();
         }
         let kept = self.open.iter().rposition(|open| open.byte == b'{');

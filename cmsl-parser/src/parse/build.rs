@@ -143,7 +143,29 @@ impl<'a> Builder<'a> {
         self.report(Diagnostic::new(code, span, message).help(help));
     }
 
+    /// Returns the diagnostic for a slip that the grammar accepted, in the statement around `span`.
+    fn slip(&self, span: Span) -> Option<Diagnostic> {
+        let (file, text, error) = (self.file, self.text, span.start as usize);
+        if self.diagnostics.len() >= DIAGNOSTICS_MAX {
+            return None;
+        }
+        let start = text
+            .get(..error)?
+            .rfind([';', '{', '}'])
+            .map_or(0, |at| at + 1);
+        explain::rewrite::diagnose(&explain::rewrite::Invalid {
+            file,
+            text,
+            start,
+            error,
+            end: text.len(),
+        })
+    }
+
     fn keyword(&mut self, word: &str, span: Span) {
+        if let Some(slip) = self.slip(span) {
+            return self.report(slip);
+        }
         let message = format!("`{word}` is a keyword and cannot be used here");
         let help = match word {
             "boolean" | "char" | "octet" | "short" | "int" | "long" | "float" | "double"

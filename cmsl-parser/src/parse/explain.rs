@@ -9,7 +9,9 @@ mod first_word;
 mod foreign;
 mod message;
 mod place;
+pub(super) mod rewrite;
 mod server;
+mod slips;
 
 use std::ops::Range;
 use std::sync::{Mutex, PoisonError};

@@ -276,7 +276,7 @@ impl Scanner<'_> {
             self.unclosed(&bracket, Some(start));
         }
         if found {
-            self.nesting.close(byte == b'}', self.next_is_else());
+            self.nesting.close(byte == b'}', self.statement_goes_on());
             return;
         }
         self.unbalanced |= byte == b'}';
@@ -324,6 +324,12 @@ impl Scanner<'_> {
             diagnostic = diagnostic.label(self.span(met, met + 1), note);
         }
         self.report(diagnostic.help(format!("add the missing `{closer}`")));
+    }
+
+    /// Whether `else` comes next, or an operator, which shows that the braces were a literal.
+    fn statement_goes_on(&self) -> bool {
+        let rest = self.text.get(self.at..).unwrap_or_default().trim_start();
+        self.next_is_else() || rest.starts_with(|c| ",+-*%<>=!&|^?:.[(".contains(c))
     }
 
     fn next_is_else(&self) -> bool {

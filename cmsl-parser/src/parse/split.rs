@@ -37,7 +37,7 @@ pub struct Piece {
 
 /// Whether `word` can start a line inside an item but cannot start an item.
 fn is_inside(word: &str) -> bool {
-    matches!(word, "post" | "pre")
+    matches!(word, "post" | "pre" | "when")
         || (words::is_non_type_keyword(word) && !words::ITEMS.contains(&word))
 }
 
@@ -309,7 +309,7 @@ impl<'a> Splitter<'a> {
                 self.end = self.at;
                 false
             }
-            Some(byte) => b",+-*%<>=&|^?:.)]".contains(byte),
+            Some(byte) => b",+-*%<>=!&|^?:.)[]".contains(byte),
             None => false,
         }
     }

@@ -12,7 +12,9 @@ pub(super) fn check(checker: &mut Checker<'_>) {
     let mut found = Vec::new();
     for created in &checker.replicated {
         let class = program.class(created.class);
-        let Some(protocol) = created.backoff.filter(|_| class.calls_servers) else {
+        // `new_token` is reported as a function that depends on the host.
+        let calls_servers = class.calls_servers && class.host_function != Some("new_token");
+        let Some(protocol) = created.backoff.filter(|_| calls_servers) else {
             continue;
         };
         let message = format!(

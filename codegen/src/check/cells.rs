@@ -68,6 +68,8 @@ impl Problem {
             "uses another server"
         } else if effects.embedded || effects.embedded_objects {
             "uses `extern` code"
+        } else if effects.secrets {
+            "calls `new_token`"
         } else if effects.output {
             "prints"
         } else {
@@ -129,6 +131,12 @@ impl<'a> Analysis<'a> {
             problems: Vec::new(),
             clock: None,
         };
+        let note = "a register only stores cells, and runs nothing later";
+        let later = super::waiting::first_use(program, class);
+        analysis.add(
+            "the class".to_owned(),
+            later.map(|(what, span)| Problem::new(what, span, note)),
+        );
         for method in program.public_methods(class) {
             let own = program.implementation(method, class);
             match analysis.cell_of(own) {

@@ -49,6 +49,8 @@ pub(super) fn through(callee: Effects, call: &Call) -> Effects {
         writes_this: own && call.receiver == Receiver::This,
         writes_others: callee.writes_others || (own && call.receiver == Receiver::Other),
         calls_servers: callee.calls_servers || remote,
+        // A local object has no timers, and those of another server are not the caller's.
+        timers: callee.timers && call.receiver == Receiver::This,
         ..callee
     }
 }
@@ -237,8 +239,10 @@ pub(super) fn embedded_field(program: &Program, class: ClassId) -> Option<FieldI
 }
 
 /// Whether the class's own methods or constructors may call, create, find or delete servers.
+/// `new_token` counts as such a call, because the replicas must agree on its result in the same way.
 fn calls_servers(program: &Program, class: ClassId) -> bool {
-    let calls = |effects: Effects| effects.calls_servers || effects.manages_servers;
+    let calls =
+        |effects: Effects| effects.calls_servers || effects.manages_servers || effects.secrets;
     let class = program.class(class);
     let mut methods = class.methods.iter();
     let mut constructors = class.constructors.iter();

@@ -36,9 +36,14 @@ impl Node {
     }
 }
 
-/// Returns the entry points of a server class: its public methods and its constructors.
+/// Returns the entry points of a server class: its public methods, the methods that its timers call,
+/// and its constructors.
 pub(super) fn entries(program: &Program, class: ClassId) -> impl Iterator<Item = CallTarget> {
-    let methods = program.public_methods(class).into_iter();
+    let own = program
+        .ancestry(class)
+        .flat_map(|id| program.class(id).methods.iter().copied());
+    let timed = own.filter(|&id| program.method(id).is_timer_target);
+    let methods = program.public_methods(class).into_iter().chain(timed);
     let methods = methods.map(move |id| CallTarget::Method(program.implementation(id, class)));
     let constructors = program.class(class).constructors.iter().copied();
     methods.chain(constructors.map(CallTarget::Constructor))

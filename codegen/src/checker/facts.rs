@@ -4,7 +4,7 @@
 
 use cmsl_parser::Span;
 
-use crate::ir::{CallTarget, ClassId, Effects, GlobalId, LocalId, Protocol};
+use crate::ir::{CallTarget, ClassId, Effects, GlobalId, LocalId, MethodId, Protocol};
 
 /// The object that a write or call applies to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -91,6 +91,8 @@ pub(crate) struct Facts {
     pub surroundings: Vec<(&'static str, Span)>,
     /// The calls of methods of `blob`.
     pub blobs: Vec<Span>,
+    /// The timers that the body sets, each with the method that it calls.
+    pub timers: Vec<(MethodId, Span)>,
 }
 
 impl Facts {

@@ -24,6 +24,11 @@ rules! {
     /// ```
     EMBEDDING_MISMATCH = "E0701" Error "the Rust code does not match its declaration";
 
+    /// Arrays, futures, and sets or maps whose keys are objects cannot be passed to or from Rust code.
+    /// An object of an `extern` class can be a result, but not an argument. `docs/book/src/extern.md`
+    /// lists the types that can be passed.
+    NOT_PASSABLE = "E0702" Error "a type has no equivalent in Rust";
+
     /// Rust code that implements an `extern "rust"` declaration gets time, randomness, threads,
     /// files, connections or processes directly from the operating system. This works, but `cmsl
     /// sim` cannot simulate those calls. The same seed no longer reproduces the same run, and

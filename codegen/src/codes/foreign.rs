@@ -1,108 +1,170 @@
-//! Help texts for names that programmers may type out of habit from other languages.
+//! Advice for names that programmers may type out of habit from other languages.
 
-/// Returns the CMSL equivalent of a name from another language, as a help text.
-pub(super) fn name(path: &str) -> Option<&'static str> {
+use Advice::{Explain, Index, Length, Say, Write};
+
+#[derive(Clone, Copy)]
+pub(super) enum Advice {
+    /// Replace the name with this one.
+    Write(&'static str),
+    /// Like `Write`, with a help text of its own.
+    Explain(&'static str, &'static str),
+    /// Replace the call of a method with `length (x)`.
+    Length,
+    /// Replace the call of a method with `x[i]`.
+    Index,
+    /// A help text, for a change that cannot be made mechanically.
+    Say(&'static str),
+}
+
+/// Returns the advice for an unknown name.
+pub(super) fn name(path: &str) -> Option<Advice> {
     let name = path.rsplit("::").next().unwrap_or(path);
     Some(match name {
-        "nullptr" | "NULL" | "nil" | "None" | "Null" => "write `null`",
-        "True" | "TRUE" => "write `true`",
-        "False" | "FALSE" => "write `false`",
-        "self" | "Self" => "write `this`",
-        "super" => {
+        "nullptr" | "NULL" | "nil" | "None" | "Null" | "undefined" => Write("null"),
+        "True" | "TRUE" => Write("true"),
+        "False" | "FALSE" => Write("false"),
+        "self" | "Self" => Write("this"),
+        "super" => Say(
             "call the base constructor after the parameters, `c () : base (1) { … }`, and a base \
-             method as `base::method ()`"
+             method as `base::method ()`",
+        ),
+        "bool" | "Boolean" => Write("boolean"),
+        "String" | "str" | "wstring" | "string_view" => Write("string"),
+        "string" if path != name => Write("string"),
+        "auto" | "var" | "let" | "val" => Say("write the type of the variable"),
+        "fn" | "func" | "function" | "def" => Explain(
+            "void",
+            "a function starts with its return type: `void f ()`, `int f (int x)`",
+        ),
+        "byte" | "uint8_t" | "uint8" | "u8" => Write("octet"),
+        "int16_t" | "int16" | "i16" => Write("short"),
+        "Integer" | "Int" | "int32_t" | "int32" | "i32" => Write("int"),
+        "uint" | "uint32_t" | "uint32" | "u32" => Write("unsigned int"),
+        "size_t" | "usize" | "int64_t" | "int64" | "i64" | "Long" | "bigint" => Write("long"),
+        "uint64_t" | "uint64" | "u64" => Write("unsigned long"),
+        "Double" | "f64" | "float64" | "number" => Write("double"),
+        "Float" | "f32" | "float32" => Write("float"),
+        "Character" | "rune" => Write("char"),
+        "BigDecimal" | "Decimal" => Write("decimal"),
+        "Instant" | "datetime" | "SystemTime" => Write("timestamp"),
+        "Duration" | "timedelta" => Write("interval"),
+        "Object" | "any" => Say("there is no universal base class: name a specific class"),
+        "Exception" | "RuntimeException" | "runtime_error" | "Error" | "ValueError" => {
+            Write("exception")
         }
-        "bool" => "write `boolean`",
-        "String" | "str" | "wstring" | "string_view" => "write `string`",
-        "string" if path != name => "write `string`",
-        "auto" | "var" | "let" | "val" => "write the type of the variable",
-        "fn" | "func" | "function" | "def" => {
-            "a function starts with its return type: `int f (int x)`"
+        "vector" | "List" | "ArrayList" | "LinkedList" | "Array" | "deque" => {
+            Say("write `list<T>`")
         }
-        "byte" | "uint8_t" | "u8" => "write `octet`",
-        "int16_t" | "i16" => "write `short`",
-        "Integer" | "Int" | "int32_t" | "int32" | "i32" => "write `int`",
-        "uint" | "uint32_t" | "u32" => "write `unsigned int`",
-        "size_t" | "int64_t" | "int64" | "i64" | "Long" => "write `long`",
-        "uint64_t" | "u64" => "write `unsigned long`",
-        "Double" | "f64" => "write `double`",
-        "Float" | "f32" => "write `float`",
-        "Object" => "there is no universal base class: name a specific class",
-        "Exception" | "runtime_error" => "the class is called `exception`",
-        "vector" | "List" | "ArrayList" | "LinkedList" | "Array" | "deque" => "write `list<T>`",
-        "Map" | "HashMap" | "TreeMap" | "unordered_map" | "dict" => "write `map<K, V>`",
-        "Set" | "HashSet" | "TreeSet" | "unordered_set" => "write `set<T>`",
-        "map" | "set" | "list" if path != name => "write the name without `std::`",
+        "Map" | "HashMap" | "TreeMap" | "unordered_map" | "dict" => Say("write `map<K, V>`"),
+        "Set" | "HashSet" | "TreeSet" | "unordered_set" => Say("write `set<T>`"),
+        "map" | "set" | "list" if path != name => Say("write the name without `std::`"),
         "unique_ptr" | "shared_ptr" | "Box" | "Rc" => {
-            "a variable of class type is already a reference: write just the class name"
+            Say("a variable of class type is already a reference: write just the class name")
         }
-        "printf" | "puts" | "cout" | "cerr" | "System" | "console" => {
-            "write `println (\"{}\", …)`, with one `{}` for each argument"
+        "record" => Say("write the attributes in braces: `record point { int x; int y; }`"),
+        "printf" => Write("print"),
+        "puts" => Write("println"),
+        "cout" | "cerr" | "System" | "console" | "fmt" => {
+            Say("write `println (\"{}\", …)`, with one `{}` for each argument")
         }
-        "endl" => "`println` ends the line",
+        "endl" => Say("`println` ends the line"),
         "cin" | "scanf" | "getline" => {
-            "read input from the arguments of `int main (list<string> args)`"
+            Say("read input from the arguments of `int main (list<string> args)`")
         }
-        "sprintf" | "to_string" | "toString" | "str_format" => "write `format (\"{}\", …)`",
-        "strlen" | "len" | "size" | "sizeof" => "write `length (x)`",
-        "atoi" | "stoi" | "stol" | "parseInt" => "write `parse_int (s)`",
-        "atof" | "stod" | "parseDouble" => "write `parse_double (s)`",
-        "Math" => "call the function without a prefix: `sqrt (x)`",
-        "goto" => "there is no `goto`: use loops, `break`, `return` and exceptions",
-        "malloc" | "calloc" | "free" => "objects are created with `new` and freed automatically",
-        "find" => "specify the class of the server: `find<c> (\"name\")`",
-        "exit" | "abort" => "return from `main`, or `throw new exception (\"…\")`",
-        "move" | "make_unique" | "make_shared" if path != name => "write `new C (…)`",
+        "sprintf" | "str_format" => Write("format"),
+        "to_string" | "toString" => Write("to_string"),
+        "strlen" | "len" | "size" | "sizeof" => Write("length"),
+        "atoi" | "stoi" | "stol" | "parseInt" => Write("parse_int"),
+        "atof" | "stod" | "parseDouble" | "parseFloat" => Write("parse_double"),
+        "min" | "max" | "abs" | "sqrt" if path != name => Say("write the name without `std::`"),
+        "uuid" | "uuid4" | "randomUUID" | "token" => Say("write `new_token ()`"),
+        "Math" | "math" => Say("call the function without a prefix: `sqrt (x)`"),
+        "range" => Say("write `for (int i = 0; i < n; i++)`"),
+        "sort" | "sorted" => Say("sort the list in place: `xs.sort ();`"),
+        "after" | "every" | "setTimeout" | "setInterval" => {
+            Say("in a server, write `after (30.0) method ();` or `every (60.0) method ();`")
+        }
+        "goto" => Say("there is no `goto`: use loops, `break`, `return` and exceptions"),
+        "malloc" | "calloc" | "free" => {
+            Say("objects are created with `new` and freed automatically")
+        }
+        "find" => Say("specify the class of the server: `find<c> (\"name\")`"),
+        "exit" | "abort" | "panic" => Say("return from `main`, or `throw new exception (\"…\")`"),
+        "move" | "make_unique" | "make_shared" if path != name => Say("write `new C (…)`"),
         "Thread" | "thread" | "mutex" | "async" => {
-            "a server class runs its methods one at a time; `invoke` calls one without waiting"
+            Say("a server class runs its methods one at a time; `invoke` calls one without waiting")
         }
         _ => return None,
     })
 }
 
-/// Returns the CMSL equivalent of a member that a predefined type has in another language, as a
-/// help text.
-pub(super) fn member(owner: &str, name: &str) -> Option<&'static str> {
+/// Returns the advice for a member that the predefined type `owner` has in another language.
+pub(super) fn member(owner: &str, name: &str) -> Option<Advice> {
     let kind = owner.split('<').next().unwrap_or_default();
+    let has_length = matches!(kind, "list" | "set" | "bag" | "map" | "string" | "bytes");
     Some(match (kind, name) {
-        ("list", "push_back" | "push" | "add" | "put" | "emplace_back") => "write `append (x)`",
-        ("list", "get" | "at" | "elementAt") => "write `l[i]`",
-        ("list", "pop" | "pop_back" | "erase" | "removeAt" | "delete") => "write `remove (i)`",
-        ("list", "front") => "write `first ()`",
-        ("list", "back") => "write `last ()`",
-        ("set" | "bag", "add" | "append" | "push" | "put") => "write `insert (x)`",
-        ("set" | "bag", "erase" | "delete") => "write `remove (x)`",
-        ("map", "put" | "insert" | "add") => "write `set (key, value)`",
-        ("map", "at" | "find") => "write `get (key)`",
-        ("map", "erase" | "delete") => "write `remove (key)`",
-        ("list" | "set" | "bag" | "map", "has" | "includes" | "containsKey" | "count") => {
-            "write `contains (x)`"
+        ("list", "push_back" | "push" | "add" | "put" | "emplace_back") => Write("append"),
+        ("list", "extend" | "addAll") => Write("append_all"),
+        ("list", "get" | "at" | "elementAt") | ("string", "at" | "charAt") => Index,
+        ("list", "erase" | "removeAt" | "delete") => Write("remove"),
+        ("list", "pop" | "pop_back") => {
+            Say("read `last ()`, and then call `remove (length (xs) - 1)`")
         }
-        ("list" | "set" | "bag" | "map", "forEach" | "each" | "filter" | "begin" | "iterator") => {
-            "write `for (T x : collection) { … }`"
+        ("list", "pop_front" | "shift" | "poll" | "popleft") => {
+            Say("read `first ()`, and then call `remove (0)`")
         }
-        ("string", "substr" | "slice") => "write `substring (from, count)`",
-        ("string", "indexOf") => "write `find (s)`",
-        ("string", "toUpperCase" | "to_upper") => "write `upper ()`",
-        ("string", "toLowerCase" | "to_lower") => "write `lower ()`",
-        ("string", "at" | "charAt") => "write `s[i]`",
-        ("string", "append" | "concat" | "push_str" | "add") => "write `s += …`",
-        ("string", "equals" | "compareTo") => "write `==`, or `<`",
-        ("turns", "release" | "unlock") => "remove the call: a turn ends when its time is over",
-        ("turns", "acquire" | "lock") => "write `contend ()`",
+        ("list", "front" | "getFirst" | "peek") => Write("first"),
+        ("list", "back" | "getLast") => Write("last"),
+        ("list" | "string", "indexOf" | "index") | ("list", "find") => Write("index_of"),
+        ("list", "sort_by_key") => Write("sort_by"),
+        ("list", "sorted" | "reversed") => {
+            Say("change the list in place: `xs.sort ();` or `xs.reverse ();`")
+        }
+        ("list", "subList" | "sublist") => Say("write `slice (from, count)`"),
+        ("set" | "bag", "add" | "append" | "push" | "put") => Write("insert"),
+        ("set" | "bag" | "map", "erase" | "delete" | "discard") => Write("remove"),
+        ("map", "put" | "insert" | "add") => Write("set"),
+        ("map", "at" | "find" | "getOrDefault" | "get_or") => Write("get"),
+        ("map", "keySet") => Write("keys"),
+        ("map", "firstKey" | "first") => Write("first_key"),
+        ("map", "lastKey" | "last") => Write("last_key"),
+        ("map", "items" | "entries" | "entrySet" | "iter") => {
+            Say("write `for (K key, V value : m) { … }`")
+        }
+        ("string", "substr") => Write("substring"),
+        ("string", "slice") => Say("write `substring (from, count)`"),
+        ("string", "startsWith" | "startswith") => Write("starts_with"),
+        ("string", "endsWith" | "endswith") => Write("ends_with"),
+        ("string", "toUpperCase" | "to_upper" | "to_uppercase") => Write("upper"),
+        ("string", "toLowerCase" | "to_lower" | "to_lowercase") => Write("lower"),
+        ("string", "strip") => Write("trim"),
+        ("string", "replaceAll") => Write("replace"),
+        ("string", "lastIndexOf" | "rfind") => Write("last_index_of"),
+        ("string", "join") => Say("call it on the list: `parts.join (\", \")`"),
+        ("string", "append" | "concat" | "push_str" | "push" | "add") => Say("write `s += …`"),
+        ("string", "equals" | "compareTo") => Say("write `==`, or `<`"),
+        ("timer", "cancel") => Say("write `cancel (t)`"),
+        ("blob", "length" | "len" | "count") => Write("size"),
+        ("turns", "release" | "unlock") => {
+            Say("remove the call: a turn ends when its time is over")
+        }
+        ("turns", "acquire" | "lock") => Write("contend"),
         (_, "refresh") => {
-            "to update the reads of a server `s` with `reads any`, write `refresh (s)`"
+            Say("to update the reads of a server `s` with `reads any`, write `refresh (s)`")
         }
-        ("future", "get" | "wait" | "await" | "join") => "write `f->result`",
-        ("list" | "set" | "bag" | "map" | "string", "size" | "length" | "len") => {
-            "write `length (x)`"
-        }
-        ("list" | "set" | "bag" | "map" | "string", "empty" | "isEmpty" | "is_empty") => {
-            "write `length (x) == 0`"
-        }
-        ("list" | "set" | "bag" | "map" | "string", "toString" | "to_string") => {
-            "write `format (\"{}\", x)`"
-        }
+        ("future", "get" | "wait" | "await" | "join") => Say("write `f->result`"),
+        _ if !has_length => return None,
+        (_, "size" | "length" | "len" | "lenght") => Length,
+        (_, "has" | "includes" | "containsKey" | "contains_key") => Write("contains"),
+        (_, "count") => Say("write `length (x)`, or `contains (x)`"),
+        (_, "empty" | "isEmpty") => Write("is_empty"),
+        (
+            _,
+            "forEach" | "for_each" | "each" | "filter" | "map" | "stream" | "begin" | "iter"
+            | "iterator",
+        ) => Say("write `for (T x : collection) { … }`"),
+        (_, "toString" | "to_string") => Say("write `to_string (x)`"),
+        (_, "clone" | "copy") => Say("remove the call: an assignment already copies the value"),
         _ => return None,
     })
 }

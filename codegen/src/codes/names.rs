@@ -1,9 +1,9 @@
 //! Diagnostics for name resolution.
 
 use cmsl_parser::diagnostic::nearest;
-use cmsl_parser::{Diagnostic, Span, rules};
+use cmsl_parser::{Diagnostic, Span, ast, rules};
 
-use super::foreign;
+use super::foreign::{self, Advice};
 
 rules! {
     /// Diagnostic codes for name resolution.
@@ -83,12 +83,74 @@ pub(crate) fn unknown<'n>(
     candidates: impl IntoIterator<Item = &'n str>,
 ) -> Diagnostic {
     let diagnostic = Diagnostic::new(UNKNOWN_NAME, span, format!("unknown {what} `{name}`"));
-    if let Some(help) = foreign::name(name) {
-        return diagnostic.help(help);
+    advised(diagnostic, foreign::name(name), || {
+        nearest(name, candidates)
+    })
+}
+
+/// Adds the advice for a foreign name, or else suggests a similar name.
+fn advised<'n>(
+    error: Diagnostic,
+    advice: Option<Advice>,
+    similar: impl FnOnce() -> Option<&'n str>,
+) -> Diagnostic {
+    let span = error.span;
+    match advice {
+        Some(Advice::Write(name)) => error.help(format!("write `{name}`")).replace(span, name),
+        Some(Advice::Explain(name, help)) => error.help(help).replace(span, name),
+        Some(Advice::Length) => error.help("write `length (x)`"),
+        Some(Advice::Index) => error.help("write `x[i]`"),
+        Some(Advice::Say(help)) => error.help(help),
+        None => match similar() {
+            Some(near) => error
+                .help(format!("did you mean `{near}`?"))
+                .replace(span, near),
+            None => error,
+        },
     }
-    match nearest(name, candidates) {
-        Some(near) => diagnostic.help(format!("did you mean `{near}`?")),
-        None => diagnostic,
+}
+
+/// The expression in which a member is used.
+#[derive(Clone, Copy)]
+pub(crate) struct Usage<'a> {
+    pub object: Span,
+    /// `None` if the member is not called.
+    pub arguments: Option<&'a [ast::Expr]>,
+    pub whole: Span,
+}
+
+/// Returns the error for a member of a predefined type that is not a call of one of its `methods`.
+pub(crate) fn unknown_method(
+    owner: &str,
+    name: &ast::Name,
+    usage: Usage<'_>,
+    methods: &[&str],
+) -> Diagnostic {
+    let error = unknown_member(owner, name.as_str(), name.span, methods.iter().copied());
+    let between = |start, end| Span::new(usage.whole.file, start, end);
+    // The span of an object in parentheses does not include them.
+    let is_bare = usage.object.end + 1 == name.span.start;
+    match (foreign::member(owner, name.as_str()), usage.arguments) {
+        _ if methods.contains(&name.as_str()) => {
+            let error = Diagnostic::new(UNKNOWN_MEMBER, name.span, error.message);
+            error
+                .help("this is a method: add `()` to call it")
+                .insert_after(name.span, " ()")
+        }
+        (Some(Advice::Length), None | Some([])) if is_bare => error
+            .insert_before(usage.object, "length (")
+            .replace(between(usage.object.end, usage.whole.end), ")"),
+        (Some(Advice::Index), Some([index])) if is_bare => error
+            .replace(between(usage.object.end, index.span.start), "[")
+            .replace(between(index.span.end, usage.whole.end), "]"),
+        _ if error.help.is_some() => error,
+        _ if methods.is_empty() => {
+            error.help(format!("`{owner}` has no methods: write a function"))
+        }
+        _ => error.help(format!(
+            "write a function, or use one of `{}`",
+            methods.join("`, `")
+        )),
     }
 }
 
@@ -101,13 +163,9 @@ pub(crate) fn unknown_member<'n>(
 ) -> Diagnostic {
     let message = format!("`{owner}` has no member `{name}`");
     let diagnostic = Diagnostic::new(UNKNOWN_MEMBER, span, message);
-    if let Some(help) = foreign::member(owner, name) {
-        return diagnostic.help(help);
-    }
-    match nearest(name, candidates) {
-        Some(near) => diagnostic.help(format!("did you mean `{near}`?")),
-        None => diagnostic,
-    }
+    advised(diagnostic, foreign::member(owner, name), || {
+        nearest(name, candidates)
+    })
 }
 
 /// Returns the error for a duplicate name. `first` is the span of the earlier declaration, or

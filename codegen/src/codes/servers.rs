@@ -242,6 +242,34 @@ rules! {
     /// Contend in the program, and then call the server. The methods of one server never overlap, so
     /// they need no turn to protect its attributes.
     SERVER_CONTENDS = "W0514" Warning "a server contends for a turn";
+
+    /// `when (condition)` makes a call wait in its server. Only a public method of a server class can
+    /// have it, and only once.
+    ///
+    /// The server tests the method's `when` and `pre` conditions again after each change of its
+    /// state. They can therefore only read attributes and parameters, directly or through methods that
+    /// do nothing else. They cannot use `now ()` or other servers. To wait for a time, let a timer
+    /// change an attribute.
+    BAD_WAIT = "E0523" Error "invalid use of when";
+
+    /// `after`, `every` and `cancel` can only be used in the methods and constructors of a server
+    /// class. A timer calls a method of its own server, which must not have `when`.
+    ///
+    /// A timer keeps a copy of its arguments, so they must be values or servers. To use an object of
+    /// the server's state, keep it in a map and pass its key.
+    BAD_TIMER = "E0524" Error "invalid use of a timer";
+
+    /// Under `protocol backoff`, the callers run the methods. No replica could run a timer or a
+    /// waiting call later. Use another protocol.
+    CANNOT_WAIT = "E0525" Error "a class with protocol backoff waits or uses timers";
+
+    /// A server runs one call at a time, also while a method sleeps. A loop that sleeps until an
+    /// attribute changes therefore never ends. Let the call wait with `when` instead:
+    ///
+    /// ```text
+    /// string next () when (length (messages) > 0) { … }
+    /// ```
+    POLLS_ITSELF = "W0515" Warning "a method waits in a loop for its own state";
 }
 
 /// Returns the error for two expressions in one `hosts` list that refer to the same host.

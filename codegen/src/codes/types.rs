@@ -29,7 +29,7 @@ rules! {
     CHAR_ARITHMETIC = "E0305" Error "arithmetic with a char";
 
     /// An operator combines two numbers, but no type can represent all values of both operand
-    /// types. Examples are `long` with `unsigned long`, and `long` with `double`. Cast one of the
+    /// types, as with `long` and `double`. Cast one of the
     /// operands.
     NO_COMMON_TYPE = "E0306" Error "the operands have no common type";
 
@@ -81,6 +81,10 @@ rules! {
 
     /// The first argument of `print`, `println` and `format` must be a string literal with one `{}`
     /// for each remaining argument. Write `{{` and `}}` for literal braces.
+    ///
+    /// A placeholder can have a width, as in `{:8}`, `{:<8}`, `{:>8}` and `{:^8}`. For a number,
+    /// `{:08}` pads with zeros and `{:+}` always shows the sign. For a `float`, `double` or
+    /// `decimal`, `{:.2}` sets the digits after the point.
     BAD_TEMPLATE = "E0318" Error "invalid format string";
 
     /// There is no cast between these types. Casts convert between numeric types, between integers
@@ -120,8 +124,7 @@ rules! {
     /// A constant expression cannot be evaluated, because it overflows or divides by zero.
     CONSTANT_FAULT = "E0327" Error "a constant cannot be evaluated";
 
-    /// Collections, references to objects and futures cannot be printed or formatted. Print their
-    /// elements, attributes or results instead.
+    /// Futures and `extern` objects cannot be printed or formatted. Print their results instead.
     NOT_PRINTABLE = "E0328" Error "the value cannot be printed";
 
     /// The objects created by `new C [n]` or `server C [n]` form a fixed group. One reference
@@ -129,12 +132,35 @@ rules! {
     /// declare an array variable, `C x[n];`, or a `list<C>`.
     GROUP_ELEMENT = "E0329" Error "one object of a group is replaced";
 
+    /// A collection literal takes its type from the variable, parameter or result that it is for.
+    /// Where there is none, as in `println ("{}", [])`, it takes the type of its elements. It must
+    /// then have an element other than `null`, and the elements of a set must be valid keys.
+    UNKNOWN_ELEMENTS = "E0330" Error "the type of a collection literal is not known";
+
+    /// `x => key` computes the sort key of an element `x`, as in `orders.sort_by (o => o->price)`.
+    /// Each argument of `sort_by` must have this form, and no other function accepts it.
+    BAD_SELECTOR = "E0331" Error "invalid use of a sort key";
+
+    /// Only the last parameters can have default values. A default value can use literals,
+    /// constants, operators and built-in functions such as `interval`, but no variables, calls or
+    /// `new`. It is written once, in either the declaration or the definition.
+    BAD_DEFAULT = "E0332" Error "invalid default value";
+
     /// The statement can never run, because the code before it always returns, throws, breaks or
     /// loops forever.
     UNREACHABLE = "W0301" Warning "unreachable code";
 
     /// The statement computes a value that is never used, and has no side effects.
     NO_EFFECT = "W0302" Warning "a statement without effect";
+
+    /// A variable is assigned to itself. In a constructor, the usual cause is a parameter that hides
+    /// an attribute. Write `this->x = x;` or the initialiser `: x (x)`, or declare a `record`.
+    SELF_ASSIGNMENT = "W0303" Warning "a variable is assigned to itself";
+
+    /// An operation on constants overflows or divides by zero, so it raises `arithmetic_error`
+    /// whenever it runs. The type of an operation depends only on its operands: even in
+    /// `long ms = 30 * 86400 * 1000;`, it multiplies `int`s. Cast the first operand, as in `(long) 30 * 86400 * 1000`.
+    CONSTANT_OVERFLOW = "W0304" Warning "a constant overflows";
 }
 
 pub(crate) fn mismatch(span: Span, expected: &str, found: &str, note: &str) -> Diagnostic {
@@ -171,5 +197,31 @@ pub(crate) fn argument_count(
             diagnostic.label(declared, "declared here")
         }
         _ => diagnostic,
+    }
+}
+
+/// Returns the error for a template, `written` with its quotes, with the wrong number of placeholders.
+pub(crate) fn placeholder_count(
+    span: Span,
+    written: &str,
+    places: usize,
+    values: usize,
+) -> Diagnostic {
+    let plural = if values == 1 { "" } else { "s" };
+    let message = format!("the template has {places} `{{}}` for {values} argument{plural}");
+    let error = Diagnostic::new(BAD_TEMPLATE, span, message);
+    let of_printf = ["%d", "%s", "%f", "%v", "%ld"];
+    if places < values && of_printf.iter().any(|it| written.contains(it)) {
+        let template = of_printf
+            .iter()
+            .fold(written.to_owned(), |text, it| text.replace(it, "{}"));
+        return error
+            .help("write `{}` in place of `%d` or `%s`")
+            .replace(span, template);
+    }
+    let quote = Span::new(span.file, span.end.saturating_sub(1), span.end);
+    match values.checked_sub(places) {
+        Some(missing) => error.insert_before(quote, " {}".repeat(missing)),
+        None => error,
     }
 }

@@ -6,7 +6,7 @@ use quote::{ToTokens as _, format_ident, quote};
 use syn::{FnArg, GenericArgument, PathArguments, ReturnType};
 
 use super::provided::Function;
-use crate::emit::external_names;
+use crate::emit::{collection, external_names};
 use crate::ir::{Body, ClassKind, Program, Type};
 
 /// The Rust signature that a declaration requires.
@@ -21,18 +21,18 @@ pub(super) struct Signature {
 }
 
 impl Signature {
-    pub(super) fn new(program: &Program, name: String, body: &Body, result: Type) -> Signature {
+    pub(super) fn new(types: Types<'_>, name: String, body: &Body, result: Type) -> Signature {
         let parameters = body.parameter_ids().map(|id| {
             let local = &body.locals[id.index()];
             let name = external_names::parameter(&local.name);
-            (name, parameter(program, local.ty))
+            (name, types.parameter(local.ty))
         });
         Signature {
             name,
             is_of_object: false,
             names_outside: false,
             parameters: parameters.collect(),
-            result: value(program, result),
+            result: types.value(result),
         }
     }
 
@@ -226,55 +226,67 @@ fn argument(segment: &syn::PathSegment) -> Option<&syn::Type> {
     }
 }
 
-/// Returns the Rust type of a parameter.
-fn parameter(program: &Program, ty: Type) -> TokenStream {
-    match ty {
-        Type::String => quote!(&str),
-        Type::Bytes => quote!(&[u8]),
-        Type::List(id) => {
-            let item = value(program, program.types.at(id));
-            quote!(&[#item])
-        }
-        Type::Class(_) => {
-            let class = value(program, ty);
-            quote!(&#class)
-        }
-        _ => value(program, ty),
-    }
+/// Maps CMSL types to the types that `extern` code uses.
+#[derive(Clone, Copy)]
+pub(super) struct Types<'a> {
+    pub program: &'a Program,
+    /// The name of the program's module, if a Rust project includes it.
+    pub module: Option<&'a str>,
 }
 
-/// Returns the Rust type of a result or list element.
-fn value(program: &Program, ty: Type) -> TokenStream {
-    match ty {
-        Type::Void => quote!(),
-        Type::Boolean => quote!(bool),
-        Type::Char => quote!(char),
-        Type::Octet => quote!(u8),
-        Type::Short => quote!(i16),
-        Type::UnsignedShort => quote!(u16),
-        Type::UnsignedInt => quote!(u32),
-        Type::Long | Type::Timestamp | Type::Interval | Type::Time => quote!(i64),
-        Type::UnsignedLong => quote!(u64),
-        Type::Float => quote!(f32),
-        Type::Double => quote!(f64),
-        Type::String => quote!(String),
-        Type::Bytes => quote!(Vec<u8>),
-        Type::Blob => quote!(cmsl_runtime::value::Blob),
-        Type::List(id) | Type::Array(id) => {
-            let item = value(program, program.types.at(id));
-            quote!(Vec<#item>)
-        }
-        Type::Class(id) => {
-            let class = program.class(id);
-            let name = ident(&external_names::class(&class.name));
-            if class.kind == ClassKind::External {
-                quote!(#name)
-            } else {
-                quote!(crate::data::#name)
+impl Types<'_> {
+    fn parameter(self, ty: Type) -> TokenStream {
+        let value = self.value(ty);
+        match ty {
+            Type::String => quote!(&str),
+            Type::Bytes => quote!(&[u8]),
+            Type::List(id) | Type::Bag(id) => {
+                let item = self.value(self.program.types.at(id));
+                quote!(&[#item])
             }
+            Type::Class(_) | Type::Set(_) | Type::Map(..) => quote!(&#value),
+            _ => value,
         }
-        // An enumeration is passed as its numeric value.
-        _ => quote!(i32),
+    }
+
+    /// Returns the Rust type of a result or element.
+    fn value(self, ty: Type) -> TokenStream {
+        let module = self.module.map(ident).map(|name| quote!(#name::));
+        match ty {
+            Type::Void => quote!(),
+            Type::Boolean => quote!(bool),
+            Type::Char => quote!(char),
+            Type::Octet => quote!(u8),
+            Type::Short => quote!(i16),
+            Type::UnsignedShort => quote!(u16),
+            Type::UnsignedInt => quote!(u32),
+            Type::Long | Type::Timestamp | Type::Interval | Type::Time => quote!(i64),
+            Type::UnsignedLong => quote!(u64),
+            Type::Float => quote!(f32),
+            Type::Double => quote!(f64),
+            Type::String => quote!(String),
+            Type::Bytes => quote!(Vec<u8>),
+            Type::Decimal => quote!(cmsl_runtime::value::Decimal),
+            Type::Blob => quote!(cmsl_runtime::value::Blob),
+            Type::Error => quote!(cmsl_runtime::prelude::Error),
+            Type::Host => quote!(cmsl_runtime::prelude::Host),
+            Type::Timer => quote!(cmsl_runtime::value::Timer),
+            Type::Class(id) => {
+                let class = self.program.class(id);
+                let name = ident(&external_names::class(&class.name));
+                if class.kind == ClassKind::External {
+                    quote!(#name)
+                } else {
+                    quote!(crate::#module data::#name)
+                }
+            }
+            Type::Enum(id) if module.is_some() => {
+                let name = ident(&external_names::class(&self.program.enumeration(id).name));
+                quote!(crate::#module #name)
+            }
+            // A standalone program passes the number of an enum value.
+            _ => collection(ty, |id| self.value(self.program.types.at(id))).unwrap_or(quote!(i32)),
+        }
     }
 }
 

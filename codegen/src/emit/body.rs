@@ -119,6 +119,20 @@ impl<'a> BodyEmitter<'a> {
         parameters.collect()
     }
 
+    /// Like `parameters`, for code that changes none of them and may not use them all.
+    pub(super) fn parameters_read_by(&self, code: &TokenStream) -> TokenStream {
+        let parameters = self.body.parameter_ids().map(|id| {
+            let name = &self.locals[id.index()];
+            let ty = self.ty(self.body.locals[id.index()].ty);
+            if super::code::mentions(code, &name.to_string()) {
+                quote!(#name: #ty,)
+            } else {
+                quote!(_: #ty,)
+            }
+        });
+        parameters.collect()
+    }
+
     /// Whether a local may be moved at its last use. It cannot be moved inside a closure, which
     /// only borrows it.
     pub(super) fn may_move(&self) -> bool {

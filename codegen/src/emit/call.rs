@@ -9,8 +9,8 @@ use super::body::BodyEmitter;
 use super::code::{Code, Cx};
 use super::literal::string;
 use crate::ir::{
-    ClassId, ClassKind, ConstructorId, Dispatch, Expr, ExprKind, GlobalId, MethodId, Template,
-    TemplatePiece, Type,
+    ClassId, ClassKind, ConstructorId, Dispatch, Expr, ExprKind, GlobalId, Layout, MethodId,
+    Template, TemplatePiece, Type,
 };
 
 /// Maximum number of values in one `format!`.
@@ -202,29 +202,20 @@ impl BodyEmitter<'_> {
         pieces: &[TemplatePiece],
         arguments: &[Expr],
     ) -> Code {
-        // Arguments are evaluated left to right. An argument that lives in the heap is copied if a
-        // later argument may modify the heap.
-        let mut later = Cx::Unused;
-        let mut shown = Vec::new();
-        for argument in arguments.iter().rev() {
-            let code = if later == Cx::Writes {
-                self.owned(argument)
-            } else {
-                self.place(argument)
-            };
-            let cx = code.cx;
-            // A reference to a number in the heap would keep the context borrowed. `&{ x }` copies
-            // the number and borrows the copy instead.
-            let value = if later == Cx::Writes && super::ty::is_copy(argument.ty) {
-                let tokens = code.value();
-                quote!(&{ #tokens })
-            } else {
-                code.reference()
-            };
-            later = later.max(cx);
-            shown.push(quote!(show(#value)));
-        }
-        shown.reverse();
+        let (references, later) = self.borrowed_in_order(arguments);
+        let layouts = pieces
+            .iter()
+            .filter(|piece| matches!(piece, TemplatePiece::Argument(_)));
+        let shown = references.into_iter().zip(arguments).zip(layouts);
+        let shown = shown.map(|((value, argument), piece)| {
+            // Only numbers and Rust's strings observe the options of a placeholder.
+            let is_plain = *piece == TemplatePiece::Argument(Layout::default());
+            match is_plain || argument.ty.is_number() || argument.ty == Type::Decimal {
+                true => quote!(show(#value)),
+                false => quote!(show(#value).to_string()),
+            }
+        });
+        let shown = shown.collect();
         let text = formatted(pieces, shown);
         match template {
             Template::Format => Code::fallible(quote!(Text::new(#text)), later),
@@ -248,12 +239,12 @@ fn formatted(pieces: &[TemplatePiece], values: Vec<TokenStream>) -> TokenStream 
             TemplatePiece::Text(text) => {
                 format.push_str(&text.replace('{', "{{").replace('}', "}}"));
             }
-            TemplatePiece::Argument => {
+            TemplatePiece::Argument(layout) => {
                 if shown.len() == FORMATTED_MAX {
                     let shown = std::mem::take(&mut shown);
                     parts.push(format_of(&std::mem::take(&mut format), shown));
                 }
-                format.push_str("{}");
+                format.push_str(&placeholder(layout));
                 shown.extend(values.next());
             }
         }
@@ -266,6 +257,16 @@ fn formatted(pieces: &[TemplatePiece], values: Vec<TokenStream>) -> TokenStream 
     quote!([#(#parts),*].concat())
 }
 
+fn placeholder(layout: &Layout) -> String {
+    let mut options: String = layout.fill.into_iter().chain(layout.alignment).collect();
+    options.extend(layout.has_sign.then_some('+'));
+    options.extend(layout.has_zeros.then_some('0'));
+    options.extend(layout.width.map(|width| width.to_string()));
+    options.extend(layout.precision.map(|digits| format!(".{digits}")));
+    let colon = if options.is_empty() { "" } else { ":" };
+    format!("{{{colon}{options}}}")
+}
+
 fn format_of(format: &str, shown: Vec<TokenStream>) -> TokenStream {
     quote!(format!(#format #(, #shown)*))
 }
@@ -273,6 +274,6 @@ fn format_of(format: &str, shown: Vec<TokenStream>) -> TokenStream {
 fn text_of(piece: &TemplatePiece) -> &str {
     match piece {
         TemplatePiece::Text(text) => text,
-        TemplatePiece::Argument => "",
+        TemplatePiece::Argument(_) => "",
     }
 }

@@ -56,7 +56,8 @@ impl Emitter<'_> {
         let methods: TokenStream = class
             .methods
             .iter()
-            .map(|&id| self.method(class, id))
+            .flat_map(|&id| [Some(self.method(class, id)), self.readiness(id)])
+            .flatten()
             .collect();
         let invariants = self.invariants(class);
         let served =

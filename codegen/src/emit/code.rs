@@ -166,7 +166,7 @@ pub(super) fn may_raise(code: &TokenStream) -> bool {
     )
 }
 
-fn mentions(code: &TokenStream, name: &str) -> bool {
+pub(super) fn mentions(code: &TokenStream, name: &str) -> bool {
     any_token(
         code,
         &|token| matches!(token, TokenTree::Ident(ident) if ident == name),

@@ -73,7 +73,7 @@ fn base_call(body: &mut BodyEmitter<'_>, call: Option<&(ConstructorId, Vec<Expr>
         let message = body.borrowed_from_outside(message).value();
         return quote!(#position #path::construct_with_message(&this.upcast::<#path>(), #message, cx)?;);
     }
-    if constructor.is_implied && constructor.base_call.is_none() {
+    if constructor.is_implied && constructor.base_call.is_none() && arguments.is_empty() {
         return TokenStream::new();
     }
     let (_, construct) = &body.emitter.names.constructors[id.index()];

@@ -82,6 +82,8 @@ impl BodyEmitter<'_> {
                 self.call(expr)
             }
             ExprKind::Builtin(builtin, arguments) => self.builtin(*builtin, arguments),
+            ExprKind::Collection(_, elements) => self.collection(expr.ty, elements),
+            ExprKind::Timer(timer) => self.timer(timer),
             ExprKind::Template(template, pieces, arguments) => {
                 self.template(*template, pieces, arguments)
             }
@@ -198,6 +200,10 @@ impl BodyEmitter<'_> {
             Literal::Char(value) => quote!(#value),
             Literal::Integer(value) => return integer(*value, ty),
             Literal::Float(value) => return float(*value, ty),
+            Literal::Decimal { digits, scale } => {
+                let (digits, scale) = (integer(*digits, Type::Int).value(), number(scale));
+                quote!(cmsl_runtime::value::Decimal::of(#digits, #scale))
+            }
             Literal::String(text) => {
                 let (function, text) = (text_of_literal(text), string(text));
                 quote!(#function(#text))
@@ -215,6 +221,21 @@ impl BodyEmitter<'_> {
             Literal::Ok => quote!(Error::ok()),
         };
         Code::atom(tokens, Cx::Unused)
+    }
+
+    fn collection(&mut self, ty: Type, elements: &[Expr]) -> Code {
+        let (mut elements, cx) = self.arguments(elements);
+        if matches!(ty, Type::Map(..)) {
+            elements = elements
+                .chunks(2)
+                .map(|entry| quote!((#(#entry),*)))
+                .collect();
+        }
+        let ty = self.ty(ty);
+        match elements.is_empty() {
+            true => Code::atom(quote!(<#ty>::default()), cx),
+            false => Code::atom(quote!(<#ty>::from_iter([#(#elements),*])), cx),
+        }
     }
 
     fn index(&mut self, of: &Expr, index: &Expr, access: Access) -> Code {
@@ -257,7 +278,7 @@ impl BodyEmitter<'_> {
                 let operand = code.value();
                 Code::fallible(quote!(int::neg(#operand)), cx)
             }
-            UnaryOp::Negate if operand.ty == Type::Interval => {
+            UnaryOp::Negate if matches!(operand.ty, Type::Interval | Type::Decimal) => {
                 let receiver = code.receiver();
                 Code::fallible(quote!(#receiver.negated()), cx)
             }
@@ -283,13 +304,14 @@ impl BodyEmitter<'_> {
         }
         if matches!(
             left,
-            Type::Timestamp | Type::Interval | Type::Date | Type::Time
+            Type::Timestamp | Type::Interval | Type::Date | Type::Time | Type::Decimal
         ) {
             let method = match (op, right) {
                 (BinaryOp::Add, _) => quote!(plus),
-                (BinaryOp::Subtract, Type::Interval) => quote!(minus),
+                (BinaryOp::Subtract, Type::Interval | Type::Decimal) => quote!(minus),
                 (BinaryOp::Subtract, _) => quote!(since),
                 (BinaryOp::Multiply, _) => quote!(times),
+                (BinaryOp::Remainder, _) => quote!(remainder),
                 _ => quote!(divided),
             };
             let (receiver, operand) = (a.receiver(), b.value());
@@ -488,6 +510,7 @@ fn lossless(from: Type, to: Type) -> bool {
                     | Type::Float
             )
         }
+        Type::Decimal => true,
         Type::Float => matches!(from, Type::Octet | Type::Short | Type::UnsignedShort),
         _ => from.is_integer() && to.is_integer(),
     }
@@ -516,6 +539,7 @@ pub(super) fn integer(value: i128, ty: Type) -> Code {
         Type::UnsignedShort => "_u16",
         Type::UnsignedInt => "_u32",
         Type::UnsignedLong => "_u64",
+        Type::Wide => "_i128",
         _ => "",
     };
     signed(&format!("{}{suffix}", value.unsigned_abs()), value < 0)

@@ -123,7 +123,7 @@ impl BodyEmitter<'_> {
         if ty.is_number() || matches!(ty, Type::Void | Type::Boolean | Type::Char) {
             return Code::fallible(outcome, Cx::Writes);
         }
-        if let Type::Enum(id) = ty {
+        if let (Type::Enum(id), None) = (ty, &self.emitter.module) {
             let path = self.emitter.enum_path(id, elsewhere());
             return Code::fallible(quote!(enumerator::<#path>(#outcome?)), Cx::Writes);
         }
@@ -153,7 +153,7 @@ fn finish(before: TokenStream, value: TokenStream) -> Code {
 
 /// Returns the standard collection that corresponds to a collection type. `inner` generates the
 /// element types.
-pub(super) fn collection(ty: Type, inner: impl Fn(TypeId) -> TokenStream) -> Option<TokenStream> {
+pub(crate) fn collection(ty: Type, inner: impl Fn(TypeId) -> TokenStream) -> Option<TokenStream> {
     Some(match ty {
         Type::List(id) | Type::Bag(id) | Type::Array(id) => {
             let item = inner(id);
@@ -251,7 +251,12 @@ impl Emitter<'_> {
             Type::Map(key, item_type) => {
                 let key_name = &ident(&format!("key_{level}"));
                 let owned = |id, name: &Ident| match self.program.types.at(id) {
-                    Type::String | Type::Bytes => quote!(#name),
+                    Type::String
+                    | Type::Bytes
+                    | Type::Timestamp
+                    | Type::Interval
+                    | Type::Time
+                    | Type::Date => quote!(#name),
                     ty if is_copy(ty) => quote!(*#name),
                     _ => quote!(#name.clone()),
                 };
@@ -420,7 +425,12 @@ impl Emitter<'_> {
             Type::Map(key, value) => {
                 self.is_plain_key(key) && self.is_plain(self.program.types.at(value))
             }
-            Type::Array(_) | Type::Future(_) | Type::Host | Type::Error | Type::Blob => false,
+            Type::Array(_)
+            | Type::Future(_)
+            | Type::Host
+            | Type::Error
+            | Type::Blob
+            | Type::Timer => false,
             _ => true,
         }
     }

@@ -35,7 +35,7 @@ impl Emitter<'_> {
             let (hash, text) = (number(hash), string(&condition.text));
             quote!((#hash, #text))
         });
-        let lists: [(&str, Vec<TokenStream>); 8] = [
+        let lists: [(&str, Vec<TokenStream>); 9] = [
             ("with", attributes.collect()),
             ("formerly", former.collect()),
             ("renamed", self.former_names(id)),
@@ -44,6 +44,7 @@ impl Emitter<'_> {
             ("with_invariants", invariants.collect()),
             ("with_parameters", self.parameter_names(id)),
             ("with_calls", self.call_names(id)),
+            ("with_waiting", self.waiting_calls(id)),
         ];
         let lists = lists.into_iter().filter(|(_, items)| !items.is_empty());
         let lists = lists.map(|(method, items)| {
@@ -82,6 +83,22 @@ impl Emitter<'_> {
             entry(&declared.name, declared.class, self.method_call(method))
         });
         constructors.chain(methods).collect()
+    }
+
+    /// Returns the call numbers of the methods that have `when`.
+    fn waiting_calls(&self, id: ClassId) -> Vec<TokenStream> {
+        let (program, here) = (self.program, self.program.class(id).module);
+        let methods = program.public_methods(id).into_iter();
+        let waiting =
+            methods.filter(|&method| program.method(program.implementation(method, id)).waits);
+        let number = |method| {
+            let (path, call) = (
+                self.class_path(program.method(method).class, here),
+                self.method_call(method),
+            );
+            quote!(#path::#call)
+        };
+        waiting.map(number).collect()
     }
 
     /// Returns the parameter names of a server class's constructors and public methods. The runtime

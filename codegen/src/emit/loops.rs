@@ -63,9 +63,13 @@ impl BodyEmitter<'_> {
                 label,
                 local,
                 conversion,
+                value,
                 collection,
                 body,
-            } => self.for_each((stmt, *label), (*local, *conversion), collection, body),
+            } => {
+                let variables: Vec<_> = [(*local, *conversion)].into_iter().chain(*value).collect();
+                self.for_each((stmt, *label), &variables, collection, body)
+            }
             StmtKind::ForEvery {
                 label,
                 local,
@@ -120,7 +124,7 @@ impl BodyEmitter<'_> {
     fn for_each(
         &mut self,
         label: Loop<'_>,
-        variable: (LocalId, Option<Conversion>),
+        variable: &[(LocalId, Option<Conversion>)],
         collection: &Expr,
         body: &Block,
     ) -> TokenStream {
@@ -133,7 +137,10 @@ impl BodyEmitter<'_> {
             quote!(#group.each()?)
         } else {
             let collection = self.owned(collection).value();
-            quote!(each(#collection))
+            match variable {
+                [_] => quote!(each(#collection)),
+                _ => quote!(cmsl_runtime::value::Map::into_entries(#collection)),
+            }
         };
         let program = self.program();
         if !program.holds_references(collection.ty)
@@ -150,30 +157,41 @@ impl BodyEmitter<'_> {
     fn for_items(
         &mut self,
         label: Loop<'_>,
-        (local, conversion): (LocalId, Option<Conversion>),
+        variables: &[(LocalId, Option<Conversion>)],
         collection: TokenStream,
         body: &Block,
     ) -> TokenStream {
-        let pattern = self.pattern(local);
-        let Some(conversion) = conversion else {
-            return self.repeated(label, quote!(for #pattern in #collection), |this| {
-                this.declared(local);
-                this.block(body)
-            });
+        let (mut patterns, mut conversions) = (Vec::new(), TokenStream::new());
+        for &(local, conversion) in variables {
+            let (pattern, name) = (self.pattern(local), &self.locals[local.index()]);
+            let ty = self.body.locals[local.index()].ty;
+            let converted = match conversion {
+                None => {
+                    patterns.push(pattern);
+                    continue;
+                }
+                Some(Conversion::Upcast) => {
+                    let base = self.class_of(ty);
+                    quote!(#name.upcast::<#base>())
+                }
+                Some(_) => {
+                    let target = self.ty(ty);
+                    quote!(cast::<#target>(#name)?)
+                }
+            };
+            patterns.push(quote!(#name));
+            conversions.extend(quote!(let #pattern = #converted;));
+        }
+        let pattern = match patterns.as_slice() {
+            [only] => only.clone(),
+            both => quote!((#(#both),*)),
         };
-        let name = &self.locals[local.index()].clone();
-        let ty = self.body.locals[local.index()].ty;
-        let converted = if conversion == Conversion::Upcast {
-            let base = self.class_of(ty);
-            quote!(#name.upcast::<#base>())
-        } else {
-            let target = self.ty(ty);
-            quote!(cast::<#target>(#name)?)
-        };
-        self.repeated(label, quote!(for #name in #collection), |this| {
-            this.declared(local);
+        self.repeated(label, quote!(for #pattern in #collection), |this| {
+            variables
+                .iter()
+                .for_each(|&(local, _)| this.declared(local));
             let body = this.block(body);
-            quote!(let #pattern = #converted; #body)
+            quote!(#conversions #body)
         })
     }
 

@@ -100,6 +100,8 @@ fn collect<'a>(expr: &'a Expr, found: &mut Vec<&'a Expr>) {
         | ExprKind::ErrorCode(_)
         | ExprKind::ErrorMessage(_)
         | ExprKind::Chain(..)
+        | ExprKind::Collection(..)
+        | ExprKind::Timer(_)
         | ExprKind::Conditional(..)
         | ExprKind::Step(..)
         | ExprKind::Template(..)

@@ -301,6 +301,7 @@ fn uses_context(expr: &Expr) -> bool {
         | ExprKind::And(..)
         | ExprKind::Or(..)
         | ExprKind::Chain(..)
+        | ExprKind::Collection(..)
         | ExprKind::Conditional(..) => false,
         ExprKind::Convert(conversion, _) => *conversion == Conversion::Downcast,
         ExprKind::Template(template, ..) => *template != crate::ir::Template::Format,

@@ -148,12 +148,22 @@ impl BodyEmitter<'_> {
         if let Some(change) = self.change_part(place, Operation::Mutate(mutation, arguments)) {
             return change;
         }
-        let prepared = self.prepare(place);
-        let arguments: Vec<Code> = arguments.iter().map(|one| self.owned(one)).collect();
-        let write = match &place.root {
-            PlaceRoot::Field(_, field) if place.steps.is_empty() => {
-                let edit = edit(mutation, arguments.into_iter().map(Code::value).collect());
-                self.edit_field(*field, &prepared, edit)
+        let mut prepared = self.prepare(place);
+        let mut arguments: Vec<Code> = arguments.iter().map(|one| self.owned(one)).collect();
+        if matches!(mutation, Mutation::Whole(_)) && !matches!(place.root, PlaceRoot::Local(_)) {
+            // The arguments may change the attribute, so they come before its copy is taken.
+            for (argument, number) in arguments.iter_mut().zip(1..) {
+                let name = super::name::ident(&format!("argument_{number}"));
+                let value =
+                    std::mem::replace(argument, Code::atom(quote!(#name), Cx::Unused)).value();
+                prepared.before.extend(quote!(let #name = #value;));
+            }
+        }
+        let write = match (&place.root, edit_name(mutation)) {
+            (PlaceRoot::Field(_, field), Some(name)) if place.steps.is_empty() => {
+                let values = arguments.into_iter().map(Code::value).collect::<Vec<_>>();
+                let values = (!values.is_empty()).then(|| quote!((#(#values),*)));
+                self.edit_field(*field, &prepared, quote!(#name #values))
             }
             _ => {
                 let change = Change::Call(method_call(mutation, arguments));
@@ -488,9 +498,10 @@ fn edit_of_part(step: &PlaceStep, prepared: &Prepared, new: TokenStream) -> Toke
     }
 }
 
-/// Generates a mutation as a recorded edit.
-fn edit(mutation: Mutation, arguments: Vec<TokenStream>) -> TokenStream {
-    let name = match mutation {
+/// Returns the recorded edit that performs a mutation, if there is one.
+fn edit_name(mutation: Mutation) -> Option<TokenStream> {
+    Some(match mutation {
+        Mutation::Whole(_) => return None,
         Mutation::ListAppend => quote!(ListEdit::Append),
         Mutation::ListInsert => quote!(ListEdit::Insert),
         Mutation::ListRemove => quote!(ListEdit::Remove),
@@ -504,12 +515,7 @@ fn edit(mutation: Mutation, arguments: Vec<TokenStream>) -> TokenStream {
         Mutation::MapSet => quote!(MapEdit::Set),
         Mutation::MapRemove => quote!(MapEdit::Remove),
         Mutation::MapClear => quote!(MapEdit::Clear),
-    };
-    if arguments.is_empty() {
-        name
-    } else {
-        quote!(#name(#(#arguments),*))
-    }
+    })
 }
 
 /// Generates a mutation as a method call on the collection.
@@ -517,7 +523,7 @@ pub(super) fn method_call(mutation: Mutation, arguments: Vec<Code>) -> TokenStre
     let by_reference = matches!(
         mutation,
         Mutation::SetRemove | Mutation::BagRemove | Mutation::MapRemove
-    );
+    ) || matches!(mutation, Mutation::Whole(rust) if rust.borrows());
     let arguments = arguments.into_iter().map(|argument| {
         if by_reference {
             argument.reference()
@@ -526,6 +532,13 @@ pub(super) fn method_call(mutation: Mutation, arguments: Vec<Code>) -> TokenStre
         }
     });
     match mutation {
+        Mutation::Whole(rust) => {
+            let (name, raises) = (
+                super::name::ident(rust.path()),
+                rust.raises().then(|| quote!(?)),
+            );
+            quote!(#name(#(#arguments),*) #raises)
+        }
         Mutation::ListAppend => quote!(append(#(#arguments),*)),
         Mutation::ListInsert => quote!(insert(#(#arguments),*)?),
         Mutation::ListRemove => quote!(remove(#(#arguments),*)?),

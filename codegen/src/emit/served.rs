@@ -37,31 +37,19 @@ impl Emitter<'_> {
                 let path = self.class_path(declared.class, class.module);
                 let call = self.method_call(method);
                 let own = self.program.implementation(method, id);
-                let own_declared = self.program.method(own);
-                let own_path = self.class_path(own_declared.class, class.module);
-                let run = if self.has_entry(own) {
-                    self.names.exact(own)
-                } else {
-                    self.names.method(own).clone()
-                };
-                let this = if own_declared.class == id {
-                    quote!(this)
-                } else {
-                    quote!(&this.upcast::<#own_path>())
-                };
-                let (take, arguments) = self.take(&declared.body, class.module);
-                let run = quote!(#own_path::#run(#this, #(#arguments,)* cx)?);
+                let ((take, run), wait) = (self.served_call(own, id), self.wait(own, id));
                 let answer = if declared.result == Type::Void {
-                    quote!(#run; answer(&(), cx))
+                    quote!(#run?; answer(&(), cx))
                 } else {
-                    quote!(let result = #run; answer(&result, cx))
+                    quote!(let result = #run?; answer(&result, cx))
                 };
                 quote! {
-                    #path::#call => { #take #answer }
+                    #path::#call => { #take #wait #answer }
                 }
             })
             .collect();
         let (constructor, method) = (chosen(constructors), chosen(methods));
+        let timers = self.timer_dispatch(id);
         let (cells, store) = (self.cells(id), self.store_path(class.module));
         quote! {
             impl Served for #name {
@@ -75,9 +63,41 @@ impl Emitter<'_> {
                     #method
                 }
 
+                #timers
                 #cells
             }
         }
+    }
+
+    /// Returns the statement that decodes the arguments of a method, and the call that runs it on a
+    /// server of class `id`.
+    pub(super) fn served_call(&self, method: MethodId, id: ClassId) -> (TokenStream, TokenStream) {
+        let run = match self.has_entry(method) {
+            true => self.names.exact(method),
+            false => self.names.method(method).clone(),
+        };
+        let (path, this) = self.served_receiver(method, id);
+        let (take, arguments) = self.take(
+            &self.program.method(method).body,
+            self.program.class(id).module,
+        );
+        (take, quote!(#path::#run(#this, #(#arguments,)* cx)))
+    }
+
+    /// Returns the path of the class that declares a method, and `this` as a reference to that class.
+    pub(super) fn served_receiver(
+        &self,
+        method: MethodId,
+        id: ClassId,
+    ) -> (TokenStream, TokenStream) {
+        let owner = self.program.method(method).class;
+        let path = self.class_path(owner, self.program.class(id).module);
+        let this = if owner == id {
+            quote!(this)
+        } else {
+            quote!(&this.upcast::<#path>())
+        };
+        (path, this)
     }
 
     /// Returns the statement that decodes the arguments of a call, and the variables that it binds.

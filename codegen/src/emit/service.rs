@@ -36,11 +36,13 @@ pub enum Derives {
     Standard,
     /// Also `Serialize` and `Deserialize`.
     Serde,
+    /// Like `Serde`, with times and bytes as text.
+    SerdeForApi,
 }
 
 impl Derives {
     pub(super) fn attribute(self) -> Option<TokenStream> {
-        (self == Self::Serde).then(|| quote!(#[derive(serde::Serialize, serde::Deserialize)]))
+        (self != Self::Standard).then(|| quote!(#[derive(serde::Serialize, serde::Deserialize)]))
     }
 }
 

@@ -136,6 +136,7 @@ impl BodyEmitter<'_> {
             ExprKind::Call(..)
                 | ExprKind::CallMethod { .. }
                 | ExprKind::Template(..)
+                | ExprKind::Timer(_)
                 | ExprKind::Builtin(Builtin::Sleep | Builtin::Blob(_), _)
         );
         if expr.ty == Type::Void || (is_call && is_fallible) {

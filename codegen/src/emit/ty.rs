@@ -68,12 +68,15 @@ impl Emitter<'_> {
             Type::UnsignedShort => quote!(u16),
             Type::UnsignedInt => quote!(u32),
             Type::UnsignedLong => quote!(u64),
+            Type::Wide => quote!(i128),
             Type::Float => quote!(f32),
             Type::Double => quote!(f64),
             Type::String => quote!(Text),
             // With the full paths, programs can have their own classes of these names.
             Type::Bytes => quote!(cmsl_runtime::value::Bytes),
             Type::Blob => quote!(cmsl_runtime::value::Blob),
+            Type::Decimal => quote!(cmsl_runtime::value::Decimal),
+            Type::Timer => quote!(cmsl_runtime::value::Timer),
             Type::Date => quote!(Date),
             Type::Time => quote!(Time),
             Type::Timestamp => quote!(Timestamp),
@@ -125,6 +128,8 @@ pub(super) fn is_copy(ty: Type) -> bool {
                 | Type::Boolean
                 | Type::Char
                 | Type::Blob
+                | Type::Decimal
+                | Type::Timer
                 | Type::Date
                 | Type::Time
                 | Type::Timestamp

@@ -87,6 +87,13 @@ impl Survey<'_> {
         if let StmtKind::Declare { local, .. } | StmtKind::ForEach { local, .. } = stmt.kind {
             self.note(Variable::Local(local), Type::Void, Use::Other);
         }
+        if let StmtKind::ForEach {
+            value: Some((local, _)),
+            ..
+        } = stmt.kind
+        {
+            self.note(Variable::Local(local), Type::Void, Use::Other);
+        }
         stmt.blocks(&mut |block| {
             for stmt in &block.statements {
                 self.has_inner_loop |= stmt.is_loop();
@@ -151,8 +158,9 @@ impl Survey<'_> {
                 self.note(Variable::Attribute(*id), expr.ty, kind);
             }
             ExprKind::This => self.this = Some(expr.ty),
-            // A call to a server copies the objects that its arguments refer to.
+            // A call to a server copies the objects that its arguments refer to, and printing reads them.
             ExprKind::Server(_)
+            | ExprKind::Builtin(Builtin::Printed, _)
             | ExprKind::Invoke { .. }
             | ExprKind::CallMethod {
                 dispatch: Dispatch::MaybeServer,

@@ -1,7 +1,7 @@
 //! Describes named items for an editor's hover text.
 
 use super::{Entity, Index};
-use crate::ir::{Body, CallTarget, Class, ClassKind, Effects, ModuleId, Program, Type};
+use crate::ir::{Body, CallTarget, Class, ClassId, ClassKind, Effects, ModuleId, Program, Type};
 use crate::predefined;
 
 /// The description of a named item.
@@ -66,10 +66,11 @@ pub fn describe(program: &Program, index: &Index, entity: Entity) -> Description
             plain(variable(program, field.ty, &name), &field.documentation)
         }
         Entity::Function(_) | Entity::Method(_) => callable(program, entity),
-        Entity::Predefined(place) => match predefined::described(place) {
-            Some((declaration, documentation)) => {
-                plain(declaration.to_owned(), &[documentation.to_owned()])
-            }
+        Entity::Predefined(place) => match predefined::all().get(place) {
+            Some(entry) => plain(
+                entry.declaration.to_owned(),
+                &[entry.description.to_owned()],
+            ),
             None => Description::default(),
         },
         Entity::Local(span) => {
@@ -78,6 +79,20 @@ pub fn describe(program: &Program, index: &Index, entity: Entity) -> Description
             plain(declaration.unwrap_or_default(), &[])
         }
     }
+}
+
+/// Returns the descriptions of the constructors of a class.
+#[must_use]
+pub fn describe_constructors(program: &Program, class: ClassId) -> Vec<Description> {
+    let class = program.class(class);
+    let all = class.constructors.iter().map(|&id| program.constructor(id));
+    all.map(|it| {
+        plain(
+            format!("{} ({})", class.name, parameters(program, &it.body)),
+            &it.documentation,
+        )
+    })
+    .collect()
 }
 
 /// Returns a description without effects.
@@ -174,6 +189,8 @@ pub fn effects_in_words(effects: Effects) -> String {
         (effects.manages_servers, "creates, finds or deletes servers"),
         (effects.time, "uses the clock"),
         (effects.randomness, "uses random numbers"),
+        (effects.secrets, "creates tokens"),
+        (effects.timers, "sets or cancels timers"),
         (effects.surroundings, "queries its environment"),
         (effects.embedded, "runs Rust code"),
         (effects.reply_order, "depends on the order of replies"),

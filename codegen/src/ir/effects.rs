@@ -32,6 +32,12 @@ pub struct Effects {
     pub reply_order: bool,
     /// Uses `print` or `println`.
     pub output: bool,
+    /// Uses `new_token`.
+    pub secrets: bool,
+    /// Sets or cancels timers.
+    pub timers: bool,
+    /// Is or calls a method with `when`.
+    pub may_be_queued: bool,
 }
 
 impl Effects {
@@ -57,6 +63,8 @@ impl Effects {
             && !self.randomness
             && !self.embedded
             && !self.output
+            && !self.secrets
+            && !self.may_be_queued
     }
 
     #[must_use]
@@ -75,6 +83,9 @@ impl Effects {
             embedded_objects: self.embedded_objects || other.embedded_objects,
             reply_order: self.reply_order || other.reply_order,
             output: self.output || other.output,
+            secrets: self.secrets || other.secrets,
+            timers: self.timers || other.timers,
+            may_be_queued: self.may_be_queued || other.may_be_queued,
         }
     }
 }

@@ -31,6 +31,11 @@ pub enum Literal {
     Integer(i128),
     /// A `float` or `double`. If the type is `float`, the value is exactly representable in it.
     Float(f64),
+    /// The `decimal` that equals `digits` / 10^`scale`.
+    Decimal {
+        digits: i128,
+        scale: u32,
+    },
     String(Arc<str>),
     /// A variant, identified by its position in the enumeration.
     Enum(EnumId, u32),
@@ -163,7 +168,41 @@ pub enum TemplatePiece {
     /// Literal text, with `{{` and `}}` already unescaped.
     Text(String),
     /// A `{}` placeholder for the next argument.
-    Argument,
+    Argument(Layout),
+}
+
+/// The options of a placeholder, such as `{:>8.2}`.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct Layout {
+    pub fill: Option<char>,
+    /// `<`, `^` or `>`.
+    pub alignment: Option<char>,
+    /// Whether a positive number gets a `+`.
+    pub has_sign: bool,
+    /// Whether a number is padded with leading zeros.
+    pub has_zeros: bool,
+    pub width: Option<u16>,
+    /// The number of digits after the point.
+    pub precision: Option<u16>,
+}
+
+/// The form in which a collection literal is written.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Shape {
+    List,
+    Set,
+    Map,
+}
+
+/// An `after` or `every` expression.
+#[derive(Clone, Debug)]
+pub struct Timer {
+    pub repeats: bool,
+    /// An `interval`.
+    pub delay: Expr,
+    /// A method of `this`.
+    pub method: MethodId,
+    pub arguments: Vec<Expr>,
 }
 
 /// The predefined function that a format string is passed to.
@@ -392,6 +431,9 @@ pub enum ExprKind {
     },
     /// A call to a predefined function or to a method of a predefined type.
     Builtin(Builtin, Vec<Expr>),
+    /// A literal of the expression's type. The elements of a map are its keys and values in turn.
+    Collection(Shape, Vec<Expr>),
+    Timer(Box<Timer>),
     /// `print`, `println`, `format`.
     Template(Template, Vec<TemplatePiece>, Vec<Expr>),
     /// `new C (…)` or `new C [n]`.

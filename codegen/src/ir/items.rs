@@ -308,6 +308,11 @@ pub struct Method {
     pub is_overridden: bool,
     /// Whether the object's invariants are checked when the method returns.
     pub checks_invariants: bool,
+    /// Whether the method has `when`. Its condition is the last of `pre`, because a local call cannot
+    /// wait.
+    pub waits: bool,
+    /// Whether an `after` or `every` expression names the method.
+    pub is_timer_target: bool,
     /// Preconditions. They can use `this` and the parameters.
     pub pre: Vec<Condition>,
     /// Postconditions. They can use `this` and the final values of the parameters.
@@ -335,7 +340,7 @@ pub struct Constructor {
     pub overload: u32,
     pub is_public: bool,
     /// Whether the constructor is implicit, that is, not declared in the source. Except in a
-    /// predefined class, it then has no parameters and only calls the base constructor.
+    /// record or a predefined class, it then has no parameters and only calls the base constructor.
     pub is_implied: bool,
     pub pre: Vec<Condition>,
     pub post: Vec<Condition>,

@@ -138,6 +138,19 @@ impl Program {
         std::iter::successors(Some(method), |&id| self.method(id).overrides).any(|id| id == other)
     }
 
+    /// Whether a timer can keep a value of this type. It cannot keep local objects, because a copy
+    /// would no longer be the object that the server has.
+    #[must_use]
+    pub fn is_timer_argument(&self, ty: Type) -> bool {
+        match ty {
+            Type::Class(id) => self.class(id).kind == ClassKind::Server,
+            Type::Future(_) => false,
+            _ => (self.types.key(ty).into_iter())
+                .chain(self.types.element(ty))
+                .all(|inner| self.is_timer_argument(inner)),
+        }
+    }
+
     /// Whether the program declares any extern functions or classes.
     #[must_use]
     pub fn has_externals(&self) -> bool {
@@ -170,6 +183,9 @@ impl Program {
             Type::UnsignedShort => "unsigned short".to_owned(),
             Type::UnsignedInt => "unsigned int".to_owned(),
             Type::UnsignedLong => "unsigned long".to_owned(),
+            Type::Wide => "unsigned long".to_owned(),
+            Type::Decimal => "decimal".to_owned(),
+            Type::Timer => "timer".to_owned(),
             Type::Float => "float".to_owned(),
             Type::Double => "double".to_owned(),
             Type::String => "string".to_owned(),

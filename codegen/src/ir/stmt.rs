@@ -66,6 +66,8 @@ pub enum Mutation {
     MapRemove,
     /// `map.clear ()`
     MapClear,
+    /// Calls a Rust method that may change any part of the collection.
+    Whole(super::Rust),
 }
 
 /// One arm of a `switch`.
@@ -158,6 +160,8 @@ pub enum StmtKind {
         local: LocalId,
         /// The conversion from the element type to the type of the loop variable, if they differ.
         conversion: Option<super::expr::Conversion>,
+        /// The second variable of a loop over a map, with its conversion.
+        value: Option<(LocalId, Option<super::expr::Conversion>)>,
         collection: Expr,
         body: Block,
     },

@@ -71,6 +71,7 @@ impl Program {
         let literal = match &value.kind {
             ExprKind::Literal(literal) => Some(literal),
             ExprKind::Global(id) => self.global(*id).value.as_ref(),
+            ExprKind::Collection(_, elements) => return elements.is_empty(),
             ExprKind::Convert(_, value) => return self.is_zero(value),
             _ => None,
         };
@@ -79,6 +80,7 @@ impl Program {
             Literal::Char(value) => *value == '\0',
             Literal::Integer(value) => *value == 0,
             Literal::Float(value) => value.to_bits() == 0,
+            Literal::Decimal { digits, scale } => (*digits, *scale) == (0, 0),
             Literal::String(value) => value.is_empty(),
             Literal::Enum(_, place) => *place == 0,
             Literal::Null | Literal::Ok => true,
@@ -136,7 +138,9 @@ impl Program {
             Type::Map(key, value) => format!("map<{}, {}>", inner(key), inner(value)),
             Type::Array(id) => format!("{}[{}]", inner(id), length.unwrap_or(0)),
             // A class may have one of these names.
-            Type::Bytes | Type::Blob => format!("::{}", self.show(ty)),
+            Type::Bytes | Type::Blob | Type::Decimal | Type::Timer => {
+                format!("::{}", self.show(ty))
+            }
             Type::Future(_) => "future<void>".to_owned(),
             _ => self.show(ty),
         }

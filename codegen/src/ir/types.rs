@@ -70,6 +70,13 @@ pub enum Type {
     UnsignedShort,
     UnsignedInt,
     UnsignedLong,
+    /// A signed 128-bit integer, in which an `unsigned long` meets a signed integer. No variable has
+    /// this type.
+    Wide,
+    /// An exact decimal number. It does not count as a [number](Type::is_number).
+    Decimal,
+    /// The id of a timer.
+    Timer,
     /// A 32-bit IEEE floating-point number.
     Float,
     /// A 64-bit IEEE floating-point number.
@@ -106,7 +113,7 @@ pub enum Type {
     Future(TypeId),
     /// The type of an erroneous expression during checking. Never occurs in a checked program.
     Poison,
-    /// The type of `null` until its context determines a class. In `Types`, it also marks a
+    /// The type of `null` or of a collection literal until its context determines another. In `Types`, it also marks a
     /// future's result type that has yet to be inferred. Never occurs in a checked program.
     Null,
 }
@@ -124,6 +131,7 @@ impl Type {
                 | Self::UnsignedShort
                 | Self::UnsignedInt
                 | Self::UnsignedLong
+                | Self::Wide
         )
     }
 
@@ -151,6 +159,7 @@ impl Type {
             Self::UnsignedShort => (0, u16::MAX.into()),
             Self::UnsignedInt => (0, u32::MAX.into()),
             Self::UnsignedLong => (0, u64::MAX.into()),
+            Self::Wide => (i128::MIN, i128::MAX),
             _ => return None,
         })
     }

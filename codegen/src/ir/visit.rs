@@ -44,6 +44,7 @@ macro_rules! walkers {
                     ExprKind::Step(_, place) => place.$place(each),
                     ExprKind::Call(_, arguments)
                     | ExprKind::Builtin(_, arguments)
+                    | ExprKind::Collection(_, arguments)
                     | ExprKind::Template(_, _, arguments) => {
                         for argument in arguments {
                             each(argument);
@@ -53,6 +54,12 @@ macro_rules! walkers {
                     | ExprKind::Invoke { object, arguments, .. } => {
                         each(object);
                         for argument in arguments {
+                            each(argument);
+                        }
+                    }
+                    ExprKind::Timer(timer) => {
+                        each(& $($mutable)? timer.delay);
+                        for argument in & $($mutable)? timer.arguments {
                             each(argument);
                         }
                     }

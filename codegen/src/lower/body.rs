@@ -11,15 +11,17 @@ use crate::ir::{
     LocalId, MethodId, Type,
 };
 
+/// Whether a declaration may have `when`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Waiting {
+    Allowed,
+    Refused,
+}
+
 impl<'a> Checker<'a> {
     /// Lowers all code in the program.
     pub fn lower(&mut self) {
         self.lower_enums();
-        for index in 0..self.global_sources.len() {
-            self.ensure_global(crate::ir::GlobalId::at(index));
-        }
-        self.lower_fields();
-        self.check_defined();
         let functions = 0..self.function_sources.len();
         let methods = 0..self.method_sources.len();
         let constructors = 0..self.constructor_sources.len();
@@ -27,7 +29,18 @@ impl<'a> Checker<'a> {
         let methods = methods.map(|index| CallTarget::Method(MethodId::at(index)));
         let constructors =
             constructors.map(|index| CallTarget::Constructor(ConstructorId::at(index)));
-        self.lower_bodies(functions.chain(methods).chain(constructors).collect());
+        let targets: Vec<CallTarget> = functions.chain(methods).chain(constructors).collect();
+        for &target in &targets {
+            if let Some(source) = self.source_of(target) {
+                self.lower_defaults(target, &source);
+            }
+        }
+        for index in 0..self.global_sources.len() {
+            self.ensure_global(crate::ir::GlobalId::at(index));
+        }
+        self.lower_fields();
+        self.check_defined();
+        self.lower_bodies(targets);
         for index in 0..self.class_sources.len() {
             self.lower_invariants(ClassId::at(index));
         }
@@ -52,15 +65,20 @@ impl<'a> Checker<'a> {
         words.join(" ")
     }
 
-    /// Lowers a body, unless a cached result exists. Returns false if the body was deferred, which
-    /// happens only if `may_wait` is set.
-    fn lower_body(&mut self, target: CallTarget, may_wait: bool) -> bool {
-        let source = match target {
+    fn source_of(&self, target: CallTarget) -> Option<Source<'a>> {
+        match target {
             CallTarget::Function(id) => self.function_sources.get(id.index()).copied(),
             CallTarget::Method(id) => self.method_sources.get(id.index()).copied(),
             CallTarget::Constructor(id) => Some(self.constructor_source(id)),
+        }
+    }
+
+    /// Lowers a body, unless a cached result exists. Returns false if the body was deferred, which
+    /// happens only if `may_wait` is set.
+    fn lower_body(&mut self, target: CallTarget, may_wait: bool) -> bool {
+        let Some(source) = self.source_of(target) else {
+            return true;
         };
-        let Some(source) = source else { return true };
         let Some(mark) = self.restore_cached(target, &source) else {
             return true;
         };
@@ -99,7 +117,7 @@ impl<'a> Checker<'a> {
         let mut lower = Lower::new(self, source.body_scope, None);
         lower.result = Some(result);
         lower.enter(parameters, definition);
-        let (pre, post) = lower.contracts(&source);
+        let (pre, post) = lower.contracts(&source, Waiting::Refused);
         lower.scope = source.body_scope;
         lower.bind_parameters(definition);
         let block = lower.code(definition, result);
@@ -128,7 +146,8 @@ impl<'a> Checker<'a> {
         lower.has_this = true;
         lower.result = Some(result);
         lower.enter(parameters, declaration);
-        let (pre, post) = lower.contracts(&source);
+        let (pre, post) = lower.contracts(&source, Waiting::Allowed);
+        let waits = lower.facts.effects.may_be_queued;
         let mut block = Block::default();
         if let Some(definition) = source.with_body() {
             lower.scope = source.body_scope;
@@ -138,6 +157,7 @@ impl<'a> Checker<'a> {
         let (body, facts) = lower.leave(block, declaration.parameters.len());
         if let Some(method) = self.program.methods.get_mut(id.index()) {
             method.body = body;
+            method.waits = waits;
             method.pre = pre;
             method.post = post;
         }
@@ -164,9 +184,13 @@ impl<'a> Checker<'a> {
         match source.declaration {
             Some(declaration) => {
                 lower.enter(parameters, declaration);
-                (pre, post) = lower.contracts(&source);
+                (pre, post) = lower.contracts(&source, Waiting::Refused);
             }
-            None => lower.locals = parameters.locals,
+            None => {
+                lower.fresh = vec![false; count];
+                lower.locals = parameters.locals;
+                block.statements = lower.initialise_record(class, span);
+            }
         }
         let definition = source.with_body();
         if let Some(definition) = definition {
@@ -174,15 +198,19 @@ impl<'a> Checker<'a> {
             lower.bind_parameters(definition);
         }
         let written = definition
-            .and_then(|function| function.base_call.as_ref())
-            .or_else(|| {
-                source
-                    .declaration
-                    .and_then(|function| function.base_call.as_ref())
-            });
+            .into_iter()
+            .chain(source.declaration)
+            .map(|function| function.initialisers.as_slice())
+            .find(|initialisers| !initialisers.is_empty());
+        let (written, attributes) = lower.split_initialisers(class, written.unwrap_or_default());
         let base_call = lower.base_call(class, written, span);
+        let first: Vec<_> = attributes
+            .iter()
+            .filter_map(|it| lower.initialise(class, it))
+            .collect();
         if let Some(definition) = definition {
             block = lower.code(definition, Type::Void);
+            block.statements.splice(..0, first);
         }
         let (body, facts) = lower.leave(block, count);
         if let Some(constructor) = self.program.constructors.get_mut(id.index()) {
@@ -321,9 +349,14 @@ impl<'a> Lower<'_, 'a> {
         (body, facts)
     }
 
-    /// Lowers the preconditions and postconditions of both the declaration and the definition.
-    fn contracts(&mut self, source: &Source<'a>) -> (Vec<Condition>, Vec<Condition>) {
-        let (mut pre, mut post) = (Vec::new(), Vec::new());
+    /// Lowers the preconditions and postconditions of both the declaration and the definition. The
+    /// condition of `when` becomes the last precondition.
+    fn contracts(
+        &mut self,
+        source: &Source<'a>,
+        waiting: Waiting,
+    ) -> (Vec<Condition>, Vec<Condition>) {
+        let (mut pre, mut post, mut when) = (Vec::new(), Vec::new(), None);
         let parts = [
             (source.declaration, source.scope),
             (source.definition, source.body_scope),
@@ -337,9 +370,25 @@ impl<'a> Lower<'_, 'a> {
                 match contract.kind {
                     ast::ContractKind::Pre => pre.push(condition),
                     ast::ContractKind::Post => post.push(condition),
+                    ast::ContractKind::When if waiting == Waiting::Refused => {
+                        let message = "only a method of a server class can wait";
+                        let error = Diagnostic::new(servers::BAD_WAIT, contract.span, message);
+                        self.report(error.help("write `pre`, which raises an exception instead"));
+                    }
+                    ast::ContractKind::When if when.is_some() => {
+                        let message = "a method can have only one `when`";
+                        let error = Diagnostic::new(servers::BAD_WAIT, contract.span, message);
+                        self.report(error.help("combine the conditions with `&&`"));
+                    }
+                    ast::ContractKind::When => when = Some(condition),
                 }
             }
         }
+        self.facts.effects.may_be_queued = when.is_some();
+        pre.extend(when.map(|it| Condition {
+            text: format!("when ({}), in a call that cannot wait", it.text),
+            ..it
+        }));
         (pre, post)
     }
 
@@ -356,7 +405,7 @@ impl<'a> Lower<'_, 'a> {
     fn base_call(
         &mut self,
         class: ClassId,
-        written: Option<&'a ast::BaseCall>,
+        written: Option<&'a ast::Initialiser>,
         span: Span,
     ) -> Option<(ConstructorId, Vec<Expr>)> {
         let base = self.checker.program.class(class).base;
@@ -365,12 +414,12 @@ impl<'a> Lower<'_, 'a> {
         };
         self.has_this = false;
         let values = self.arguments(&call.arguments);
-        let named = self.checker.class_named(&call.class, self.scope);
+        let named = self.checker.class_named(&call.name, self.scope);
         let chosen = match (named, base) {
             (Some(named), Some(base)) if named == base => self.constructor(base, values, call.span),
             (Some(_), _) => {
-                let message = format!("`{}` is not the direct base class", call.class);
-                let diagnostic = Diagnostic::new(classes::BAD_BASE, call.class.span, message);
+                let message = format!("`{}` is not the direct base class", call.name);
+                let diagnostic = Diagnostic::new(classes::BAD_BASE, call.name.span, message);
                 let help = base.map(|base| format!("write `{}`", self.checker.class_name(base)));
                 self.report(match help {
                     Some(help) => diagnostic.help(help),

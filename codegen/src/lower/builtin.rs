@@ -1,142 +1,156 @@
 //! Lowers calls to predefined functions, and to methods of predefined types.
 
-use cmsl_parser::diagnostic::nearest;
 use cmsl_parser::{Diagnostic, Span, ast};
 
 use super::operator::is_ordered;
+use super::template::has_no_parts;
 use super::{Lower, poison, typed};
 use crate::checker::{Nondeterminism, Receiver, Write};
 use crate::codes::{names, types};
-use crate::ir::{BlobMethod, Builtin, Expr, ExprKind, Mutation, Type, Types};
-use crate::predefined::{self, FUNCTIONS, GENERIC, METHODS, method_names};
+use crate::ir::{Builtin, Conversion, Expr, ExprKind, StmtKind, Type};
+use crate::predefined::{self, Bindings, Bound, Entry, Implementation};
 
-/// Looks up a mutating method of a collection. Returns the mutation and its parameter types.
-pub(super) fn mutation(types: &Types, ty: Type, name: &str) -> Option<(Mutation, Vec<Type>)> {
-    Some(match (ty, name) {
-        (Type::List(id), "append") => (Mutation::ListAppend, vec![types.at(id)]),
-        (Type::List(id), "insert") => (Mutation::ListInsert, vec![Type::Long, types.at(id)]),
-        (Type::List(_), "remove") => (Mutation::ListRemove, vec![Type::Long]),
-        (Type::List(_), "clear") => (Mutation::ListClear, vec![]),
-        (Type::Set(id), "insert") => (Mutation::SetInsert, vec![types.at(id)]),
-        (Type::Set(id), "remove") => (Mutation::SetRemove, vec![types.at(id)]),
-        (Type::Set(_), "clear") => (Mutation::SetClear, vec![]),
-        (Type::Bag(id), "insert") => (Mutation::BagInsert, vec![types.at(id)]),
-        (Type::Bag(id), "remove") => (Mutation::BagRemove, vec![types.at(id)]),
-        (Type::Bag(_), "clear") => (Mutation::BagClear, vec![]),
-        (Type::Map(key, value), "set") => (Mutation::MapSet, vec![types.at(key), types.at(value)]),
-        (Type::Map(key, _), "remove") => (Mutation::MapRemove, vec![types.at(key)]),
-        (Type::Map(..), "clear") => (Mutation::MapClear, vec![]),
-        _ => return None,
-    })
+/// A predefined function or method, with the types of its parameters and its result.
+struct Overload {
+    entry: &'static Entry,
+    bindings: Bindings,
+    parameters: Vec<Type>,
+    result: Type,
 }
 
-impl Lower<'_, '_> {
+impl<'a> Lower<'_, 'a> {
     /// Lowers a call to a predefined function. Returns `None` if no function has that name.
-    pub fn builtin(&mut self, name: &str, arguments: &[Expr], span: Span) -> Option<Expr> {
-        let fixed = FUNCTIONS.iter().find(|(known, ..)| *known == name);
-        if let Some(&(_, builtin, parameters, result)) = fixed {
-            self.note_effects(builtin);
-            self.facts.varying.extend(match builtin {
-                Builtin::Now => Some((Nondeterminism::Now, span)),
-                Builtin::Random => Some((Nondeterminism::Random, span)),
-                Builtin::MyHost => Some((Nondeterminism::MyHost, span)),
-                _ => None,
-            });
-            self.facts.surroundings.extend(match builtin {
-                Builtin::MyHost => Some(("my_host", span)),
-                Builtin::HostByName => Some(("host", span)),
-                _ => None,
-            });
-            let kind = self
-                .convert_all(name, arguments.to_vec(), parameters, span)
-                .map_or(poison(span).kind, |arguments| {
-                    ExprKind::Builtin(builtin, arguments)
-                });
-            return Some(typed(kind, result, span));
+    pub fn builtin(
+        &mut self,
+        name: &ast::Name,
+        arguments: &'a [ast::Expr],
+        span: Span,
+    ) -> Option<Expr> {
+        let first = predefined::functions(name.as_str()).next()?;
+        if let Implementation::Formats(template) = first.implementation {
+            self.checker.note_predefined(name.span, first);
+            return Some(self.template(template, name.as_str(), arguments, span));
         }
-        GENERIC
-            .contains(&name)
-            .then(|| self.generic(name, arguments.to_vec(), span))
+        let arguments = self.arguments(arguments);
+        Some(self.builtin_of(name, arguments, span))
     }
 
-    pub fn note_effects(&mut self, builtin: Builtin) {
-        let effects = &mut self.facts.effects;
+    /// Like `builtin`, for a function that exists and for arguments that are already lowered.
+    pub fn builtin_of(&mut self, name: &ast::Name, arguments: Vec<Expr>, span: Span) -> Expr {
+        let entries = predefined::functions(name.as_str());
+        let entries = entries.map(|entry| (entry, [Type::Poison; 2])).collect();
+        let Some(overload) = self.overload(entries, name, &arguments) else {
+            return poison(span);
+        };
+        let Implementation::Call(builtin) = overload.entry.implementation else {
+            return poison(span);
+        };
+        self.note_effects(builtin, span);
+        if overload.entry.signature.is_generic() && arguments.len() == overload.parameters.len() {
+            let arguments = arguments.into_iter().map(|it| self.definite(it)).collect();
+            return self.generic(builtin, name.as_str(), arguments, span);
+        }
+        let kind = self
+            .convert_all(name.as_str(), arguments, &overload.parameters, span)
+            .map_or(poison(span).kind, |it| ExprKind::Builtin(builtin, it));
+        typed(kind, overload.result, span)
+    }
+
+    /// Selects the first overload that accepts the arguments. If none does, it selects the most
+    /// similar one, against which the caller reports the mismatch.
+    fn overload(
+        &mut self,
+        entries: Vec<(&'static Entry, Bindings)>,
+        name: &ast::Name,
+        arguments: &[Expr],
+    ) -> Option<Overload> {
+        let is_alone = entries.len() == 1;
+        let overloads = entries.into_iter().map(|(entry, bindings)| {
+            let (parameters, result) = entry
+                .signature
+                .types(bindings, &mut self.checker.program.types);
+            let mut pairs = arguments.iter().zip(&parameters);
+            let fits = is_alone || pairs.all(|(argument, &ty)| self.fit(argument, ty).is_some());
+            let distance = (parameters.len().abs_diff(arguments.len()), !fits);
+            let overload = Overload {
+                entry,
+                bindings,
+                parameters,
+                result,
+            };
+            (distance, overload)
+        });
+        let (_, overload) = overloads.min_by_key(|(distance, _)| *distance)?;
+        self.checker.note_predefined(name.span, overload.entry);
+        Some(overload)
+    }
+
+    fn note_effects(&mut self, builtin: Builtin, span: Span) {
+        let facts = &mut self.facts;
+        let mut asks = |function| {
+            facts.effects.surroundings = true;
+            facts.surroundings.push((function, span));
+        };
         match builtin {
-            Builtin::MyHost | Builtin::Hosts | Builtin::Args | Builtin::HostByName => {
-                effects.surroundings = true;
+            Builtin::MyHost => {
+                asks("my_host");
+                facts.varying.push((Nondeterminism::MyHost, span));
             }
-            Builtin::Now | Builtin::Sleep => effects.time = true,
-            Builtin::Random => effects.randomness = true,
+            Builtin::Hosts => asks("hosts"),
+            Builtin::Args => asks("args"),
+            Builtin::HostByName => asks("host"),
+            Builtin::NewToken => {
+                asks("new_token");
+                facts.effects.secrets = true;
+            }
+            Builtin::Now => {
+                facts.effects.time = true;
+                facts.varying.push((Nondeterminism::Now, span));
+            }
+            Builtin::Sleep => facts.effects.time = true,
+            Builtin::Random => {
+                facts.effects.randomness = true;
+                facts.varying.push((Nondeterminism::Random, span));
+            }
             Builtin::Settle | Builtin::Refresh => {
-                (effects.calls_servers, effects.waits) = (true, true)
+                (facts.effects.calls_servers, facts.effects.waits) = (true, true)
             }
-            Builtin::Blob(_) => effects.calls_servers = true,
+            Builtin::Blob(_) => facts.effects.calls_servers = true,
+            Builtin::Cancel => {
+                self.note_timer_change("cancel", span);
+            }
             _ => {}
         }
     }
 
-    fn generic(&mut self, name: &str, mut arguments: Vec<Expr>, span: Span) -> Expr {
-        let expected = match name {
-            "hosts" | "args" => 0,
-            "min" | "max" => 2,
-            _ => 1,
+    /// Lowers a call to a function whose types depend on its one or two arguments.
+    fn generic(
+        &mut self,
+        builtin: Builtin,
+        name: &str,
+        mut arguments: Vec<Expr>,
+        span: Span,
+    ) -> Expr {
+        let value = match (arguments.pop(), arguments.pop()) {
+            (Some(last), Some(first)) => return self.extreme(builtin, first, last, span),
+            (Some(value), None) if value.ty != Type::Poison => value,
+            _ => return poison(span),
         };
-        if arguments.len() != expected {
-            let callee = format!("`{name}`");
-            let found = arguments.len();
-            self.report(types::argument_count(span, &callee, expected, found, None));
-            return poison(span);
-        }
-        match (name, arguments.pop(), arguments.pop()) {
-            ("hosts", ..) => {
-                self.note_effects(Builtin::Hosts);
-                self.facts.surroundings.push(("hosts", span));
-                let ty = self.checker.wrap(Type::Host, Type::List);
-                typed(ExprKind::Builtin(Builtin::Hosts, vec![]), ty, span)
-            }
-            ("args", ..) => {
-                self.note_effects(Builtin::Args);
-                self.facts.surroundings.push(("args", span));
-                let ty = self.checker.wrap(Type::String, Type::List);
-                typed(ExprKind::Builtin(Builtin::Args, vec![]), ty, span)
-            }
-            (_, Some(last), None) => self.generic_of_one(name, last, span),
-            (_, Some(last), Some(first)) => self.extreme(name, first, last, span),
-            _ => poison(span),
-        }
-    }
-
-    fn generic_of_one(&mut self, name: &str, value: Expr, span: Span) -> Expr {
         let ty = value.ty;
-        if ty == Type::Poison {
-            return poison(span);
-        }
-        let (builtin, fits, result) = match name {
-            "length" => {
-                let fits = matches!(
-                    ty,
-                    Type::String
-                        | Type::Bytes
-                        | Type::List(_)
-                        | Type::Set(_)
-                        | Type::Bag(_)
-                        | Type::Map(..)
-                        | Type::Array(_)
-                        | Type::Class(_)
-                );
-                (Builtin::Length, fits, Type::Int)
+        let (fits, result) = match builtin {
+            Builtin::Refresh => return self.refresh(value, span),
+            Builtin::ToString => return self.as_string(value, span),
+            Builtin::Length => {
+                let is_collection = self.checker.program.types.element(ty).is_some()
+                    && !matches!(ty, Type::Future(_));
+                let fits =
+                    is_collection || matches!(ty, Type::String | Type::Bytes | Type::Class(_));
+                (fits, Type::Int)
             }
-            "bytes" => {
-                let is_octets = matches!(ty, Type::List(id) if self.checker.program.types.at(id) == Type::Octet);
-                (
-                    Builtin::MakeBytes,
-                    is_octets || ty == Type::String,
-                    Type::Bytes,
-                )
-            }
-            "refresh" => return self.refresh(value, span),
-            "to_string" => (Builtin::ToString, is_printable(ty), Type::String),
-            _ => (Builtin::Abs, ty.is_number() || ty == Type::Interval, ty),
+            _ => (
+                ty.is_number() || matches!(ty, Type::Interval | Type::Decimal),
+                ty,
+            ),
         };
         if !fits {
             let message = format!("`{name}` cannot be applied to `{}`", self.show(ty));
@@ -150,7 +164,8 @@ impl Lower<'_, '_> {
         typed(ExprKind::Builtin(builtin, vec![value]), result, span)
     }
 
-    fn extreme(&mut self, name: &str, first: Expr, last: Expr, span: Span) -> Expr {
+    fn extreme(&mut self, builtin: Builtin, first: Expr, last: Expr, span: Span) -> Expr {
+        let (first, last) = self.widen_mixed(first, last);
         let Some((first, last)) = self.unify(first, last, span) else {
             return poison(span);
         };
@@ -160,12 +175,17 @@ impl Lower<'_, '_> {
             self.report(Diagnostic::new(types::BAD_OPERANDS, span, message));
             return poison(span);
         }
-        let builtin = if name == "min" {
-            Builtin::Min
-        } else {
-            Builtin::Max
+        let extreme = typed(ExprKind::Builtin(builtin, vec![first, last]), ty, span);
+        let narrow = match (ty, builtin) {
+            (Type::Wide, Builtin::Min) => Type::Long,
+            (Type::Wide, _) => Type::UnsignedLong,
+            _ => return extreme,
         };
-        typed(ExprKind::Builtin(builtin, vec![first, last]), ty, span)
+        typed(
+            ExprKind::Convert(Conversion::Cast, Box::new(extreme)),
+            narrow,
+            span,
+        )
     }
 
     /// Checks the number of arguments, and converts each one to its parameter type.
@@ -194,38 +214,72 @@ impl Lower<'_, '_> {
         Some(converted)
     }
 
-    /// Lowers `value.m (a)` on a predefined type.
+    /// Lowers `value.m (a)` on a predefined type, where the call must have a value.
     pub fn value_method(
         &mut self,
         object: Expr,
         access: ast::MemberAccess,
         name: &ast::Name,
-        arguments: Vec<Expr>,
+        arguments: &'a [ast::Expr],
         span: Span,
     ) -> Expr {
-        let ty = object.ty;
-        if ty == Type::Poison {
-            return poison(span);
-        }
-        self.checker
-            .note_predefined(name.span, || predefined::method(ty, name.as_str()));
-        let Some((builtin, parameters, result)) = self.value_method_named(ty, name.as_str()) else {
-            self.unknown_value_method(ty, name, span);
+        let entries = predefined::methods(object.ty, name.as_str(), &self.checker.program.types);
+        let Some(&(
+            Entry {
+                implementation: Implementation::Call(_),
+                ..
+            },
+            _,
+        )) = entries.first()
+        else {
+            self.unusable_method(&object, name, arguments, (!entries.is_empty(), span));
             return poison(span);
         };
-        let access = match ty {
+        let arguments = self.arguments(arguments);
+        let Some(overload) = self.method_overload(entries, name, &arguments) else {
+            return poison(span);
+        };
+        let Implementation::Call(builtin) = overload.entry.implementation else {
+            return poison(span);
+        };
+        let right = match object.ty {
             Type::Blob => {
                 self.facts.blobs.push(span);
-                if !matches!(builtin, Builtin::Blob(BlobMethod::Size | BlobMethod::Read)) {
+                if !overload.entry.signature.is_const {
                     let receiver = Receiver::Other;
                     self.facts.writes.push(Write { receiver, span });
                 }
-                (access, ast::MemberAccess::Arrow)
+                ast::MemberAccess::Arrow
             }
-            _ => (access, ast::MemberAccess::Dot),
+            _ => ast::MemberAccess::Dot,
         };
-        let method = (builtin, parameters.as_slice(), result);
-        self.predefined_method(object, access, name, arguments, method, span)
+        let method = (builtin, overload.parameters.as_slice(), overload.result);
+        self.predefined_method(object, (access, right), name, arguments, method, span)
+    }
+
+    /// Like `overload`, but reports a receiver whose elements the method does not support.
+    fn method_overload(
+        &mut self,
+        entries: Vec<(&'static Entry, Bindings)>,
+        name: &ast::Name,
+        arguments: &[Expr],
+    ) -> Option<Overload> {
+        let overload = self.overload(entries, name, arguments)?;
+        let [ty, _] = overload.bindings;
+        let (cannot, help) = match overload.entry.signature.bound {
+            Some(Bound::Ordered) if !is_ordered(ty) && name.as_str() == "sort" => {
+                ("ordered", "sort by a key: `sort_by (x => x->name)`")
+            }
+            Some(Bound::Ordered) if !is_ordered(ty) => ("ordered", "write a loop over the map"),
+            Some(Bound::Printable) if !has_no_parts(ty) => (
+                "joined",
+                "collect a string for each element in a `list<string>`, and join that",
+            ),
+            _ => return Some(overload),
+        };
+        let message = format!("values of type `{}` cannot be {cannot}", self.show(ty));
+        self.report(Diagnostic::new(types::BAD_OPERANDS, name.span, message).help(help));
+        None
     }
 
     /// Lowers a call to a predefined method with the given signature. `access` is the operator in
@@ -239,7 +293,7 @@ impl Lower<'_, '_> {
         (builtin, parameters, result): (Builtin, &[Type], Type),
         span: Span,
     ) -> Expr {
-        self.note_effects(builtin);
+        self.note_effects(builtin, span);
         if !self.check_access(&object, access, right, name) {
             return typed(poison(span).kind, result, span);
         }
@@ -253,87 +307,82 @@ impl Lower<'_, '_> {
         typed(kind, result, span)
     }
 
-    fn value_method_named(&mut self, ty: Type, name: &str) -> Option<(Builtin, Vec<Type>, Type)> {
-        let types = &mut self.checker.program.types;
-        Some(match (ty, name) {
-            (Type::List(id), "first") => (Builtin::ListFirst, vec![], types.at(id)),
-            (Type::List(id), "last") => (Builtin::ListLast, vec![], types.at(id)),
-            (Type::List(id), "contains") => {
-                (Builtin::ListContains, vec![types.at(id)], Type::Boolean)
+    /// Lowers a method call used as a statement. Methods that change a collection are only allowed
+    /// here.
+    pub fn call_statement(
+        &mut self,
+        object: &'a ast::Expr,
+        access: ast::MemberAccess,
+        name: &ast::Name,
+        arguments: &'a [ast::Expr],
+        span: Span,
+    ) -> StmtKind {
+        let wrong = || StmtKind::Expr(typed(poison(span).kind, Type::Void, span));
+        if self.is_foreign_call(object, name) {
+            return wrong();
+        }
+        let object = self.object(object);
+        let entries = predefined::methods(object.ty, name.as_str(), &self.checker.program.types);
+        let lowered = match entries
+            .first()
+            .map(|(entry, _)| (*entry, entry.implementation))
+        {
+            Some((entry, Implementation::SortBy)) => {
+                self.checker.note_predefined(name.span, entry);
+                self.check_access(&object, access, ast::MemberAccess::Dot, name);
+                self.sort_by(object, arguments, span)
             }
-            (Type::Set(id), "contains") => {
-                (Builtin::SetContains, vec![types.at(id)], Type::Boolean)
+            Some((_, Implementation::Change(mutation))) => {
+                let values = self.arguments(arguments);
+                self.check_access(&object, access, ast::MemberAccess::Dot, name);
+                let arguments = self
+                    .method_overload(entries, name, &values)
+                    .and_then(|overload| {
+                        self.convert_all(name.as_str(), values, &overload.parameters, span)
+                    });
+                let both = arguments.zip(self.place(object));
+                both.map(|(arguments, place)| StmtKind::Mutate {
+                    place,
+                    mutation,
+                    arguments,
+                })
             }
-            (Type::Bag(id), "contains") => {
-                (Builtin::BagContains, vec![types.at(id)], Type::Boolean)
-            }
-            (Type::Map(key, _), "contains") => {
-                (Builtin::MapContains, vec![types.at(key)], Type::Boolean)
-            }
-            (Type::Map(key, value), "get") => {
-                (Builtin::MapGet, vec![types.at(key)], types.at(value))
-            }
-            (Type::Map(key, _), "keys") => (Builtin::MapKeys, vec![], Type::List(key)),
-            (Type::Map(_, value), "values") => (Builtin::MapValues, vec![], Type::List(value)),
-            (Type::Bytes, "octets") => (
-                Builtin::BytesOctets,
-                vec![],
-                Type::List(types.intern(Type::Octet)),
-            ),
-            (Type::String, "split") => {
-                let list = Type::List(types.intern(Type::String));
-                (Builtin::StringSplit, vec![Type::String], list)
-            }
-            _ => {
-                let (.., builtin, parameters, result) = METHODS
-                    .iter()
-                    .find(|(owner, known, ..)| *owner == ty && *known == name)?;
-                (*builtin, parameters.to_vec(), *result)
-            }
-        })
+            _ => Some(StmtKind::Expr(
+                self.method_call(object, access, name, arguments, span),
+            )),
+        };
+        lowered.unwrap_or_else(wrong)
     }
 
-    fn unknown_value_method(&mut self, ty: Type, name: &ast::Name, span: Span) {
-        let changes = mutation(&self.checker.program.types, ty, name.as_str()).is_some();
-        if changes {
+    /// Reports a method that does not exist, or that exists and has no value.
+    fn unusable_method(
+        &mut self,
+        object: &Expr,
+        name: &ast::Name,
+        arguments: &'a [ast::Expr],
+        (exists, span): (bool, Span),
+    ) {
+        // The arguments are not checked, because they may be written for another language too.
+        if exists {
             let message = format!("`{name}` modifies the collection and does not return a value");
             self.report(
                 Diagnostic::new(types::VOID_VALUE, span, message)
                     .help("call it in a separate statement"),
             );
-            return;
+        } else if object.ty != Type::Poison {
+            let program = &self.checker.program;
+            let methods = predefined::method_names(object.ty, &program.types);
+            let usage = names::Usage {
+                object: object.span,
+                arguments: Some(arguments),
+                whole: span,
+            };
+            self.report(names::unknown_method(
+                &self.show(object.ty),
+                name,
+                usage,
+                &methods,
+            ));
         }
-        let owner = self.show(ty);
-        let counts = matches!(name.as_str(), "length" | "size" | "count")
-            || nearest(name.as_str(), ["length"]).is_some();
-        let unknown = names::unknown_member(&owner, name.as_str(), name.span, method_names(ty));
-        self.report(if counts && ty == Type::Blob {
-            unknown.help("write `->size ()`")
-        } else if counts {
-            unknown.help("write `length (x)`")
-        } else {
-            unknown
-        });
     }
-}
-
-/// Whether values of this type can be formatted as a string.
-pub(super) fn is_printable(ty: Type) -> bool {
-    ty.is_number()
-        || matches!(
-            ty,
-            Type::Boolean
-                | Type::Char
-                | Type::String
-                | Type::Bytes
-                | Type::Blob
-                | Type::Enum(_)
-                | Type::Date
-                | Type::Time
-                | Type::Timestamp
-                | Type::Interval
-                | Type::Host
-                | Type::Error
-                | Type::Poison
-        )
 }

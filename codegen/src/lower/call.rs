@@ -3,23 +3,23 @@
 use cmsl_parser::{Diagnostic, Span, ast};
 
 use super::place::receiver;
-use super::{Lower, builtin, poison, typed};
+use super::{Lower, poison, typed};
 use crate::checker::{Call, Receiver, Symbol};
 use crate::codes::{classes, names, servers};
 use crate::index::Entity;
 use crate::ir::{
     Builtin, CallTarget, ClassId, ClassKind, Dispatch, Expr, ExprKind, MethodId, PredefinedClass,
-    StmtKind, Type,
+    Type,
 };
 use crate::predefined;
 use crate::resolve::Found;
 
 impl<'a> Lower<'_, 'a> {
-    /// Lowers the arguments of a call, without converting them to parameter types.
+    /// Lowers the arguments of a call, which the caller must convert to the parameter types.
     pub fn arguments(&mut self, arguments: &'a [ast::Expr]) -> Vec<Expr> {
         arguments
             .iter()
-            .map(|argument| self.value(argument))
+            .map(|argument| self.flexible(argument))
             .collect()
     }
 
@@ -56,7 +56,8 @@ impl<'a> Lower<'_, 'a> {
                 let message = format!("`{path}` is a class: use `new` to create an object");
                 self.report(
                     Diagnostic::new(names::WRONG_KIND, path.span, message)
-                        .help(format!("write `new {path} (…)`")),
+                        .help(format!("write `new {path} (…)`"))
+                        .insert_before(path.span, "new "),
                 );
                 poison(span)
             }
@@ -98,16 +99,16 @@ impl<'a> Lower<'_, 'a> {
     }
 
     fn predefined(&mut self, path: &'a ast::Path, arguments: &'a [ast::Expr], span: Span) -> Expr {
-        let name = path.single().map_or("", |name| name.as_str());
-        self.checker
-            .note_predefined(path.span, || predefined::function(name));
-        if let Some(call) = self.template(name, arguments, span) {
+        if let Some(call) = path
+            .single()
+            .and_then(|name| self.builtin(name, arguments, span))
+        {
             return call;
         }
-        let values = self.arguments(arguments);
-        if let Some(call) = self.builtin(name, &values, span) {
-            return call;
+        if path.single().is_some_and(|name| name.as_str() == "decimal") {
+            return self.function_cast(Type::Decimal, path, arguments, span);
         }
+        self.arguments(arguments);
         if self.uses_member(path) {
             return poison(span);
         }
@@ -118,7 +119,6 @@ impl<'a> Lower<'_, 'a> {
             candidates.extend(self.checker.member_names(class));
         }
         predefined::function_names().for_each(|name| candidates.push(name));
-        candidates.extend(["print", "println", "format"]);
         let name = path.to_string();
         let unknown = names::unknown("function", &name, path.span, candidates);
         self.report(unknown);
@@ -141,6 +141,9 @@ impl<'a> Lower<'_, 'a> {
             .flatten()
             .map(|&id| CallTarget::Function(id))
             .collect();
+        if self.cancels_timer(&path.name, &candidates, &values) {
+            return self.builtin_of(&path.name, values, span);
+        }
         let chosen = self.choose(path.name.as_str(), &candidates, values, span);
         let Some((CallTarget::Function(id), arguments)) = chosen else {
             return self.failed_call(&candidates, span);
@@ -159,6 +162,14 @@ impl<'a> Lower<'_, 'a> {
             span,
         });
         typed(ExprKind::Call(id, arguments), result, span)
+    }
+
+    /// Whether a call means the predefined `cancel`, although the program declares that name too.
+    fn cancels_timer(&self, name: &ast::Name, own: &[CallTarget], arguments: &[Expr]) -> bool {
+        let takes_timer = |&target: &CallTarget| self.parameter_types(target) == [Type::Timer];
+        name.as_str() == "cancel"
+            && matches!(arguments, [only] if only.ty == Type::Timer)
+            && !own.iter().any(takes_timer)
     }
 
     /// Returns a placeholder for an erroneous call. If all candidate overloads have the same return
@@ -192,6 +203,11 @@ impl<'a> Lower<'_, 'a> {
         let values = self.arguments(arguments);
         if this.ty == Type::Poison {
             return this;
+        }
+        let candidates: Vec<CallTarget> =
+            methods.iter().map(|&id| CallTarget::Method(id)).collect();
+        if self.cancels_timer(name, &candidates, &values) {
+            return self.builtin_of(name, values, span);
         }
         self.finish_method(this, methods, name, values, None, span)
     }
@@ -245,10 +261,10 @@ impl<'a> Lower<'_, 'a> {
         arguments: &'a [ast::Expr],
         span: Span,
     ) -> Expr {
-        let values = self.arguments(arguments);
         let Type::Class(class) = object.ty else {
-            return self.value_method(object, access, name, values, span);
+            return self.value_method(object, access, name, arguments, span);
         };
+        let values = self.arguments(arguments);
         let methods = self.checker.find_methods(class, name.as_str());
         let unknown = PredefinedClass::OutcomeUnknown.id();
         let is_unknown = self.checker.program.derives_from(class, unknown);
@@ -428,36 +444,5 @@ impl<'a> Lower<'_, 'a> {
             diagnostic = diagnostic.label(declared, "declared here");
         }
         self.report(diagnostic);
-    }
-
-    /// Lowers a method call used as a statement. Mutating methods of collections are only allowed
-    /// here.
-    pub fn call_statement(
-        &mut self,
-        object: &'a ast::Expr,
-        access: ast::MemberAccess,
-        name: &ast::Name,
-        arguments: &'a [ast::Expr],
-        span: Span,
-    ) -> StmtKind {
-        let object = self.object(object);
-        if let Some((mutation, parameters)) =
-            builtin::mutation(&self.checker.program.types, object.ty, name.as_str())
-        {
-            self.checker
-                .note_predefined(name.span, || predefined::method(object.ty, name.as_str()));
-            let values = self.arguments(arguments);
-            let fits = self.check_access(&object, access, ast::MemberAccess::Dot, name);
-            let arguments = self.convert_all(name.as_str(), values, &parameters, span);
-            if let (true, Some(arguments), Some(place)) = (fits, arguments, self.place(object)) {
-                return StmtKind::Mutate {
-                    place,
-                    mutation,
-                    arguments,
-                };
-            }
-            return StmtKind::Expr(typed(poison(span).kind, Type::Void, span));
-        }
-        StmtKind::Expr(self.method_call(object, access, name, arguments, span))
     }
 }

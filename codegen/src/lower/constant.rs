@@ -65,6 +65,8 @@ impl Checker<'_> {
                 Some(Literal::Boolean(false)) => self.evaluate(otherwise)?,
                 _ => None,
             },
+            // Only the runtime computes with decimals.
+            ExprKind::Convert(_, operand) if [expr.ty, operand.ty].contains(&Type::Decimal) => None,
             ExprKind::Convert(Conversion::Widen | Conversion::Cast, operand) => {
                 match self.evaluate(operand)? {
                     Some(value) => self.cast_constant(&value, expr.ty)?,

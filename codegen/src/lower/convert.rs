@@ -2,6 +2,7 @@
 
 use cmsl_parser::Diagnostic;
 
+use super::collection::indefinite;
 use super::{Lower, typed};
 use crate::codes::types;
 use crate::ir::{Conversion, Expr, ExprKind, Literal, Type};
@@ -12,6 +13,8 @@ pub(crate) enum Fit {
     Exact,
     Widening,
     Constant,
+    /// A number that becomes a `decimal`.
+    Decimal,
 }
 
 impl<'a> Lower<'_, 'a> {
@@ -20,6 +23,9 @@ impl<'a> Lower<'_, 'a> {
     pub fn convert(&mut self, expr: Expr, to: Type, note: &str) -> Expr {
         if expr.ty == Type::Poison || to == Type::Poison {
             return Expr { ty: to, ..expr };
+        }
+        if indefinite(&expr).is_some() {
+            return self.literal_as(expr, to, note);
         }
         if self.same(expr.ty, to) {
             return Expr { ty: to, ..expr };
@@ -36,7 +42,13 @@ impl<'a> Lower<'_, 'a> {
 
     /// Returns how well an expression matches the type `to`, or `None` if it cannot be converted.
     pub fn fit(&mut self, expr: &Expr, to: Type) -> Option<Fit> {
+        if let Some(literal) = indefinite(expr).filter(|_| to != Type::Poison) {
+            return self.literal_fit(literal, to);
+        }
         let from = expr.ty;
+        if to == Type::Decimal && (from.is_integer() || self.decimal_literal(expr).is_some()) {
+            return Some(Fit::Decimal);
+        }
         if from == Type::Poison || to == Type::Poison || self.is_same(from, to) {
             return Some(Fit::Exact);
         }
@@ -54,6 +66,9 @@ impl<'a> Lower<'_, 'a> {
         if fit == Fit::Constant
             && let Some(literal) = self.constant_as(&expr, to)
         {
+            return typed(ExprKind::Literal(literal), to, span);
+        }
+        if let Some(literal) = self.decimal_literal(&expr).filter(|_| fit == Fit::Decimal) {
             return typed(ExprKind::Literal(literal), to, span);
         }
         let from = expr.ty;
@@ -83,6 +98,19 @@ impl<'a> Lower<'_, 'a> {
                 step(group, Conversion::GroupToArray, to)
             }
             _ => step(expr, Conversion::Widen, to),
+        }
+    }
+
+    /// Returns the exact value of a numeric literal.
+    fn decimal_literal(&self, expr: &Expr) -> Option<Literal> {
+        match expr.kind {
+            ExprKind::Literal(Literal::Integer(digits)) => {
+                Some(Literal::Decimal { digits, scale: 0 })
+            }
+            ExprKind::Literal(Literal::Float(value)) => {
+                super::decimal::literal(self.checker.sources.slice(expr.span), value < 0.0)
+            }
+            _ => None,
         }
     }
 
@@ -131,7 +159,7 @@ impl<'a> Lower<'_, 'a> {
     }
 
     /// Whether a reference or array converts implicitly.
-    fn converts(&self, from: Type, to: Type) -> bool {
+    pub fn converts(&self, from: Type, to: Type) -> bool {
         let program = &self.checker.program;
         match (from, to) {
             (Type::Null, Type::Class(_) | Type::Blob) => true,
@@ -176,6 +204,14 @@ impl<'a> Lower<'_, 'a> {
                     _ => types::narrowing(span, &expected, &found, note),
                 }
             }
+            (Type::Float | Type::Double, Type::Decimal) => {
+                types::mismatch(span, &expected, &found, note)
+                    .help("use `decimal` throughout, or add a cast: `(decimal) …`")
+            }
+            (Type::Decimal, _) if to.is_number() => types::mismatch(span, &expected, &found, note)
+                .help(format!(
+                    "add a cast: `({expected}) …`; to round a decimal, write `d.round (2)`"
+                )),
             (Type::Char, _) if to.is_integer() => types::mismatch(span, &expected, &found, note)
                 .help(format!("add a cast: `({expected}) …`")),
             (Type::Enum(_), _) if to.is_integer() => types::mismatch(span, &expected, &found, note)

@@ -93,13 +93,23 @@ impl<'a> Lower<'_, 'a> {
         span: Span,
     ) -> Option<(ConstructorId, Vec<Expr>)> {
         let name = self.checker.class_name(class).to_owned();
-        let candidates: Vec<CallTarget> = self
-            .checker
-            .program
-            .class(class)
-            .constructors
-            .iter()
-            .map(|&id| CallTarget::Constructor(id))
+        let program = &self.checker.program;
+        let mut constructors = program.class(class).constructors.clone();
+        // The implicit constructors of a record differ in their number of parameters.
+        if program.class(class).kind == ClassKind::Ordinary
+            && constructors
+                .iter()
+                .all(|&id| program.constructor(id).is_implied)
+        {
+            let distance = |&id: &ConstructorId| match program.constructor(id).body.parameters {
+                0 if !arguments.is_empty() => usize::MAX,
+                count => count.abs_diff(arguments.len()),
+            };
+            constructors = Vec::from_iter(constructors.into_iter().min_by_key(distance));
+        }
+        let candidates: Vec<_> = constructors
+            .into_iter()
+            .map(CallTarget::Constructor)
             .collect();
         let (target, arguments) = self.choose(&name, &candidates, arguments, span)?;
         let CallTarget::Constructor(id) = target else {
@@ -197,7 +207,6 @@ impl<'a> Lower<'_, 'a> {
 
     /// `refresh (s)`
     pub fn refresh(&mut self, server: Expr, span: Span) -> Expr {
-        self.note_effects(Builtin::Refresh);
         let is_server = match server.ty {
             Type::Class(class) => self.checker.program.class(class).may_be_server,
             _ => false,

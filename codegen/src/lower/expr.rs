@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use cmsl_parser::{Diagnostic, Span, ast};
 
+use super::collection::indefinite;
 use super::convert::no_value;
 use super::{Lower, poison, typed};
 use crate::codes::types;
@@ -32,13 +33,18 @@ impl<'a> Lower<'_, 'a> {
             } => self.conditional(condition, then, otherwise, span),
             ast::ExprKind::Cast { ty, operand } => {
                 let to = self.checker.value_type(ty, self.scope);
-                let operand = self.value(operand);
+                let operand = self.flexible(operand);
                 self.cast(operand, to, span)
             }
             ast::ExprKind::Call {
                 function,
                 arguments,
             } => self.call(function, arguments, span),
+            ast::ExprKind::MethodCall { object, method, .. }
+                if self.is_foreign_call(object, method) =>
+            {
+                poison(span)
+            }
             ast::ExprKind::MethodCall {
                 object,
                 access,
@@ -62,6 +68,17 @@ impl<'a> Lower<'_, 'a> {
             ast::ExprKind::Server(server) => self.server(server, span),
             ast::ExprKind::Invoke(call) => self.invoke(call, span),
             ast::ExprKind::Accept(accept) => self.accept(accept, span),
+            ast::ExprKind::Collection(_) => {
+                let literal = self.flexible(expr);
+                self.definite(literal)
+            }
+            ast::ExprKind::Selector { .. } => {
+                let message = "anonymous functions are not supported";
+                let help = "use a loop or a named function; only `sort_by` takes `x => key`";
+                self.report(Diagnostic::new(types::BAD_SELECTOR, span, message).help(help));
+                poison(span)
+            }
+            ast::ExprKind::Timer(timer) => self.timer(timer, span),
             ast::ExprKind::Error => poison(span),
         }
     }
@@ -79,7 +96,26 @@ impl<'a> Lower<'_, 'a> {
     /// Lowers an expression and converts it to `ty`. `note` describes the role of the expression in
     /// any error.
     pub fn expect(&mut self, expr: &'a ast::Expr, ty: Type, note: &str) -> Expr {
-        let value = self.value(expr);
+        // The literals in the branches of `?:` take the expected type too.
+        if let ast::ExprKind::Conditional {
+            condition,
+            then,
+            otherwise,
+        } = &expr.kind
+            && (ty == Type::Decimal
+                || [then, otherwise]
+                    .iter()
+                    .any(|it| matches!(it.kind, ast::ExprKind::Collection(_))))
+        {
+            let condition = Box::new(self.condition(condition));
+            let (then, otherwise) = (
+                self.expect(then, ty, note),
+                self.expect(otherwise, ty, note),
+            );
+            let kind = ExprKind::Conditional(condition, Box::new(then), Box::new(otherwise));
+            return typed(kind, ty, expr.span);
+        }
+        let value = self.flexible(expr);
         self.convert(value, ty, note)
     }
 
@@ -100,7 +136,14 @@ impl<'a> Lower<'_, 'a> {
             Type::Class(_) => "compare it: `… != null`",
             _ => "use a comparison",
         };
-        self.report(Diagnostic::new(types::NOT_BOOLEAN, value.span, message).help(help));
+        let error = Diagnostic::new(types::NOT_BOOLEAN, value.span, message).help(help);
+        let is_variable = matches!(value.kind, ExprKind::Local(_) | ExprKind::Field(..));
+        self.report(match value.ty {
+            _ if !is_variable || what != "a condition" => error,
+            Type::Class(_) => error.insert_after(value.span, " != null"),
+            ty if ty.is_number() => error.insert_after(value.span, " != 0"),
+            _ => error,
+        });
         poison(value.span)
     }
 
@@ -159,8 +202,11 @@ impl<'a> Lower<'_, 'a> {
                     ty => typed(ExprKind::Unary(UnaryOp::Not, Box::new(value)), ty, span),
                 };
             }
-            ast::UnaryOp::Plus if ty.is_number() => return value,
-            ast::UnaryOp::Minus if (ty.is_number() && !unsigned) || ty == Type::Interval => {
+            ast::UnaryOp::Plus if ty.is_number() || ty == Type::Decimal => return value,
+            ast::UnaryOp::Minus
+                if (ty.is_number() && !unsigned)
+                    || matches!(ty, Type::Interval | Type::Decimal) =>
+            {
                 UnaryOp::Negate
             }
             ast::UnaryOp::Complement if ty.is_integer() => UnaryOp::Complement,
@@ -219,7 +265,7 @@ impl<'a> Lower<'_, 'a> {
         span: Span,
     ) -> Expr {
         let condition = self.condition(condition);
-        let (then, otherwise) = (self.value(then), self.value(otherwise));
+        let (then, otherwise) = (self.flexible(then), self.flexible(otherwise));
         let Some((then, otherwise)) = self.unify(then, otherwise, span) else {
             return poison(span);
         };
@@ -235,6 +281,18 @@ impl<'a> Lower<'_, 'a> {
     pub fn unify(&mut self, a: Expr, b: Expr, span: Span) -> Option<(Expr, Expr)> {
         if a.ty == Type::Poison || b.ty == Type::Poison {
             return None;
+        }
+        if indefinite(&a).is_some() || indefinite(&b).is_some() {
+            let (first, second) = if indefinite(&b).is_some() {
+                (&a, &b)
+            } else {
+                (&b, &a)
+            };
+            let Some(ty) = self.own_type(first).or_else(|| self.own_type(second)) else {
+                self.definite(if indefinite(&b).is_some() { b } else { a });
+                return None;
+            };
+            return Some((self.convert(a, ty, ""), self.convert(b, ty, "")));
         }
         if self.same(a.ty, b.ty) {
             return Some((a, b));
@@ -257,7 +315,20 @@ impl<'a> Lower<'_, 'a> {
             self.show(a.ty),
             self.show(b.ty)
         );
-        self.report(Diagnostic::new(types::MISMATCH, span, message));
+        let mismatch = Diagnostic::new(types::MISMATCH, span, message);
+        self.report(match (a.ty, b.ty) {
+            (Type::String, Type::Null) => mismatch
+                .help("a string is never `null`: compare it with `\"\"`")
+                .replace(b.span, "\"\""),
+            (Type::List(_) | Type::Set(_) | Type::Bag(_) | Type::Map(..), Type::Null) => mismatch
+                .help("a collection is never `null`: compare it with `[]`, or call `is_empty ()`")
+                .replace(b.span, "[]"),
+            (Type::Decimal, Type::Float | Type::Double)
+            | (Type::Float | Type::Double, Type::Decimal) => {
+                mismatch.help("cast one of them: `(decimal) …` or `(double) …`")
+            }
+            _ => mismatch,
+        });
         None
     }
 
@@ -267,13 +338,17 @@ impl<'a> Lower<'_, 'a> {
         if from == Type::Poison || to == Type::Poison {
             return typed(poison(span).kind, to, span);
         }
+        if indefinite(&value).is_some() || (to == Type::Decimal && self.fit(&value, to).is_some()) {
+            return self.convert(value, to, "");
+        }
         if self.same(from, to) {
             return value;
         }
+        let is_numeric = |ty: Type| ty.is_number() || ty == Type::Decimal;
         let integer_like = |ty: Type| ty.is_integer() || matches!(ty, Type::Char | Type::Enum(_));
         let how = if super::convert::widens(from, to) {
             Conversion::Widen
-        } else if (from.is_number() && to.is_number())
+        } else if (is_numeric(from) && is_numeric(to))
             || (integer_like(from) && to.is_integer())
             || (from.is_integer() && integer_like(to))
         {
@@ -293,6 +368,8 @@ impl<'a> Lower<'_, 'a> {
             let diagnostic = Diagnostic::new(types::BAD_CAST, span, message);
             self.report(if (from, to) == (Type::Bytes, Type::String) {
                 diagnostic.help("decode the bytes with `.text ()`")
+            } else if (from, to) == (Type::String, Type::Decimal) {
+                diagnostic.help("write `parse_decimal (…)`")
             } else if to == Type::String {
                 diagnostic.help("write `format (\"{}\", …)`")
             } else {
@@ -336,7 +413,13 @@ impl<'a> Lower<'_, 'a> {
                 ExprKind::MapGet(Box::new(object), Box::new(key))
             }
             None => {
-                let index = self.expect(index, Type::Long, "an index");
+                let index = self.value(index);
+                let index = match (index.ty, index.span) {
+                    (Type::UnsignedLong, span) if self.fit(&index, Type::Long).is_none() => {
+                        self.cast(index, Type::Long, span)
+                    }
+                    _ => self.convert(index, Type::Long, "an index"),
+                };
                 ExprKind::Index(Box::new(object), Box::new(index))
             }
         };

@@ -13,7 +13,7 @@ use crate::ir::{Body, ClassId, EnumId, Expr, FieldId, GlobalId, Literal, Type};
 
 impl<'a> Checker<'a> {
     /// Lowers an expression outside a body, and converts it to `ty`.
-    fn lower_initialiser(
+    pub(super) fn lower_initialiser(
         &mut self,
         value: &'a ast::Expr,
         ty: Type,

@@ -5,7 +5,7 @@ use cmsl_parser::{Diagnostic, Span, ast};
 use super::convert::widens;
 use super::{Jump, Lower};
 use crate::codes::types;
-use crate::ir::{Conversion, Label, StmtKind, Type};
+use crate::ir::{Conversion, Label, LocalId, StmtKind, Type};
 
 impl<'a> Lower<'_, 'a> {
     /// Calls `run` inside a new loop or `switch`. Returns the label, the result of `run`, and
@@ -84,8 +84,16 @@ impl<'a> Lower<'_, 'a> {
     }
 
     pub fn for_in(&mut self, item: &'a ast::ForIn) -> (StmtKind, bool) {
-        let declared = self.checker.value_type(&item.ty, self.scope);
-        let collection = self.value(&item.collection);
+        let collection = match &item.collection.kind {
+            ast::ExprKind::Collection(ast::Collection::List(_))
+                if !self.asks_for_inference(&item.ty) =>
+            {
+                let declared = self.checker.value_type(&item.ty, self.scope);
+                let list = self.checker.wrap(declared, Type::List);
+                self.expect(&item.collection, list, "")
+            }
+            _ => self.value(&item.collection),
+        };
         let types = &self.checker.program.types;
         let element = match collection.ty {
             Type::List(id) | Type::Set(id) | Type::Bag(id) | Type::Array(id) => Some(types.at(id)),
@@ -104,15 +112,29 @@ impl<'a> Lower<'_, 'a> {
                 message,
             ));
         }
-        let element = element.unwrap_or(Type::Poison);
-        let conversion = self.element_conversion(element, declared, item.ty.span);
+        let mut element = element.unwrap_or(Type::Poison);
+        let values = match (collection.ty, &item.value) {
+            (Type::Map(_, value), _) => self.checker.program.types.at(value),
+            (ty, Some((second, _))) if element != Type::Poison => {
+                let message = format!("a loop over `{}` takes a single variable", self.show(ty));
+                let help =
+                    "only a map has keys and values; count with `for (int i = 0; …)` instead";
+                self.report(Diagnostic::new(types::NOT_ITERABLE, second.span, message).help(help));
+                element = Type::Poison;
+                Type::Poison
+            }
+            _ => Type::Poison,
+        };
         self.scoped(|lower| {
-            let local = lower.declare(&item.name, declared);
+            let (local, conversion) = lower.loop_variable(&item.ty, &item.name, element);
+            let value =
+                (item.value.as_ref()).map(|(ty, name)| lower.loop_variable(ty, name, values));
             let (label, (body, _), _) = lower.inside(true, |lower| lower.body(&item.body));
             let kind = StmtKind::ForEach {
                 label,
                 local,
                 conversion,
+                value,
                 collection,
                 body,
             };
@@ -120,11 +142,27 @@ impl<'a> Lower<'_, 'a> {
         })
     }
 
+    fn loop_variable(
+        &mut self,
+        written: &ast::Type,
+        name: &'a ast::Name,
+        element: Type,
+    ) -> (LocalId, Option<Conversion>) {
+        let ty = match self.asks_for_inference(written) {
+            true => self.inferred(written, element),
+            false => self.checker.value_type(written, self.scope),
+        };
+        (
+            self.declare(name, ty),
+            self.element_conversion(element, ty, written.span),
+        )
+    }
+
     fn element_conversion(&mut self, from: Type, to: Type, span: Span) -> Option<Conversion> {
         if from == Type::Poison || to == Type::Poison || self.same(from, to) {
             return None;
         }
-        if widens(from, to) {
+        if widens(from, to) || (from.is_integer() && to == Type::Decimal) {
             return Some(Conversion::Widen);
         }
         if let (Type::Class(from), Type::Class(to)) = (from, to)
@@ -135,7 +173,9 @@ impl<'a> Lower<'_, 'a> {
         let (expected, found) = (self.show(to), self.show(from));
         let message = format!("the elements have type `{found}`, not `{expected}`");
         self.report(
-            Diagnostic::new(types::MISMATCH, span, message).help(format!("write `{found}`")),
+            Diagnostic::new(types::MISMATCH, span, message)
+                .help(format!("write `{found}`"))
+                .replace(span, found),
         );
         None
     }

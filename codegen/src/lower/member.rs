@@ -67,15 +67,13 @@ impl<'a> Lower<'_, 'a> {
             }
             Type::Class(class) => self.object_field(object, class, access, name, span),
             ty => {
-                let owner = self.show(ty);
-                let candidates = predefined::method_names(ty);
-                let called = candidates.contains(&name.as_str());
-                let unknown = names::unknown_member(&owner, name.as_str(), name.span, candidates);
-                self.report(if called {
-                    unknown.help("this is a method: add `()` to call it")
-                } else {
-                    unknown
-                });
+                let methods = predefined::method_names(ty, &self.checker.program.types);
+                let usage = names::Usage {
+                    object: object.span,
+                    arguments: None,
+                    whole: span,
+                };
+                self.report(names::unknown_method(&self.show(ty), name, usage, &methods));
                 poison(span)
             }
         }
@@ -95,7 +93,9 @@ impl<'a> Lower<'_, 'a> {
             let candidates = self.checker.member_names(class);
             let unknown = if method {
                 let message = format!("`{name}` is a method of `{owner}`, not an attribute");
-                Diagnostic::new(names::WRONG_KIND, name.span, message).help("add `()` to call it")
+                Diagnostic::new(names::WRONG_KIND, name.span, message)
+                    .help("add `()` to call it")
+                    .insert_after(name.span, " ()")
             } else {
                 names::unknown_member(&owner, name.as_str(), name.span, candidates)
             };
@@ -142,10 +142,18 @@ impl<'a> Lower<'_, 'a> {
         let what = self.show(object.ty);
         let span = object.span.to(name.span);
         let message = format!("members of `{what}` are accessed with `{correct}`, not `{wrong}`");
-        self.report(
-            Diagnostic::new(types::WRONG_ACCESS, span, message)
-                .help(format!("write `{correct}{name}`")),
+        let mut error = Diagnostic::new(types::WRONG_ACCESS, span, message)
+            .help(format!("write `{correct}{name}`"));
+        let between = Span::new(
+            span.file,
+            object.span.end.min(name.span.start),
+            name.span.start,
         );
+        let written = self.checker.sources.slice(between);
+        if let Some(rest) = written.trim_end().strip_suffix(wrong) {
+            error = error.replace(between, format!("{rest}{correct}"));
+        }
+        self.report(error);
         false
     }
 }

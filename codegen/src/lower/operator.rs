@@ -59,8 +59,12 @@ impl<'a> Lower<'_, 'a> {
         }
         let mut value = self.value(first);
         for (op, op_span, right, span) in links.into_iter().rev() {
-            let right = self.value(right);
+            let right = match op {
+                ast::BinaryOp::Equal | ast::BinaryOp::NotEqual => self.flexible(right),
+                _ => self.value(right),
+            };
             value = self.binary(op, op_span, value, right, span);
+            self.check_overflow(&value);
         }
         value
     }
@@ -127,6 +131,7 @@ impl<'a> Lower<'_, 'a> {
         span: Span,
     ) -> Expr {
         let wrong = typed(poison(span).kind, Type::Boolean, span);
+        let (left, right) = self.widen_mixed(left, right);
         let Some((left, right)) = self.unify(left, right, span) else {
             return wrong;
         };
@@ -182,14 +187,30 @@ impl<'a> Lower<'_, 'a> {
         if matches!(a, Type::String | Type::Bytes) && a == b && op == BinaryOp::Add {
             return build(left, right, a);
         }
+        if op == BinaryOp::Add && matches!((a, b), (Type::String, Type::Char)) {
+            return build(left, self.as_string_in_place(right), a);
+        }
+        if op == BinaryOp::Add && matches!((a, b), (Type::Char, Type::String)) {
+            return build(self.as_string_in_place(left), right, b);
+        }
         let bitwise = matches!(op, BinaryOp::BitAnd | BinaryOp::BitOr | BinaryOp::BitXor);
         if a == Type::Boolean && b == Type::Boolean && bitwise {
             return build(left, right, Type::Boolean);
         }
+        let is_numeric = |ty: Type| ty.is_number() || ty == Type::Decimal;
+        if [a, b].contains(&Type::Decimal) && is_numeric(a) && is_numeric(b) && !bitwise {
+            let mut exact =
+                |operand| self.convert(operand, Type::Decimal, "the other operand is a `decimal`");
+            return build(exact(left), exact(right), Type::Decimal);
+        }
         if !a.is_number() || !b.is_number() || (bitwise && !(a.is_integer() && b.is_integer())) {
             return self.bad_operands(symbol, op_span, &left, &right, span);
         }
+        let (left, right) = self.widen_mixed(left, right);
         match self.unify_numbers(left, right, span) {
+            Some((left, right)) if left.ty == Type::Wide => {
+                self.cast(build(left, right, Type::Wide), Type::UnsignedLong, span)
+            }
             Some((left, right)) => {
                 let ty = left.ty;
                 build(left, right, ty)
@@ -198,9 +219,26 @@ impl<'a> Lower<'_, 'a> {
         }
     }
 
+    /// Converts an `unsigned long` and a signed integer to `Type::Wide`, unless one of them is a
+    /// constant that fits the other's type.
+    pub fn widen_mixed(&mut self, left: Expr, right: Expr) -> (Expr, Expr) {
+        let (a, b) = (left.ty, right.ty);
+        let is_mixed = a.is_integer() && b.is_integer() && common_numeric_type(a, b).is_none();
+        if !is_mixed || self.fit(&right, a).is_some() || self.fit(&left, b).is_some() {
+            return (left, right);
+        }
+        (
+            self.convert(left, Type::Wide, ""),
+            self.convert(right, Type::Wide, ""),
+        )
+    }
+
     /// Converts two numbers to the smallest type that can represent both.
     pub fn unify_numbers(&mut self, left: Expr, right: Expr, span: Span) -> Option<(Expr, Expr)> {
         let (a, b) = (left.ty, right.ty);
+        if a == b {
+            return Some((left, right));
+        }
         if let Some(ty) = common_numeric_type(a, b) {
             return Some((self.convert(left, ty, ""), self.convert(right, ty, "")));
         }
@@ -242,7 +280,13 @@ impl<'a> Lower<'_, 'a> {
                 .help("convert the string with `bytes (…)`, or the bytes with `.text ()`");
         } else if either(Type::String) && symbol.starts_with('+') {
             diagnostic = diagnostic
-                .help("`+` does not convert its operands to strings: write `format (\"{}\", …)`");
+                .help("`+` does not convert its operands to strings: write `to_string (…)`, or use `format`");
+            let other = if left.ty == Type::String { right } else { left };
+            diagnostic = diagnostic
+                .insert_before(other.span, "to_string (")
+                .insert_after(other.span, ")");
+        } else if matches!(left.ty, Type::List(_)) && symbol.starts_with('+') {
+            diagnostic = diagnostic.help("write `append (x)` or `append_all (list)`");
         } else if either(Type::Char) {
             diagnostic.code = types::CHAR_ARITHMETIC;
             diagnostic = diagnostic.help("a char needs a cast for arithmetic: `(int) …`");
@@ -283,6 +327,7 @@ pub(super) fn is_ordered(ty: Type) -> bool {
             Type::Char
                 | Type::String
                 | Type::Bytes
+                | Type::Decimal
                 | Type::Enum(_)
                 | Type::Date
                 | Type::Time

@@ -15,7 +15,7 @@ impl Lower<'_, '_> {
         &mut self,
         name: &str,
         candidates: &[CallTarget],
-        arguments: Vec<Expr>,
+        mut arguments: Vec<Expr>,
         span: Span,
     ) -> Option<(CallTarget, Vec<Expr>)> {
         let target = match candidates {
@@ -24,6 +24,11 @@ impl Lower<'_, '_> {
             several => self.best(name, several, &arguments, span)?,
         };
         let parameters = self.parameter_types(target);
+        let omitted = self.omitted(target, arguments.len()).unwrap_or_default();
+        arguments.extend(omitted.iter().map(|value| Expr {
+            span,
+            ..value.clone()
+        }));
         if parameters.len() != arguments.len() {
             let declared = self.declared_at(target);
             let callee = format!("`{name}`");
@@ -58,15 +63,21 @@ impl Lower<'_, '_> {
         let mut fitting: Vec<(CallTarget, Vec<Fit>)> = Vec::new();
         for &target in candidates {
             let parameters = self.parameter_types(target);
-            if parameters.len() != arguments.len() {
+            let Some(omitted) = self.omitted(target, arguments.len()).map(<[Expr]>::len) else {
                 continue;
-            }
+            };
             let fits: Option<Vec<Fit>> = arguments
                 .iter()
                 .zip(&parameters)
                 .map(|(argument, &ty)| self.fit(argument, ty))
                 .collect();
-            if let Some(fits) = fits {
+            if let Some(mut fits) = fits {
+                // An overload that needs no default value is preferred.
+                fits.push(if omitted == 0 {
+                    Fit::Exact
+                } else {
+                    Fit::Widening
+                });
                 fitting.push((target, fits));
             }
         }
@@ -117,7 +128,11 @@ impl Lower<'_, '_> {
                 .collect::<Vec<_>>()
                 .join(", ")
         };
-        let found = list(self, &mut arguments.iter().map(|argument| argument.ty));
+        let types: Vec<Type> = arguments
+            .iter()
+            .map(|it| self.own_type(it).unwrap_or(it.ty))
+            .collect();
+        let found = list(self, &mut types.into_iter());
         let message = format!("no overload of `{name}` takes ({found})");
         let mut diagnostic = Diagnostic::new(types::NO_OVERLOAD, span, message);
         for &target in candidates {
@@ -130,7 +145,19 @@ impl Lower<'_, '_> {
         self.report(diagnostic);
     }
 
-    fn parameter_types(&self, target: CallTarget) -> Vec<Type> {
+    /// Returns the default values that complete `count` arguments, or `None` if that number is wrong.
+    fn omitted(&self, target: CallTarget, count: usize) -> Option<&[Expr]> {
+        let missing = self
+            .checker
+            .program
+            .body_of(target)
+            .parameters
+            .checked_sub(count)?;
+        let defaults = self.checker.defaults_of(target);
+        defaults.get(defaults.len().checked_sub(missing)?..)
+    }
+
+    pub(super) fn parameter_types(&self, target: CallTarget) -> Vec<Type> {
         let body = self.checker.program.body_of(target);
         body.locals
             .iter()

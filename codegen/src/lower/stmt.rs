@@ -9,7 +9,7 @@ use super::operator::compute_op;
 use super::{Lower, poison, typed};
 use crate::codes::{servers, types};
 use crate::ir::{
-    AssignOp, BinaryOp, Block, Catch, ClassId, Expr, ExprKind, Literal, Mutation, PlaceRoot,
+    AssignOp, BinaryOp, Block, Catch, ClassId, Expr, ExprKind, Literal, Mutation, Place, PlaceRoot,
     StepKind, Stmt, StmtKind, Type,
 };
 
@@ -108,11 +108,27 @@ impl<'a> Lower<'_, 'a> {
             },
             ast::StmtKind::Empty | ast::StmtKind::Error => return true,
         };
-        out.push(Stmt { kind, span });
+        let stmt = Stmt { kind, span };
+        self.check_polling(&stmt);
+        out.push(stmt);
         reachable
     }
 
     fn variables(&mut self, variables: &'a ast::Variables, out: &mut Vec<Stmt>) {
+        if let [
+            ast::Declarator {
+                name,
+                value: Some(value),
+                ..
+            },
+        ] = variables.declarators.as_slice()
+            && self.asks_for_inference(&variables.ty)
+        {
+            let ty = self.value(value).ty;
+            let ty = self.inferred(&variables.ty, ty);
+            self.declare(name, ty);
+            return;
+        }
         let base = self.checker.value_type(&variables.ty, self.scope);
         for (position, declarator) in variables.declarators.iter().enumerate() {
             // If the type is `future` without a type argument, resolve it again for each variable,
@@ -194,6 +210,7 @@ impl<'a> Lower<'_, 'a> {
             | ExprKind::Builtin(..)
             | ExprKind::Template(..)
             | ExprKind::Step(..)
+            | ExprKind::Timer(_)
             | ExprKind::Accept(_)
             | ExprKind::FutureResult(_)
             | ExprKind::New { .. }
@@ -221,28 +238,8 @@ impl<'a> Lower<'_, 'a> {
         let place = self.place(target);
         let Some(op) = op.map(compute_op) else {
             let value = self.expect(value, ty, "the assigned value");
-            let mut place = place?;
-            if let (PlaceRoot::Local(id), true) = (&place.root, place.steps.is_empty()) {
-                self.note_assigned(*id, Some(&value));
-            }
-            if matches!(
-                place.steps.last().map(|step| &step.kind),
-                Some(StepKind::Key(_))
-            ) && let Some(step) = place.steps.pop()
-                && let StepKind::Key(key) = step.kind
-            {
-                place.ty = place.steps.last().map_or(place.root_ty, |step| step.ty);
-                return Some(StmtKind::Mutate {
-                    place,
-                    mutation: Mutation::MapSet,
-                    arguments: vec![key, value],
-                });
-            }
-            return Some(StmtKind::Assign {
-                place,
-                op: AssignOp::Set,
-                value,
-            });
+            self.check_self_assignment(&reading, &value, span);
+            return Some(self.store(place?, value));
         };
         let value = self.value(value);
         if value.ty == Type::Poison || ty == Type::Poison {
@@ -255,6 +252,26 @@ impl<'a> Lower<'_, 'a> {
             op: AssignOp::Compute(op),
             value,
         })
+    }
+
+    /// Returns the statement `place = value;`.
+    pub fn store(&mut self, mut place: Place, value: Expr) -> StmtKind {
+        if let (PlaceRoot::Local(id), true) = (&place.root, place.steps.is_empty()) {
+            self.note_assigned(*id, Some(&value));
+        }
+        let last = place
+            .steps
+            .pop_if(|step| matches!(step.kind, StepKind::Key(_)));
+        let Some(StepKind::Key(key)) = last.map(|step| step.kind) else {
+            let op = AssignOp::Set;
+            return StmtKind::Assign { place, op, value };
+        };
+        place.ty = place.steps.last().map_or(place.root_ty, |step| step.ty);
+        StmtKind::Mutate {
+            place,
+            mutation: Mutation::MapSet,
+            arguments: vec![key, value],
+        }
     }
 
     /// Checks the right-hand side of `op=`, and converts it to the type that the target requires.
@@ -271,6 +288,15 @@ impl<'a> Lower<'_, 'a> {
         if ty.is_number() && value.ty.is_number() && !shift {
             let bits = matches!(op, BinaryOp::BitAnd | BinaryOp::BitOr | BinaryOp::BitXor);
             if !bits || ty.is_integer() {
+                // Between signed and unsigned, the result is computed exactly and then checked.
+                let is_mixed = ty.is_integer()
+                    && value.ty.is_integer()
+                    && ty.is_unsigned() != value.ty.is_unsigned()
+                    && self.fit(&value, ty).is_none();
+                let ty = match is_mixed {
+                    true => super::convert::common_numeric_type(ty, value.ty).unwrap_or(Type::Wide),
+                    false => ty,
+                };
                 let value = self.convert(value, ty, "the operand");
                 return (value.ty != Type::Poison).then_some(value);
             }

@@ -70,6 +70,20 @@ impl<'p> Collector<'p> {
                 self.found.reads.extend(access);
                 expr.operands(&mut |operand| self.expr(operand));
             }
+            ExprKind::Builtin(crate::ir::Builtin::Printed, printed) => {
+                if printed
+                    .iter()
+                    .any(|it| self.program.holds_references(it.ty))
+                {
+                    let fields = (0..self.program.fields.len()).map(FieldId::at);
+                    self.found.reads.extend(fields.map(|id| Access {
+                        variable: Variable::Field(id),
+                        is_own: false,
+                        span: expr.span,
+                    }));
+                }
+                expr.operands(&mut |operand| self.expr(operand));
+            }
             ExprKind::Step(_, place) => {
                 self.place(place, false, true);
             }
@@ -102,10 +116,12 @@ impl<'p> Collector<'p> {
 
     fn one(&mut self, stmt: &Stmt) {
         match &stmt.kind {
-            StmtKind::Declare { local, .. }
-            | StmtKind::ForEach { local, .. }
-            | StmtKind::ForEvery { local, .. } => {
+            StmtKind::Declare { local, .. } | StmtKind::ForEvery { local, .. } => {
                 self.found.declared.insert(*local);
+            }
+            StmtKind::ForEach { local, value, .. } => {
+                self.found.declared.insert(*local);
+                self.found.declared.extend(value.map(|(local, _)| local));
             }
             StmtKind::Try { catches, .. } => {
                 let locals = catches.iter().filter_map(|catch| catch.local);

@@ -7,7 +7,7 @@ use super::signatures::OVERLOADS_MAX;
 use crate::checker::{Checker, Facts, Member, Scope, Source};
 use crate::codes::{classes, names};
 use crate::ir::{
-    Class, ClassId, ClassKind, Constructor, ConstructorId, Effects, Field, FieldId, Method,
+    Class, ClassId, ClassKind, Constructor, ConstructorId, Effects, Field, FieldId, Local, Method,
     MethodId, Multiplicity, Type,
 };
 
@@ -170,6 +170,8 @@ impl<'a> Checker<'a> {
             overrides: None,
             is_overridden: false,
             checks_invariants: false,
+            waits: false,
+            is_timer_target: false,
             pre: Vec::new(),
             post: Vec::new(),
             effects: Effects::default(),
@@ -263,27 +265,71 @@ impl<'a> Checker<'a> {
         id
     }
 
-    /// Adds an implicit empty constructor to every class that declares none.
+    /// Adds an implicit empty constructor to every class that declares none. A record also gets
+    /// constructors that take its attributes, of which the last ones with initial values are optional.
     pub fn imply_constructors(&mut self) {
         for index in 0..self.program.classes.len() {
             let id = ClassId::at(index);
-            let class = self.program.class(id);
-            if !class.constructors.is_empty() {
+            if !self.program.class(id).constructors.is_empty() {
                 continue;
             }
-            let span = class.span;
-            let constructor = self.add_constructor(id, span, true);
-            if let Some(constructor) = self.program.constructors.get_mut(constructor.index()) {
-                constructor.is_implied = true;
+            self.imply_constructor(id, &[]);
+            let fields = self.record_fields(id);
+            let is_required = |field: &FieldId| {
+                let source = self.field_sources.get(field.index()).copied().flatten();
+                source.is_none_or(|(_, declarator, _)| declarator.value.is_none())
+            };
+            let last_required = fields.iter().rposition(is_required).unwrap_or(0);
+            for count in (last_required + 1..=fields.len()).rev().take(OVERLOADS_MAX) {
+                self.imply_constructor(id, fields.get(..count).unwrap_or_default());
             }
-            if let Some(source) = self.constructor_sources.get_mut(constructor.index()) {
-                let scope = self.class_sources.get(index).map(|source| source.scope);
-                source.scope = scope.unwrap_or_default();
-                source.body_scope = source.scope;
-            }
-            if let Some(class) = self.class_mut(id) {
-                class.constructors.push(constructor);
-            }
+        }
+    }
+
+    /// Returns the attributes of a record, starting with those of the records that it derives from.
+    /// Returns none for any other class.
+    pub fn record_fields(&self, class: ClassId) -> Vec<FieldId> {
+        let is_record = |id: &ClassId| {
+            let source = self.class_sources.get(id.index());
+            source
+                .and_then(|source| source.class)
+                .is_some_and(|class| class.is_record)
+        };
+        let records: Vec<ClassId> = self.program.ancestry(class).take_while(is_record).collect();
+        let fields = records
+            .iter()
+            .rev()
+            .flat_map(|&id| &self.program.class(id).fields);
+        fields.copied().collect()
+    }
+
+    fn imply_constructor(&mut self, class: ClassId, fields: &[FieldId]) {
+        let id = self.add_constructor(class, self.program.class(class).span, true);
+        let fields = fields.iter().map(|&field| self.program.field(field));
+        let parameters = fields.map(|field| Local {
+            name: field.name.clone(),
+            span: field.span,
+            ty: field.ty,
+            is_parameter: true,
+            is_mutable: false,
+            is_used: true,
+        });
+        let parameters: Vec<Local> = parameters.collect();
+        if let Some(constructor) = self.program.constructors.get_mut(id.index()) {
+            constructor.is_implied = true;
+            constructor.body.parameters = parameters.len();
+            constructor.body.locals = parameters;
+        }
+        if let Some(source) = self.constructor_sources.get_mut(id.index()) {
+            let scope = self
+                .class_sources
+                .get(class.index())
+                .map(|source| source.scope);
+            source.scope = scope.unwrap_or_default();
+            source.body_scope = source.scope;
+        }
+        if let Some(class) = self.class_mut(class) {
+            class.constructors.push(id);
         }
     }
 

@@ -12,7 +12,7 @@ use crate::index::Entity;
 use crate::ir::{
     Body, ClassId, ClassKind, ConstructorId, FunctionId, GlobalId, Local, MethodId, ModuleId, Type,
 };
-use crate::predefined::{self, predefined_signature};
+use crate::predefined::{self, Implementation};
 
 /// Maximum number of overloads of a function, method or constructor in one scope. Every call has to
 /// check all of them.
@@ -200,8 +200,13 @@ impl<'a> Checker<'a> {
         let name = function.name.clone();
         let result = function.result;
         let parameters: Vec<Type> = function.body.locals.iter().map(|l| l.ty).collect();
-        predefined_signature(&mut self.program.types, &name)
-            .is_some_and(|known| known == (parameters, result))
+        let declared = (parameters, result);
+        predefined::functions(&name).any(|entry| {
+            let signature = &entry.signature;
+            matches!(entry.implementation, Implementation::Call(_))
+                && !signature.is_generic()
+                && signature.types([Type::Poison; 2], &mut self.program.types) == declared
+        })
     }
 
     /// Removes a redeclaration of a predefined function, so that the name resolves to the
@@ -218,7 +223,9 @@ impl<'a> Checker<'a> {
         if let Some(function) = self.program.functions.get_mut(id.index()) {
             function.is_forward = true;
         }
-        self.note_predefined(span, || predefined::function(&name));
+        if let Some(entry) = predefined::functions(&name).next() {
+            self.note_predefined(span, entry);
+        }
     }
 
     fn define(&mut self, id: FunctionId, definition: &'a ast::Function, scope: Scope) {
@@ -462,9 +469,9 @@ impl<'a> Checker<'a> {
 
     fn undefined(&mut self, name: &str, span: cmsl_parser::Span) {
         let message = format!("`{name}` is declared but never defined");
-        let known = predefined::function(name).and_then(predefined::described);
+        let known = predefined::functions(name).next().map(|it| it.declaration);
         let help = match known {
-            Some((declaration, _)) => {
+            Some(declaration) => {
                 format!(
                     "remove the declaration to use the predefined `{declaration}`, or add a body"
                 )

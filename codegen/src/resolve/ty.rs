@@ -6,7 +6,7 @@ use cmsl_parser::{Diagnostic, Span, ast, diagnostic, words};
 use super::Found;
 use crate::checker::{Checker, Scope, Symbol, TypedefState};
 use crate::codes::{names, types};
-use crate::ir::{ClassId, Type};
+use crate::ir::{ClassId, ClassKind, Type};
 use crate::predefined::classes::BLOB_STORE;
 use crate::predefined::{PREDEFINED_TYPES, predefined_type};
 
@@ -55,8 +55,15 @@ impl<'a> Checker<'a> {
                 self.wrap(element, Type::Set)
             }
             ast::TypeKind::Bag(element) => {
-                let element = self.value_type(element, scope);
-                self.wrap(element, Type::Bag)
+                let resolved = self.value_type(element, scope);
+                if self.holds_extern(resolved) {
+                    let message = "a bag cannot contain `extern` objects";
+                    self.report(
+                        Diagnostic::new(types::BAD_KEY, element.span, message).help("use a list"),
+                    );
+                    return Type::Poison;
+                }
+                self.wrap(resolved, Type::Bag)
             }
             ast::TypeKind::List(element) => {
                 let element = self.value_type(element, scope);
@@ -104,20 +111,32 @@ impl<'a> Checker<'a> {
         Type::Poison
     }
 
-    fn is_key(&self, ty: Type) -> bool {
-        !matches!(
-            ty,
-            Type::Float
-                | Type::Double
-                | Type::Error
-                | Type::Set(_)
-                | Type::Bag(_)
-                | Type::List(_)
-                | Type::Map(..)
-                | Type::Array(_)
-                | Type::Future(_)
-                | Type::Void
-        )
+    fn holds_extern(&self, ty: Type) -> bool {
+        match ty {
+            Type::Class(id) => self.program.class(id).kind == ClassKind::External,
+            _ => self
+                .program
+                .types
+                .element(ty)
+                .is_some_and(|it| self.holds_extern(it)),
+        }
+    }
+
+    pub fn is_key(&self, ty: Type) -> bool {
+        !self.holds_extern(ty)
+            && !matches!(
+                ty,
+                Type::Float
+                    | Type::Double
+                    | Type::Error
+                    | Type::Set(_)
+                    | Type::Bag(_)
+                    | Type::List(_)
+                    | Type::Map(..)
+                    | Type::Array(_)
+                    | Type::Future(_)
+                    | Type::Void
+            )
     }
 
     fn named_type(&mut self, path: &ast::Path, scope: Scope) -> Type {

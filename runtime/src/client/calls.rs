@@ -434,7 +434,7 @@ impl Client {
 
     /// Ends the session and deletes the unnamed servers that it created.
     pub fn end(&mut self) {
-        self.complete_operations(SHUTDOWN_TIMEOUT);
+        self.withdraw_all(SHUTDOWN_TIMEOUT);
         let owned = std::mem::take(&mut self.owned);
         if owned.is_empty() {
             return;

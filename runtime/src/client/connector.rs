@@ -170,6 +170,17 @@ impl Connector {
         Some(time.unwrap_or(Time::NEVER))
     }
 
+    /// Whether another server has made the call and is waiting for it.
+    pub(crate) fn has_calling_server(&self) -> bool {
+        self.chain.len() > 1
+    }
+
+    /// Whether the method runs on the replicas of a Byzantine server.
+    pub(crate) fn is_voted(&self) -> bool {
+        let nested = self.nested.as_deref().map(lock);
+        nested.is_some_and(|nested| nested.as_ref().is_some_and(Nested::is_voted))
+    }
+
     /// Whether the replayed method has deviated from its journal.
     #[must_use]
     pub fn has_diverged(&self) -> bool {

@@ -86,6 +86,10 @@ impl Nested {
         !self.replay.is_empty() || self.has_ordered_value()
     }
 
+    pub(super) fn is_voted(&self) -> bool {
+        self.is_voted
+    }
+
     pub(super) fn has_diverged(&self) -> bool {
         self.has_diverged
     }
@@ -427,6 +431,12 @@ impl Nested {
         let earlier = (FIRST_TICKET..ticket.0).map(Ticket).zip(&self.calls);
         let open = earlier.filter(|(_, call)| call.server == server && call.outcome.is_none());
         Some((server, open.map(|(ticket, _)| ticket).collect()))
+    }
+
+    /// Returns the session's ticket for a call that has been sent and has no outcome yet.
+    pub(super) fn sent(&mut self, ticket: Ticket) -> Option<Ticket> {
+        let (_, call) = self.call_of(ticket)?;
+        call.sent.filter(|_| call.outcome.is_none())
     }
 
     fn call_of(&mut self, ticket: Ticket) -> Option<(u32, &mut Call)> {

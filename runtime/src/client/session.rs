@@ -26,7 +26,9 @@ mod stream;
 mod tests;
 mod turns;
 mod voting;
+mod waits;
 
+use crate::call::queued::Standing;
 use crate::client::{Bookmarks, CallError, Reply, Ticket};
 use crate::clock::Time;
 use crate::identity::{Caller, Configuration, HostId, HostInfo, ServerId, random_bits_of};
@@ -42,6 +44,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use stream::{Numbering, Origin, Stream, StreamKey};
 use turns::Turns;
+pub(crate) use waits::Place;
 
 /// Time without a response after which the client probes its target.
 const PROBE: Duration = Duration::from_millis(200);
@@ -94,6 +97,7 @@ pub(super) struct Session {
     registers: Registers,
     turns: Turns,
     orderings: Orderings,
+    pub(super) waits: waits::Waits,
     /// `None` unless the cluster is Byzantine.
     pub(super) configuration: Option<Arc<Configuration>>,
     pub(super) bookmarks: Bookmarks,
@@ -120,6 +124,8 @@ struct TicketState {
     /// The position in the order of completion, and the result.
     outcome: Option<(u64, Result<Reply, CallError>)>,
     forgotten: bool,
+    /// Set once the call is queued in its server.
+    place: Option<Place>,
 }
 
 impl Session {
@@ -132,6 +138,7 @@ impl Session {
             registers: Registers::default(),
             turns: Turns::default(),
             orderings: Orderings::default(),
+            waits: waits::Waits::default(),
             configuration: None,
             bookmarks: Bookmarks::default(),
             tickets: BTreeMap::new(),
@@ -287,6 +294,7 @@ impl Session {
         let state = TicketState {
             outcome: None,
             forgotten: false,
+            place: None,
         };
         self.tickets.insert(ticket, state);
         ticket
@@ -309,7 +317,17 @@ impl Session {
         let Some(Offered { queued, .. }) = COORDINATORS.iter().try_fold(offered, offer) else {
             return;
         };
-        let Queued { ticket, kind, call } = queued;
+        self.push_to_stream((key, origin), number, queued, now, out);
+    }
+
+    fn push_to_stream(
+        &mut self,
+        (key, origin): (StreamKey, Origin),
+        number: Option<(u64, u64)>,
+        Queued { ticket, kind, call }: Queued,
+        now: Time,
+        out: &mut Vec<Outgoing>,
+    ) {
         let own = match self.generation {
             0 => self.id,
             generation => Caller::Program.session(generation, random_bits_of(self.id)),
@@ -352,9 +370,10 @@ impl Session {
                         // This stream settles a call. `Client::settle` turns this error into
                         // `Settled::Forgotten`.
                         Numbering::Of(_) => CallError::ServerFailed(why),
-                        Numbering::Own | Numbering::Construction | Numbering::Journal(_) => {
-                            failed(*server, given_up, why)
-                        }
+                        Numbering::Own
+                        | Numbering::Construction
+                        | Numbering::Journal(_)
+                        | Numbering::Waits => failed(*server, given_up, why),
                     };
                     self.answer(given_up.ticket, Err(error));
                 }
@@ -527,7 +546,20 @@ impl Session {
         let Some(ticket) = stream.take(request.id.sequence) else {
             return;
         };
-        self.answer(ticket, outcome);
+        let is_followed = !self.waits.is_delegated
+            && request.server != ServerId::DIRECTORY
+            && matches!(key.numbers, Numbering::Own | Numbering::Journal(_));
+        match outcome
+            .as_ref()
+            .ok()
+            .and_then(|reply| Standing::of(&reply.body))
+        {
+            Some(Standing::Queued(number)) if is_followed => {
+                let asked = (stream.target(), (request.server, number));
+                self.ask_for_outcome(ticket, asked, now, out);
+            }
+            _ => self.answer(ticket, outcome),
+        }
         if key.numbers != Numbering::Construction {
             for coordinator in &COORDINATORS {
                 (coordinator.answered)(self, request.server);
@@ -557,6 +589,17 @@ impl Session {
         self.arrivals += 1;
         let Some(state) = self.tickets.get_mut(&ticket) else {
             return;
+        };
+        self.waits.expected.remove(&ticket);
+        let outcome = match state.place {
+            Some(place) => {
+                self.waits
+                    .finished
+                    .iter_mut()
+                    .for_each(|all| all.push(ticket));
+                waits::outcome_at(place, outcome)
+            }
+            None => outcome,
         };
         state.outcome = Some((self.arrivals, outcome));
         if state.forgotten {
@@ -647,6 +690,7 @@ fn find(
         Numbering::Journal(id.session),
         Numbering::Own,
         Numbering::Construction,
+        Numbering::Waits,
     ];
     let mut keys = all.map(|numbers| StreamKey { server, numbers }).into_iter();
     let has = |stream: &Stream| stream.session == id.session && stream.has(id.sequence);

@@ -23,6 +23,7 @@ impl Client {
         timeout: Option<Duration>,
     ) -> Result<Ticket, CallError> {
         self.session.resume(self.clock.now());
+        (self.session.waits.is_delegated, self.session.waits.finished) = (true, None);
         self.session
             .set_timeout(timeout.map_or(self.unavailable_after, |_| Duration::MAX));
         let Some(id) = request_id.filter(|_| !is_read_only(method) && method != CONTEND) else {
@@ -50,6 +51,36 @@ impl Client {
         };
         self.session.forget(ticket);
         Progress::Done(outcome)
+    }
+
+    /// Prepares the client for following queued calls with [`Client::progress_of_waits`].
+    pub(crate) fn collect_waits(&mut self) {
+        self.session.set_timeout(self.unavailable_after);
+        self.session.waits.finished.get_or_insert_default();
+    }
+
+    /// Processes events and timers, and reports the queued calls that have completed. Returns the time
+    /// until the next timer.
+    pub(crate) fn progress_of_waits(
+        &mut self,
+        mut report: impl FnMut(Ticket, Result<Reply, CallError>),
+    ) -> Duration {
+        self.drive();
+        for ticket in self
+            .session
+            .waits
+            .finished
+            .as_mut()
+            .map(std::mem::take)
+            .unwrap_or_default()
+        {
+            if let Ok(Some((_, outcome))) = self.session.outcome(ticket) {
+                report(ticket, outcome.clone());
+            }
+            self.session.forget(ticket);
+        }
+        let now = self.clock.now();
+        self.due().unwrap_or(now).since(now)
     }
 
     /// Returns `Ready` when a link has an event.

@@ -9,6 +9,7 @@
 use super::nested::Nested;
 use super::session::Outgoing;
 use super::{CallError, Client, Reply};
+use crate::call::queued::Standing;
 use crate::call::{Call, SETTLE};
 use crate::identity::{RequestId, ServerId};
 use crate::message::ServerRequest;
@@ -54,7 +55,22 @@ impl fmt::Display for UnknownCall {
     }
 }
 
+/// In place of a session: the sequence number is that of a queued call. No server has the id that this
+/// session would belong to.
+const QUEUED: u128 = 1 << 64;
+
 impl UnknownCall {
+    pub(crate) fn queued((server, sequence): super::Place) -> Self {
+        let id = crate::protocol::RequestId {
+            session: QUEUED,
+            sequence,
+        };
+        Self {
+            request: ServerRequest { server, id },
+            since: sequence,
+        }
+    }
+
     /// Parses the last call that is mentioned in `text`, in the format of `Display`.
     #[must_use]
     pub fn named_in(text: &str) -> Option<Self> {
@@ -115,7 +131,10 @@ impl Client {
     }
 
     fn send_settle_requests(&mut self, call: UnknownCall) -> Result<Settled, CallError> {
-        let last = call.request.id.sequence;
+        let (server, last) = (call.request.server, call.request.id.sequence);
+        if call.request.id.session == QUEUED {
+            return self.settle_queued(call, last);
+        }
         let since = call.since.max(last.saturating_sub(SETTLED_MAX)).max(1);
         let nothing = Call::encode(&[], &[&SETTLE.to_le_bytes()]);
         let (mut out, now): (Vec<Outgoing>, _) = (Vec::new(), self.clock.now());
@@ -136,6 +155,12 @@ impl Client {
         let outcome = self.session_reply(ticket);
         self.session.forget(ticket);
         self.session.end_settling();
+        if let Some(Standing::Queued(number)) =
+            outcome.as_ref().ok().and_then(|it| Standing::of(&it.body))
+            && server != crate::identity::ServerId::DIRECTORY
+        {
+            return self.settle_queued(call, number);
+        }
         Ok(match outcome {
             // The commit of a write to a blob was executed, but the write did not take effect.
             Ok(reply) if !reply.raised && crate::blob::is_rejection(&reply.body) => Settled::Never,

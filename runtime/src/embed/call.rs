@@ -3,6 +3,8 @@
 use super::cluster::Cluster;
 use super::observe::Observed;
 use super::sessions::Request;
+use super::waits::Queued;
+use crate::call::queued::Standing;
 use crate::client::{CallError, Reply};
 use crate::clock::Time;
 use crate::object::{Outcome, raise_call_error};
@@ -105,29 +107,58 @@ impl<T, E> Future for Call<T, E> {
 }
 
 async fn run(
-    cluster: Cluster,
+    mut cluster: Cluster,
     names: (&'static str, &'static str),
-    request: Request,
+    mut request: Request,
 ) -> Result<Reply, CallError> {
     let mut observed = Observed::begin(names);
     let deadline = request
         .timeout
         .map_or(Time::NEVER, |timeout| cluster.backend().now() + timeout);
-    let session = match cluster.sessions().take(cluster.backend(), deadline).await {
-        Ok(session) => session,
-        Err(error) => return observed.end(Err(error)),
-    };
-    observed.mark_sent();
-    let sent =
-        async move { observed.end(session.call(request, cluster.backend(), deadline).await) };
-    Sent(Some(Box::pin(sent))).await
+    loop {
+        let session = match cluster.sessions().take(cluster.backend(), deadline).await {
+            Ok(session) => session,
+            Err(error) => return observed.end(Err(error)),
+        };
+        observed.mark_sent();
+        let sent = async move {
+            let reply = session.call(&request, cluster.backend(), deadline).await;
+            match standing(&reply) {
+                Some(Standing::Queued(number)) => {
+                    let queued = Queued::new(cluster.clone(), (request.server, number));
+                    First::Queued(Box::new((queued, cluster, request, observed)))
+                }
+                _ => First::Final(observed.end(reply)),
+            }
+        };
+        let queued;
+        (queued, cluster, request, observed) = match Sent(Some(Box::pin(sent))).await {
+            First::Final(reply) => return reply,
+            First::Queued(rest) => *rest,
+        };
+        let reply = Box::pin(queued.outcome(deadline)).await;
+        // Calls with the same request id share their place, so another one may have withdrawn this one.
+        if standing(&reply) != Some(Standing::Withdrawn) || cluster.backend().now() >= deadline {
+            return observed.end(reply);
+        }
+    }
+}
+
+fn standing(reply: &Result<Reply, CallError>) -> Option<Standing> {
+    Standing::of(&reply.as_ref().ok()?.body)
+}
+
+/// The first reply to a call.
+enum First {
+    Final(Result<Reply, CallError>),
+    Queued(Box<(Queued, Cluster, Request, Observed)>),
 }
 
 /// A call that continues in a background task when it is dropped.
-struct Sent(Option<Boxed<Result<Reply, CallError>>>);
+struct Sent(Option<Boxed<First>>);
 
 impl Future for Sent {
-    type Output = Result<Reply, CallError>;
+    type Output = First;
 
     fn poll(mut self: Pin<&mut Self>, task: &mut Context<'_>) -> Poll<Self::Output> {
         // Take the future out while polling it, so that `drop` does not spawn it after a panic.

@@ -146,7 +146,21 @@ impl<T: Enumeration> Same for T {}
 macro_rules! same {
     ($($ty:ty),*) => { $(impl Same for $ty {})* };
 }
-same!((), bool, char, u8, i16, i32, i64, u16, u32, u64, f32, f64);
+same!(
+    (),
+    bool,
+    char,
+    u8,
+    i16,
+    i32,
+    i64,
+    u16,
+    u32,
+    u64,
+    f32,
+    f64,
+    crate::value::Decimal
+);
 
 impl<T: Same> ToValue<T> for T {
     fn to_value(&self, _: &mut Context) -> Outcome<T> {

@@ -3,7 +3,7 @@
 use super::cluster::Cluster;
 use super::failure::Failure;
 use super::remote::Arguments;
-use super::served::Client;
+use super::served::{Client, is_in_program};
 use crate::call::directory::{Reads, Replication};
 use crate::client::{self, Model};
 use crate::object::{
@@ -171,6 +171,7 @@ impl<C: Client> Creation<C> {
             has_default_model,
         } = self;
         let servers = cluster.run(move |cx| {
+            is_in_program::<C::Class>(cx)?;
             if has_default_model {
                 let is_byzantine = cx.connector()?.is_byzantine();
                 options.model = if is_byzantine {

@@ -1,6 +1,7 @@
 //! CMSL exceptions as Rust errors.
 
 use crate::client::UnknownCall;
+use crate::object::replies::REUSED;
 use crate::object::{Context, Predefined, Raised};
 use std::fmt;
 
@@ -67,6 +68,20 @@ impl Failure {
     pub fn is_outcome_unknown(&self) -> bool {
         let failed = self.class == Predefined::ServerFailed.name();
         failed && UnknownCall::named_in(&self.message).is_some()
+    }
+
+    /// Whether the call was refused because its request id belongs to an earlier call with another
+    /// method or other arguments. The class is `precondition_failed`, as for a failed `pre`.
+    #[must_use]
+    pub fn is_reused_request_id(&self) -> bool {
+        self.class == Predefined::PreconditionFailed.name() && self.message == REUSED
+    }
+
+    /// Whether the call ended because its [timeout](super::Call::timeout) withdrew it while it was
+    /// waiting for its `when` condition. It was not executed.
+    #[must_use]
+    pub fn is_withdrawn(&self) -> bool {
+        self.class == Predefined::TimeoutExpired.name() && self.position.is_empty()
     }
 
     /// Creates a `server_failed` failure for a cluster that cannot be reached.

@@ -2,7 +2,7 @@
 
 use super::cluster::Cluster;
 use super::failure::Failure;
-use crate::object::{Class, Outcome, Predefined, Raised, Ref, running_server};
+use crate::object::{Class, Context, Outcome, Predefined, Raised, Ref, running_server};
 use crate::value::Text;
 
 /// A typed client of one server. Generated code implements this trait.
@@ -35,14 +35,30 @@ pub fn client<C: Client>(cluster: &Cluster, server: &Ref<C::Class>) -> Outcome<O
     }
 }
 
+/// Refuses a class of another program than the one that the cluster handle was created for.
+pub(super) fn is_in_program<T: Class>(cx: &Context) -> Outcome<()> {
+    let name = T::INFO.name;
+    if cx.heap().class_number(name).is_some() {
+        return Ok(());
+    }
+    let why = format!(
+        "the program of this cluster has no class {name}: a cluster runs one program, so `import` both \
+         .cmsl files into one and compile that"
+    );
+    Err(Raised::predefined(Predefined::PreconditionFailed, why).without_runtime_position())
+}
+
 /// Returns a client for the running server with this name, or `None` if there is no such server.
 ///
 /// # Errors
-/// `server_failed` if the cluster is unreachable.
+/// `server_failed` if the cluster is unreachable, and `precondition_failed` if it runs another program.
 pub async fn find<C: Client>(cluster: &Cluster, name: &str) -> Result<Option<C>, Failure> {
     let name = Text::from(name);
     let found = cluster
-        .run(move |cx| running_server(&name, cx).map_err(Raised::without_runtime_position))
+        .run(move |cx| {
+            is_in_program::<C::Class>(cx)?;
+            running_server(&name, cx).map_err(Raised::without_runtime_position)
+        })
         .await?;
     Ok(found.map(|server| C::of(cluster.clone(), server)))
 }

@@ -54,6 +54,7 @@ pub(super) struct Request {
 pub(super) struct Sessions {
     pub route: Route,
     pub bookmarks: Bookmarks,
+    pub waits: super::waits::Waits,
     places: Arc<Semaphore>,
     idle: Arc<Idle>,
 }
@@ -80,9 +81,15 @@ impl Sessions {
         Self {
             route,
             bookmarks: Bookmarks::default(),
+            waits: super::waits::Waits::default(),
             places,
             idle: Arc::default(),
         }
+    }
+
+    /// Returns a detached session to the pool.
+    pub(super) fn put_back(&self, client: (Client, Timer)) {
+        self.idle.clients().push(client);
     }
 
     /// Checks out a session, opening one if necessary. If all are in use, callers wait in FIFO
@@ -139,15 +146,20 @@ impl Sessions {
 }
 
 impl Session {
+    /// Takes the session out of the pool, so that it no longer counts against the pool's size.
+    pub(super) fn detach(self) -> (Client, Timer) {
+        self.client
+    }
+
     /// Sends a request, retrying until it is answered or times out. Then returns the session to the
     /// pool.
     pub(super) async fn call(
         mut self,
-        request: Request,
+        request: &Request,
         backend: &Backend,
         deadline: Time,
     ) -> Result<Reply, CallError> {
-        let reply = exchange(&mut self.client, &request, backend, deadline).await;
+        let reply = exchange(&mut self.client, request, backend, deadline).await;
         self.idle.clients().push(self.client);
         reply
     }

@@ -57,6 +57,24 @@ pub const fn generation_of(session: u128) -> u64 {
     (session >> 64) as u64 & GENERATION_MASK
 }
 
+/// The random bits of the session in which a server sends ticks to itself. The session that removes
+/// an orphaned call differs from them in the lower 40 bits.
+const OWN_SESSION: u64 = 0x7a1c_e500_0000_0000;
+const NUMBER_BITS: u32 = 40;
+
+/// Returns the session for a server's ticks if `number` is 0, or else for orphaning that call.
+#[must_use]
+pub fn own_session(generation: u64, number: u64) -> u128 {
+    Caller::Server.session(generation, OWN_SESSION | (number % (1 << NUMBER_BITS)))
+}
+
+/// Whether a server uses this session for requests to itself.
+#[must_use]
+pub fn is_own_session(session: u128) -> bool {
+    Caller::of(session) == Caller::Server
+        && random_bits_of(session) >> NUMBER_BITS << NUMBER_BITS == OWN_SESSION
+}
+
 /// The random bits of a session id.
 #[must_use]
 pub const fn random_bits_of(session: u128) -> u64 {

@@ -15,7 +15,7 @@ use super::replica::ClientId;
 use crate::call::{Call, NEVER, REFRESH, REFUSE, SETTLE};
 
 use crate::identity::ServerId;
-use crate::limits::{CallLimits, Interrupt};
+use crate::limits::{ABANDONED, CallLimits, Interrupt};
 use crate::object::{self, EFFECT_BYTES_MAX, Environment, Execution, Service, Verdict};
 use crate::protocol::{self, Bytes, Journaled, Step, Ticket};
 use std::collections::BTreeMap;
@@ -73,11 +73,6 @@ pub(super) enum Outcome {
     /// unfinished.
     LeftOpen,
 }
-
-/// The exception message of an interrupted call. The caller sees it only if an operator abandoned
-/// the method. After any other interruption the result is discarded.
-const ABANDONED: &str =
-    "an operator has abandoned the method; it changed nothing in its own server";
 
 /// The initial journal state of a repeatable execution.
 pub(super) struct Journal {
@@ -209,7 +204,9 @@ impl Job {
             return self.instead(Vec::new());
         }
         let execution = self.interrupt.clone().watch(|| self.execute(call));
-        if !self.interrupt.is_raised() {
+        // Where all replicas execute, each is interrupted at another point, so nothing can be kept.
+        let is_alone = self.environment.limits != CallLimits::DETERMINISTIC;
+        if !self.interrupt.is_raised() || (is_alone && self.service.has_survived_interrupt()) {
             return execution;
         }
         self.service.undo();

@@ -96,7 +96,7 @@ type Gauge = (
     fn(&ListedReplica) -> Option<u64>,
 );
 
-const GAUGES: [Gauge; 10] = [
+const GAUGES: [Gauge; 12] = [
     (
         "cmsl_commands_total",
         "counter",
@@ -142,6 +142,15 @@ const GAUGES: [Gauge; 10] = [
             Some(running.map_or(0, |running| running.age.as_secs()))
         },
     ),
+    (
+        "cmsl_waiting_calls",
+        "gauge",
+        "Calls that wait for their `when` condition.",
+        |listed| Some(listed.replica.waiting_calls),
+    ),
+    ("cmsl_timers", "gauge", "Timers that are set.", |listed| {
+        Some(listed.replica.timers)
+    }),
     (
         "cmsl_time_stands_still",
         "gauge",

@@ -6,6 +6,7 @@
 //! thread, the queue waits but the state machine keeps running.
 
 mod abandon;
+mod agenda;
 mod background;
 mod backup;
 mod class;
@@ -116,6 +117,7 @@ pub struct Replica {
     wake: Time,
     state: State,
     requests: Requests,
+    attendant: agenda::Attendant,
     local_reads: LocalReads,
     /// `None` unless clients contend at this replica.
     questions: Option<Questions>,
@@ -157,6 +159,7 @@ impl Replica {
             wake: Time::NEVER,
             state: State::new(service),
             requests: Requests::default(),
+            attendant: agenda::Attendant::default(),
             local_reads: LocalReads::default(),
             executions: Executions::new(connector),
             inspections: Inspections::default(),
@@ -172,16 +175,20 @@ impl Replica {
         }
     }
 
-    /// Delivers the tick that the state machine requested.
+    /// Does what was scheduled for [`Replica::wake`].
     pub(super) fn tick(&mut self, cx: &mut HostContext<'_>) -> Result<(), Fatal> {
+        self.attend(cx)?;
+        if self.wake > cx.now {
+            return Ok(());
+        }
         // No further tick is due unless the state machine requests one.
         self.wake = Time::NEVER;
         self.step(Input::Tick, cx)
     }
 
-    /// Returns the time at which the state machine needs its next tick.
+    /// Returns the time at which the state machine or the agenda needs attention.
     pub(super) fn wake(&self) -> Time {
-        self.wake
+        self.wake.min(self.attendant.wake())
     }
 
     /// Starts the replica by processing the outputs of recovery.
@@ -261,6 +268,7 @@ impl Replica {
     /// Forgets a disconnected client and its pending replies.
     pub(super) fn forget(&mut self, client: ClientId, effects: &mut Vec<Effect>) {
         self.requests.forget(client);
+        self.attendant.forget(client);
         self.stop_showing(client, effects);
         self.backups.forget(client);
     }

@@ -13,6 +13,11 @@ use std::time::Duration;
 /// Interval at which a sleeping method checks for an interrupt.
 const SLEEP_SLICE: Duration = Duration::from_millis(100);
 
+/// The exception message of an interrupted call. The caller sees it only if an operator abandoned
+/// the method. After any other interruption the result is discarded.
+pub(crate) const ABANDONED: &str =
+    "an operator has abandoned the method; it changed nothing in its own server";
+
 thread_local! {
     /// The interrupt of the method that is running on this thread.
     static CURRENT: RefCell<Option<Interrupt>> = const { RefCell::new(None) };
@@ -65,9 +70,14 @@ impl Interrupt {
     }
 }
 
+/// Whether the interrupt of the method on this thread is raised.
+pub(crate) fn is_interrupted() -> bool {
+    CURRENT.with_borrow(|current| current.as_ref().is_some_and(Interrupt::is_raised))
+}
+
 /// Aborts the method on this thread if its interrupt is raised.
 pub(super) fn check() {
-    if CURRENT.with_borrow(|current| current.as_ref().is_some_and(Interrupt::is_raised)) {
+    if is_interrupted() {
         end(Exceeded::Interrupted);
     }
 }

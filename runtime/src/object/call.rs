@@ -10,6 +10,7 @@ use super::context::Context;
 use super::exception::{Cause, Outcome, Position, Predefined, Raised};
 use super::graph::{Decoder, Encoder};
 use super::value::Value;
+use crate::call::queued::Standing;
 use crate::call::{RESULT, read_only, with_names};
 use std::cell::Cell;
 
@@ -99,6 +100,8 @@ pub struct Call<'a> {
     has_names: bool,
     is_unknown: Cell<bool>,
     is_unreadable: Cell<bool>,
+    /// Whether a call of a waiting method must wait even if its condition holds.
+    pub(super) is_behind: bool,
 }
 
 impl<'a> Call<'a> {
@@ -111,7 +114,14 @@ impl<'a> Call<'a> {
             has_names,
             is_unknown: Cell::new(false),
             is_unreadable: Cell::new(false),
+            is_behind: false,
         })
+    }
+
+    /// Returns the answer that puts the call into the queue, unless it may run now.
+    #[must_use]
+    pub fn wait_unless(&self, may_run: bool) -> Option<Answer> {
+        (self.is_behind || !may_run).then(|| Answer(Vec::new()))
     }
 
     /// If no method matched the call's number, returns the call with the read-only bit of that
@@ -175,7 +185,7 @@ pub(crate) fn is_refusal(message: &str) -> bool {
     message == UNKNOWN || message.starts_with(UNREADABLE)
 }
 
-/// An encoded result.
+/// An encoded result. It is empty if the call must wait.
 pub struct Answer(pub(crate) Vec<u8>);
 
 /// The result and exception tags of release 0.1.0, whose replies carry no class definitions or
@@ -271,6 +281,10 @@ pub(crate) fn decode_reply<T: Value>(reply: &[u8], cx: &mut Context) -> Outcome<
 /// Like `decode_reply`, but decodes the result with `read`.
 #[track_caller]
 pub(crate) fn decode_reply_with<T>(reply: &[u8], read: Read<T>, cx: &mut Context) -> Outcome<T> {
+    if Standing::of(reply) == Some(Standing::Withdrawn) {
+        let why = "the waiting call was withdrawn at its timeout, and has not run";
+        return Err(Raised::predefined(Predefined::TimeoutExpired, why));
+    }
     let has_names = !reply.first().is_some_and(|tag| LEGACY_TAGS.contains(tag));
     let mut decoder = Decoder::copy(reply, has_names, cx.heap_mut());
     let parsed =

@@ -41,6 +41,9 @@ pub trait Attribute: Any + Send {
     /// # Errors
     /// Fails if the formatter fails.
     fn describe(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result;
+
+    #[doc(hidden)]
+    fn print(&self, out: &mut super::value::Printer<'_>);
 }
 
 impl<T: Value> Attribute for T {
@@ -80,6 +83,10 @@ impl<T: Value> Attribute for T {
 
     fn describe(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         Value::describe(self, f)
+    }
+
+    fn print(&self, out: &mut super::value::Printer<'_>) {
+        Value::print(self, out);
     }
 }
 
@@ -139,6 +146,8 @@ pub struct ClassInfo {
     pub parameters: &'static [(u64, &'static [&'static str])],
     /// For a server class, the names of its constructors and public methods, with their numbers.
     pub calls: &'static [(&'static str, u64)],
+    /// The numbers of the methods that have `when`.
+    pub waiting: &'static [u64],
 }
 
 impl ClassInfo {
@@ -157,6 +166,7 @@ impl ClassInfo {
             invariants: &[],
             parameters: &[],
             calls: &[],
+            waiting: &[],
         }
     }
 
@@ -216,6 +226,11 @@ impl ClassInfo {
     #[must_use]
     pub const fn with_calls(self, calls: &'static [(&'static str, u64)]) -> ClassInfo {
         ClassInfo { calls, ..self }
+    }
+
+    #[must_use]
+    pub const fn with_waiting(self, waiting: &'static [u64]) -> ClassInfo {
+        ClassInfo { waiting, ..self }
     }
 }
 

@@ -65,6 +65,7 @@ pub struct Context<S: ?Sized = dyn Store> {
     /// [parameter names](super::parameters) with a call. Such a call must behave exactly as it did
     /// then.
     pub(super) is_legacy_call: bool,
+    pub(super) timers: super::agenda::Pending,
     pub(super) heap: Heap<S>,
 }
 
@@ -84,6 +85,7 @@ impl<S: Store + Default> Context<S> {
             stack: Stack::begin(),
             arguments: List::new(),
             is_legacy_call: false,
+            timers: super::agenda::Pending::default(),
         }
     }
 }

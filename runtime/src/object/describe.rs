@@ -102,13 +102,24 @@ impl Heap {
         described
     }
 
+    pub(super) fn attribute_names(
+        &self,
+        object: &dyn Object,
+    ) -> impl Iterator<Item = &'static str> + use<> {
+        let info = self
+            .class_number(object.class_name())
+            .and_then(|at| self.class_at(at));
+        info.into_iter()
+            .flat_map(|info| info.attributes)
+            .map(|(name, _)| *name)
+    }
+
     fn describe_object(&self, id: u64, object: &dyn Object) -> DescribedObject {
         let class = object.class_name();
-        let info = self.class_number(class).and_then(|at| self.class_at(at));
-        let mut names = info.into_iter().flat_map(|info| info.attributes);
+        let mut names = self.attribute_names(object);
         let mut attributes = Vec::new();
         object.all(&mut |attribute| {
-            let name = names.next().map_or("?", |(name, _)| name);
+            let name = names.next().unwrap_or("?");
             attributes.push((name, text_of(attribute)));
         });
         DescribedObject {

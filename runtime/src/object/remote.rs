@@ -46,7 +46,7 @@ pub(super) fn exception_for(error: &CallError) -> Option<Predefined> {
 
 /// Encodes the arguments of a call to a server of this class, followed by the parameter names.
 #[track_caller]
-fn encode_call(
+pub(super) fn encode_call(
     class: Option<&ClassInfo>,
     number: u64,
     arguments: &impl Arguments,

@@ -101,6 +101,10 @@ pub(super) struct Replies {
 #[derive(Clone, Default)]
 pub(super) struct Committed(Vector<Arc<Reply>>);
 
+/// The message for a request id that an earlier call has used. Clients recognise it by this text.
+pub(crate) const REUSED: &str = "a call with this request id was executed, with another method or other \
+                       arguments: give each request an id of its own";
+
 impl Replies {
     /// Returns the stored reply for a request id, if any. `call` computes the [hash](identify) of
     /// the method and its arguments.
@@ -109,9 +113,7 @@ impl Replies {
         let (reply, raised) = if known.call == call() {
             (known.body.clone(), known.raised)
         } else {
-            let why = "a call with this request id was executed, with another method or other \
-                       arguments: give each request an id of its own";
-            (described(Predefined::PreconditionFailed, why), true)
+            (described(Predefined::PreconditionFailed, REUSED), true)
         };
         Some(Execution {
             delta: Vec::new(),

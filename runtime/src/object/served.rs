@@ -8,7 +8,7 @@ use super::context::{Code, Context};
 use super::definition::Classes;
 use super::exception::Outcome;
 use super::reference::{Handle, Ref};
-use super::server::Replica;
+use super::server::{Caller, Replica};
 use super::store::Store;
 use std::sync::Arc;
 
@@ -28,6 +28,18 @@ pub trait Served: Class {
     /// # Errors
     /// The exception that the method raises.
     fn serve(this: &Ref<Self>, call: &Call<'_>, cx: &mut Context<Self::Store>) -> Outcome<Answer>;
+
+    /// Like `serve`, for a timer, which can also call a private method.
+    ///
+    /// # Errors
+    /// The exception that the method raises.
+    fn serve_timer(
+        this: &Ref<Self>,
+        call: &Call<'_>,
+        cx: &mut Context<Self::Store>,
+    ) -> Outcome<Answer> {
+        Self::serve(this, call, cx)
+    }
 
     /// The attributes that can hold cells under `protocol register`.
     const CELLS: CellAttributes = Err(NOT_ANALYSED);
@@ -60,7 +72,7 @@ pub(super) trait Dispatch: Send {
     fn context(&self) -> &Context;
     fn context_mut(&mut self) -> &mut Context;
     fn construct(&mut self, call: &Call<'_>) -> Outcome<Handle>;
-    fn serve(&mut self, root: Handle, call: &Call<'_>) -> Outcome<Answer>;
+    fn serve(&mut self, root: Handle, call: &Call<'_>, caller: Caller) -> Outcome<Answer>;
     fn cell(&mut self, call: &Call<'_>) -> Outcome<CellAccess>;
 }
 
@@ -77,7 +89,7 @@ impl<T: Served> Dispatch for ServerObject<T> {
         T::construct_served(call, &mut self.0)?.handle()
     }
 
-    fn serve(&mut self, root: Handle, call: &Call<'_>) -> Outcome<Answer> {
+    fn serve(&mut self, root: Handle, call: &Call<'_>, caller: Caller) -> Outcome<Answer> {
         // A snapshot of another class has a root in another table.
         let is_own = root.table == self.0.heap.allocator.existing(T::INFO.table);
         let this = if is_own {
@@ -85,7 +97,10 @@ impl<T: Served> Dispatch for ServerObject<T> {
         } else {
             Ref::null()
         };
-        T::serve(&this, call, &mut self.0)
+        match caller {
+            Caller::Client | Caller::Behind => T::serve(&this, call, &mut self.0),
+            Caller::Timer => T::serve_timer(&this, call, &mut self.0),
+        }
     }
 
     fn cell(&mut self, call: &Call<'_>) -> Outcome<CellAccess> {

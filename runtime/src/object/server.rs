@@ -6,6 +6,9 @@
 //! exception and changes nothing. A call may carry a *request id*, an idempotency key under which
 //! its reply is stored for retries.
 
+mod waiting;
+
+use super::agenda::{self, Agenda, Agendas, Change, Pending, split_changes};
 use super::call::{Answer, Call, encode_raised, misread};
 use super::cells::{CellAccess, CellAttributes};
 use super::class::ClassInfo;
@@ -30,6 +33,15 @@ use crate::limits::{self, Exceeded};
 use crate::wire::Wire;
 use std::sync::Arc;
 
+/// The origin of a call.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Caller {
+    Client,
+    /// A client whose call must not overtake the waiting calls.
+    Behind,
+    Timer,
+}
+
 /// One replica of a server.
 pub(super) struct Replica {
     class: &'static ClassInfo,
@@ -38,10 +50,12 @@ pub(super) struct Replica {
     dispatch: Box<dyn Dispatch>,
     new_dispatch: NewDispatch,
     replies: Replies,
+    agendas: Agendas,
     headers: Headers,
     executions: Executions,
     /// Whether the latest call was refused before its method started.
     has_refused: bool,
+    has_survived_interrupt: bool,
     /// The invariants and inverse relations of the classes that the state can hold.
     rules: String,
     /// Whether no delta or snapshot has changed the state since the last `review`.
@@ -64,9 +78,11 @@ impl Replica {
             dispatch: new_dispatch(code, Classes::of(code.classes)),
             new_dispatch,
             replies: Replies::default(),
+            agendas: Agendas::default(),
             headers: Headers::default(),
             executions: Executions::default(),
             has_refused: false,
+            has_survived_interrupt: false,
             rules: rules::of(class, code.classes),
             is_reviewed: true,
             ignores_surplus: false,
@@ -173,14 +189,14 @@ impl Replica {
 
     /// Runs a call, unless its request id already has a stored reply.
     fn execute_once(&mut self, call: &[u8], environment: &Environment) -> Execution {
-        let (call, names) = parameters::split(call);
+        let (whole, (call, _)) = (call, parameters::split(call));
         let id = environment.request_id;
-        if let Some(repeated) = id.and_then(|id| self.replies.repeated(id, || identify(call))) {
+        if let Some(repeated) = id.and_then(|id| self.stored_reply(id, || identify(call))) {
             self.heap_mut().push_empty_record();
             self.replies.push(None);
             return repeated;
         }
-        let mut execution = self.transaction(call, names, environment);
+        let mut execution = self.command(whole, environment);
         // A refusal does not use up the request id, because another version of the program may
         // accept the call later.
         let id = id.filter(|_| !self.has_refused);
@@ -192,7 +208,10 @@ impl Replica {
             // The result is too large, so an exception replaces it. That exception is stored under
             // the request id, because the method may have called other servers and a retry must not
             // run it again.
-            self.heap_mut().undo_newest();
+            for _ in 0..=self.agendas.earlier_records() {
+                self.heap_mut().undo_newest();
+            }
+            self.agendas.abandon();
             self.heap_mut().push_empty_record();
             execution = Execution {
                 delta: Vec::new(),
@@ -205,15 +224,28 @@ impl Replica {
         execution
     }
 
-    /// Runs a call as one transaction.
-    fn transaction(
+    /// Returns the reply stored under a request id. A waiting call that was withdrawn does not use up its id.
+    fn stored_reply(&self, id: u128, call: impl FnOnce() -> u64) -> Option<Execution> {
+        let is_revoked = |reply: &[u8]| self.agendas.live().is_some_and(|it| it.is_revoked(reply));
+        self.replies
+            .repeated(id, call)
+            .filter(|stored| !is_revoked(&stored.reply))
+    }
+
+    /// Runs a call as one transaction, which pushes an undo record in the heap. Returns `None`, and pushes
+    /// none, if the call must wait.
+    fn attempt(
         &mut self,
         call: &[u8],
-        names: Option<Names<'_>>,
+        caller: Caller,
         environment: &Environment,
-    ) -> Execution {
+    ) -> Option<Execution> {
+        let (call, names) = parameters::split(call);
         let cx = self.dispatch.context_mut();
-        cx.enter(environment, self.headers.floor(environment.timing));
+        cx.timers = self
+            .agendas
+            .live()
+            .map_or_else(Pending::default, |it| Pending::after(it));
         cx.is_legacy_call = names.is_none();
         let writes = names.map_or(Writes::Logged, |_| self.writes);
         cx.heap_mut().start(names.map(|_| &*self.rules), writes);
@@ -221,8 +253,13 @@ impl Replica {
             if names.is_none() {
                 limits::count_as_legacy();
             }
-            self.run(call, names, environment)
+            self.run(call, (names, caller), environment)
         });
+        if matches!(&outcome, Ok(Ok(Answer(reply))) if reply.is_empty()) {
+            self.heap_mut().abandon();
+            self.heap_mut().undo_newest();
+            return None;
+        }
         let outcome = outcome
             .unwrap_or_else(|exceeded| Err(stopped(self.class.name, exceeded, call, environment)))
             .and_then(|answer| {
@@ -236,7 +273,7 @@ impl Replica {
                     NoDelta::Other(why) => exhausted_without_position(why),
                 })
             });
-        match outcome {
+        Some(match outcome {
             Ok((Answer(reply), delta)) => Execution {
                 delta,
                 reply,
@@ -260,19 +297,20 @@ impl Replica {
                     verdict,
                 }
             }
-        }
+        })
     }
 
     fn run(
         &mut self,
         call: &[u8],
-        names: Option<Names<'_>>,
+        (names, caller): (Option<Names<'_>>, Caller),
         environment: &Environment,
     ) -> Outcome<Answer> {
         self.has_refused = false;
-        let Some(call) = Call::parse(call) else {
+        let Some(mut call) = Call::parse(call) else {
             return Err(Raised::server_failed("an empty call"));
         };
+        call.is_behind = caller == Caller::Behind;
         if let Some(parameter) = names.and_then(|names| names.moved(self.class, call.number)) {
             let why = format!(
                 "parameter `{parameter}` of `{}` has another position in the caller's program",
@@ -283,9 +321,9 @@ impl Replica {
         }
         let (answer, call) = match self.heap().root() {
             Some(root) => {
-                let answer = self.dispatch.serve(root, &call);
+                let answer = self.dispatch.serve(root, &call, caller);
                 match call.with_read_only_flipped() {
-                    Some(call) => (self.dispatch.serve(root, &call), call),
+                    Some(call) => (self.dispatch.serve(root, &call, caller), call),
                     None => (answer, call),
                 }
             }
@@ -330,14 +368,28 @@ impl Service for Replica {
 
     fn execute(&mut self, call: &[u8], environment: &Environment) -> Execution {
         let (call, running) = Executions::start(call, environment.server, self.dispatch.context());
+        self.has_survived_interrupt = false;
         let mut execution = self.execute_any(call, environment);
+        self.agendas.push();
         self.executions
             .finish(running, &mut execution, self.dispatch.context());
         execution
     }
 
     fn repeated(&self, request_id: u128, call: u64) -> Option<Execution> {
-        self.replies.repeated(request_id, || call)
+        self.stored_reply(request_id, || call)
+    }
+
+    fn agenda(&self) -> Option<Arc<Agenda>> {
+        self.agendas.committed()
+    }
+
+    fn uncommitted_agendas(&self) -> Vec<Option<Arc<Agenda>>> {
+        self.agendas.uncommitted()
+    }
+
+    fn has_survived_interrupt(&self) -> bool {
+        self.has_survived_interrupt
     }
 
     fn commit_copy(&mut self, replies_bytes_max: usize) -> (Vec<u8>, usize) {
@@ -376,8 +428,22 @@ impl Service for Replica {
         let (delta, execution) = Executions::split(delta);
         let (header, delta) = Header::split(delta)?;
         let (reply, delta) = Reply::in_delta(delta)?;
-        self.heap_mut().apply(delta)?;
-        self.is_reviewed &= delta.is_empty();
+        let (changes, delta) = split_changes(delta)?;
+        let earlier = changes.iter().filter_map(|change| match change {
+            Change::Objects(delta) => Some(delta.as_slice()),
+            _ => None,
+        });
+        for (applied, delta) in earlier.chain([delta]).enumerate() {
+            if let Err(damaged) = self.heap_mut().apply(delta) {
+                (0..applied).for_each(|_| self.heap_mut().undo_newest());
+                return Err(damaged);
+            }
+            self.is_reviewed &= delta.is_empty();
+        }
+        changes
+            .into_iter()
+            .for_each(|change| self.agendas.change(change));
+        self.agendas.push();
         self.replies.push(reply);
         self.headers.applied(header);
         self.executions.applied(execution);
@@ -457,14 +523,14 @@ impl Service for Replica {
     }
 
     fn undo(&mut self) {
-        self.heap_mut().undo_newest();
+        (0..self.agendas.undo()).for_each(|_| self.heap_mut().undo_newest());
         self.replies.undo();
         self.headers.undo();
         self.executions.undo();
     }
 
     fn discard_undo(&mut self) {
-        self.heap_mut().discard_oldest_undo();
+        (0..self.agendas.discard_undo()).for_each(|_| self.heap_mut().discard_oldest_undo());
         self.replies.discard_undo();
         self.headers.discard_undo();
         self.executions.discard_undo();
@@ -477,17 +543,24 @@ impl Service for Replica {
     fn freeze(&self) -> Frozen {
         let committed = self.heap().committed();
         let replies = self.replies.committed();
-        let header = self.headers.committed();
-        Box::new(move || committed.snapshot(replies.append_to(header.prefix())))
+        let (header, agenda) = (self.headers.committed(), self.agendas.committed());
+        Box::new(move || {
+            committed.snapshot(agenda::append(
+                agenda.as_deref(),
+                replies.append_to(header.prefix()),
+            ))
+        })
     }
 
     fn restore(&mut self, snapshot: &[u8]) -> Result<(), Damaged> {
         let (header, snapshot) = Header::split(snapshot)?;
         let (replies, snapshot) = Replies::in_snapshot(snapshot)?;
+        let (agenda, snapshot) = Agenda::in_snapshot(snapshot)?;
         let mut restored = self.blank_dispatch();
         restored.context_mut().heap_mut().load_snapshot(snapshot)?;
         self.dispatch = restored;
         self.replies = replies;
+        self.agendas = Agendas::restored(agenda);
         self.headers = Headers::restored(header.unwrap_or_default());
         self.executions = Executions::default();
         self.is_reviewed = false;
@@ -496,15 +569,16 @@ impl Service for Replica {
 
     fn hash(&self) -> [u8; 32] {
         let objects = blake3::hash(&self.heap().committed().objects());
-        self.replies.committed().hash_with(objects.into())
+        let hash = self.replies.committed().hash_with(objects.into());
+        agenda::hash_with(self.agendas.committed().as_deref(), hash)
     }
 
     fn summary(&self) -> Option<Summary> {
         let committed = self.heap().committed();
-        let replies = self.replies.committed();
+        let (replies, agenda) = (self.replies.committed(), self.agendas.committed());
         Some(Box::new(move || {
             let mut digest = committed.digest();
-            digest.hash = replies.hash_with(digest.hash);
+            digest.hash = agenda::hash_with(agenda.as_deref(), replies.hash_with(digest.hash));
             digest
         }))
     }

@@ -23,18 +23,22 @@ mod buffer;
 mod bytes;
 pub mod cast;
 mod collection;
+mod decimal;
 mod each;
 pub(crate) mod edit;
 mod error;
+pub mod hash;
 pub mod int;
 mod list;
 mod map;
 pub mod math;
 mod primitive;
+mod printer;
 mod set;
 mod show;
 mod text;
 pub mod time;
+mod timer;
 mod tree;
 
 #[cfg(test)]
@@ -46,6 +50,7 @@ pub(crate) use blob::{raise_failure, with_blobs};
 pub use bytes::Bytes;
 pub use cast::{Enumeration, cast};
 pub use collection::{Edit, Key, Parts};
+pub use decimal::{Decimal, NotADecimal};
 pub use each::{Each, each};
 pub use edit::SET;
 pub use error::Error;
@@ -54,6 +59,7 @@ pub use list::{List, ListEdit};
 #[doc(hidden)]
 pub use list::{View, ViewMut};
 pub use map::{Map, MapEdit};
+pub use printer::{Printer, printed};
 pub use set::{Bag, BagEdit, Set, SetEdit};
 use show::{Described, listed};
 pub use show::{Show, show};
@@ -61,6 +67,7 @@ pub use text::Text;
 #[doc(hidden)]
 pub use text::TextView;
 pub use time::{Date, Interval, Time, Timestamp};
+pub use timer::Timer;
 
 use crate::object::{Damaged, Decoder, Encoder, Tracer};
 use std::fmt;
@@ -98,6 +105,12 @@ pub trait Value: Clone + PartialEq + Default + Send + Sync + 'static {
     /// # Errors
     /// Fails if the formatter fails.
     fn describe(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result;
+
+    /// Writes the value as a part of a collection or object that a program prints.
+    #[doc(hidden)]
+    fn print(&self, out: &mut Printer<'_>) {
+        out.write(Described(self));
+    }
 
     /// Whether both values have the same encoding. Unlike `==`, this tells 0.0 from -0.0, and
     /// considers the order of a map's entries.

@@ -324,6 +324,7 @@ impl Bft {
                 self.handle_report(from, view, (high, signature))
             }
             Payload::Forward(items) => self.handle_forward(items),
+            Payload::Own(request, signature) => self.handle_own(from, request, signature),
             Payload::Statements(statements) => self.handle_statements(from, statements),
             Payload::Holdings(term, report, states) => {
                 self.handle_holdings(from, (term, report), states)
@@ -476,7 +477,10 @@ impl Protocol for Bft {
                 self.purge(out);
             }
             Input::Request(request) if request.id.is_read() => self.handle_question(&request, out),
-            // Every request needs a signature, and the operator decides the membership.
+            Input::Request(request) if Caller::of(request.id.session) == Caller::Server => {
+                self.send_own(request, out)
+            }
+            // Every other request needs a signature, and the operator decides the membership.
             Input::Request(_)
             | Input::LocalRead { .. }
             | Input::Members { .. }

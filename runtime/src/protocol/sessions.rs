@@ -17,7 +17,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use crate::identity::{Caller, generation_of};
+use crate::identity::{Caller, generation_of, is_own_session};
 use crate::protocol::{Bytes, LogIndex, RequestId};
 use crate::wire::{Reader, Wire, WireError, Writer};
 
@@ -177,12 +177,16 @@ impl Sessions {
         self.sessions.iter().map(|(id, it)| (*id, it.executed))
     }
 
-    /// Returns a generation above that of every session of this kind that the table has seen.
+    /// Returns a generation above that of every session of this kind that the table has seen. The
+    /// exception is a server's own session, which stays in use while it is the newest.
     #[must_use]
     pub fn next_generation(&self, caller: Caller) -> u64 {
         let all = caller.session(0, 0)..=caller.session(u64::MAX, u64::MAX);
-        let newest = self.sessions.range(all).next_back().map(|(id, _)| *id);
-        newest.max(self.watermark(caller)).map_or(0, generation_of) + 1
+        let newest = self.sessions.range(all).next_back().map(|(id, session)| {
+            let is_in_use = is_own_session(*id) && session.acknowledged != RETIRED;
+            generation_of(*id) + u64::from(!is_in_use)
+        });
+        (self.watermark(caller).map_or(0, generation_of) + 1).max(newest.unwrap_or(0))
     }
 
     /// Returns the highest id of an evicted session of this kind.

@@ -35,7 +35,9 @@ pub enum Kind {
 }
 
 /// The names with `::` cannot be those of classes. Earlier releases allowed classes named `bytes` and `blob`.
-const PLAIN: [&str; 21] = [
+const PLAIN: [&str; 23] = [
+    "::decimal",
+    "::timer",
     "::bytes",
     "::blob",
     "boolean",

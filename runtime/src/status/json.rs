@@ -150,6 +150,8 @@ impl ClusterStatus {
             ("running", replica.running.as_ref().map(running_json).into()),
             ("interrupted", interrupted.into()),
             ("stands_still_until", frozen_until.into()),
+            ("waiting_calls", replica.waiting_calls.into()),
+            ("timers", replica.timers.into()),
             ("unreadable", unreadable.into()),
         ])
     }

@@ -213,6 +213,15 @@ fn render_server(status: &ClusterStatus, view: &ServerView, width: usize, text: 
         availability(status, view),
     );
     let mut replicas = view.replicas.iter().map(|(_, replica)| replica);
+    if let Some(latest) = replicas.clone().max_by_key(|replica| replica.issued)
+        && latest.waiting_calls + latest.timers > 0
+    {
+        let _ = writeln!(
+            text,
+            "    waiting calls: {}, timers: {}",
+            latest.waiting_calls, latest.timers
+        );
+    }
     if let Some(until) = replicas
         .clone()
         .find_map(|replica| replica.stands_still_until.as_ref())
@@ -426,6 +435,8 @@ mod tests {
                 waiting: 2 * u64::from(me.0),
                 interrupted: None,
                 stands_still_until: None,
+                waiting_calls: 0,
+                timers: 0,
                 running: (me == HOSTS[1]).then(|| Running {
                     method: "add".to_owned(),
                     request: RequestId {

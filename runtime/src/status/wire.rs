@@ -140,6 +140,8 @@ impl Wire for ReplicaStatus {
         self.interrupted.write(to);
         self.stands_still_until.write(to);
         self.unreadable.write(to);
+        to.varint(self.waiting_calls);
+        to.varint(self.timers);
         to.option(self.audit.as_ref(), |to, audit| {
             to.u64(audit.epoch);
             audit.findings.write(to);
@@ -164,6 +166,8 @@ impl Wire for ReplicaStatus {
             interrupted: from.value()?,
             stands_still_until: from.value()?,
             unreadable: from.value()?,
+            waiting_calls: from.varint()?,
+            timers: from.varint()?,
             audit: from.option(|from| {
                 Ok(AuditStatus {
                     epoch: from.u64()?,

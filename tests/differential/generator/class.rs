@@ -23,12 +23,22 @@ impl Generator {
         if self.random.percent(40) {
             self.pair();
         }
+        self.record();
         self.open("string tag_of (thing x)");
         self.line("if (x == null) return \"-\";");
         self.line("string text = to_string (length (x));");
         self.line("for (thing one : x) text += one == null ? \"-\" : one->show ();");
         self.line("return text;");
         self.close();
+    }
+
+    /// Writes the record `entry`, whose last attribute has an initial value.
+    fn record(&mut self) {
+        self.entry = (0..2).map(|_| self.simple()).collect();
+        let (first, second) = (self.name_of(&self.entry[0]), self.name_of(&self.entry[1]));
+        self.line(&format!(
+            "record entry {{ {first} first; {second} second; list<long> rest = [1, 2]; }}"
+        ));
     }
 
     fn field_type(&mut self) -> Ty {
@@ -87,7 +97,7 @@ impl Generator {
         let count = 1 + self.random.below(3);
         self.fields(count, &mut fields);
         self.line("thing () { tag = 7; }");
-        self.line("thing (int tag) { this->tag = tag; }");
+        self.line("thing (int tag) : tag (tag) { }");
         let shape = Shape {
             name: "thing".to_owned(),
             base: None,
@@ -210,7 +220,7 @@ impl Generator {
             self.line(&format!("{call};"));
         }
         // A method that modifies nothing is implicitly `const` and would skip the invariant check.
-        self.line("tag = tag;");
+        self.line("tag += 0;");
         let size = 1 + self.random.below(2);
         self.routine(signature, &names, size);
     }

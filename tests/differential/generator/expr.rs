@@ -22,6 +22,11 @@ impl Generator {
         {
             return call;
         }
+        if self.random.percent(20)
+            && let Some(call) = self.library_call(ty, depth - 1)
+        {
+            return call;
+        }
         match ty {
             ty if ty.is_integer() => self.integer(ty, depth),
             Ty::Float | Ty::Double => self.real(ty, depth),
@@ -137,11 +142,8 @@ impl Generator {
                 }
                 self.new_object(*id, 0)
             }
-            // Collections have no literals, so call a helper that returns an empty one.
-            other => {
-                let name = self.empty_of(other);
-                format!("{name} ()")
-            }
+            Ty::Decimal => self.decimal_leaf(),
+            other => self.collection_literal(other),
         }
     }
 

@@ -259,7 +259,16 @@ impl Generator {
             .map(|(name, ty)| self.declared(ty, name))
             .collect();
         let result = self.name_of(&signature.result);
-        let head = format!("{result} {} ({})", signature.name, typed.join(", "));
+        let default = if signature.has_default() {
+            " = 1_0"
+        } else {
+            ""
+        };
+        let head = format!(
+            "{result} {} ({}{default})",
+            signature.name,
+            typed.join(", ")
+        );
         (head, names)
     }
 

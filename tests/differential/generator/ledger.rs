@@ -85,7 +85,7 @@ impl Generator {
 
     /// Writes one or two statements for a method whose only parameter and result both have type
     /// `ty`.
-    fn own_statements(&mut self, parameter: &str, ty: &Ty) {
+    pub fn own_statements(&mut self, parameter: &str, ty: &Ty) {
         let result = std::mem::replace(&mut self.result, ty.clone());
         let outer = self.scope.len();
         self.declare(parameter, ty);

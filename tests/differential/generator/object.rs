@@ -125,17 +125,9 @@ impl Generator {
                 }
             })
             .collect();
-        format!("{} ({})", signature.name, arguments.join(", "))
-    }
-
-    /// Returns the name of the helper function that returns an empty value of type `ty`.
-    pub fn empty_of(&mut self, ty: &Ty) -> String {
-        let known = self.empties.iter().position(|known| known == ty);
-        let index = known.unwrap_or_else(|| {
-            self.empties.push(ty.clone());
-            self.empties.len() - 1
-        });
-        format!("empty_{index}")
+        let omits = signature.has_default() && self.random.percent(50);
+        let given = &arguments[..arguments.len() - usize::from(omits)];
+        format!("{} ({})", signature.name, given.join(", "))
     }
 
     /// Returns a printable expression that represents `value`.
@@ -164,22 +156,19 @@ impl Generator {
     /// Writes the helper functions that the program uses. The helper that formats a collection may
     /// request further helpers for its elements.
     pub fn helpers(&mut self) {
-        for index in 0..self.empties.len() {
-            let name = self.name_of(&self.empties[index].clone());
-            self.open(&format!("{name} empty_{index} ()"));
-            self.line(&format!("{name} empty;"));
-            self.line("return empty;");
-            self.close();
-        }
         let mut index = 0;
         while let Some(ty) = self.shown.get(index).cloned() {
             let name = self.name_of(&ty);
             self.open(&format!("string show_{index} ({name} all)"));
             match &ty {
+                Ty::List(_) | Ty::Set(_) | Ty::Bag(_) | Ty::Map(..) if self.random.percent(50) => {
+                    self.line("return to_string (all);")
+                }
                 Ty::Error => self.line("return format (\"{}:{}\", all.code, all.message);"),
                 Ty::Map(key, of) => {
-                    let (first, second) = (self.show("key", key), self.show("all[key]", of));
-                    self.shown_parts(key, "key", &format!("{{}}={{}},\", {first}, {second}"));
+                    let (first, second) = (self.show("key", key), self.show("value", of));
+                    let name = format!("key, {} value", self.name_of(of));
+                    self.shown_parts(key, &name, &format!("{{}}={{}},\", {first}, {second}"));
                 }
                 Ty::List(of) | Ty::Set(of) | Ty::Bag(of) => {
                     let part = self.show("one", of);

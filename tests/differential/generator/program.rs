@@ -73,6 +73,7 @@ impl Generator {
         if self.has_ledgers {
             self.array_calls();
         }
+        self.agenda();
         self.main();
         self.helpers();
     }
@@ -138,6 +139,9 @@ impl Generator {
         }
         self.open("try");
         self.open("if (args.first () == \"server\")");
+        if self.has_agenda() {
+            self.line("agenda ();");
+        }
         self.other_servers("server");
         self.line(&format!(
             "s = server {store} ({start}{book}) replicas (3) tolerance (1) model crash;"

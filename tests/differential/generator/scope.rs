@@ -33,7 +33,7 @@ impl Generator {
         visible
     }
 
-    fn pick(&mut self, fits: impl Fn(&Variable) -> bool) -> Option<Variable> {
+    pub fn pick(&mut self, fits: impl Fn(&Variable) -> bool) -> Option<Variable> {
         let fitting: Vec<Variable> = self.visible().into_iter().filter(fits).collect();
         (!fitting.is_empty()).then(|| self.random.of(&fitting).clone())
     }

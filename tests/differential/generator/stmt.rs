@@ -50,7 +50,9 @@ impl Generator {
 
     /// Writes a statement that contains no block.
     fn plain(&mut self) {
-        match self.random.below(22) {
+        match self.random.below(25) {
+            22 | 23 => self.library_statement(),
+            24 => self.records(),
             0..5 => self.declaration(),
             5..11 => self.assignment(),
             11 | 12 => self.step(),

@@ -17,6 +17,7 @@ pub enum Ty {
     UnsignedLong,
     Float,
     Double,
+    Decimal,
     Text,
     Error,
     Enum(usize),
@@ -50,7 +51,7 @@ impl Ty {
 
     /// Returns whether values of the type can be printed and compared with `<`.
     pub fn is_simple(&self) -> bool {
-        self.is_number() || matches!(self, Ty::Char | Ty::Text | Ty::Enum(_))
+        self.is_number() || matches!(self, Ty::Char | Ty::Decimal | Ty::Text | Ty::Enum(_))
     }
 
     /// Returns number types that widen to this type, chosen so that the common type of any two of
@@ -97,6 +98,7 @@ impl Generator {
             Ty::UnsignedLong => "unsigned long".to_owned(),
             Ty::Float => "float".to_owned(),
             Ty::Double => "double".to_owned(),
+            Ty::Decimal => "decimal".to_owned(),
             Ty::Text => "string".to_owned(),
             Ty::Error => "error".to_owned(),
             Ty::Enum(id) => self.enums[*id].0.clone(),
@@ -119,7 +121,8 @@ impl Generator {
 
     /// Picks a number, string, character or enumeration type.
     pub fn simple(&mut self) -> Ty {
-        match self.random.below(20) {
+        match self.random.below(21) {
+            20 => Ty::Decimal,
             0..5 => Ty::Int,
             5..7 => Ty::Long,
             7..11 => self.random.of(&INTEGERS).clone(),

@@ -50,7 +50,13 @@ impl<'a> Interpreter<'a> {
         arguments: &[Expr],
         frame: &Frame<'a>,
     ) -> Option<Routine<'a>> {
-        let counts = |one: &&&Routine<'a>| one.parameters.len() == arguments.len();
+        // Defaults are used only if no overload has this number of parameters.
+        let is_exact = |one: &&Routine<'a>| one.parameters.len() == arguments.len();
+        let needs_defaults = !candidates.iter().any(is_exact);
+        let counts = |one: &&&Routine<'a>| {
+            let omitted = one.declared.parameters.get(arguments.len());
+            is_exact(one) || (needs_defaults && omitted.is_some_and(|it| it.default.is_some()))
+        };
         let candidates: Vec<_> = candidates.iter().filter(counts).collect();
         if let [only] = candidates[..] {
             return Some((*only).clone());
@@ -72,7 +78,16 @@ impl<'a> Interpreter<'a> {
         best.map(|(_, routine)| (*routine).clone())
     }
 
-    fn fit_all(&mut self, values: Vec<Value>, routine: &Routine<'a>) -> Step<Vec<Value>> {
+    /// Adds the omitted arguments, and converts all to the types of the parameters.
+    pub(super) fn fit_all(
+        &mut self,
+        mut values: Vec<Value>,
+        routine: &Routine<'a>,
+    ) -> Step<Vec<Value>> {
+        let omitted = routine.declared.parameters.iter().skip(values.len());
+        for default in omitted.filter_map(|parameter| parameter.default.as_ref()) {
+            values.push(self.eval(default, &mut Frame::new(routine.module.clone()))?);
+        }
         let pairs = values.into_iter().zip(&routine.parameters);
         pairs.map(|(value, ty)| self.converted(value, ty)).collect()
     }
@@ -135,10 +150,11 @@ impl<'a> Interpreter<'a> {
         frame: &mut Frame<'a>,
         span: Span,
     ) -> Step<Value> {
-        let Ty::Class(class) = self.ty_of(object, frame) else {
+        let ty = self.ty_of(object, frame);
+        let Ty::Class(class) = ty else {
             let value = self.eval(object, frame)?;
             let values = self.values(arguments, frame)?;
-            return self.value_method(&value, name, &values, span);
+            return self.value_method(&value, &ty, name, &values, span);
         };
         let item = self.used(object, frame, span)?;
         let methods = self.world.methods(class, name);
@@ -148,7 +164,10 @@ impl<'a> Interpreter<'a> {
         let values = self.values(arguments, frame)?;
         let values = self.fit_all(values, &routine)?;
         match item {
-            Item::Server(id) => self.command(id, &routine, &values, span),
+            Item::Server(id) => {
+                let future = self.send(id, &routine, &values, span)?;
+                self.result(&future, span)
+            }
             Item::Object(id) => self.dispatch(id, &routine, values),
             Item::Null => abandon("method call on null"),
         }
@@ -196,6 +215,7 @@ impl<'a> Interpreter<'a> {
         self.descend()?;
         let mut frame = self.frame(routine, this, arguments);
         self.contracts(ContractKind::Pre, routine, &mut frame)?;
+        self.contracts(ContractKind::When, routine, &mut frame)?;
         let Some(body) = &routine.defined.body else {
             return abandon("function has no body");
         };
@@ -212,6 +232,22 @@ impl<'a> Interpreter<'a> {
         }
         self.depth -= 1;
         Ok(value)
+    }
+
+    /// Returns whether a call has to wait. Raises an exception if its precondition is false.
+    pub(super) fn must_wait(
+        &mut self,
+        routine: &Routine<'a>,
+        this: usize,
+        arguments: &[Value],
+    ) -> Step<bool> {
+        let contracts: &'a [_] = &routine.declared.contracts;
+        let Some(when) = contracts.iter().find(|one| one.kind == ContractKind::When) else {
+            return Ok(false);
+        };
+        let mut frame = self.frame(routine, Some(this), arguments.to_vec());
+        self.contracts(ContractKind::Pre, routine, &mut frame)?;
+        Ok(!self.holds(&when.condition, &mut frame)?)
     }
 
     /// Increments the call depth, and abandons the program beyond `DEPTH_MAX`.
@@ -258,7 +294,7 @@ impl<'a> Interpreter<'a> {
         let declared: &'a [_] = &routine.declared.contracts;
         for contract in declared.iter().chain(more).filter(|one| one.kind == kind) {
             let class = match kind {
-                ContractKind::Pre => "precondition_failed",
+                ContractKind::Pre | ContractKind::When => "precondition_failed",
                 ContractKind::Post => "postcondition_failed",
             };
             let owner = match routine.class {
@@ -359,16 +395,25 @@ impl<'a> Interpreter<'a> {
                 let empty = self.parameterless(base);
                 self.construct(object, base, empty.as_ref(), Vec::new())?;
             }
+            if self.world.classes[class].is_record {
+                for (field, value) in arguments.into_iter().enumerate() {
+                    let value = self.converted(value, &self.field_ty(object, field))?;
+                    self.set_field(object, field, value)?;
+                }
+            }
             self.depth -= 1;
             return self.invariants(object, class);
         };
         let mut frame = self.frame(constructor, Some(object), arguments);
         self.contracts(ContractKind::Pre, constructor, &mut frame)?;
+        let initialisers: &'a [_] = &constructor.defined.initialisers;
+        let (members, base_call): (Vec<_>, Vec<_>) = initialisers
+            .iter()
+            .partition(|one| self.own_field(one.name.name.as_str(), &frame).is_some());
         if let Some(base) = base {
             let mut values = Vec::new();
             let mut chosen = self.parameterless(base);
-            if let Some(call) = &constructor.defined.base_call {
-                let call: &'a _ = call;
+            if let [call] = base_call[..] {
                 chosen = self.constructor(base, &call.arguments, &frame)?;
                 values = self.values(&call.arguments, &mut frame)?;
                 if let Some(chosen) = &chosen {
@@ -376,6 +421,13 @@ impl<'a> Interpreter<'a> {
                 }
             }
             self.construct(object, base, chosen.as_ref(), values)?;
+        }
+        for member in members {
+            if let Some((_, field)) = self.own_field(member.name.name.as_str(), &frame) {
+                let value = self.eval(&member.arguments[0], &mut frame)?;
+                let value = self.converted(value, &self.field_ty(object, field))?;
+                self.set_field(object, field, value)?;
+            }
         }
         if let Some(body) = &constructor.defined.body {
             self.block(body, &mut frame)?;

@@ -27,6 +27,20 @@ fn place<T>(all: &[T], key: &Value, of: impl Fn(&T) -> &Value) -> Result<usize, 
     Err(all.iter().position(greater).unwrap_or(all.len()))
 }
 
+/// Compares two values of an ordered type, with NaN last.
+pub fn rank(a: &Value, b: &Value) -> Ordering {
+    a.order(b).unwrap_or_else(|| a.is_nan().cmp(&b.is_nan()))
+}
+
+/// Returns a list of the values in the order of their keys.
+pub fn sorted(mut keyed: Vec<(Vec<Value>, Value)>) -> Value {
+    keyed.sort_by(|(a, _), (b, _)| {
+        let pairs = a.iter().zip(b);
+        pairs.fold(Ordering::Equal, |order, (a, b)| order.then(rank(a, b)))
+    });
+    Value::List(Rc::new(keyed.into_iter().map(|(_, value)| value).collect()))
+}
+
 fn index(of: &Value, length: usize) -> Option<usize> {
     let Value::Integer(_, index) = of else {
         return None;
@@ -64,6 +78,17 @@ pub fn change(collection: &Value, method: &str, arguments: &[Value]) -> Option<C
             all.remove(at);
             Value::List(Rc::new(all))
         }
+        (Value::List(all), "append_all") => match first? {
+            Value::List(more) => Value::List(Rc::new([&all[..], &more[..]].concat())),
+            _ => return None,
+        },
+        (Value::List(all), "remove_value") => Value::List(element(all, "remove", first?, true)?),
+        (Value::List(all), "reverse") => Value::List(Rc::new(all.iter().rev().cloned().collect())),
+        (Value::List(all), "sort") => sorted(
+            all.iter()
+                .map(|one| (vec![one.clone()], one.clone()))
+                .collect(),
+        ),
         (Value::Set(all), _) => Value::Set(element(all, method, first?, false)?),
         (Value::Bag(all), _) => Value::Bag(element(all, method, first?, true)?),
         (Value::Map(all), "set") => Value::Map(with_key(all, first?, arguments.get(1)?)),

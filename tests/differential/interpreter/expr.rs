@@ -1,9 +1,10 @@
 //! Evaluates expressions. Operands are evaluated from left to right.
 
 use cmsl_parser::Span;
-use cmsl_parser::ast::{BinaryOp, Expr, ExprKind, Fixity, Literal, StepOp, UnaryOp};
+use cmsl_parser::ast::{BinaryOp, Collection, Expr, ExprKind, Fixity, Literal, StepOp, UnaryOp};
 
-use super::value::{Ty, Value, Width};
+use super::decimal::Decimal;
+use super::value::{Brackets, Ty, Value, Width};
 use super::{Frame, Interpreter, Step, abandon, number};
 
 /// Maximum size of a string that a program builds, in bytes.
@@ -82,10 +83,44 @@ impl<'a> Interpreter<'a> {
             ExprKind::Server(server) => self.new_servers(server, frame, expr.span),
             ExprKind::Invoke(call) => self.invoke(call, frame),
             ExprKind::Accept(accept) => self.accept(accept, frame, expr.span),
+            ExprKind::Collection(literal) => self.collection(literal, frame),
+            ExprKind::Timer(timer) => self.set_timer(timer, frame, expr.span),
+            ExprKind::Selector { .. } => abandon("selector outside `sort_by`"),
             ExprKind::Chain { .. } => abandon("very long operator chains are not supported"),
             ExprKind::Find { .. } => abandon("named servers are not supported"),
             ExprKind::Error => abandon("syntax error"),
         }
+    }
+
+    /// Evaluates an expression where a value of type `ty` is expected.
+    pub(super) fn eval_for(
+        &mut self,
+        expr: &'a Expr,
+        ty: &Ty,
+        frame: &mut Frame<'a>,
+    ) -> Step<Value> {
+        let is_decimal = *ty == Ty::Decimal && matches!(expr.kind, ExprKind::Literal(_));
+        match Decimal::parse(&self.text(expr.span).replace('_', "")).filter(|_| is_decimal) {
+            Some(number) => Ok(Value::Decimal(number)),
+            None => self.eval(expr, frame),
+        }
+    }
+
+    fn collection(&mut self, literal: &'a Collection, frame: &mut Frame<'a>) -> Step<Value> {
+        let (brackets, all) = match literal {
+            Collection::List(all) => (Brackets::List, self.values(all, frame)?),
+            Collection::Set(all) => (Brackets::Set, self.values(all, frame)?),
+            Collection::Map(entries) => {
+                let mut all = Vec::new();
+                for (key, value) in entries {
+                    all.push(Value::List(
+                        vec![self.eval(key, frame)?, self.eval(value, frame)?].into(),
+                    ));
+                }
+                (Brackets::Map, all)
+            }
+        };
+        Ok(Value::Written(brackets, all.into()))
     }
 
     fn literal(&self, literal: &Literal) -> Value {
@@ -146,8 +181,6 @@ impl<'a> Interpreter<'a> {
         Ok(match (op, value) {
             (UnaryOp::Plus, value) => value,
             (UnaryOp::Not, Value::Boolean(b)) => Value::Boolean(!b),
-            (UnaryOp::Minus, Value::Float(x)) => Value::Float(-x),
-            (UnaryOp::Minus, Value::Double(x)) => Value::Double(-x),
             // The sign is part of the literal, so choose the type after negating.
             (UnaryOp::Minus, Value::Integer(_, n)) if is_constant(operand) => {
                 let mut widths = [Width::Int, Width::Long].into_iter();
@@ -156,10 +189,7 @@ impl<'a> Interpreter<'a> {
                     None => return Err(self.raise("arithmetic_error", "", span)),
                 }
             }
-            (UnaryOp::Minus, Value::Integer(width, n)) if width.holds(-n) => {
-                Value::Integer(width, -n)
-            }
-            (UnaryOp::Minus, _) => return Err(self.raise("arithmetic_error", "", span)),
+            (UnaryOp::Minus, value) => self.negated(&value, span)?,
             (UnaryOp::Complement, Value::Integer(width, n)) => {
                 Value::Integer(width, number::cut(!n, width))
             }
@@ -224,8 +254,16 @@ impl<'a> Interpreter<'a> {
     ) -> Step<Value> {
         let (left_ty, right_ty) = (a.ty(), b.ty());
         let is_shift = matches!(op, BinaryOp::ShiftLeft | BinaryOp::ShiftRight);
-        let (mut a, mut b) = (a.clone(), b.clone());
-        if left_ty.is_number() && right_ty.is_number() && !is_shift {
+        let (mut a, mut b) = (self.settled(a.clone())?, self.settled(b.clone())?);
+        if left_ty == Ty::Decimal || right_ty == Ty::Decimal {
+            a = self.converted(a, &Ty::Decimal)?;
+            b = self.converted(b, &Ty::Decimal)?;
+        } else if let (Value::Integer(_, left), Value::Integer(..), None, false) =
+            (&a, &b, number::common_type(&left_ty, &right_ty), is_shift)
+        {
+            // One is signed and the other an `unsigned long`, which is also the type of the result.
+            a = Value::Integer(Width::UnsignedLong, *left);
+        } else if left_ty.is_number() && right_ty.is_number() && !is_shift {
             let ty = match number::common_type(&left_ty, &right_ty) {
                 Some(ty) => ty,
                 None if right => left_ty,
@@ -258,6 +296,12 @@ impl<'a> Interpreter<'a> {
     fn compute(&mut self, op: BinaryOp, a: &Value, b: &Value, span: Span) -> Step<Value> {
         match (a, b) {
             (Value::Text(a), Value::Text(b)) => self.made(&format!("{a}{b}"), span),
+            (Value::Text(a), Value::Char(b)) => self.made(&format!("{a}{b}"), span),
+            (Value::Char(a), Value::Text(b)) => self.made(&format!("{a}{b}"), span),
+            (Value::Decimal(a), Value::Decimal(b)) => match a.compute(op, *b) {
+                Some(result) => Ok(Value::Decimal(result)),
+                None => abandon("inexact arithmetic on decimals"),
+            },
             (Value::Boolean(a), Value::Boolean(b)) => Ok(Value::Boolean(match op {
                 BinaryOp::BitAnd => *a && *b,
                 BinaryOp::BitOr => *a || *b,
@@ -275,6 +319,10 @@ impl<'a> Interpreter<'a> {
         let numbers: Vec<i64> = match ty {
             Ty::Class(class) => return self.cast_reference(value, *class, span),
             Ty::Text | Ty::Boolean | Ty::Null => return Ok(value),
+            Ty::Decimal => return self.converted(value, ty),
+            _ if value.ty() == Ty::Decimal => {
+                return abandon("casts of decimals are not supported");
+            }
             Ty::Enum(id) => {
                 let values = &self.world.enums[*id].values;
                 values.iter().map(|(_, number)| *number).collect()

@@ -87,7 +87,7 @@ fn whole(op: BinaryOp, width: Width, a: i128, b: i128) -> Option<i128> {
     Some(match op {
         BinaryOp::Add => a + b,
         BinaryOp::Subtract => a - b,
-        BinaryOp::Multiply => a * b,
+        BinaryOp::Multiply => a.checked_mul(b)?,
         BinaryOp::Divide if b != 0 => a / b,
         // The remainder is an error if the quotient overflows.
         BinaryOp::Remainder if b != 0 && width.holds(a / b) => a % b,

@@ -5,7 +5,8 @@ use std::rc::Rc;
 use cmsl_parser::Span;
 use cmsl_parser::ast::{Declarator, Expr, ExprKind};
 
-use super::value::{Item, Ty, Value};
+use super::decimal::Decimal;
+use super::value::{Brackets, Item, Ty, Value};
 use super::{Frame, Interpreter, Step, abandon, collection, number};
 
 /// An assignable location: a variable or attribute, and a path to a part of its value.
@@ -59,7 +60,7 @@ impl<'a> Interpreter<'a> {
         }
         match &declared.value {
             Some(init) => {
-                let given = self.eval(init, frame)?;
+                let given = self.eval_for(init, ty, frame)?;
                 self.fitted(given, ty, &value, init.span)
             }
             None => Ok(value),
@@ -86,6 +87,12 @@ impl<'a> Interpreter<'a> {
                     None => abandon("number does not fit its type"),
                 }
             }
+            (Value::Integer(_, n), Ty::Decimal) => Ok(Value::Decimal(Decimal::of(*n))),
+            (Value::Double(_), Ty::Decimal) => abandon("unsupported place for a decimal literal"),
+            (
+                Value::Written(_, all),
+                Ty::List(_) | Ty::Array(_) | Ty::Set(_) | Ty::Bag(_) | Ty::Map(..),
+            ) => self.collected(all, ty),
             (Value::Array(all), Ty::Class(_)) => {
                 let mut items = Vec::new();
                 for one in all.iter() {
@@ -99,6 +106,44 @@ impl<'a> Interpreter<'a> {
                 let all = items.iter().map(|item| Value::one(*item)).collect();
                 Ok(Value::Array(Rc::new(all)))
             }
+            _ => Ok(value),
+        }
+    }
+
+    /// Builds a collection of type `ty` from the elements of a literal.
+    fn collected(&mut self, all: &[Value], ty: &Ty) -> Step<Value> {
+        let (mut whole, method) = match ty {
+            Ty::List(_) | Ty::Array(_) => (Value::List(Rc::default()), "append"),
+            Ty::Map(..) => (ty.zero(), "set"),
+            _ => (ty.zero(), "insert"),
+        };
+        for one in all {
+            let arguments = match (one, ty) {
+                (Value::List(entry), Ty::Map(key, of)) => vec![
+                    self.converted(entry[0].clone(), key)?,
+                    self.converted(entry[1].clone(), of)?,
+                ],
+                _ => vec![self.converted(one.clone(), &ty.element())?],
+            };
+            if let Some(collection::Change::Done(after)) =
+                collection::change(&whole, method, &arguments)
+            {
+                whole = after;
+            }
+        }
+        Ok(match (whole, ty) {
+            (Value::List(all), Ty::Array(_)) => Value::Array(all),
+            (whole, _) => whole,
+        })
+    }
+
+    /// Gives a literal that is used where no type is expected the type of its form.
+    pub(super) fn settled(&mut self, value: Value) -> Step<Value> {
+        let any = || Rc::new(Ty::Other);
+        match &value {
+            Value::Written(Brackets::List, all) => self.collected(all, &Ty::List(any())),
+            Value::Written(Brackets::Set, all) => self.collected(all, &Ty::Set(any())),
+            Value::Written(Brackets::Map, all) => self.collected(all, &Ty::Map(any(), any())),
             _ => Ok(value),
         }
     }

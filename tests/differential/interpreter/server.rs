@@ -1,26 +1,24 @@
 //! Servers and futures. A call to a server copies its arguments, result and exception, and either
 //! completes or has no effect on the server.
 
-use std::cell::RefCell;
-use std::rc::Rc;
-
 use cmsl_parser::Span;
 use cmsl_parser::ast::{Accept, Expr, ExprKind, FailureModel, PropertyKind, Server};
 
-use super::value::{Item, Ticket, Ty, Value};
+use super::agenda::completed;
+use super::value::{Item, Ty, Value};
 use super::world::Routine;
 use super::{Frame, Interpreter, Raised, Step, Stop, abandon};
 
 impl<'a> Interpreter<'a> {
     /// Runs `run` as a call on a server, and rolls back its changes if it raises.
-    fn at_server<T>(
+    pub(super) fn at_server<T>(
         &mut self,
         server: Option<usize>,
         run: impl FnOnce(&mut Self) -> Step<T>,
     ) -> Step<T> {
         self.undo.push(Vec::new());
         self.busy.extend(server);
-        let depth = self.depth;
+        let (depth, timers) = (self.depth, self.agenda.timers.clone());
         let outcome = run(self);
         self.depth = depth;
         if server.is_some() {
@@ -35,6 +33,14 @@ impl<'a> Interpreter<'a> {
                 let to = self.busy.last().copied();
                 let object = self.copy_of_object(raised.object, to)?;
                 self.roll_back();
+                self.agenda
+                    .timers
+                    .retain(|timer| Some(timer.server) != server);
+                self.agenda.timers.extend(
+                    timers
+                        .into_iter()
+                        .filter(|timer| Some(timer.server) == server),
+                );
                 let span = raised.span;
                 Err(Stop::Raised(Raised { object, span }))
             }
@@ -42,30 +48,26 @@ impl<'a> Interpreter<'a> {
         }
     }
 
-    /// Evaluates `s->m (a)` where `s` is a server.
-    pub(super) fn command(
+    /// Sends a call to a server, and returns its future.
+    pub(super) fn send(
         &mut self,
         server: usize,
         method: &Routine<'a>,
         arguments: &[Value],
         span: Span,
     ) -> Step<Value> {
-        if self.heap[server].deleted {
-            return Err(self.raise("server_failed", "", span));
-        }
-        if self.busy.last() == Some(&server) {
+        let reply = if self.heap[server].deleted {
+            Err(self.raise("server_failed", "", span))
+        } else if self.busy.last() == Some(&server) {
             // A server's call to itself is a local call, so nothing is copied.
-            return self.dispatch(server, method, arguments.to_vec());
-        }
-        if self.busy.contains(&server) {
-            return Err(self.raise("reentrant_call", "", span));
-        }
-        let arguments = self.copies(arguments, Some(server))?;
-        let reply = self.at_server(Some(server), |interpreter| {
-            interpreter.dispatch(server, method, arguments)
-        })?;
-        let mut reply = self.copies(&[reply], self.busy.last().copied())?;
-        Ok(reply.pop().unwrap_or(Value::Void))
+            self.dispatch(server, method, arguments.to_vec())
+        } else if self.busy.contains(&server) {
+            Err(self.raise("reentrant_call", "", span))
+        } else {
+            let arguments = self.copies(arguments, Some(server))?;
+            return self.enqueue(server, method, arguments);
+        };
+        completed(reply)
     }
 
     /// Evaluates `server C (a) [n] …`.
@@ -81,9 +83,7 @@ impl<'a> Interpreter<'a> {
         let constructor = self.constructor(class, &server.arguments, frame)?;
         let mut values = self.values(&server.arguments, frame)?;
         if let Some(constructor) = &constructor {
-            for (value, ty) in values.iter_mut().zip(&constructor.parameters) {
-                *value = self.converted(value.clone(), ty)?;
-            }
+            values = self.fit_all(values, constructor)?;
         }
         let length = match &server.size {
             Some(size) => self.length_of(size, frame, span)?,
@@ -131,7 +131,7 @@ impl<'a> Interpreter<'a> {
         Ok(())
     }
 
-    /// Evaluates `invoke s->m (a)`. The call runs immediately, so the future is already complete.
+    /// Evaluates `invoke s->m (a)`. The call runs immediately unless it has to wait.
     pub(super) fn invoke(&mut self, call: &'a Expr, frame: &mut Frame<'a>) -> Step<Value> {
         let ExprKind::MethodCall {
             object,
@@ -150,23 +150,13 @@ impl<'a> Interpreter<'a> {
         let Some(routine) = self.choose(&methods, arguments, frame) else {
             return abandon("no matching method");
         };
-        let mut values = self.values(arguments, frame)?;
-        for (value, ty) in values.iter_mut().zip(&routine.parameters) {
-            *value = self.converted(value.clone(), ty)?;
-        }
-        let reply = match item {
-            Item::Server(id) => self.command(id, &routine, &values, call.span),
-            Item::Object(id) => self.dispatch(id, &routine, values),
+        let values = self.values(arguments, frame)?;
+        let values = self.fit_all(values, &routine)?;
+        match item {
+            Item::Server(id) => self.send(id, &routine, &values, call.span),
+            Item::Object(id) => completed(self.dispatch(id, &routine, values)),
             Item::Null => abandon("method call on null"),
-        };
-        let reply = match reply {
-            Ok(value) => Ok(value),
-            Err(Stop::Raised(raised)) => Err(raised),
-            Err(other) => return Err(other),
-        };
-        let accepted = false;
-        let ticket = Ticket { reply, accepted };
-        Ok(Value::Future(Some(Rc::new(RefCell::new(ticket)))))
+        }
     }
 
     /// Evaluates `f->result`.
@@ -174,9 +164,11 @@ impl<'a> Interpreter<'a> {
         let Value::Future(Some(ticket)) = future else {
             return Err(self.raise("null_reference", "", span));
         };
-        match &ticket.borrow().reply {
-            Ok(value) => Ok(value.clone()),
-            Err(raised) => Err(Stop::Raised(raised.clone())),
+        loop {
+            if let Some(reply) = ticket.borrow().reply.clone() {
+                return reply.map_err(Stop::Raised);
+            }
+            self.run_next_timer()?;
         }
     }
 
@@ -209,6 +201,9 @@ impl<'a> Interpreter<'a> {
             if let Value::Future(Some(ticket)) = future
                 && !ticket.borrow().accepted
             {
+                if ticket.borrow().reply.is_none() {
+                    return abandon("`accept` of a waiting call is not supported");
+                }
                 ticket.borrow_mut().accepted = true;
                 return Ok(Value::int(index as i128));
             }

@@ -146,7 +146,16 @@ impl<'a> Interpreter<'a> {
             let ty = self.ty_of(object, frame);
             let changes = matches!(
                 method.as_str(),
-                "append" | "insert" | "remove" | "clear" | "set"
+                "append"
+                    | "append_all"
+                    | "insert"
+                    | "remove"
+                    | "remove_value"
+                    | "clear"
+                    | "set"
+                    | "sort"
+                    | "sort_by"
+                    | "reverse"
             );
             if changes && matches!(ty, Ty::List(_) | Ty::Set(_) | Ty::Bag(_) | Ty::Map(..)) {
                 return self.change(object, method.as_str(), arguments, frame, expr.span);
@@ -164,8 +173,8 @@ impl<'a> Interpreter<'a> {
     ) -> Step<()> {
         let place = self.place(target, frame)?;
         let Some(op) = op else {
-            let given = self.eval(value, frame)?;
             let ty = place.ty.clone();
+            let given = self.eval_for(value, &ty, frame)?;
             let old = match ty {
                 Ty::Array(_) => self.read(&place, frame, target.span)?,
                 _ => Value::Void,
@@ -176,6 +185,13 @@ impl<'a> Interpreter<'a> {
         let before = self.read(&place, frame, target.span)?;
         let operand = self.eval(value, frame)?;
         let is_shift = matches!(op, BinaryOp::ShiftLeft | BinaryOp::ShiftRight);
+        // The result is exact, even if the operand does not fit the type of the target.
+        if let (Value::Integer(..), Value::Integer(..)) = (&before, &operand) {
+            return match number::compute(op, &before, &operand) {
+                Some(after) => self.write(&place, after, frame, target.span),
+                None => Err(self.raise("arithmetic_error", "", target.span)),
+            };
+        }
         let operand = match number::as_type(&operand, &place.ty) {
             Some(operand) if !is_shift => operand,
             _ => operand,
@@ -228,6 +244,7 @@ impl<'a> Interpreter<'a> {
     fn for_in(&mut self, item: &'a ForIn, frame: &mut Frame<'a>) -> Step<Flow> {
         let ty = self.world.ty(&item.ty, &frame.module);
         let collection = self.eval(&item.collection, frame)?;
+        let collection = self.settled(collection)?;
         let elements: Vec<Value> = match &collection {
             Value::List(all) | Value::Set(all) | Value::Bag(all) | Value::Array(all) => {
                 (**all).clone()
@@ -240,9 +257,16 @@ impl<'a> Interpreter<'a> {
             Value::Reference(items) => items.iter().map(|item| Value::one(*item)).collect(),
             _ => return abandon("loop over a value that has no elements"),
         };
-        for element in elements {
-            let element = self.converted(element, &ty)?;
-            turn!(self.with_variable(item.name.as_str(), &ty, element, &item.body, frame)?);
+        for (position, element) in elements.into_iter().enumerate() {
+            let (outer, element) = (frame.locals.len(), self.converted(element, &ty)?);
+            if let (Some((ty, name)), Value::Map(all)) = (&item.value, &collection) {
+                let ty = self.world.ty(ty, &frame.module);
+                let value = self.converted(all[position].1.clone(), &ty)?;
+                frame.locals.push((name.as_str(), ty, value));
+            }
+            let flow = self.with_variable(item.name.as_str(), &ty, element, &item.body, frame);
+            frame.locals.truncate(outer);
+            turn!(flow?);
         }
         Ok(Flow::Next)
     }

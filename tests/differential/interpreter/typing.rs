@@ -9,6 +9,7 @@ use super::world::Routine;
 use super::{Frame, Interpreter, number};
 
 const INT: Ty = Ty::Integer(Width::Int);
+const UNSIGNED_LONG: Ty = Ty::Integer(Width::UnsignedLong);
 
 impl<'a> Interpreter<'a> {
     pub(super) fn ty_of(&self, expr: &Expr, frame: &Frame<'a>) -> Ty {
@@ -62,7 +63,11 @@ impl<'a> Interpreter<'a> {
             ExprKind::Invoke(_) => Ty::Future,
             ExprKind::Accept(_) => INT,
             ExprKind::Find { class, .. } => self.world.ty(class, &frame.module),
-            ExprKind::Chain { .. } | ExprKind::Error => Ty::Other,
+            ExprKind::Timer(_) => Ty::Timer,
+            ExprKind::Collection(_)
+            | ExprKind::Selector { .. }
+            | ExprKind::Chain { .. }
+            | ExprKind::Error => Ty::Other,
         }
     }
 
@@ -114,12 +119,18 @@ impl<'a> Interpreter<'a> {
         if first.is_number() && second.is_number() {
             return match number::common_type(&first, &second) {
                 Some(ty) => ty,
+                None if [&first, &second].contains(&&UNSIGNED_LONG)
+                    && !is_constant(a)
+                    && !is_constant(b) =>
+                {
+                    UNSIGNED_LONG
+                }
                 None if is_constant(b) => first,
                 None => second,
             };
         }
         match (&first, &second) {
-            (Ty::Null, _) => second,
+            (Ty::Null | Ty::Other, _) | (_, Ty::Text | Ty::Decimal) => second,
             (Ty::Class(a), Ty::Class(b)) if self.world.derives(*a, *b) => second,
             _ => first,
         }
@@ -153,6 +164,7 @@ impl<'a> Interpreter<'a> {
             ("format" | "to_string", _) => Ty::Text,
             ("length", _) => INT,
             ("parse_int", _) => Ty::Integer(Width::Long),
+            ("parse_decimal", _) => Ty::Decimal,
             ("error", _) => Ty::Error,
             ("is_nan", _) => Ty::Boolean,
             ("args", _) => Ty::List(Rc::new(Ty::Text)),
@@ -182,13 +194,16 @@ fn of_literal(literal: &Literal, sign: i128) -> Ty {
 
 fn of_value_method(ty: &Ty, name: &str) -> Ty {
     match (ty, name) {
-        (_, "contains" | "starts_with" | "ends_with") => Ty::Boolean,
-        (Ty::Text, "find") => INT,
+        (_, "contains" | "starts_with" | "ends_with" | "is_empty") | (Ty::Char, _) => Ty::Boolean,
+        (_, "find" | "index_of" | "last_index_of" | "count") => INT,
+        (_, "join") => Ty::Text,
+        (_, "elements") => Ty::List(Rc::new(ty.element())),
+        (_, "first_key" | "last_key") => ty.key(),
         (Ty::Text, "split") => Ty::List(Rc::new(Ty::Text)),
         (Ty::Text, _) => Ty::Text,
         (Ty::Map(key, _), "keys") => Ty::List(key.clone()),
         (Ty::Map(_, value), "values") => Ty::List(value.clone()),
         (ty, "get" | "first" | "last") => ty.element(),
-        _ => Ty::Other,
+        _ => ty.clone(),
     }
 }

@@ -5,6 +5,7 @@ use std::cmp::Ordering;
 use std::rc::Rc;
 
 use super::Raised;
+use super::decimal::Decimal;
 
 /// An integer type. The variants are ordered by size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,6 +57,8 @@ pub enum Ty {
     Integer(Width),
     Float,
     Double,
+    Decimal,
+    Timer,
     Text,
     Error,
     Enum(usize),
@@ -103,6 +106,8 @@ impl Ty {
             Ty::Integer(width) => Value::Integer(*width, 0),
             Ty::Float => Value::Float(0.0),
             Ty::Double => Value::Double(0.0),
+            Ty::Decimal => Value::Decimal(Decimal::of(0)),
+            Ty::Timer => Value::Timer(0),
             Ty::Text => Value::text(""),
             Ty::Error => Value::Error(0, "".into()),
             Ty::Enum(id) => Value::Enum(*id, 0),
@@ -131,8 +136,17 @@ pub enum Item {
 /// The state of a future returned by `invoke`.
 #[derive(Debug)]
 pub struct Ticket {
-    pub reply: Result<Value, Raised>,
+    /// `None` while the call waits.
+    pub reply: Option<Result<Value, Raised>>,
     pub accepted: bool,
+}
+
+/// The form of a collection literal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Brackets {
+    List,
+    Set,
+    Map,
 }
 
 /// A run-time value. It carries as much of its type as operators need.
@@ -144,6 +158,12 @@ pub enum Value {
     Integer(Width, i128),
     Float(f32),
     Double(f64),
+    Decimal(Decimal),
+    /// The number of a timer, from 1.
+    Timer(u64),
+    /// A collection literal that has not been given a type yet. The elements of `{k: v}` are
+    /// lists of two.
+    Written(Brackets, Rc<Vec<Value>>),
     Text(Rc<str>),
     Error(i128, Rc<str>),
     /// The index of the enumeration, and the numeric value.
@@ -183,6 +203,7 @@ impl Value {
             Value::Integer(width, _) => Ty::Integer(*width),
             Value::Float(_) => Ty::Float,
             Value::Double(_) => Ty::Double,
+            Value::Decimal(_) => Ty::Decimal,
             Value::Text(_) => Ty::Text,
             Value::Error(..) => Ty::Error,
             Value::Enum(id, _) => Ty::Enum(*id),
@@ -237,6 +258,7 @@ impl Value {
             (Value::Integer(_, a), Value::Integer(_, b)) => Some(a.cmp(b)),
             (Value::Float(a), Value::Float(b)) => a.partial_cmp(b),
             (Value::Double(a), Value::Double(b)) => a.partial_cmp(b),
+            (Value::Decimal(a), Value::Decimal(b)) => a.order(*b),
             (Value::Text(a), Value::Text(b)) => Some(a.chars().cmp(b.chars())),
             (Value::Enum(_, a), Value::Enum(_, b)) => Some(a.cmp(b)),
             _ => None,

@@ -62,6 +62,7 @@ pub struct ClassInfo<'a> {
     pub name: &'a str,
     pub module: Rc<str>,
     pub base: Option<usize>,
+    pub is_record: bool,
     /// All attributes, with inherited ones first.
     pub attributes: Vec<Attribute<'a>>,
     pub constructors: Vec<Routine<'a>>,
@@ -157,6 +158,7 @@ impl<'a> SymbolTable<'a> {
                     self.classes.push(ClassInfo {
                         name: class.name.as_str(),
                         module: module.into(),
+                        is_record: class.is_record,
                         syntax: Some(class),
                         ..ClassInfo::default()
                     });
@@ -353,6 +355,8 @@ impl<'a> SymbolTable<'a> {
                 Some(Named::Typedef(ty)) => self.ty(ty, module),
                 Some(Named::Global(_)) => Ty::Other,
                 None if path.name.as_str() == "error" => Ty::Error,
+                None if path.name.as_str() == "decimal" => Ty::Decimal,
+                None if path.name.as_str() == "timer" => Ty::Timer,
                 None => Ty::Other,
             },
             TypeKind::Error => Ty::Other,

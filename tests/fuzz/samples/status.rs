@@ -91,6 +91,8 @@ pub(super) fn status() -> HostStatus {
             hears: vec![HostId(1)],
             has_quorum: true,
             waiting: 9,
+            waiting_calls: 11,
+            timers: 12,
             interrupted: None,
             stands_still_until: Some("2031-01-02T03:04:05.678Z".to_owned()),
             running: Some(Running {

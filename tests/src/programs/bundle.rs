@@ -367,7 +367,8 @@ fn remove_all_but(folder: &Path, wanted: BTreeSet<String>) {
     for entry in std::fs::read_dir(folder).into_iter().flatten() {
         let entry = entry.unwrap();
         if !wanted.contains(&*entry.file_name().to_string_lossy()) {
-            let _ = std::fs::remove_dir_all(entry.path());
+            let _ = std::fs::remove_dir_all(entry.path())
+                .or_else(|_| std::fs::remove_file(entry.path()));
         }
     }
 }

@@ -77,6 +77,14 @@ impl Case {
         Case::new(name, page, text, None, expected).unwrap_or_else(|why| panic!("{why}"))
     }
 
+    /// Compiles a program that prints nothing, with the Rust code for its `extern` declarations.
+    #[must_use]
+    pub fn with_externs(name: String, text: &str, externs: String) -> Case {
+        let (path, expected) = (format!("{name}.cmsl"), Expected::Text(String::new()));
+        Case::new(name, Path::new(&path), text, Some(externs), expected)
+            .unwrap_or_else(|why| panic!("{why}"))
+    }
+
     /// Creates a case without expected output, for callers that check the output themselves.
     #[must_use]
     pub fn unjudged(name: String, rust: cmsl_codegen::emit::Emitted, servers: Vec<String>) -> Case {

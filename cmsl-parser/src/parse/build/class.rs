@@ -2,7 +2,7 @@
 
 use super::{Builder, Pair};
 use crate::ast::{Access, Class, Field, FieldKeyword, FormerName, Member, MemberKind, Name, Path};
-use crate::diagnostic::{DECLARATION_FORM, FIELD_KEYWORD};
+use crate::diagnostic::{DECLARATION_FORM, Diagnostic, FIELD_KEYWORD};
 use crate::parse::grammar::Rule;
 
 impl<'a> Builder<'a> {
@@ -12,16 +12,18 @@ impl<'a> Builder<'a> {
         let server = parts
             .optional(Rule::server_word)
             .map(|word| self.span(word));
-        parts.optional(Rule::class_word);
+        let is_record = parts.required().rule() == Rule::record_word;
+        let access = if is_record { Access::Public } else { access };
         let name = parts.required();
         let name = self.name(name);
         let was = self.former_names(parts.optional(Rule::renamed));
         let base = parts.optional(Rule::base);
         let base = base.and_then(|base| self.base(base));
         let body = parts.optional(Rule::class_body);
-        let members = body.map(|body| self.members(body, &name, access));
+        let members = body.map(|body| self.members(body, (&name, is_record), access));
         Class {
             server,
+            is_record,
             name,
             was,
             base,
@@ -79,7 +81,12 @@ impl<'a> Builder<'a> {
         base
     }
 
-    fn members(&mut self, body: Pair<'a>, class: &Name, mut access: Access) -> Vec<Member> {
+    fn members(
+        &mut self,
+        body: Pair<'a>,
+        (class, is_record): (&Name, bool),
+        mut access: Access,
+    ) -> Vec<Member> {
         let mut members = Vec::new();
         for part in body.parts() {
             if part.rule() == Rule::access {
@@ -95,6 +102,13 @@ impl<'a> Builder<'a> {
             let doc = self.doc(span.start);
             if part.parts().any(|part| part.rule() == Rule::missing_end) {
                 self.end_missing(span);
+            }
+            if part.rule() == Rule::plain_field && !is_record {
+                let message = "missing `attribute` or `relation` before this field";
+                let help = "write `attribute` before the type, or `relation` if the field refers \
+                            to objects";
+                let error = Diagnostic::new(FIELD_KEYWORD, span, message).help(help);
+                self.report(error.insert_before(span, "attribute "));
             }
             let kind = self.member(part, class);
             if matches!(kind, MemberKind::Error) {
@@ -114,28 +128,13 @@ impl<'a> Builder<'a> {
 
     fn member(&mut self, pair: Pair<'a>, class: &Name) -> MemberKind {
         match pair.rule() {
-            Rule::field => self.field(pair),
+            Rule::field | Rule::plain_field => self.field(pair),
             Rule::function => self.method(pair, class),
             Rule::invariant => {
                 let condition = pair.parts().required();
                 MemberKind::Invariant(self.expr(condition))
             }
             Rule::dropped => MemberKind::Dropped(self.names(pair)),
-            Rule::plain_field => {
-                let span = self.span(pair);
-                let message = "missing `attribute` or `relation` before this field";
-                let help = "write `attribute` before the type, or `relation` if the field refers \
-                            to objects";
-                self.error(FIELD_KEYWORD, span, message, help);
-                let mut variables = self.variables(pair.parts().required());
-                variables.constant = None;
-                MemberKind::Field(Field {
-                    keyword: FieldKeyword::Attribute,
-                    variables,
-                    was: Vec::new(),
-                    inverse: None,
-                })
-            }
             _ => {
                 self.skipped(pair);
                 MemberKind::Error
@@ -151,11 +150,10 @@ impl<'a> Builder<'a> {
 
     fn field(&mut self, pair: Pair<'a>) -> MemberKind {
         let mut parts = pair.parts();
-        let relation = parts.required().text() == "relation";
-        let keyword = if relation {
-            FieldKeyword::Relation
-        } else {
-            FieldKeyword::Attribute
+        let keyword = match parts.optional(Rule::field_word).map(Pair::text) {
+            Some("relation") => FieldKeyword::Relation,
+            Some(_) => FieldKeyword::Attribute,
+            None => FieldKeyword::None,
         };
         let mut variables = self.variables(parts.required());
         if let Some(span) = variables.constant.take() {

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use super::{Builder, Pair, Parts};
 use crate::Span;
 use crate::ast::{
-    BaseCall, Contract, ContractKind, Declarator, Enum, EnumValue, Extern, Function, Import, Item,
-    ItemKind, Module, Parameter, Type, Typedef, Using, Variables,
+    Contract, ContractKind, Declarator, Enum, EnumValue, Extern, Function, Import, Initialiser,
+    Item, ItemKind, Module, Parameter, Type, Typedef, Using, Variables,
 };
 use crate::diagnostic::{
     DECLARATION_FORM, Diagnostic, EXTERN_LANGUAGE, RESULT_MISSING, UNEXPECTED,
@@ -165,6 +165,11 @@ impl<'a> Builder<'a> {
         match kind {
             ItemKind::Function(function) => found.extend(function.body.as_ref()),
             ItemKind::Class(class) => {
+                if class.is_record {
+                    let message = "a record cannot be `extern`";
+                    let help = "declare it outside the `extern` block";
+                    self.error(DECLARATION_FORM, class.name.span, message, help);
+                }
                 let members = class.members.iter().flatten();
                 found.extend(members.filter_map(|member| member.kind.function()?.body.as_ref()));
             }
@@ -249,10 +254,14 @@ impl<'a> Builder<'a> {
         let head = parts.required();
         let mut function = self.head(head);
         function.body = parts.optional(Rule::block).map(|block| self.block(block));
-        let wrong = match (&function.result, &function.base_call, function.constant) {
+        let wrong = match (
+            &function.result,
+            function.initialisers.first(),
+            function.constant,
+        ) {
             (Some(_), Some(call), _) => Some((
                 call.span,
-                "only a constructor can call the base class constructor",
+                "only a constructor can call the base class constructor or initialise attributes",
             )),
             (None, _, Some(word)) => Some((word, "a constructor cannot be `const`")),
             _ => None,
@@ -283,7 +292,7 @@ impl<'a> Builder<'a> {
             parameters,
             constant: None,
             contracts: Vec::new(),
-            base_call: None,
+            initialisers: Vec::new(),
             body: None,
             head,
         };
@@ -291,7 +300,7 @@ impl<'a> Builder<'a> {
             match part.rule() {
                 Rule::const_word => function.constant = Some(self.span(part)),
                 Rule::contract => function.contracts.push(self.contract(part)),
-                _ => function.base_call = Some(self.base_call(part)),
+                _ => function.initialisers.push(self.initialiser(part)),
             }
         }
         function
@@ -304,10 +313,12 @@ impl<'a> Builder<'a> {
         let ty = self.ty(ty);
         let name = parts.optional(Rule::ident).map(|name| self.name(name));
         let size = parts.optional(Rule::index).map(|size| self.index(size));
+        let default = parts.optional(Rule::expr).map(|value| self.expr(value));
         Parameter {
             ty,
             name,
             size,
+            default,
             span,
         }
     }
@@ -316,10 +327,10 @@ impl<'a> Builder<'a> {
         let span = self.span(pair);
         let mut parts = pair.parts();
         let word = parts.required();
-        let kind = if word.text() == "pre" {
-            ContractKind::Pre
-        } else {
-            ContractKind::Post
+        let kind = match word.text() {
+            "pre" => ContractKind::Pre,
+            "post" => ContractKind::Post,
+            _ => ContractKind::When,
         };
         let condition = parts.required();
         Contract {
@@ -329,17 +340,13 @@ impl<'a> Builder<'a> {
         }
     }
 
-    fn base_call(&mut self, pair: Pair<'a>) -> BaseCall {
+    fn initialiser(&mut self, pair: Pair<'a>) -> Initialiser {
         let mut parts = pair.parts();
-        let class = parts.required();
-        let class = self.path(class);
-        let list = parts.required();
-        let span = class.span.to(self.span(list));
-        let (arguments, _) = self.arguments(list);
-        BaseCall {
-            class,
-            arguments,
-            span,
+        let name = parts.required();
+        Initialiser {
+            name: self.path(name),
+            arguments: self.arguments(parts.required()).0,
+            span: self.span(pair),
         }
     }
 }

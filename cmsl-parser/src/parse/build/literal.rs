@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::{Builder, Pair};
 use crate::ast::Literal;
-use crate::diagnostic::{BAD_LITERAL, BAD_NUMBER};
+use crate::diagnostic::{BAD_LITERAL, BAD_NUMBER, Diagnostic};
 use crate::parse::span;
 
 impl<'a> Builder<'a> {
@@ -45,11 +45,12 @@ impl<'a> Builder<'a> {
         if self.diagnostics.len() == reported {
             let span = self.span(pair);
             let message = "a character literal must contain exactly one character";
-            self.error(
-                BAD_LITERAL,
-                span,
-                message,
-                "if you meant a string, use double quotes: \"…\"",
+            let error = Diagnostic::new(BAD_LITERAL, span, message);
+            let string = format!("\"{}\"", body.replace("\\\"", "\"").replace('"', "\\\""));
+            self.report(
+                error
+                    .help("if you meant a string, use double quotes: \"…\"")
+                    .replace(span, string),
             );
         }
         None
@@ -112,6 +113,17 @@ fn unicode(text: &str) -> (Option<char>, usize) {
 fn number(text: &str) -> Result<Literal, (String, &'static str)> {
     const LARGE: &str = "the largest integer is 18446744073709551615; for a floating-point \
                          number, add a decimal point: `1.0`";
+    if text.contains('_') {
+        let is_hexadecimal = text.starts_with("0x") || text.starts_with("0X");
+        let is_digit = |c: char| c.is_digit(if is_hexadecimal { 16 } else { 10 });
+        let mut groups = text.split('_').zip(text.split('_').skip(1));
+        if !groups.all(|(before, after)| before.ends_with(is_digit) && after.starts_with(is_digit))
+        {
+            let help = "write `_` only between two digits, as in `1_000_000`";
+            return Err((format!("invalid number `{}`", shown(text)), help));
+        }
+        return number(&text.replace('_', ""));
+    }
     if let Some(digits) = text.strip_prefix("0x").or_else(|| text.strip_prefix("0X")) {
         if digits.is_empty() || !digits.bytes().all(|byte| byte.is_ascii_hexdigit()) {
             let help = "hexadecimal numbers look like `0x1f`";

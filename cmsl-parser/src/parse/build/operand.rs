@@ -5,8 +5,8 @@ use super::ty::primitive;
 use super::{Builder, Pair, Parts};
 use crate::Span;
 use crate::ast::{
-    Accept, Expr, ExprKind, Fixity, Literal, MemberAccess, NESTING_MAX, Path, StepOp, Timeout,
-    UnaryOp,
+    Accept, Collection, Expr, ExprKind, Fixity, Literal, MemberAccess, NESTING_MAX, Path, StepOp,
+    Timeout, Timer, UnaryOp,
 };
 use crate::diagnostic::{ACCEPT_FORM, INVOKE_FORM, NOT_CALLABLE, UNEXPECTED};
 use crate::parse::grammar::Rule;
@@ -71,6 +71,8 @@ impl<'a> Builder<'a> {
             Rule::server => return self.server(pair, span),
             Rule::accept => return self.accept(pair, span),
             Rule::find => return self.find(pair, span),
+            Rule::collection => return self.collection(pair, span),
+            Rule::timer => return self.timer(pair, span),
             _ => ExprKind::Error,
         };
         Expr {
@@ -129,8 +131,13 @@ impl<'a> Builder<'a> {
     /// Builds an argument list. Also returns the height of the tallest argument.
     pub(super) fn arguments(&mut self, pair: Pair<'a>) -> (Vec<Expr>, u16) {
         let mut arguments = Vec::new();
-        for part in pair.parts() {
-            arguments.push(self.expr(part));
+        let mut parts = pair.parts();
+        while let Some(part) = parts.next() {
+            let argument = self.expr(part);
+            arguments.push(match parts.optional(Rule::selector) {
+                Some(selector) => self.selector(&argument, selector),
+                None => argument,
+            });
         }
         let height = arguments
             .iter()
@@ -138,6 +145,64 @@ impl<'a> Builder<'a> {
             .max()
             .unwrap_or_default();
         (arguments, height)
+    }
+
+    /// Builds `name => key`.
+    fn selector(&mut self, name: &Expr, pair: Pair<'a>) -> Expr {
+        let span = name.span.to(self.span(pair));
+        let key = Box::new(self.expr(pair.parts().required()));
+        let name = match &name.kind {
+            ExprKind::Path(path) => path.single().cloned(),
+            _ => None,
+        };
+        let Some(name) = name else {
+            let help = "write a single name without a type: `x => x->price`";
+            self.error(UNEXPECTED, span, "expected a name before `=>`", help);
+            return error(span);
+        };
+        let height = key.height;
+        self.node(ExprKind::Selector { name, key }, span, height)
+    }
+
+    fn collection(&mut self, pair: Pair<'a>, span: Span) -> Expr {
+        let (mut elements, mut values) = (Vec::new(), Vec::new());
+        for part in pair.parts() {
+            match part.rule() {
+                Rule::entry => values.push(self.expr(part.parts().required())),
+                _ => elements.push(self.expr(part)),
+            }
+        }
+        let heights = elements.iter().chain(&values).map(|it| it.height);
+        let height = heights.max().unwrap_or_default();
+        let collection = match (pair.text().starts_with('['), values.len()) {
+            (true, 0) => Collection::List(elements),
+            (false, 0) => Collection::Set(elements),
+            (false, count) if count == elements.len() => {
+                Collection::Map(elements.into_iter().zip(values).collect())
+            }
+            _ => {
+                let message = "a map is written in braces, with a value for each key";
+                self.error(UNEXPECTED, span, message, "write `{\"a\": 1, \"b\": 2}`");
+                return error(span);
+            }
+        };
+        self.node(ExprKind::Collection(collection), span, height)
+    }
+
+    fn timer(&mut self, pair: Pair<'a>, span: Span) -> Expr {
+        let mut parts = pair.parts();
+        let repeats = parts.required().text() == "every";
+        let delay = self.expr(parts.required());
+        let method = self.name(parts.required());
+        let (arguments, height) = self.arguments(parts.required());
+        let height = height.max(delay.height);
+        let timer = Timer {
+            repeats,
+            delay,
+            method,
+            arguments,
+        };
+        self.node(ExprKind::Timer(Box::new(timer)), span, height)
     }
 
     /// Builds the expression between square brackets.

@@ -6,7 +6,7 @@ use crate::ast::{
     BinaryOp, Block, Bound, Catch, Declarator, Expr, ExprKind, For, ForEvery, ForIn, IfArm, Stmt,
     StmtKind, Switch, SwitchLabel, SwitchSection, Type, TypeKind, Variables,
 };
-use crate::diagnostic::{ASSIGNMENT_VALUE, FOR_EVERY_FORM, UNEXPECTED};
+use crate::diagnostic::{ASSIGNMENT_VALUE, Diagnostic, FOR_EVERY_FORM, UNEXPECTED};
 use crate::parse::grammar::Rule;
 
 impl<'a> Builder<'a> {
@@ -114,6 +114,31 @@ impl<'a> Builder<'a> {
     }
 
     fn assignment(&mut self, target: Expr, mut parts: Parts<'a>, span: Span) -> Stmt {
+        // `List<Integer> all` has the form of two comparisons, which no type allows.
+        if let ExprKind::Binary {
+            op: BinaryOp::Greater,
+            left,
+            ..
+        } = &target.kind
+            && let ExprKind::Binary {
+                op: BinaryOp::Less,
+                op_span,
+                ..
+            } = left.kind
+            && let Some(slip) = self.slip(op_span)
+        {
+            if self
+                .diagnostics
+                .last()
+                .is_none_or(|last| last.span != slip.span)
+            {
+                self.report(slip);
+            }
+            return Stmt {
+                kind: StmtKind::Error,
+                span,
+            };
+        }
         let Some(op) = parts.optional(Rule::assign_op) else {
             let kind = match self.pointer(&target, None) {
                 Some(variables) => StmtKind::Variables(variables),
@@ -171,7 +196,11 @@ impl<'a> Builder<'a> {
         let message = format!("unexpected `{}` between a type and a name", op.symbol());
         let help = "remove it; there are no pointers, and a variable of a class type is already a \
                     reference";
-        self.error(UNEXPECTED, *op_span, message, help);
+        self.report(
+            Diagnostic::new(UNEXPECTED, *op_span, message)
+                .help(help)
+                .replace(*op_span, " "),
+        );
         let span = value.map_or(name.span, |value| name.span.to(value.span));
         Some(Variables {
             constant: None,
@@ -275,11 +304,14 @@ impl<'a> Builder<'a> {
         let ty = self.ty(ty);
         let name = parts.required();
         let name = self.name(name);
+        let value = (parts.peek() != Some(Rule::expr))
+            .then(|| (self.ty(parts.required()), self.name(parts.required())));
         let collection = self.next_expr(&mut parts);
         let body = self.next_stmt(&mut parts);
         StmtKind::ForIn(Box::new(ForIn {
             ty,
             name,
+            value,
             collection,
             body,
         }))

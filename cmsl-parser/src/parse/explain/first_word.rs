@@ -92,7 +92,9 @@ pub(super) fn stray(region: &Region<'_>, place: &ErrorSite<'_>) -> Option<Diagno
 
 fn misspelt(at: crate::Span, word: &str, meant: &str) -> Diagnostic {
     let message = format!("unexpected `{word}`");
-    Diagnostic::new(UNEXPECTED, at, message).help(format!("did you mean `{meant}`?"))
+    Diagnostic::new(UNEXPECTED, at, message)
+        .help(format!("did you mean `{meant}`?"))
+        .replace(at, meant)
 }
 
 fn is_word(token: &str) -> bool {

@@ -15,23 +15,14 @@ use crate::parse::span;
 
 const FUNCTION: &str = "start a function with its return type: `int f (int x)`";
 const TYPE_FIRST: &str = "write the type of the variable";
-const BASE: &str = "write the base class after a colon: `class c : public base`";
 const EACH: &str = "write `for (T x : c)`";
-const ELSE_IF: &str = "write `else if`";
 
 /// Keywords of other languages, each with its help text.
-const WORDS: [(&str, &str); 41] = [
-    ("virtual", "remove it; every method is virtual"),
-    (
-        "override",
-        "remove it; a method automatically overrides the base class method of the same name",
-    ),
+const WORDS: &[(&str, &str)] = &[
     (
         "static",
         "declare a function or constant outside the class instead",
     ),
-    ("struct", "write `class`"),
-    ("namespace", "write `module`"),
     (
         "template",
         "there are no templates; the built-in collections are `list<T>`, `set<T>`, `bag<T>` and \
@@ -66,9 +57,6 @@ const WORDS: [(&str, &str); 41] = [
         "interface",
         "write `class`; all methods are virtual, so derived classes can override them",
     ),
-    ("implements", BASE),
-    ("extends", BASE),
-    ("abstract", "remove it; every class can be instantiated"),
     (
         "final",
         "remove it; every class can be used as a base class",
@@ -79,41 +67,22 @@ const WORDS: [(&str, &str); 41] = [
          and rethrow with `throw;`",
     ),
     ("foreach", EACH),
-    ("elif", ELSE_IF),
-    ("elsif", ELSE_IF),
-    ("elseif", ELSE_IF),
     (
         "std",
         "there is no `std`; use the built-in types `string`, `list<T>`, `set<T>`, `bag<T>` and \
          `map<K, V>`",
     ),
     (
-        "async",
-        "every method can be called without waiting: `future<T> f = invoke s->m ();`",
-    ),
-    (
         "await",
         "use `f->result` to wait for one future, or `accept (f, n)` for the next of several",
     ),
     ("package", "write `module`"),
-    (
-        "synchronized",
-        "remove it; a server runs one method at a time",
-    ),
     ("mut", "remove it; variables are mutable by default"),
-    ("constexpr", "write `const`"),
     (
         "instanceof",
         "use a cast, `(c) x`, which throws `bad_cast` if the object has a different class, or \
          write a method that each class overrides",
     ),
-    (
-        "throws",
-        "remove it; functions do not declare the exceptions that they throw",
-    ),
-    ("and", "write `&&`"),
-    ("or", "write `||`"),
-    ("not", "write `!`"),
 ];
 
 /// Detects a keyword or destructor from another language.
@@ -176,14 +145,6 @@ fn of_value(region: &Region<'_>, place: &ErrorSite<'_>, expected: &Expected) -> 
             ("the loop variable must be declared with a type", EACH)
         }
         "in" if place.first == "for" => ("a loop over a collection uses `:` instead of `in`", EACH),
-        "[" if expected.expression() => (
-            "collection literals are not supported",
-            "declare an empty collection, `list<int> c;`, and `append` to it",
-        ),
-        "{" if expected.expression() && matches!(place.before, "=" | "return") => (
-            "collection and object literals are not supported",
-            "declare an empty collection and `append` to it, or create an object with `new`",
-        ),
         "]" if place.before == "[" => (
             "missing array size",
             "write the size after the name, `int a[3];`, or use a list, which can grow: `list<int> \
@@ -196,6 +157,10 @@ fn of_value(region: &Region<'_>, place: &ErrorSite<'_>, expected: &Expected) -> 
         "." if expected.expression() && begins_with_a_point(rest) => (
             "a number needs digits on both sides of the decimal point",
             "write `0.5`",
+        ),
+        found if found.starts_with('"') && place.before == "f" => (
+            "there are no formatted string literals",
+            "write `format (\"{} of {}\", a, b)`",
         ),
         found if found.starts_with('"') && place.before.ends_with('"') => (
             "adjacent string literals are not concatenated",
@@ -217,7 +182,7 @@ fn of_statement(region: &Region<'_>, place: &ErrorSite<'_>) -> Advice {
             "a collection is a value and cannot be created with `new`",
             "declaring a collection creates an empty one: `list<int> c;`",
         ),
-        "=" if rest.starts_with("=>") => (
+        "=>" => (
             "anonymous functions are not supported",
             "use a loop or a named function",
         ),
@@ -259,9 +224,8 @@ fn of_statement(region: &Region<'_>, place: &ErrorSite<'_>) -> Advice {
             && !piece.contains("every") =>
         {
             (
-                "a loop over a collection takes a single variable",
-                "a loop over a map yields its keys: write `for (string k : m)` and use `m[k]` for \
-                 the value",
+                "each variable of a loop must be declared with a type",
+                "write `for (string key, int value : m)`",
             )
         }
         _ => return None,
@@ -270,7 +234,7 @@ fn of_statement(region: &Region<'_>, place: &ErrorSite<'_>) -> Advice {
 
 /// Checks for foreign syntax in items, members and types.
 fn of_declaration(region: &Region<'_>, place: &ErrorSite<'_>, expected: &Expected) -> Advice {
-    let (rest, piece) = split_at_error(region, place);
+    let (rest, _) = split_at_error(region, place);
     Some(match place.found {
         _ if place.before == "const" && place.first != "const" && expected.only_more_letters() => (
             "a parameter cannot be `const`",
@@ -284,24 +248,14 @@ fn of_declaration(region: &Region<'_>, place: &ErrorSite<'_>, expected: &Expecte
                 "add a colon; `public:` and `private:` apply to all members that follow",
             )
         }
-        "=" if matches!(region.rule, Rule::bad_item | Rule::bad_member) && in_parameters(piece) => {
-            (
-                "parameters cannot have default values",
-                "add an overload without the parameter that calls this function",
-            )
-        }
-        _ if place.first == "enum" && [place.before, place.found].contains(&"class") => (
-            "`enum class` is not supported",
-            "write `enum color { red, green }`",
+        "<" if place.first == "class" => (
+            "a class cannot have type parameters",
+            "write one class for each element type; only `list`, `set`, `bag` and `map` are generic",
         ),
         "[" if rest.starts_with("[]") => (
             "`[]` cannot be part of a type",
             "use a `list<int>` to pass or return elements; declare an array variable with its \
              size: `int a[3];`",
-        ),
-        "," if piece.contains(") :") && region.rule == Rule::bad_member => (
-            "a constructor's initialiser list can only call the base class constructor",
-            "assign to attributes in the body: `this->x = x;`",
         ),
         _ if is_inside(region) && starts_like_item(place) => (
             "this declaration is not allowed inside a class or function",
@@ -321,12 +275,6 @@ fn split_at_error<'a>(region: &Region<'a>, place: &ErrorSite<'_>) -> (&'a str, &
     let rest = region.text.get(place.at..).unwrap_or_default();
     let piece = region.text.get(region.start..place.at).unwrap_or_default();
     (rest, piece)
-}
-
-/// Whether `piece` ends inside the parameter list of a function.
-fn in_parameters(piece: &str) -> bool {
-    let count = |sign: char| piece.matches(sign).count();
-    count('(') > count(')') && !piece.contains(['{', ';', '='])
 }
 
 /// Whether the region is inside a class or function.

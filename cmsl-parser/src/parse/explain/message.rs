@@ -23,7 +23,10 @@ pub(super) fn message(
         place.before_end - place.before.len(),
         place.before_end,
     );
-    first_word::diagnose(region, place)
+    let invalid = super::rewrite::Invalid::of(region, place);
+    super::rewrite::diagnose(&invalid)
+        .or_else(|| super::rewrite::bare_condition(&invalid, place))
+        .or_else(|| first_word::diagnose(region, place))
         .or_else(|| foreign::word(region, place))
         .or_else(|| server::diagnose(region, place, expected))
         .or_else(|| foreign::idiom(region, place, expected))

@@ -76,9 +76,9 @@ pub(crate) fn token(text: &str, at: usize) -> &str {
     } else if first == '"' || first == '\'' {
         literal_length(rest, first)
     } else {
-        const OPERATORS: [&str; 23] = [
+        const OPERATORS: [&str; 24] = [
             "<<=", ">>=", "...", "->", "++", "--", "::", "==", "!=", "<=", ">=", "&&", "||", "+=",
-            "-=", "*=", "/=", "%=", "&=", "|=", "^=", "<<", ">>",
+            "-=", "*=", "/=", "%=", "&=", "|=", "^=", "<<", ">>", "=>",
         ];
         let operator = OPERATORS
             .iter()

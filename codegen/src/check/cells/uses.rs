@@ -336,13 +336,16 @@ impl<'a> Uses<'a> {
         };
         let lookup = match &expr.kind {
             ExprKind::MapGet(map, key) => attribute(map).zip(Some(&**key)),
-            ExprKind::Builtin(Builtin::MapGet | Builtin::MapContains, arguments) => {
+            ExprKind::Builtin(Builtin::Lookup(_), arguments) => {
                 arguments.first().and_then(attribute).zip(arguments.get(1))
             }
             _ => None,
         };
         if let Some((field, key)) = lookup {
             self.expr(key);
+            if let ExprKind::Builtin(_, arguments) = &expr.kind {
+                arguments.iter().skip(2).for_each(|it| self.expr(it));
+            }
             self.access(field, Some(key), false, expr.span);
         } else if let Some(field) = attribute(expr) {
             self.access(field, None, false, expr.span);
@@ -381,6 +384,7 @@ impl<'a> Uses<'a> {
             }
             ExprKind::Template(template, ..) => effects.output = *template != Template::Format,
             ExprKind::Builtin(Builtin::Now, _) => effects.time = true,
+            ExprKind::Builtin(Builtin::NewToken, _) => effects.secrets = true,
             ExprKind::Server(_) | ExprKind::Find(..) | ExprKind::Invoke { .. } => {
                 effects.calls_servers = true
             }

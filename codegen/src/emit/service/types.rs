@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use proc_macro2::TokenStream;
 use quote::quote;
 
-use super::Service;
+use super::{Derives, Service};
 use crate::emit::external::elsewhere;
 use crate::emit::literal::documentation;
 use crate::ir::{ClassId, ClassKind, FieldId, Type};
@@ -63,6 +63,30 @@ impl Service<'_> {
         fields
     }
 
+    /// Returns the type that selects the serialised form of an attribute, unless serde's own is used.
+    fn api_form(&self, ty: Type) -> Option<String> {
+        let inner = |id| self.api_form(self.program.types.at(id));
+        let leaf = match ty {
+            _ if self.emitter.derives != Derives::SerdeForApi => return None,
+            Type::List(id) | Type::Bag(id) | Type::Set(id) => format!("Each<{}>", inner(id)?),
+            Type::Map(key, value) => match (inner(key), inner(value)) {
+                (None, None) => return None,
+                (key, value) => {
+                    let [key, value] =
+                        [key, value].map(|it| it.unwrap_or("generated::api::Same".to_owned()));
+                    format!("Entries<{key}, {value}>")
+                }
+            },
+            Type::Timestamp => "Timestamp".to_owned(),
+            Type::Date => "Date".to_owned(),
+            Type::Time => "Time".to_owned(),
+            Type::Interval => "Interval".to_owned(),
+            Type::Bytes => "Base64".to_owned(),
+            _ => return None,
+        };
+        Some(format!("generated::api::{leaf}"))
+    }
+
     pub(super) fn structure(&self, id: ClassId) -> TokenStream {
         let (name, class) = (&self.classes[id.index()], self.program.class(id));
         let docs = if class.documentation.is_empty() {
@@ -77,6 +101,11 @@ impl Service<'_> {
                 self.program.field(id),
             );
             let (docs, ty) = (documentation(&field.documentation), self.owned(field.ty));
+            let form = self.api_form(field.ty).map(|form| {
+                let path = format!("generated::api::As::<{form}>");
+                quote!(#[serde(with = #path)])
+            });
+            let docs = quote!(#docs #form);
             declared.extend(match field.ty {
                 Type::Class(_) => quote!(#docs pub #name: Option<Box<#ty>>,),
                 _ => quote!(#docs pub #name: #ty,),

@@ -70,7 +70,7 @@ impl Session {
             Numbering::Journal(session) => {
                 self.expired.insert(key.server, (session, generation));
             }
-            Numbering::Construction | Numbering::Of(_) => {}
+            Numbering::Construction | Numbering::Of(_) | Numbering::Waits => {}
         }
         self.refuse(request, Refusal::Forgotten, now, out);
     }

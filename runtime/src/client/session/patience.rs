@@ -32,7 +32,7 @@ impl Session {
 
     /// Whether calls are unfinished that advance only while the session is driven.
     pub(in crate::client) fn has_operations(&self) -> bool {
-        COORDINATORS.iter().any(|it| (it.has_unfinished)(self))
+        COORDINATORS.iter().any(|it| (it.has_unfinished)(self)) || self.has_waits()
     }
 
     /// Sets the time after which a server counts as unavailable.

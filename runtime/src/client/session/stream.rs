@@ -49,6 +49,8 @@ pub(super) enum Numbering {
     Of(u128),
     /// The session in which a server's journal numbers its nested calls.
     Journal(u128),
+    /// The questions for the outcomes of queued calls. They never reach the server's log.
+    Waits,
 }
 
 /// The possible senders of a request.
@@ -65,6 +67,8 @@ impl StreamKey {
     pub(super) fn session(self, own: u128) -> u128 {
         match self.numbers {
             Numbering::Own => own,
+            // The coordinators use 1 to 4.
+            Numbering::Waits => own ^ 5,
             Numbering::Construction => u128::from(self.server.0),
             Numbering::Of(session) | Numbering::Journal(session) => session,
         }

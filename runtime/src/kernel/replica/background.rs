@@ -99,6 +99,7 @@ impl BackgroundTask {
     pub fn run(self) -> Done {
         let what = match self.what {
             TaskKind::Write(log_index, frozen) => TaskResult::Written(log_index, frozen()),
+            // A `Part` frees a large buffer in steps, which a `Vec` would not.
             TaskKind::Measure(frozen) => TaskResult::Measured(Part::from(frozen()).len()),
             TaskKind::Show(client, state) => TaskResult::Shown(client, state()),
             TaskKind::Read(mut reading) => {

@@ -110,6 +110,8 @@ impl Replica {
                 .interrupted()
                 .filter(|_| self.versions.waits_after() == Some(self.state.committed))
                 .cloned(),
+            waiting_calls: self.attendant.counts().0,
+            timers: self.attendant.counts().1,
             stands_still_until: self.frozen_until.map(|until| Rfc3339(until).to_string()),
         }
     }

@@ -93,6 +93,7 @@ impl Replica {
                 Output::Cancel { ticket } => self.cancel(ticket),
                 Output::Reply { id, reply } if self.answer_question(id, &reply, cx) => {}
                 Output::Reply { id, reply } => {
+                    self.attendant.note_answer(id, cx.now);
                     let request = ServerRequest { server, id };
                     let message = ToClient::Reply {
                         request,
@@ -102,6 +103,9 @@ impl Replica {
                     self.answer(id, message, cx);
                 }
                 Output::Refused { id, why } => {
+                    if why == crate::protocol::Refusal::Trimmed {
+                        self.attendant.note_answer(id, cx.now);
+                    }
                     let message = self.refusal(id, why);
                     self.answer(id, message, cx);
                 }

@@ -115,7 +115,7 @@ impl Replica {
             });
             return Ok(());
         }
-        if self.intercept_request(client, &request, cx)? {
+        if self.intercept_request(client, &request, cx)? || self.take_await(client, &request, cx) {
             return Ok(());
         }
         let blank = self.state.committed == 0 && self.entry.id != ServerId::DIRECTORY;
@@ -158,6 +158,7 @@ impl Replica {
     ) -> Result<(), Fatal> {
         let id = request.id;
         if self.intercept_request(client, &request, cx)?
+            || self.take_await(client, &request, cx)
             || self.involve_caller(client, &request, cx)
         {
             return Ok(());
@@ -196,14 +197,15 @@ impl Replica {
         let status = self.machine.status();
         let request = self.named(id);
         let serves = status.serves || self.entry.is_voted();
-        let message = match self.requests.waiting.get(&id) {
-            None => ToClient::Unknown { request },
-            Some(_) if self.is_working_on_read(id, status.quorum_connected) => {
+        let is_known = self.requests.waiting.contains_key(&id) || self.attendant.holds(client, id);
+        let message = match is_known {
+            false => ToClient::Unknown { request },
+            true if self.is_working_on_read(id, status.quorum_connected) => {
                 ToClient::Working { request }
             }
-            Some(_) if serves && status.quorum_connected => ToClient::Working { request },
-            Some(_) if serves => return,
-            Some(_) => ToClient::Redirect {
+            true if serves && status.quorum_connected => ToClient::Working { request },
+            true if serves => return,
+            true => ToClient::Redirect {
                 request,
                 leader: status
                     .serving_replica
@@ -295,6 +297,7 @@ impl Replica {
         if let ToClient::Redirect { is_untaken, .. } = &mut message {
             *is_untaken = self.requests.arriving == Some(id);
         }
+        self.attendant.note_reply(to, &message, cx.now);
         let took = cx.now.since(since);
         cx.counters.calls.note(took, cx.now);
         self.log_call(id, cx, |server| {

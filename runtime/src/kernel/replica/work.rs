@@ -109,6 +109,7 @@ impl Replica {
         while !self.state.work.is_empty() {
             self.prepare(cx, inner)?;
             let Some(mut service) = self.state.service.take() else {
+                self.note_commits_ahead(cx);
                 return Ok(());
             };
             let Some(work) = self.state.work.pop_front() else {
@@ -127,6 +128,7 @@ impl Replica {
                 Work::Execute(execute) => {
                     // The queue of a busy leader may never be empty while it has the service.
                     self.mark_in_background(service.as_mut(), cx);
+                    self.attendant.uncommitted = service.uncommitted_agendas();
                     self.execute(execute, service, cx, inner);
                     continue;
                 }
@@ -167,6 +169,7 @@ impl Replica {
             self.mark_in_background(service.as_mut(), cx);
             self.note_incumbent(service.as_ref(), cx.program, inner);
             self.census = service.census();
+            self.note_service(service.as_ref(), cx);
             self.state.service = Some(service);
         }
         self.watch_time(cx);
@@ -182,6 +185,7 @@ impl Replica {
     ) {
         self.note_surplus(service.as_ref(), cx, inner);
         self.time_bound = service.time_bound();
+        self.note_service(service.as_ref(), cx);
         self.census = service.census();
         self.state.service = Some(service);
     }

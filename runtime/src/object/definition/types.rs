@@ -39,6 +39,8 @@ fn zero(ty: &Type, to: &mut Writer) {
         Type::Plain(name) => match name.as_str() {
             "void" => 0,
             "boolean" | "octet" | "string" | "::bytes" | "::blob" => 1,
+            "::timer" => 1,
+            "::decimal" => 3,
             "short" | "unsigned short" => 2,
             "host" => 3,
             "int" | "unsigned int" | "float" | "char" | "date" => 4,
@@ -133,6 +135,12 @@ fn plain(was: &str, is: &str, from: &mut Decoder<'_>, to: &mut Writer) -> Result
         "double" | "time" | "timestamp" | "interval" => to.u64(from.u64()?),
         "string" => to.str(from.str()?),
         "::bytes" => to.bytes(from.bytes()?),
+        "::timer" => to.varint(from.varint()?),
+        "::decimal" => {
+            to.u8(from.u8()?);
+            to.varint(from.varint()?);
+            to.varint(from.varint()?);
+        }
         "::blob" => {
             let number = from.varint()?;
             to.varint(number);

@@ -41,11 +41,18 @@ pub fn invoke<C, A: Arguments, T: Value, S: AnyStore + ?Sized>(
     let mut encoded = encode_call(class, number, &arguments, cx)?;
     let target = Target::Invoke(server.id);
     let call = observe::send(target, (class, number), (&arguments, &mut encoded), cx);
-    let ticket = cx
-        .connector()?
-        .with(|client| client.invoke(server.id, number, &encoded));
+    let waits = class.is_some_and(|class| class.waiting.contains(&number));
+    let ticket = cx.connector()?.with(|client| {
+        let ticket = client.invoke(server.id, number, &encoded)?;
+        if waits {
+            client.expect_waiting(ticket);
+        }
+        Ok(ticket)
+    });
     let ticket = ticket.inspect_err(|error| observe::failed(call, error));
-    Ok(Future::with(State::Sent(raise_call_error(ticket)?, call)))
+    let future = Future::with(State::Sent(raise_call_error(ticket)?, call));
+    future.lock().waits_at = waits.then_some(server.id);
+    Ok(future)
 }
 
 /// `future<T>`: a handle to the reply of one call. Clones share the reply.
@@ -64,6 +71,8 @@ impl<T> Clone for Future<T> {
 struct Shared<T> {
     state: State<T>,
     accepted: bool,
+    /// The server, if the call is to a waiting method.
+    waits_at: Option<crate::identity::ServerId>,
 }
 
 enum State<T> {
@@ -84,6 +93,7 @@ impl<T: Clone> Future<T> {
             shared: Arc::new(Mutex::new(Shared {
                 state,
                 accepted: false,
+                waits_at: None,
             })),
         }
     }
@@ -160,6 +170,7 @@ impl<T> Default for Future<T> {
             shared: Arc::new(Mutex::new(Shared {
                 state: State::Empty,
                 accepted: false,
+                waits_at: None,
             })),
         }
     }
@@ -298,6 +309,10 @@ fn next_reply<T: Value>(
         cx.connector()?
             .with(|client| client.wait_any(&tickets, limit)),
     )?;
+    let ready = match ready {
+        None => withdraw(&tickets, &waiting, cx)?,
+        ready => ready,
+    };
     let Some((place, future)) = ready.and_then(|ready| waiting.get(ready)) else {
         let seconds = timeout.unwrap_or_default();
         world::observe(|| Observation::TimedOut { calls, seconds });
@@ -305,4 +320,23 @@ fn next_reply<T: Value>(
     };
     future.lock().accepted = true;
     Ok(Some(*place))
+}
+
+/// Withdraws those calls that are to waiting methods. Returns the index of one that has run nevertheless.
+#[track_caller]
+fn withdraw<T: Value>(
+    tickets: &[Ticket],
+    futures: &[(i32, &Future<T>)],
+    cx: &Context,
+) -> Outcome<Option<usize>> {
+    let calls = tickets.iter().zip(futures).enumerate();
+    let calls = calls.filter_map(|(index, (ticket, (_, future)))| {
+        Some((index, (future.lock().waits_at?, *ticket)))
+    });
+    let (indices, calls): (Vec<usize>, Vec<_>) = calls.unzip();
+    if calls.is_empty() {
+        return Ok(None);
+    }
+    let has_run = raise_call_error(cx.connector()?.with(|client| client.withdraw(&calls)))?;
+    Ok(has_run.and_then(|at| indices.get(at).copied()))
 }

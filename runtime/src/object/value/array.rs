@@ -185,6 +185,10 @@ impl<T: Value> Value for Array<T> {
         })
     }
 
+    fn print(&self, out: &mut super::Printer<'_>) {
+        self.items.print(out);
+    }
+
     fn describe(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.items.describe(f)
     }
@@ -195,6 +199,14 @@ impl<T: Value> Value for Array<T> {
 
     fn perform_logged(&mut self, from: &mut Decoder<'_>) -> Result<(), Damaged> {
         self.items.perform_logged(from)
+    }
+}
+
+impl<T: Value> FromIterator<T> for Array<T> {
+    fn from_iter<I: IntoIterator<Item = T>>(items: I) -> Array<T> {
+        Array {
+            items: List::from_iter(items),
+        }
     }
 }
 

@@ -12,6 +12,7 @@ pub enum Wide {
     Integer(i128),
     /// A floating-point number.
     Float(f64),
+    Decimal(super::Decimal),
 }
 
 impl Wide {
@@ -25,6 +26,7 @@ impl Wide {
             Wide::Float(value) if value.abs() < 9e18 => Some(i128::from(value as i64)),
             Wide::Float(value) if value.abs() < 1e30 => Some(value as i128),
             Wide::Float(_) => None,
+            Wide::Decimal(value) => Some(value.whole_part()),
         }
     }
 }
@@ -34,6 +36,7 @@ impl fmt::Display for Wide {
         match self {
             Wide::Integer(value) => write!(f, "{value}"),
             Wide::Float(value) => write!(f, "{}", super::show(value)),
+            Wide::Decimal(value) => write!(f, "{value}"),
         }
     }
 }
@@ -61,7 +64,7 @@ macro_rules! integers {
     )*};
 }
 
-integers!(u8, i16, i32, i64, u16, u32, u64);
+integers!(u8, i16, i32, i64, i128, u16, u32, u64);
 
 impl Castable for char {
     #[inline]
@@ -84,6 +87,7 @@ impl Castable for f64 {
         Some(match wide {
             Wide::Integer(value) => value as f64,
             Wide::Float(value) => value,
+            Wide::Decimal(value) => value.to_string().parse().ok()?,
         })
     }
 }
@@ -98,6 +102,7 @@ impl Castable for f32 {
         Some(match wide {
             Wide::Integer(value) => value as f32,
             Wide::Float(value) => value as f32,
+            Wide::Decimal(value) => value.to_string().parse().ok()?,
         })
     }
 }

@@ -50,6 +50,15 @@ pub trait Key: Value {
     fn order(&self, other: &Self) -> Ordering;
 }
 
+/// Clones an element, or raises `no_such_element` with this message if there is none.
+#[track_caller]
+pub(super) fn present<T: Clone>(element: Option<&T>, message: &str) -> Outcome<T> {
+    match element {
+        Some(element) => Ok(element.clone()),
+        None => Err(crate::object::Raised::no_such_element(message)),
+    }
+}
+
 /// Compares two sequences lexicographically.
 pub(crate) fn lexicographic<'a, T: 'a>(
     one: impl IntoIterator<Item = &'a T>,
@@ -93,6 +102,8 @@ ordered_keys!(
     bool,
     char,
     super::Text,
+    super::Decimal,
+    super::Timer,
     super::Date,
     super::Time,
     super::Timestamp,

@@ -82,6 +82,7 @@ integers! {
     i16, i16::checked_abs;
     i32, i32::checked_abs;
     i64, i64::checked_abs;
+    i128, i128::checked_abs;
     u8, Some;
     u16, Some;
     u32, Some;

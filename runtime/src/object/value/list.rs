@@ -6,6 +6,7 @@
 //! it. Nothing that a program can observe depends on the representation.
 
 mod edits;
+mod methods;
 mod rope;
 mod shifts;
 mod view;
@@ -551,6 +552,10 @@ impl<T: Value> Value for List<T> {
             list.flat.push(item);
         }
         Ok(list)
+    }
+
+    fn print(&self, out: &mut super::Printer<'_>) {
+        out.sequence(['[', ']'], self.iter(), Value::print);
     }
 
     fn describe(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -3,6 +3,7 @@
 //! copies share the tree's nodes until one of the copies is changed.
 
 mod insertion_order;
+mod ranges;
 mod sorted;
 
 pub use insertion_order::InInsertionOrder;
@@ -30,6 +31,7 @@ pub trait Entries<K: 'static, V>: Clone + Default + Send + Sync + 'static {
     fn iter<'a>(&'a self) -> impl Iterator<Item = (&'a K, &'a V)>
     where
         V: 'a;
+    fn last_key(&self) -> Option<&K>;
     fn into_mapped<R>(self, map: impl Fn(&K, &V) -> R) -> impl Iterator<Item = R>;
     /// Reports the steps that turn `old` into these entries, until `report` returns false. Entries
     /// in shared memory are left out.
@@ -73,6 +75,11 @@ impl<K: Key, V: Value> Map<K, V> {
         i32::try_from(self.entries.len()).unwrap_or(i32::MAX)
     }
 
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.entries.len() == 0
+    }
+
     /// Returns the value for `key`, or `None` if the key is absent.
     #[must_use]
     pub fn value(&self, key: &K) -> Option<&V> {
@@ -86,6 +93,12 @@ impl<K: Key, V: Value> Map<K, V> {
     #[track_caller]
     pub fn get(&self, key: &K) -> Outcome<V> {
         Ok(self.at_ref(key)?.clone())
+    }
+
+    /// Returns a clone of the value for `key`, or of `otherwise` if the key is absent.
+    #[must_use]
+    pub fn get_or(&self, key: &K, otherwise: &V) -> V {
+        self.value(key).unwrap_or(otherwise).clone()
     }
 
     /// Borrows the value for `key`.
@@ -146,6 +159,12 @@ impl<K: Key, V: Value> Map<K, V> {
         self.entries.into_mapped(|key, _| key.clone())
     }
 
+    /// Iterates over copies of the entries, for `for (K key, V value : map)`.
+    pub fn into_entries(self) -> impl Iterator<Item = (K, V)> {
+        self.entries
+            .into_mapped(|key, value| (key.clone(), value.clone()))
+    }
+
     /// Returns the values in the order of their keys.
     #[must_use]
     pub fn values(&self) -> List<V> {
@@ -199,6 +218,17 @@ impl<K: Key, V: Value> Default for Map<K, V> {
     fn default() -> Map<K, V> {
         let entries = K::Entries::default();
         Map { entries }
+    }
+}
+
+/// A later entry replaces an earlier one with the same key.
+impl<K: Key, V: Value> FromIterator<(K, V)> for Map<K, V> {
+    fn from_iter<I: IntoIterator<Item = (K, V)>>(entries: I) -> Map<K, V> {
+        let mut map = Map::new();
+        for (key, value) in entries {
+            map.set(key, value);
+        }
+        map
     }
 }
 
@@ -263,6 +293,14 @@ impl<K: Key, V: Value> Value for Map<K, V> {
             map.set(key, V::read(from)?);
         }
         Ok(map)
+    }
+
+    fn print(&self, out: &mut super::Printer<'_>) {
+        out.sequence(['{', '}'], self.iter(), |(key, value), out| {
+            key.print(out);
+            out.write(": ");
+            value.print(out);
+        });
     }
 
     fn describe(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

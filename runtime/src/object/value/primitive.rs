@@ -39,6 +39,10 @@ impl Value for () {
 }
 
 impl Value for char {
+    fn print(&self, out: &mut super::Printer<'_>) {
+        out.quoted('\'', self.encode_utf8(&mut [0; 4]));
+    }
+
     fn write(&self, out: &mut Encoder) {
         out.out().u32(*self as u32);
     }
@@ -114,6 +118,10 @@ impl<T: Class> Value for Ref<T> {
 
     fn trace(&self, tracer: &mut Tracer<'_>) {
         tracer.reference(self);
+    }
+
+    fn print(&self, out: &mut super::Printer<'_>) {
+        out.reference(&mut self.items());
     }
 
     fn describe(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -1,8 +1,9 @@
 //! `set<T>` and `bag<T>`, both implemented as maps whose keys are the elements.
 
+use super::collection::present;
 use super::edit::{self, SET, keyed as tag};
 use super::map::{Difference, Entries, InInsertionOrder, is_findable, write_key};
-use super::{Described, Edit, Key, List, Map, Value, listed};
+use super::{Described, Edit, Key, List, Map, Show, Text, Value, listed};
 use crate::limits;
 use crate::object::{Damaged, Decoder, Encoder, Outcome, Tracer};
 use std::cmp::Ordering;
@@ -33,6 +34,37 @@ impl<T: Key> Set<T> {
     #[must_use]
     pub fn length(&self) -> i32 {
         self.items.length()
+    }
+
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.items.is_empty()
+    }
+
+    /// # Errors
+    /// `no_such_element` if the set is empty.
+    #[track_caller]
+    pub fn first(&self) -> Outcome<T> {
+        present(self.iter().next(), "first () of an empty set")
+    }
+
+    /// # Errors
+    /// `no_such_element` if the set is empty.
+    #[track_caller]
+    pub fn last(&self) -> Outcome<T> {
+        present(self.items.entries.last_key(), "last () of an empty set")
+    }
+
+    /// Formats the elements with a separator between them.
+    ///
+    /// # Errors
+    /// `resource_exhausted` if the result exceeds 64 MiB.
+    #[track_caller]
+    pub fn join(&self, separator: &Text) -> Outcome<Text>
+    where
+        T: Show,
+    {
+        Text::joined(self.iter(), separator)
     }
 
     /// Whether the set contains `item`.
@@ -91,6 +123,18 @@ impl<T: Key> Bag<T> {
     fn entry(&self, item: &T) -> Option<(&T, u32)> {
         let (known, count) = self.counts.entries.entry(item)?;
         (known == item).then_some((known, *count))
+    }
+
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.length == 0
+    }
+
+    /// Returns the number of occurrences of `item`.
+    #[must_use]
+    pub fn count(&self, item: &T) -> i32 {
+        self.entry(item)
+            .map_or(0, |(_, count)| i32::try_from(count).unwrap_or(i32::MAX))
     }
 
     /// Whether the bag contains `item`.
@@ -264,6 +308,10 @@ macro_rules! collection_of_elements {
 
             fn read(from: &mut Decoder<'_>) -> Result<$name<T>, Damaged> {
                 Ok(List::read(from)?.into_iter().collect())
+            }
+
+            fn print(&self, out: &mut super::Printer<'_>) {
+                out.sequence(['{', '}'], self.iter(), Value::print);
             }
 
             fn describe(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

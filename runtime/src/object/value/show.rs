@@ -26,13 +26,11 @@ macro_rules! floats {
             fn show(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 let magnitude = f64::from(self.abs());
                 if self.is_nan() {
-                    f.write_str("nan")
-                } else if self.is_infinite() {
-                    f.write_str(if *self > 0.0 { "inf" } else { "-inf" })
-                } else if magnitude == 0.0 || PLAIN.contains(&magnitude) {
-                    write!(f, "{self}")
+                    f.pad_integral(true, "", "nan")
+                } else if f.precision().is_some() || magnitude == 0.0 || PLAIN.contains(&magnitude) {
+                    fmt::Display::fmt(self, f)
                 } else {
-                    write!(f, "{self:e}")
+                    fmt::LowerExp::fmt(self, f)
                 }
             }
         }
@@ -64,6 +62,8 @@ show_via_display!(
     bool,
     char,
     super::Text,
+    super::Decimal,
+    super::Timer,
     super::Date,
     super::Time,
     super::Timestamp,

@@ -1,9 +1,10 @@
 //! `string`: UTF-8 text. Lengths and indices count chars, not bytes.
 
+mod methods;
 mod storage;
 
+use super::Value;
 use super::edit::{self, APPEND, SET};
-use super::{List, Value};
 use crate::limits;
 use crate::object::{Damaged, Decoder, Encoder, Outcome, Raised};
 use std::cmp::Ordering;
@@ -179,91 +180,6 @@ impl Text {
         let parts = self.0.slice(from as usize..(from + count) as usize);
         Ok(Text::from(&*parts))
     }
-
-    /// Returns the char index of the first occurrence of `part`, or -1 if there is none.
-    #[must_use]
-    pub fn find(&self, part: &Text) -> i32 {
-        match str::find(self, &**part) {
-            Some(bytes) if self.0.is_ascii() => i32::try_from(bytes).unwrap_or(i32::MAX),
-            Some(bytes) => {
-                let before = self.get(..bytes).unwrap_or_default().chars().count();
-                i32::try_from(before).unwrap_or(i32::MAX)
-            }
-            None => -1,
-        }
-    }
-
-    /// Whether the string contains `part`.
-    #[must_use]
-    pub fn contains(&self, part: &Text) -> bool {
-        str::contains(self, &**part)
-    }
-
-    /// Whether the string starts with `part`.
-    #[must_use]
-    pub fn begins_with(&self, part: &Text) -> bool {
-        self.0.starts_with(&part.0)
-    }
-
-    /// Whether the string ends with `part`.
-    #[must_use]
-    pub fn finishes_with(&self, part: &Text) -> bool {
-        self.0.ends_with(&part.0)
-    }
-
-    /// Splits the string at each `separator`. An empty separator splits it into chars.
-    #[must_use]
-    pub fn split(&self, separator: &Text) -> List<Text> {
-        if separator.is_empty() {
-            return self
-                .chars()
-                .map(|char| Text::from(&*char.encode_utf8(&mut [0; 4])))
-                .collect();
-        }
-        str::split(self, &**separator).map(Text::from).collect()
-    }
-
-    /// Returns the string without leading and trailing white space.
-    #[must_use]
-    pub fn trimmed(&self) -> Text {
-        Text::from(self.trim())
-    }
-
-    /// Returns the string in upper case.
-    #[must_use]
-    pub fn upper(&self) -> Text {
-        Text::from(self.to_uppercase())
-    }
-
-    /// Returns the string in lower case.
-    #[must_use]
-    pub fn lower(&self) -> Text {
-        Text::from(self.to_lowercase())
-    }
-
-    /// Parses the string as a `long`, ignoring surrounding white space.
-    ///
-    /// # Errors
-    /// `arithmetic_error` if it is not an integer or is out of range.
-    #[track_caller]
-    pub fn to_integer(&self) -> Outcome<i64> {
-        match self.trim().parse() {
-            Ok(value) => Ok(value),
-            Err(_) => Err(Raised::arithmetic(format!("\"{self}\" is not an integer"))),
-        }
-    }
-
-    /// Parses the string as a `double`, ignoring surrounding white space.
-    ///
-    /// # Errors
-    /// `arithmetic_error` if it is not a number.
-    #[track_caller]
-    pub fn to_double(&self) -> Outcome<f64> {
-        match self.trim().parse() {
-            Ok(value) => Ok(value),
-            Err(_) => Err(Raised::arithmetic(format!("\"{self}\" is not a number"))),
-        }
-    }
 }
 
 #[inline]
@@ -386,6 +302,10 @@ impl Value for Text {
 
     fn read(from: &mut Decoder<'_>) -> Result<Text, Damaged> {
         Ok(Text::from(from.reader().str()?))
+    }
+
+    fn print(&self, out: &mut super::Printer<'_>) {
+        out.quoted('"', self);
     }
 
     fn describe(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -112,6 +112,37 @@ impl Date {
         i32::try_from(self.parts().1).unwrap_or(0)
     }
 
+    /// Returns the day of the week, from 1 for Monday to 7 for Sunday.
+    #[must_use]
+    pub fn weekday(self) -> i32 {
+        // The first day of 1970 was a Thursday.
+        (self.0.rem_euclid(7) + 3) % 7 + 1
+    }
+
+    /// Returns the date that is `count` days later.
+    ///
+    /// # Errors
+    /// `arithmetic_error` if its year is outside -9999 to 9999.
+    #[track_caller]
+    pub fn plus_days(self, count: i64) -> Outcome<Date> {
+        let number = i64::from(self.0).saturating_add(count);
+        if !(days(-9999, 1, 1)..=days(9999, 12, 31)).contains(&number) {
+            return Err(Raised::arithmetic(format!(
+                "there is no day {count} days after {self}"
+            )));
+        }
+        super::cast(number).map(Date)
+    }
+
+    /// Returns `self - other`.
+    ///
+    /// # Errors
+    /// `arithmetic_error` on overflow.
+    #[track_caller]
+    pub fn since(self, other: Date) -> Outcome<Interval> {
+        super::int::mul(i64::from(self.0) - i64::from(other.0), DAY).map(Interval)
+    }
+
     /// Returns the day of the month, starting at 1.
     #[must_use]
     pub fn day(self) -> i32 {
@@ -276,6 +307,15 @@ impl Interval {
     pub fn divided(self, divisor: impl super::cast::Castable) -> Outcome<Interval> {
         let divisor: f64 = super::cast(divisor)?;
         super::cast(libm::round(self.0 as f64 / divisor)).map(Interval)
+    }
+
+    /// Returns the absolute value.
+    ///
+    /// # Errors
+    /// `arithmetic_error` on overflow.
+    #[track_caller]
+    pub fn abs(self) -> Outcome<Interval> {
+        super::int::abs(self.0).map(Interval)
     }
 
     /// Returns `-self`.

@@ -130,6 +130,11 @@ impl<'a, L: Leaf, S: Summary<L>> Cursor<'a, L, S> {
         Self { items, later }
     }
 
+    /// Starts with `items`, and continues with the nodes of each level from the last to the first.
+    pub fn within(items: &'a [L::Item], later: Vec<&'a [(S, Node<L, S>)]>) -> Self {
+        Self { items, later }
+    }
+
     fn next_node(&mut self) -> Option<&'a (S, Node<L, S>)> {
         while self.later.pop_if(|nodes| nodes.is_empty()).is_some() {}
         self.later.last()?.first()

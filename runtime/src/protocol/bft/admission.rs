@@ -87,6 +87,35 @@ impl Bft {
         out.extend(refusal.err().map(|why| Output::Refused { id, why }));
     }
 
+    /// Signs a request of the server to itself, and asks the other replicas to do the same.
+    pub(super) fn send_own(&mut self, request: Request, out: &mut Vec<Output>) {
+        if let Some(outcome) = outcome_in(self.sessions(), &request) {
+            return out.push(answer(request.id, outcome));
+        }
+        let signature = self.sign(Subject::Request(
+            request.id,
+            request.acknowledged,
+            Hash::of(&request.call),
+        ));
+        self.broadcast(Payload::Own(request.clone(), signature), out);
+        self.handle_own(self.config.me, request, signature);
+    }
+
+    /// Counts one replica's copy of such a request. The replica repeats it until it is executed.
+    pub(super) fn handle_own(&mut self, from: ReplicaId, request: Request, signature: Signature) {
+        let id = request.id;
+        let is_new = outcome_in(self.sessions(), &request).is_none()
+            && id.sequence > self.executor.frontier(id.session);
+        if is_new
+            && !self.config.has_terms
+            && self.has_state()
+            && self.has_room_for(id)
+            && self.is_well_formed(&request)
+        {
+            let _ = self.admit_copy(request, from, signature);
+        }
+    }
+
     fn has_room_for(&self, id: RequestId) -> bool {
         let (pool, backlog) = (self.pool.size(), self.executor.backlog);
         let limits = &self.config.settings;

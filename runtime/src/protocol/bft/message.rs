@@ -7,7 +7,7 @@ use super::entry::{Entry, Hash, Item, Position};
 use super::terms::Report;
 use crate::identity::Signature;
 use crate::protocol::backoff::State;
-use crate::protocol::{Bytes, LogIndex, ReplicaId};
+use crate::protocol::{Bytes, LogIndex, ReplicaId, Request};
 use crate::wire::{Reader, Wire, WireError, Writer};
 
 /// The number of a view. Each view of an epoch has one leader.
@@ -139,6 +139,8 @@ pub enum Payload {
     ViewChange(View, Option<Certificate>, Signature),
     /// Items that the leader has not proposed in time.
     Forward(Vec<Item>),
+    /// A request of the server to itself, such as a tick, with the sender's signature.
+    Own(Request, Signature),
     /// The hashes of the statements that the sender wants to have ordered, with its signatures.
     Statements(Vec<(Hash, Signature)>),
     /// Asks for an entry and its ancestors after a log index.
@@ -230,6 +232,7 @@ impl Wire for Message {
             Payload::Certificate(certificate) => tagged!(to, 0xa3, certificate),
             Payload::ViewChange(view, high, signature) => tagged!(to, 0xa4, view, high, signature),
             Payload::Forward(items) => tagged!(to, 0xa5, items),
+            Payload::Own(request, signature) => tagged!(to, 0xbf, request, signature),
             Payload::Statements(statements) => tagged!(to, 0xa6, statements),
             Payload::WantEntries(last, after) => tagged!(to, 0xa7, last, after),
             Payload::Entries(entries) => tagged!(to, 0xa8, entries),
@@ -254,6 +257,7 @@ impl Wire for Message {
             0xa3 => Payload::Certificate(from.value()?),
             0xa4 => Payload::ViewChange(from.value()?, from.value()?, from.value()?),
             0xa5 => Payload::Forward(from.value()?),
+            0xbf => Payload::Own(from.value()?, from.value()?),
             0xa6 => Payload::Statements(from.value()?),
             0xa7 => Payload::WantEntries(from.value()?, from.value()?),
             0xa8 => Payload::Entries(from.value()?),

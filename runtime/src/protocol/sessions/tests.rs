@@ -208,6 +208,23 @@ fn a_session_outlives_its_dropped_replies() {
 }
 
 #[test]
+fn ticks_share_one_session_until_a_restore() {
+    let own =
+        |table: &Sessions| crate::identity::own_session(table.next_generation(Caller::Server), 0);
+    let mut table = Sessions::default();
+    let first = own(&table);
+    table.enter(
+        LogIndex(1),
+        &entry(first, 1, 0),
+        at_most(10),
+        Eviction::Replies,
+    );
+    assert_eq!(own(&table), first);
+    table.end_all(0);
+    assert!(is_admitted(&table, own(&table)));
+}
+
+#[test]
 fn next_generation_is_admitted_after_any_eviction() {
     let table = table_of(&[1 << 50, 2, 3].map(program), at_most(2));
     assert!(!is_admitted(&table, program(1 << 50)));

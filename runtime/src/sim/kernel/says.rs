@@ -136,7 +136,8 @@ impl SimulatedHost {
         what: LinkEvent,
     ) {
         let Some(to) = inner.ends.get(&ends).map(|ends| end(ends.place)) else {
-            return;
+            // The client has vanished with its machine, which TCP notices when it sends.
+            return inner.for_kernel(inner.now, (self.machine, 0), ForKernel::ClientLeft(client));
         };
         let (now, random) = (inner.now, &mut inner.random);
         let from = Some(self.machine);

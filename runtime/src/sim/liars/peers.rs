@@ -178,6 +178,12 @@ impl Forger<'_> {
                 items.iter_mut().for_each(|item| self.falsify(item, notary));
                 Payload::Forward(items)
             }
+            Payload::Own(mut request, _) => {
+                request.call = altered(&request.call).into();
+                let subject =
+                    Subject::Request(request.id, request.acknowledged, Hash::of(&request.call));
+                Payload::Own(request, sign(subject))
+            }
             Payload::Statements(all) => {
                 let other = |(hash, _): (Hash, _)| Hash::of(&hash.0);
                 let hashes = all.into_iter().map(other);

@@ -36,6 +36,7 @@ pub(super) fn describe(payload: &Payload) -> Option<(Sort, String)> {
             format!("certificate for entry {}", certificate.rank.position.index),
         ),
         Payload::ViewChange(view, ..) => (Sort::Election, format!("entered view {}", view.0)),
+        Payload::Own(..) => (Sort::Call, "signs a request of its own server".to_owned()),
         Payload::Forward(items) => (Sort::Call, format!("{} overdue requests", items.len())),
         Payload::Statements(all) => (Sort::Vote, format!("signed {} statements", all.len())),
         Payload::Holdings(term, ..) => (Sort::Vote, format!("sealed term {term}")),

@@ -12,6 +12,7 @@ mod register;
 mod simulated;
 mod turns;
 mod types;
+mod waiting;
 
 use bank::{AccountClient, Cluster};
 use std::time::Duration;
@@ -20,6 +21,7 @@ cmsl_runtime::include!("bank");
 cmsl_runtime::include!("edited");
 cmsl_runtime::include!("files");
 cmsl_runtime::include!("values");
+cmsl_runtime::include!("work");
 
 const SECOND: Duration = Duration::from_secs(1);
 

@@ -2,7 +2,9 @@
 
 use crate::bank::{self, AccountError, Grade, Node, TellerClient, TellerError};
 use crate::values::{self, Colour, EchoClient, Item};
+use crate::work::{self, Invoice, OfficeClient};
 use crate::{SECOND, account};
+use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -116,4 +118,72 @@ async fn collections_objects_and_servers_round_trip() {
         echo.int_of(1).await,
         Err(values::EchoError::ServerFailed(_))
     ));
+}
+
+#[tokio::test]
+async fn times_and_bytes_are_text_in_the_forms_for_an_api() {
+    let given = json!({
+        "total": "10.05", "sent": "1969-12-31T23:30:00.25-01:00", "at": "08:30:00", "term": "1.5s", "seal": "AP8=",
+        "visits": { "2024-02-29": ["1969-07-20t20:17:40z"] }, "numbers": [1],
+    });
+    let invoice: Invoice = serde_json::from_value(given.clone()).unwrap();
+    assert_eq!(invoice.sent, UNIX_EPOCH + Duration::from_millis(1_800_250));
+    let cluster = work::testing::cluster(1).await;
+    let office = OfficeClient::create(&cluster).await.unwrap();
+    let taxed = office
+        .taxed(&invoice, "0.1".parse().unwrap())
+        .await
+        .unwrap();
+    let expected = json!({
+        "total": "11.06", "sent": "1970-01-01T00:30:00.25Z", "at": "08:30:00", "term": "1.5s", "seal": "AP8=",
+        "visits": { "2024-02-29": ["1969-07-20T20:17:40Z"] }, "numbers": [1],
+    });
+    assert_eq!(serde_json::to_value(taxed).unwrap(), expected);
+    for (field, text) in [
+        ("sent", "2024-01-01T10:00:00"),
+        ("sent", "2023-02-29T10:00:00Z"),
+        ("at", "24:00:00"),
+        ("term", "-1s"),
+        ("seal", "?"),
+    ] {
+        let mut wrong = given.clone();
+        wrong[field] = text.into();
+        let why = serde_json::from_value::<Invoice>(wrong)
+            .unwrap_err()
+            .to_string();
+        assert!(
+            why.starts_with("expected a value such as") && why.contains(text),
+            "{why}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_reused_request_id_differs_from_a_failed_precondition() {
+    let cluster = bank::testing::cluster(3).await;
+    let account = account(&cluster).await;
+    account.add(1).request_id("first").await.unwrap();
+    for (amount, id, is_reused) in [(2, "first", true), (0, "second", false)] {
+        let Err(AccountError::PreconditionFailed(failure)) =
+            account.add(amount).request_id(id).await
+        else {
+            panic!("{id} was accepted");
+        };
+        assert_eq!(failure.is_reused_request_id(), is_reused);
+    }
+}
+
+#[tokio::test]
+async fn a_class_of_another_program_is_refused_at_once() {
+    let cluster = bank::testing::cluster(1).await;
+    let start = cluster.now();
+    for refused in [
+        OfficeClient::find_or_create(&cluster, "office")
+            .await
+            .unwrap_err(),
+        OfficeClient::find(&cluster, "office").await.unwrap_err(),
+    ] {
+        assert!(refused.message.contains("`import` both"), "{refused}");
+    }
+    assert!(cluster.now() < start + SECOND);
 }

@@ -85,7 +85,8 @@ impl Byzantine {
         let role = self.role(self.keys.get(&to));
         let request = match message {
             ToKernel::Signed { request, call, .. } => {
-                let is_ordinary = privilege(request.server, call) == Privilege::Ordinary;
+                let is_ordinary = privilege(request.server, call) == Privilege::Ordinary
+                    && !crate::identity::is_own_session(request.id.session);
                 (!is_ordinary && role != Role::Operator).then_some(request)?
             }
             ToKernel::Request { request, .. } => request,

@@ -66,6 +66,11 @@ impl<K: Key, V: Value> Entries<K, V> for InInsertionOrder<K, V> {
         self.entries.iter().map(|(_, (key, value))| (key, value))
     }
 
+    fn last_key(&self) -> Option<&K> {
+        let (_, (key, _)) = self.entries.entry(self.entries.last_key()?)?;
+        Some(key)
+    }
+
     fn into_mapped<R>(self, map: impl Fn(&K, &V) -> R) -> impl Iterator<Item = R> {
         self.entries
             .into_mapped(move |_, (key, value)| map(key, value))

@@ -169,6 +169,25 @@ impl<K: Key, V: Element> Sorted<K, V> {
             Node::Branch(children) => Cursor::new(&[], children),
         }
     }
+
+    /// Iterates over the entries whose keys are not less than `key`.
+    pub(super) fn iter_from(&self, key: &K) -> impl Iterator<Item = &(K, V)> {
+        let (mut node, mut later) = (&self.root, Vec::new());
+        let entries = loop {
+            match node {
+                Node::Leaf(entries) => break entries,
+                Node::Branch(children) => {
+                    let (_, rest) = children.split_at(route(children, key));
+                    let ((_, child), rest) =
+                        rest.split_first().expect("a branch should have children");
+                    later.push(rest);
+                    node = child;
+                }
+            }
+        };
+        let (Ok(at) | Err(at)) = search(entries, key);
+        Cursor::within(entries.split_at(at).1, later)
+    }
 }
 
 impl<K: Key, V: Element> Entries<K, V> for Sorted<K, V> {
@@ -241,6 +260,16 @@ impl<K: Key, V: Element> Entries<K, V> for Sorted<K, V> {
         V: 'a,
     {
         self.cursor().map(|(key, value)| (key, value))
+    }
+
+    fn last_key(&self) -> Option<&K> {
+        let mut node = &self.root;
+        loop {
+            match node {
+                Node::Branch(children) => node = &children.last()?.1,
+                Node::Leaf(entries) => return Some(&entries.last()?.0),
+            }
+        }
     }
 
     fn into_mapped<R>(self, map: impl Fn(&K, &V) -> R) -> impl Iterator<Item = R> {

@@ -1,0 +1,3 @@
+//! The Rust code for `E0702.cmsl`.
+
+pub fn f(_: i32) {}
