@@ -1,5 +1,6 @@
 //! Tests of `cmsl lsp`, driven through the Language Server Protocol.
 
+mod assistance;
 mod client;
 mod completion;
 mod editors;

@@ -79,7 +79,7 @@ impl Editor {
             false => json!(true),
         };
         let actions = match self.has_action_edits {
-            true => json!({ "codeActionKinds": ["refactor.rewrite"] }),
+            true => json!({ "codeActionKinds": ["quickfix", "refactor.rewrite"] }),
             false => json!(false),
         };
         json!({
@@ -91,6 +91,8 @@ impl Editor {
                 "referencesProvider": true,
                 "renameProvider": rename,
                 "completionProvider": { "triggerCharacters": [".", ">", ":"] },
+                "signatureHelpProvider": { "triggerCharacters": ["(", ","] },
+                "documentSymbolProvider": true,
                 "documentFormattingProvider": true,
                 "codeActionProvider": actions,
             },

@@ -1,5 +1,5 @@
-//! Converts the compiler's diagnostics to LSP, and provides the only code action, which turns a
-//! `new` expression into a replicated `server`.
+//! Converts the compiler's diagnostics to LSP, and provides the code actions: the fixes of
+//! diagnostics, and the refactoring that turns a `new` expression into a replicated `server`.
 
 use super::analysis::Root;
 use super::documents::uri;
@@ -94,7 +94,12 @@ pub fn actions(world: World<'_>, path: &Path, range: Range) -> Value {
         .filter(|creation| creation.span.file == place.file)
         .filter_map(|creation| Some((creation.of, place.range(creation.span)?)))
         .filter(|(_, now)| now.start <= end && place.offset <= now.end);
-    let mut actions: Vec<Value> = Vec::new();
+    let fixes = place
+        .root
+        .diagnostics
+        .iter()
+        .filter_map(|wrong| fix(world, &place, end, wrong));
+    let mut actions: Vec<Value> = fixes.collect();
     for (class, now) in touching {
         let text = place.text.as_str();
         if !text
@@ -124,6 +129,34 @@ pub fn actions(world: World<'_>, path: &Path, range: Range) -> Value {
         }));
     }
     Value::Array(actions)
+}
+
+/// Returns the quick fix of a diagnostic that touches the text between `place` and `end`.
+fn fix(world: World<'_>, place: &Place<'_>, end: usize, wrong: &Diagnostic) -> Option<Value> {
+    let now = place
+        .range(wrong.span)
+        .filter(|_| wrong.span.file == place.file)?;
+    if wrong.fix.is_empty() || end < now.start || now.end < place.offset {
+        return None;
+    }
+    let mut edits: BTreeMap<PathBuf, Vec<Value>> = BTreeMap::new();
+    for edit in &wrong.fix {
+        let (file, range) = (
+            place.root.file_of(edit.span)?,
+            world.range(place.root, edit.span)?,
+        );
+        edits
+            .entry(file.path.clone())
+            .or_default()
+            .push(json!({ "range": range, "newText": edit.text }));
+    }
+    Some(json!({
+        "title": wrong.help,
+        "kind": "quickfix",
+        "isPreferred": true,
+        "diagnostics": [diagnostic(world, place.root, wrong)],
+        "edit": world.edit(edits),
+    }))
 }
 
 /// Returns the edit that turns a class into a server class, or `Some(None)` if it already is one.

@@ -4,23 +4,24 @@ use super::complete::complete;
 use super::documents;
 use super::navigate::{self, Answer};
 use super::place::World;
-use super::protocol::{AtPosition, AtRange, INVALID_PARAMS, OfDocument};
-use super::rename;
-use super::report;
+use super::protocol::{AtPosition, AtRange, INVALID_PARAMS, OfDocument, Position};
+use super::{outline, rename, report, signature};
 use crate::front;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 
-const KNOWN: [&str; 8] = [
+const KNOWN: [&str; 10] = [
     "textDocument/codeAction",
     "textDocument/completion",
     "textDocument/definition",
+    "textDocument/documentSymbol",
     "textDocument/formatting",
     "textDocument/hover",
     "textDocument/prepareRename",
     "textDocument/references",
     "textDocument/rename",
+    "textDocument/signatureHelp",
 ];
 
 /// Whether the language server supports `method`.
@@ -34,9 +35,12 @@ pub fn needs_analysis(method: &str) -> bool {
 }
 
 /// Whether the request needs the analysis of the current text. A rename based on a stale analysis
-/// could miss an occurrence and break the program.
+/// could miss an occurrence and break the program, and an editor asks for the outline only once per edit.
 pub fn needs_present(method: &str) -> bool {
-    method == "textDocument/rename"
+    matches!(
+        method,
+        "textDocument/rename" | "textDocument/documentSymbol"
+    )
 }
 
 /// Returns the path of the document that a request refers to.
@@ -54,6 +58,18 @@ pub fn answer(world: World<'_>, method: &str, params: Value) -> Answer {
             } = parameters(params)?;
             let path = documents::path(&text_document.uri);
             Ok(report::actions(world, &path, range))
+        }
+        "textDocument/documentSymbol" => {
+            let OfDocument { text_document } = parameters(params)?;
+            let path = documents::path(&text_document.uri);
+            let place = world.place(
+                &path,
+                Position {
+                    line: 0,
+                    character: 0,
+                },
+            );
+            Ok(place.map_or(Value::Null, |place| outline::symbols(world, &path, &place)))
         }
         "textDocument/formatting" => {
             let OfDocument { text_document } = parameters(params)?;
@@ -85,6 +101,7 @@ fn at_position(world: World<'_>, method: &str, at: AtPosition) -> Answer {
             return rename::rename(world, &place, &new_name);
         }
         "textDocument/completion" => complete(&place, world.editor),
+        "textDocument/signatureHelp" => signature::help(&place),
         _ => Value::Null,
     })
 }

@@ -19,6 +19,14 @@ const REACH: usize = 1 << 16;
 /// Returns the tokens of the statement before `offset`, starting with the preceding brace or
 /// semicolon if there is one.
 pub fn statement(text: &str, offset: usize) -> Vec<Token<'_>> {
+    let mut found = before(text, offset);
+    let ends = |token: &Token<'_>| matches!(token.text, ";" | "{" | "}");
+    let start = found.iter().rposition(ends).unwrap_or_default();
+    found.split_off(start)
+}
+
+/// Returns the last tokens before `offset`, which include at least a whole statement.
+pub fn before(text: &str, offset: usize) -> Vec<Token<'_>> {
     let from = text.floor_char_boundary(offset.saturating_sub(REACH));
     // Start at a line break, which cannot be inside a string.
     let line = text.get(from..offset).and_then(|before| before.find('\n'));
@@ -27,10 +35,7 @@ pub fn statement(text: &str, offset: usize) -> Vec<Token<'_>> {
     } else {
         from + line.unwrap_or_default()
     };
-    let mut found = tokens(text, from..offset);
-    let ends = |token: &Token<'_>| matches!(token.text, ";" | "{" | "}");
-    let start = found.iter().rposition(ends).unwrap_or_default();
-    found.split_off(start)
+    tokens(text, from..offset)
 }
 
 /// Returns the tokens in `part` of `text`, without white space and comments.

@@ -136,7 +136,7 @@ fn unsupported_features_are_not_offered() {
         offered["renameProvider"],
         json!({ "prepareProvider": true })
     );
-    let actions = json!({ "codeActionKinds": ["refactor.rewrite"] });
+    let actions = json!({ "codeActionKinds": ["quickfix", "refactor.rewrite"] });
     assert_eq!(offered["codeActionProvider"], actions);
     client.shut_down();
     let (client, offered) = Client::start_as(json!({}));
