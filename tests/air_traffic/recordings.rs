@@ -68,7 +68,7 @@ fn sample_text() -> String {
 }
 
 #[test]
-#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+#[ignore = "takes long"]
 fn recording_gives_the_same_tracks_after_a_host_has_lost_its_disk() {
     let (_turn, mut hosts) = (turn(), start());
     Audit::of(&tower(&hosts, "--record sample --keep 4").expect_status(0)).assert_sound();

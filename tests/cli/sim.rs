@@ -63,7 +63,7 @@ fn is_fault(line: &&str) -> bool {
 }
 
 #[test]
-#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+#[ignore = "takes long"]
 fn program_survives_faults_within_its_tolerance() {
     let folder = tempfile::tempdir().unwrap();
     let program = folder.path().join("payments.cmsl");

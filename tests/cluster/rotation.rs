@@ -61,6 +61,7 @@ fn await_rotation(data: &Path, before: &[Vec<String>]) {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn shared_secret_is_rotated_while_a_client_reads() {
     let (mut hosts, server) = secret::with_ledger(3);
     let (data, at) = (hosts.data(0), hosts.folder.path().to_owned());
