@@ -210,7 +210,7 @@ fn whitespace_and_comments_between_tokens_do_not_change_the_tree() {
 
 #[test]
 fn comments_stay_with_their_code() {
-    let tail = "    f ();\n    int x = 1; /* feet */ // checked\n    /* block */ // and line\n    x = [1, 2][0];\n}\n";
+    let tail = "    f ();\n    int x = 1; /* feet */ // checked\n    f ();\n    /* block */ // and line\n    x = [1, 2][0];\n}\n";
     let mut sources = Sources::new();
     let file = sources.add("a.cmsl", format!("void f () // starts here\n{{\n{tail}"));
     let formatted = cmsl_parser::format(&sources, file, &[]).unwrap();

@@ -143,6 +143,7 @@ pub(super) fn member(owner: &str, name: &str) -> Option<Advice> {
         ("string", "join") => Say("call it on the list: `parts.join (\", \")`"),
         ("string", "append" | "concat" | "push_str" | "push" | "add") => Say("write `s += …`"),
         ("string", "equals" | "compareTo") => Say("write `==`, or `<`"),
+        ("double" | "float", "round") => Say("write `round (x)`, or print it with `{:.2}`"),
         ("timer", "cancel") => Say("write `cancel (t)`"),
         ("blob", "length" | "len" | "count") => Write("size"),
         ("turns", "release" | "unlock") => {

@@ -46,7 +46,7 @@ impl<'a> Lower<'_, 'a> {
             return self.literal_fit(literal, to);
         }
         let from = expr.ty;
-        if to == Type::Decimal && (from.is_integer() || self.decimal_literal(expr).is_some()) {
+        if to == Type::Decimal && (from.is_integer() || self.exactly(expr).is_some()) {
             return Some(Fit::Decimal);
         }
         if from == Type::Poison || to == Type::Poison || self.is_same(from, to) {
@@ -68,8 +68,10 @@ impl<'a> Lower<'_, 'a> {
         {
             return typed(ExprKind::Literal(literal), to, span);
         }
-        if let Some(literal) = self.decimal_literal(&expr).filter(|_| fit == Fit::Decimal) {
-            return typed(ExprKind::Literal(literal), to, span);
+        if fit == Fit::Decimal
+            && let Some(exact) = self.exactly(&expr)
+        {
+            return exact;
         }
         let from = expr.ty;
         let step = |expr: Expr, how: Conversion, ty: Type| {
@@ -101,17 +103,31 @@ impl<'a> Lower<'_, 'a> {
         }
     }
 
-    /// Returns the exact value of a numeric literal.
-    fn decimal_literal(&self, expr: &Expr) -> Option<Literal> {
-        match expr.kind {
-            ExprKind::Literal(Literal::Integer(digits)) => {
-                Some(Literal::Decimal { digits, scale: 0 })
+    /// Turns a numeric literal, or floating-point arithmetic on literals, into the same for decimals.
+    fn exactly(&self, expr: &Expr) -> Option<Expr> {
+        let exactly = |operand| self.exactly(operand).map(Box::new);
+        let kind = match &expr.kind {
+            &ExprKind::Literal(Literal::Integer(digits)) => {
+                ExprKind::Literal(Literal::Decimal { digits, scale: 0 })
             }
-            ExprKind::Literal(Literal::Float(value)) => {
-                super::decimal::literal(self.checker.sources.slice(expr.span), value < 0.0)
+            ExprKind::Literal(Literal::Float(value)) => ExprKind::Literal(super::decimal::literal(
+                self.checker.sources.slice(expr.span),
+                *value < 0.0,
+            )?),
+            _ if expr.ty != Type::Double => return None,
+            ExprKind::Convert(_, operand) if operand.ty.is_integer() => {
+                return self.exactly(operand);
             }
-            _ => None,
-        }
+            ExprKind::Unary(op, operand) => ExprKind::Unary(*op, exactly(operand)?),
+            ExprKind::Binary(op, left, right) => {
+                ExprKind::Binary(*op, exactly(left)?, exactly(right)?)
+            }
+            ExprKind::Conditional(condition, then, otherwise) => {
+                ExprKind::Conditional(condition.clone(), exactly(then)?, exactly(otherwise)?)
+            }
+            _ => return None,
+        };
+        Some(typed(kind, Type::Decimal, expr.span))
     }
 
     /// Whether two types are equal. Futures are compared by result type. A result type that has yet
@@ -203,6 +219,10 @@ impl<'a> Lower<'_, 'a> {
                     }
                     _ => types::narrowing(span, &expected, &found, note),
                 }
+            }
+            (Type::Double, Type::Decimal) if matches!(expr.kind, ExprKind::Literal(_)) => {
+                types::mismatch(span, &expected, &found, note)
+                    .help("a `decimal` has at most 28 digits: write fewer")
             }
             (Type::Float | Type::Double, Type::Decimal) => {
                 types::mismatch(span, &expected, &found, note)

@@ -9,8 +9,8 @@ use super::operator::compute_op;
 use super::{Lower, poison, typed};
 use crate::codes::{servers, types};
 use crate::ir::{
-    AssignOp, BinaryOp, Block, Catch, ClassId, Expr, ExprKind, Literal, Mutation, Place, PlaceRoot,
-    StepKind, Stmt, StmtKind, Type,
+    AssignOp, BinaryOp, Block, Builtin, Catch, ClassId, Expr, ExprKind, Literal, Mutation, Place,
+    PlaceRoot, StepKind, Stmt, StmtKind, Type,
 };
 
 /// Maximum number of arms in an `if … else if` chain that is lowered to nested `if` statements.
@@ -204,6 +204,14 @@ impl<'a> Lower<'_, 'a> {
                     Diagnostic::new(servers::UNUSED_INVOKE, value.span, message)
                         .help("assign it and `accept` it, or call the method without `invoke`"),
                 );
+            }
+            // `s.trim ();` looks like `xs.sort ();`, but changes nothing.
+            ExprKind::Builtin(Builtin::Method(_), operands)
+                if operands.first().is_some_and(|it| it.ty == value.ty) =>
+            {
+                let message = "this statement has no effect";
+                let help = "the method returns a new value: assign it to a variable";
+                self.report(Diagnostic::new(types::NO_EFFECT, value.span, message).help(help));
             }
             ExprKind::Call(..)
             | ExprKind::CallMethod { .. }

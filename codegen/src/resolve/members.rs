@@ -314,7 +314,14 @@ impl<'a> Checker<'a> {
             is_mutable: false,
             is_used: true,
         });
-        let parameters: Vec<Local> = parameters.collect();
+        let mut parameters: Vec<Local> = parameters.collect();
+        // An attribute may hide an inherited one.
+        let mut names = std::collections::BTreeSet::new();
+        for parameter in parameters.iter_mut().rev() {
+            while !names.insert(parameter.name.clone()) {
+                parameter.name.insert_str(0, "base_");
+            }
+        }
         if let Some(constructor) = self.program.constructors.get_mut(id.index()) {
             constructor.is_implied = true;
             constructor.body.parameters = parameters.len();

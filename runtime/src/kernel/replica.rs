@@ -177,9 +177,11 @@ impl Replica {
 
     /// Does what was scheduled for [`Replica::wake`].
     pub(super) fn tick(&mut self, cx: &mut HostContext<'_>) -> Result<(), Fatal> {
-        self.attend(cx)?;
-        if self.wake > cx.now {
-            return Ok(());
+        if self.attendant.wake() <= cx.now {
+            self.attend(cx)?;
+            if self.wake > cx.now {
+                return Ok(());
+            }
         }
         // No further tick is due unless the state machine requests one.
         self.wake = Time::NEVER;

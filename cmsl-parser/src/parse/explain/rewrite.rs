@@ -125,7 +125,7 @@ fn matched<'t, 'a>(
         "$a" | "$b" => Vec::from_iter((is_word(text) && !is_keyword(text)).then_some(1)),
         "$t" => Vec::from_iter(type_length(tokens)),
         "$e" | "$f" => balanced_lengths(tokens),
-        _ => Vec::from_iter(first.split('|').any(|it| it == text).then_some(1)),
+        _ => Vec::from_iter((first == text || first.split('|').any(|it| it == text)).then_some(1)),
     };
     lengths.into_iter().find_map(|length| {
         let (taken, rest) = tokens.split_at_checked(length)?;

@@ -49,6 +49,8 @@ slips! {
     "^ async" => "", "every method can be called without waiting: `future<T> f = invoke s->m ();`";
     "^ final ~ class" => "", "every class can be used as a base class";
     "^ final ~ $t $a =" => "const";
+    "^ final ~ $t $a ;" => "", "an attribute can always be assigned";
+    "^ $a : $t ~ ;" => "$t $a", TYPE_FIRST;
     "throws $a" => "", "functions do not declare the exceptions that they throw";
     "noexcept" => "", "any function can raise an exception";
     // Types and variables
@@ -103,6 +105,9 @@ slips! {
     "$a as $t" => "($t) $a";
     "after ( $e ) this ->" => "after ($e) ", "a timer always calls a method of its own server";
     "every ( $e ) this ->" => "every ($e) ", "a timer always calls a method of its own server";
+    "new $a ( $b =|:" => "new $a (", "there are no named arguments, so pass them in order";
+    "sort_by|sort_by_key ( | $a |" => "sort_by ($a =>";
+    "[ $e : $f ]" => ".slice ($e, $f - ($e))", "the second argument is the count";
     "(|, $a : $t ~ )|," => "$t $a", TYPE_FIRST;
     "(|, $a int ~ )|," => "int $a", TYPE_FIRST;
     "(|, $a string ~ )|," => "string $a", TYPE_FIRST;

@@ -194,8 +194,12 @@ impl FromStr for Decimal {
 
     /// Fails rather than rounds if there are too many digits.
     fn from_str(text: &str) -> Result<Decimal, NotADecimal> {
-        let number = Number::from_str_exact(text).map_err(|_| NotADecimal(text.to_owned()))?;
-        Ok(Decimal::from(number))
+        let number = Number::from_str_exact(text)
+            .ok()
+            .filter(|_| !text.contains('_'));
+        number
+            .map(Decimal::from)
+            .ok_or_else(|| NotADecimal(text.to_owned()))
     }
 }
 
