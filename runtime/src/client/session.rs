@@ -481,12 +481,16 @@ impl Session {
                 }
             }
             ToClient::Unknown { request } => {
-                if let Some((_, stream)) = find(&mut self.streams, request)
+                if let Some((key, stream)) = find(&mut self.streams, request)
                     && stream.has(request.id.sequence)
                     && stream.target() == from
                     && stream.retry_at.is_none()
                 {
-                    stream.refused(now);
+                    match key.numbers {
+                        // A smaller window would hold back questions until other calls have ended.
+                        Numbering::Waits => stream.retry_soon(now),
+                        _ => stream.refused(now),
+                    }
                 }
             }
             ToClient::Hosts { .. }

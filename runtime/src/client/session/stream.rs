@@ -491,7 +491,7 @@ impl Stream {
     }
 
     /// Schedules a retry, with exponential backoff.
-    fn retry_soon(&mut self, now: Time) {
+    pub(super) fn retry_soon(&mut self, now: Time) {
         self.retry_at = Some(now + self.pause);
         self.pause = (self.pause * 2).min(RETRY_MAX);
     }

@@ -73,10 +73,6 @@ impl Attendant {
         self.agenda.as_ref().map_or((0, 0), counts)
     }
 
-    pub fn holds(&self, client: ClientId, id: RequestId) -> bool {
-        self.held.contains_key(&(client, id))
-    }
-
     pub fn forget(&mut self, client: ClientId) {
         self.held.retain(|(holder, _), _| *holder != client);
         for callers in self.callers.values_mut() {
@@ -218,6 +214,12 @@ impl Replica {
         };
         cx.effects.push(Effect::ToClient { to, message });
         true
+    }
+
+    /// Whether a probe should find a held request. If another replica attends now, the caller must
+    /// send the request again and be redirected, or that replica would take it for dead.
+    pub(super) fn holds(&self, client: ClientId, id: RequestId) -> bool {
+        self.attendant.held.contains_key(&(client, id)) && self.attends()
     }
 
     /// Whether this replica sends ticks and holds requests.

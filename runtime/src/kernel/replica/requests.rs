@@ -197,7 +197,7 @@ impl Replica {
         let status = self.machine.status();
         let request = self.named(id);
         let serves = status.serves || self.entry.is_voted();
-        let is_known = self.requests.waiting.contains_key(&id) || self.attendant.holds(client, id);
+        let is_known = self.requests.waiting.contains_key(&id) || self.holds(client, id);
         let message = match is_known {
             false => ToClient::Unknown { request },
             true if self.is_working_on_read(id, status.quorum_connected) => {
