@@ -13,7 +13,8 @@ pub use files::{Files, WriteFile};
 pub use links::{LinkEvent, LinkId, Links, Pinned};
 pub use network::{Accept, Network, Stream};
 pub use observer::{
-    CallId, Ending, ExecutionId, Failure, Finished, Observation, Observer, SentCall, Target,
+    AgendaEvents, CallId, Ending, ExecutionId, Failure, Finished, Observation, Observer, SentCall,
+    Target,
 };
 
 use crate::clock::Time;

@@ -505,11 +505,12 @@ fn timers_and_waiting_calls_survive_faults() {
         assert!(failed >= 8, "too few faults were injected");
     }
     let wrong = simulate(&program, &["--faults", "none", "--", "wrong"]).expect_status(1);
-    assert!(
-        wrong
-            .stdout
-            .contains("-- found: assertion_failed: job != 3"),
-        "{}",
-        wrong.stdout
-    );
+    for expected in [
+        "-- found: assertion_failed: job != 3",
+        "main → queue 1: take () waits",
+        "queue 1: timer `void put(int)` runs; the waiting call of queue::take returns 0",
+    ] {
+        assert!(wrong.stdout.contains(expected), "{}", wrong.stdout);
+    }
+    assert!(!wrong.stdout.contains("in fact"), "{}", wrong.stdout);
 }

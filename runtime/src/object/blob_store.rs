@@ -198,7 +198,8 @@ impl Service for BlobStore {
     }
 
     fn execute(&mut self, call: &[u8], environment: &Environment) -> Execution {
-        let (call, running) = Executions::start(call, environment.server, &self.context);
+        let (call, running) =
+            Executions::start(call, (environment.server, "blob_store", 0), &self.context);
         let id = environment.request_id;
         let repeated = id.and_then(|id| self.replies.repeated(id, || identify(call)));
         let id = id.filter(|_| repeated.is_none());

@@ -7,7 +7,7 @@ mod checks;
 mod executions;
 
 pub(super) use checks::{checked, uncaught};
-pub(super) use executions::{Executions, raised, returned};
+pub(super) use executions::{Executions, queued, raised, resume, returned, suspend};
 
 use super::call::Arguments;
 use super::class::ClassInfo;

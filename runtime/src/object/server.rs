@@ -367,7 +367,9 @@ impl Service for Replica {
     }
 
     fn execute(&mut self, call: &[u8], environment: &Environment) -> Execution {
-        let (call, running) = Executions::start(call, environment.server, self.dispatch.context());
+        let ticks = self.agendas.live().map_or(0, |it| it.ticks());
+        let server = (environment.server, self.class.name, ticks);
+        let (call, running) = Executions::start(call, server, self.dispatch.context());
         self.has_survived_interrupt = false;
         let mut execution = self.execute_any(call, environment);
         self.agendas.push();

@@ -113,6 +113,18 @@ pub struct Finished {
     pub state: Option<String>,
     /// The last `assert`, invariant or postcondition that failed, even if the method caught it.
     pub failed_check: Option<Failure>,
+    pub agenda: AgendaEvents,
+}
+
+/// The part of an execution that concerns timers and waiting calls.
+#[derive(Clone, Debug, Default)]
+pub struct AgendaEvents {
+    /// Whether the call has begun to wait instead of running.
+    pub is_queued: bool,
+    /// The class of the server, if it has sent the call to itself to run its timers.
+    pub tick_of: Option<&'static str>,
+    /// The timers and waiting calls that ran, each with its result.
+    pub ran: Vec<String>,
 }
 
 /// The way in which a method ended.

@@ -6,6 +6,7 @@
 use super::checks::{failure_of, take_failed};
 use super::{tag, untag};
 use crate::call::is_read_only;
+use crate::call::queued::TICK;
 use crate::identity::ServerId;
 use crate::object::Execution;
 use crate::object::context::Context;
@@ -13,7 +14,7 @@ use crate::object::describe::{DescribedObject, abridged, changes};
 use crate::object::exception::Raised;
 use crate::object::value::Value;
 use crate::wire::{Reader, Wire, WireError, Writer, checksum};
-use crate::world::{self, CallId, Ending, ExecutionId, Finished, Observation};
+use crate::world::{self, AgendaEvents, CallId, Ending, ExecutionId, Finished, Observation};
 use std::any::TypeId;
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -21,8 +22,38 @@ use std::collections::VecDeque;
 thread_local! {
     /// The ending of the method that this thread executes. For an exception, also the state before
     /// the rollback.
-    static ENDING: RefCell<Option<(Ending, Option<Vec<DescribedObject>>)>> =
+    static ENDING: RefCell<Ended> =
         const { RefCell::new(None) };
+    static AGENDA: RefCell<AgendaEvents> = RefCell::default();
+}
+
+type Ended = Option<(Ending, Option<Vec<DescribedObject>>)>;
+
+/// Notes that the running call has begun to wait.
+pub(in crate::object) fn queued() {
+    if world::observer().is_some() {
+        AGENDA.with_borrow_mut(|events| events.is_queued = true);
+    }
+}
+
+/// Sets the ending of the running call aside, while a timer or a waiting call runs after it.
+pub(in crate::object) fn suspend() -> Ended {
+    world::observer().and_then(|_| ENDING.take())
+}
+
+/// Ends [`suspend`]. `name` describes the other method, and returns `None` if it has not run.
+pub(in crate::object) fn resume(suspended: Ended, name: impl FnOnce() -> Option<String>) {
+    if world::observer().is_none() {
+        return;
+    }
+    let ending = match ENDING.replace(suspended) {
+        Some((Ending::Returned(Some(result)), _)) => format!(" returns {result}"),
+        Some((Ending::Raised(failure), _)) => {
+            format!(" raises {}: {}", failure.class, failure.message)
+        }
+        Some((Ending::Returned(None), _)) | None => " runs".to_owned(),
+    };
+    AGENDA.with_borrow_mut(|events| events.ran.extend(name().map(|name| name + &ending)));
 }
 
 /// Notes the result of the running method.
@@ -56,24 +87,32 @@ pub(in crate::object) struct Running {
 }
 
 impl Executions {
-    /// Reports the start of an execution. Returns the call without its id.
+    /// Reports the start of an execution. Returns the call without its id. The id of a tick, which
+    /// has none, follows from the number of earlier `ticks`.
     pub(in crate::object) fn start<'a>(
         call: &'a [u8],
-        server: ServerId,
+        (server, class, ticks): (ServerId, &'static str, u64),
         cx: &Context,
     ) -> (&'a [u8], Option<Running>) {
         let Some(observer) = world::observer() else {
             return (call, None);
         };
-        let (bytes, Some(id)) = untag(call, size_of::<u64>()) else {
+        let is_tick = call == TICK.to_le_bytes();
+        let (bytes, id) = untag(call, size_of::<u64>());
+        let Some(id) = id.or(is_tick.then_some(!(server.0 << 40 ^ ticks))) else {
             return (call, None);
         };
+        AGENDA.set(AgendaEvents {
+            tick_of: is_tick.then_some(class),
+            ..AgendaEvents::default()
+        });
         let call = CallId(id);
         observer.observe(Observation::Started { call, server });
         // An execution that was not observed may have left these behind.
         drop((ENDING.take(), take_failed(cx)));
         let method = bytes.first_chunk().copied().map(u64::from_le_bytes);
-        let before = (!method.is_some_and(is_read_only)).then(|| cx.heap().describe_state());
+        let before =
+            (is_tick || !method.is_some_and(is_read_only)).then(|| cx.heap().describe_state());
         let running = Running {
             call,
             server,
@@ -122,6 +161,7 @@ impl Executions {
             changes,
             state,
             failed_check: take_failed(cx),
+            agenda: AGENDA.take(),
         };
         world::observe(|| Observation::Finished(Box::new(finished)));
     }

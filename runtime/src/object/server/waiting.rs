@@ -9,9 +9,11 @@ use crate::call::RESULT;
 use crate::call::queued::{ORPHAN, Standing, TICK, WITHDRAW, number_in};
 use crate::limits::{ABANDONED, is_interrupted};
 use crate::object::agenda::{Change, Entry, WAITING_BYTES_MAX, WAITING_MAX, prefix_changes};
-use crate::object::call::exhausted;
+use crate::object::call::{Call, exhausted};
 use crate::object::refusal::too_large;
-use crate::object::{EFFECT_BYTES_MAX, Environment, Execution, Verdict, parameters, raised};
+use crate::object::{
+    EFFECT_BYTES_MAX, Environment, Execution, Verdict, observe, parameters, raised,
+};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -121,6 +123,7 @@ impl Replica {
             ..Entry::default()
         };
         self.agendas.change(Change::Queue(Arc::new(entry)));
+        observe::queued();
         self.nothing(Standing::Queued(number).to_reply())
     }
 
@@ -181,8 +184,7 @@ impl Replica {
             if refused.contains(&call.bytes) {
                 continue;
             }
-            let Some((execution, has_changed)) =
-                self.run_later(&call.bytes, Caller::Client, command)
+            let Some((execution, has_changed)) = self.run_later(call, Caller::Client, command)
             else {
                 refused.insert(&call.bytes);
                 continue;
@@ -224,7 +226,7 @@ impl Replica {
                 },
             );
             command.bytes += timer.bytes.len();
-            match self.run_later(&timer.bytes, Caller::Timer, command) {
+            match self.run_later(&timer, Caller::Timer, command) {
                 Some((_, true)) => self.wake(command),
                 Some((execution, _)) if execution.verdict == Verdict::Completed => {}
                 failed => self.log_failure(&timer, failed.map(|(execution, _)| execution.reply)),
@@ -251,11 +253,22 @@ impl Replica {
     /// without the delta, and whether it changed the objects. Returns `None` if it must wait.
     fn run_later(
         &mut self,
-        call: &[u8],
+        entry: &Entry,
         caller: Caller,
         command: &mut Command<'_>,
     ) -> Option<(Execution, bool)> {
+        let (call, suspended) = (&*entry.bytes, observe::suspend());
         let execution = self.attempt(call, caller, command.environment);
+        observe::resume(suspended, || {
+            execution.as_ref()?;
+            Some(match caller {
+                Caller::Timer => format!("timer `{}`", entry.name),
+                _ => format!(
+                    "the waiting call of {}",
+                    self.name_of(&Call::parse(call)?, command.environment)
+                ),
+            })
+        });
         if is_interrupted() {
             if execution.is_some() {
                 self.heap_mut().undo_newest();

@@ -241,7 +241,9 @@ impl Story {
     }
 
     fn finish(&mut self, actor: Actor, finished: Box<Finished>, now: Time) {
-        self.advance();
+        if finished.agenda.tick_of.is_none() {
+            self.advance();
+        }
         if !finished.changes.is_empty() {
             self.last_change = Some(now);
         }

@@ -11,7 +11,7 @@ use super::line::{Access, Line, Rank, mark_interleavings, seconds};
 use crate::clock::Time;
 use crate::identity::ServerId;
 use crate::world::{CallId, Ending, Finished, SentCall, Target};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::time::Duration;
 
@@ -31,6 +31,8 @@ pub(in crate::sim) struct History {
     classes: BTreeMap<ServerId, &'static str>,
     /// The time at which each call was committed. A read is never committed.
     committed: BTreeMap<CallId, Time>,
+    /// The calls that had to wait for their conditions.
+    queued: BTreeSet<CallId>,
     waits: Waits,
 }
 
@@ -80,6 +82,7 @@ impl History {
             server: None,
             steps: steps.collect(),
         }];
+        callers.extend(history.tell_ticks(story));
         let mut remarks = Vec::new();
         while let Some(caller) = callers.pop() {
             for call in calls_of(&caller) {
@@ -117,11 +120,56 @@ impl History {
 
     /// Returns the remark on a call that its caller gave up `at` this time, if the call took effect.
     fn effect(&self, call: CallId, at: Time) -> Option<&'static str> {
+        if self.queued.contains(&call) {
+            return Some("");
+        }
         Some(if *self.committed.get(&call)? <= at {
             "; in fact the call has been executed"
         } else {
             "; the call takes effect later"
         })
+    }
+
+    /// Adds the lines of the commands that ran timers, and returns the steps of their methods.
+    fn tell_ticks<'a>(&mut self, story: &'a Story) -> Vec<Caller<'a>> {
+        let mut callers = Vec::new();
+        for (&(id, server), executions) in &story.calls {
+            let Some(tick) =
+                confirmed(executions, None).filter(|it| !it.finished.agenda.ran.is_empty())
+            else {
+                continue;
+            };
+            let Some(class) = tick.finished.agenda.tick_of else {
+                continue;
+            };
+            self.classes.insert(server, class);
+            let (name, target) = (self.server(server), Target::Call(server));
+            let sent = &SentCall {
+                target,
+                class,
+                text: tick.finished.agenda.ran.join("; "),
+                position: "",
+            };
+            let call = Call {
+                id,
+                caller: &name,
+                calling_server: None,
+                sent,
+                at: tick.at,
+                received: None,
+                failures: Vec::new(),
+            };
+            let title = format!("{name}: {}", sent.text);
+            self.tell_end(&call, &title, &tick);
+            self.calls.insert(id, title);
+            let steps = first_times(tick.execution, executions);
+            callers.push(Caller {
+                name,
+                server: Some(server),
+                steps,
+            });
+        }
+        callers
     }
 
     /// Adds the lines of a call, and returns the steps that its method has taken.
@@ -148,7 +196,13 @@ impl History {
             }));
             if let Some(confirmed) = confirmed {
                 ended = Some((confirmed.at, confirmed.known));
-                if executions.committed.is_some() || confirmed.finished.has_written {
+                if confirmed.finished.agenda.is_queued {
+                    self.queued.insert(call.id);
+                    if call.received.is_none() && call.failures.is_empty() {
+                        self.unfinished
+                            .push((call.at, format!("{title}, which waited for its condition")));
+                    }
+                } else if executions.committed.is_some() || confirmed.finished.has_written {
                     self.committed.insert(call.id, confirmed.known);
                 }
                 self.tell_end(call, &title, &confirmed);
@@ -165,6 +219,8 @@ impl History {
         let server = finished.id.server;
         let (mut text, mut rank) = (title.to_owned(), Rank::Routine);
         let _ = match (&finished.ending, call.sent.target) {
+            _ if finished.agenda.tick_of.is_some() => Ok(()),
+            _ if finished.agenda.is_queued => write!(text, " waits"),
             (Ending::Raised(failure), _) => {
                 rank = Rank::Notable;
                 write!(text, " raises {}: {}", failure.class, failure.message)
@@ -175,6 +231,14 @@ impl History {
             (Ending::Returned(Some(result)), _) => write!(text, " returns {result}"),
             (Ending::Returned(None), _) => write!(text, " returns"),
         };
+        for other in finished
+            .agenda
+            .ran
+            .iter()
+            .filter(|_| finished.agenda.tick_of.is_none())
+        {
+            let _ = write!(text, "; {other}");
+        }
         let has_changed = finished.has_written && !finished.changes.is_empty();
         if has_changed {
             let _ = write!(text, "; {}", finished.changes.join(", "));

@@ -37,6 +37,7 @@ fn counts(ending: Ending, later: impl IntoIterator<Item = Observation>) -> bool 
         has_written: false,
         changes: Vec::new(),
         state: None,
+        agenda: Default::default(),
         failed_check: Some(check()),
     }));
     let mut story = Story::default();

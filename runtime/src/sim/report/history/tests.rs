@@ -77,6 +77,7 @@ fn timeout(committed: Option<u64>) -> String {
         has_written: committed.is_some(),
         changes: Vec::new(),
         state: None,
+        agenda: Default::default(),
         failed_check: None,
     };
     let executions = story.calls.entry((call, A)).or_default();
