@@ -92,6 +92,9 @@ impl<'a> Lower<'_, 'a> {
         arguments: Vec<Expr>,
         span: Span,
     ) -> Option<(ConstructorId, Vec<Expr>)> {
+        if self.checker.is_damaged_record(class) {
+            return None;
+        }
         let name = self.checker.class_name(class).to_owned();
         let program = &self.checker.program;
         let mut constructors = program.class(class).constructors.clone();

@@ -303,6 +303,19 @@ impl<'a> Checker<'a> {
         fields.copied().collect()
     }
 
+    /// Whether a syntax error may have removed an attribute that the constructors of a record take.
+    pub fn is_damaged_record(&self, class: ClassId) -> bool {
+        let sources = self.program.ancestry(class);
+        let records = sources.map_while(|id| {
+            self.class_sources
+                .get(id.index())?
+                .class
+                .filter(|it| it.is_record)
+        });
+        let mut members = records.flat_map(|record| record.members.iter().flatten());
+        members.any(|member| matches!(member.kind, ast::MemberKind::Error))
+    }
+
     fn imply_constructor(&mut self, class: ClassId, fields: &[FieldId]) {
         let id = self.add_constructor(class, self.program.class(class).span, true);
         let fields = fields.iter().map(|&field| self.program.field(field));
