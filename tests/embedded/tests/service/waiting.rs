@@ -223,6 +223,42 @@ async fn the_call_of_a_caller_that_has_died_is_removed() {
 }
 
 #[tokio::test]
+async fn a_withdrawal_that_the_server_cannot_confirm_has_an_unknown_outcome() {
+    let cluster = testing::cluster(3).await;
+    let queue = QueueClient::create(&cluster)
+        .hosts(["host3"])
+        .await
+        .unwrap();
+    let worker = WorkerClient::create(&cluster)
+        .hosts(["host1"])
+        .await
+        .unwrap();
+    assert_eq!(worker.fetch_briefly(&queue).await.unwrap(), "withdrawn");
+
+    let nested = tokio::spawn(worker.fetch_briefly(&queue));
+    let direct = tokio::spawn(queue.take().timeout(2 * SECOND));
+    cluster.advance(SECOND).await;
+    cluster.kill("host3");
+    assert_eq!(nested.await.unwrap().unwrap(), "unknown");
+    let direct = direct.await.unwrap();
+    assert!(
+        matches!(direct, Err(QueueError::OutcomeUnknown(_))),
+        "{direct:?}"
+    );
+}
+
+#[tokio::test]
+async fn a_timer_with_oversized_arguments_is_refused() {
+    let (_cluster, queue) = started(MODES[0], None).await;
+    queue.note_later(255 << 10).await.unwrap();
+    let refused = queue.note_later(256 << 10).await.unwrap_err().to_string();
+    assert!(
+        refused.starts_with("resource_exhausted: the arguments of a timer can have 256 KiB"),
+        "{refused}"
+    );
+}
+
+#[tokio::test]
 async fn an_outcome_is_delivered_while_the_next_method_waits_for_its_caller() {
     let cluster = testing::cluster(3).await;
     let worker = WorkerClient::create(&cluster).tolerance(1).await.unwrap();
