@@ -84,6 +84,9 @@ pub(super) fn name(path: &str) -> Option<Advice> {
         "after" | "every" | "setTimeout" | "setInterval" => {
             Say("in a server, write `after (30.0) method ();` or `every (60.0) method ();`")
         }
+        "when" | "wait" | "wait_until" => {
+            Say("let the method wait for a condition: `void f () when (condition) { … }`")
+        }
         "goto" => Say("there is no `goto`: use loops, `break`, `return` and exceptions"),
         "malloc" | "calloc" | "free" => {
             Say("objects are created with `new` and freed automatically")

@@ -417,6 +417,12 @@ impl<'a> Lower<'_, 'a> {
         let named = self.checker.class_named(&call.name, self.scope);
         let chosen = match (named, base) {
             (Some(named), Some(base)) if named == base => self.constructor(base, values, call.span),
+            (Some(named), _) if named == class => {
+                let message = "a constructor cannot call another constructor of its class";
+                let help = "give the parameters default values, or call a private method from both";
+                self.report(Diagnostic::new(classes::BAD_BASE, call.name.span, message).help(help));
+                None
+            }
             (Some(_), _) => {
                 let message = format!("`{}` is not the direct base class", call.name);
                 let diagnostic = Diagnostic::new(classes::BAD_BASE, call.name.span, message);

@@ -37,6 +37,9 @@ impl<'a> Lower<'_, 'a> {
 
     /// Like `builtin`, for a function that exists and for arguments that are already lowered.
     pub fn builtin_of(&mut self, name: &ast::Name, arguments: Vec<Expr>, span: Span) -> Expr {
+        if self.rounds_to_digits(name, &arguments, span) {
+            return poison(span);
+        }
         let entries = predefined::functions(name.as_str());
         let entries = entries.map(|entry| (entry, [Type::Poison; 2])).collect();
         let Some(overload) = self.overload(entries, name, &arguments) else {

@@ -220,7 +220,9 @@ impl<'a> Lower<'_, 'a> {
                     _ => types::narrowing(span, &expected, &found, note),
                 }
             }
-            (Type::Double, Type::Decimal) if matches!(expr.kind, ExprKind::Literal(_)) => {
+            (Type::Double, Type::Decimal)
+                if matches!(expr.kind, ExprKind::Literal(Literal::Float(_))) =>
+            {
                 types::mismatch(span, &expected, &found, note)
                     .help("a `decimal` has at most 28 digits: write fewer")
             }

@@ -3,8 +3,8 @@
 use cmsl_parser::{Diagnostic, Span, ast};
 
 use super::Lower;
-use crate::codes::names;
-use crate::ir::Type;
+use crate::codes::{names, types};
+use crate::ir::{Expr, Type};
 use crate::resolve::Found;
 
 impl<'a> Lower<'_, 'a> {
@@ -29,6 +29,20 @@ impl<'a> Lower<'_, 'a> {
                 .replace(written.span, shown),
         });
         if ty == Type::Null { Type::Poison } else { ty }
+    }
+
+    /// Reports `round (x, 2)`. Returns whether the call has that form.
+    pub fn rounds_to_digits(&mut self, name: &ast::Name, arguments: &[Expr], span: Span) -> bool {
+        let ("round", [value, _]) = (name.as_str(), arguments) else {
+            return false;
+        };
+        self.report(
+            types::argument_count(span, "`round`", 1, 2, None).help(match value.ty {
+                Type::Decimal => "call the method of the decimal: `d.round (2)`",
+                _ => "print the number with `{:.2}`, or use a `decimal` and its method `round (2)`",
+            }),
+        );
+        true
     }
 
     /// Reports a call such as `System.out.println (x)` or `Math.max (a, b)`. Returns whether it is one.

@@ -182,6 +182,18 @@ fn of_statement(region: &Region<'_>, place: &ErrorSite<'_>) -> Advice {
             "a collection is a value and cannot be created with `new`",
             "declaring a collection creates an empty one: `list<int> c;`",
         ),
+        "{" if place.first == "when" && region.rule == Rule::bad_statement => (
+            "`when` is a clause of a method, not a statement",
+            "write it after the parameters: `void f () when (condition) { … }`",
+        ),
+        "{" if matches!(place.first, "after" | "every") && place.before == ")" => (
+            "a timer calls a method, and cannot run a block",
+            "move the block into a private method, and write `after (30.0) method (arguments);`",
+        ),
+        "," if piece.contains("sort") && compares(rest) => (
+            "a list is sorted by keys, not with a function that compares two elements",
+            "write `sort_by (x => x->name)`; negate a number for descending order",
+        ),
         "=>" => (
             "anonymous functions are not supported",
             "use a loop or a named function",
@@ -275,6 +287,18 @@ fn split_at_error<'a>(region: &Region<'a>, place: &ErrorSite<'_>) -> (&'a str, &
     let rest = region.text.get(place.at..).unwrap_or_default();
     let piece = region.text.get(region.start..place.at).unwrap_or_default();
     (rest, piece)
+}
+
+/// Whether `rest` is the end of `(a, b) => …`, from the comma on.
+fn compares(rest: &str) -> bool {
+    let parameters = rest
+        .split_once(')')
+        .filter(|(last, _)| !last.contains([';', '(']));
+    parameters.is_some_and(|(_, after)| {
+        ["=>", "->"]
+            .iter()
+            .any(|it| after.trim_start().starts_with(it))
+    })
 }
 
 /// Whether the region is inside a class or function.
