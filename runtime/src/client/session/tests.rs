@@ -4,6 +4,7 @@ mod doubt;
 
 use super::*;
 use crate::call::Call;
+use crate::message::{Refusal, ToClient};
 use crate::protocol::RequestId;
 
 const SERVER: ServerId = ServerId(7);
