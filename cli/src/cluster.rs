@@ -166,6 +166,8 @@ impl Cluster {
             .args(["kernel", "rollback", "--cluster", &cluster])
             .args(flag)
             .status();
+        // A host may refuse the stored data only after it has answered the first status query.
+        self.check_hosts(Instant::now() + READY_WITHIN)?;
         self.end(None);
         let status = status.map_err(|why| Failure::file("start", &self.executable, &why))?;
         Ok(if status.success() {

@@ -252,3 +252,22 @@ fn a_program_that_is_new_to_a_folder_is_refused_until_it_is_declared_previous() 
     let _ = run(&PREVIOUS, "--rollback --yes").expect_status(0);
     assert_eq!(run(&PREVIOUS, "-- sell").stdout, "2\n");
 }
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn a_new_program_is_refused_even_if_no_log_says_that_the_data_is_committed() {
+    let mut hosts = CompiledCluster::prepare(3);
+    hosts.start_all(&LATER);
+    assert_eq!(says(&hosts, &LATER, "create executive"), "");
+    hosts.kill_all();
+    hosts.start_all(&PREVIOUS);
+    hosts.wait_for_log("CMSL_PREVIOUS_PROGRAM=1");
+    let recorded = |host| std::fs::read_to_string(hosts.data(host).join("programs")).unwrap();
+    let refusing = ALL
+        .into_iter()
+        .filter(|host| recorded(*host).lines().count() == 1);
+    assert!(
+        refusing.count() >= 2,
+        "a majority has stored the constructor"
+    );
+}

@@ -77,7 +77,7 @@ impl Replica {
         };
         // Refuse to start only if this replica has stored at least one command. Otherwise there is
         // no data that the program could have failed to read.
-        if self.state.is_loading && !cx.has_run && self.machine.status().voted.0 > 0 {
+        if self.reads_stored_data() && !cx.has_run && self.machine.status().voted.0 > 0 {
             let (server, reason) = (self.entry.id, why);
             return Err(Fatal::Unreadable { server, reason });
         }
@@ -123,29 +123,42 @@ impl Replica {
             let note = format!("{id} ({class}): this program can read the state again");
             cx.effects.push(Effect::Note(note));
         } else if !had_surplus && !self.state.is_loading {
-            self.log_unreadable(cx);
+            match self.refuse_surplus(cx) {
+                Err(why) => cx.effects.push(Effect::Fail(why)),
+                Ok(()) => self.log_unreadable(cx),
+            }
         }
         self.update_may_serve(inner);
     }
 
     /// Completes the loading of the data stored before this start.
     pub(super) fn finish_loading(&mut self, cx: &mut HostContext<'_>) -> Result<(), Fatal> {
-        if let Some(surplus) = &self.versions.fit.surplus
-            && !cx.has_run
-        {
-            let (server, reason) = (self.entry.id, surplus.reason.clone());
-            return Err(Fatal::Unreadable { server, reason });
-        }
+        self.refuse_surplus(cx)?;
         self.state.is_loading = false;
         self.log_unreadable(cx);
         Ok(())
     }
 
-    /// Whether the replica has loaded its stored data. The directory must also have applied all of
-    /// it.
+    /// Fails if a program that is new to this host finds a surplus in the stored data.
+    fn refuse_surplus(&self, cx: &HostContext<'_>) -> Result<(), Fatal> {
+        match &self.versions.fit.surplus {
+            Some(surplus) if self.reads_stored_data() && !cx.has_run => {
+                let (server, reason) = (self.entry.id, surplus.reason.clone());
+                Err(Fatal::Unreadable { server, reason })
+            }
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    /// Whether commands that were stored before this start remain to be applied. The last ones are
+    /// applied only after an election, unless the log already says that they are committed.
+    pub(super) fn reads_stored_data(&self) -> bool {
+        self.state.is_loading || self.versions.reviews_at.is_some()
+    }
+
+    /// Whether the replica has loaded and applied its stored data.
     pub(in crate::kernel) fn has_read_its_data(&self) -> bool {
-        let is_directory = self.entry.id == crate::identity::ServerId::DIRECTORY;
-        !self.versions.fit.is_reading && (!is_directory || self.versions.reviews_at.is_none())
+        !self.versions.fit.is_reading && self.versions.reviews_at.is_none()
     }
 
     fn log_unreadable(&self, cx: &mut HostContext<'_>) {
