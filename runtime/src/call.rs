@@ -41,12 +41,21 @@ pub const ROLL_BACK: u64 = READ_ONLY - 4;
 /// The rejection is committed like any reply, so no other copy of the call can be executed later.
 pub(crate) const REFUSE: u64 = READ_ONLY - 5;
 
+/// Part of the message with which a host refuses a call for lack of disk space.
+pub(crate) const NO_SPACE: &str = "was not executed, because host";
+
 /// Reserved method number: a time follows, and then the actual call, in which `now ()` must not
 /// return an earlier time. Only a server with `reads any` applies it.
 const NOT_BEFORE: u64 = READ_ONLY - 6;
 
 /// Reserved method number: a read without a method, which needs a quorum even under `reads any`.
 pub const REFRESH: u64 = read_only(READ_ONLY - 7);
+
+/// Reserved method number: sets the server's budget for request ids. The number of MiB follows.
+pub const SET_REQUEST_IDS: u64 = READ_ONLY - 12;
+
+/// The largest such budget. Every snapshot of the server contains its request ids.
+pub const REQUEST_ID_MIB_MAX: u64 = 1024;
 
 /// The number of `turns::contend`, which the client runs itself. No method of a program has this
 /// signature.
@@ -63,10 +72,11 @@ pub(crate) const NEVER: u8 = 2;
 /// The tag of an encoded result, which follows that byte.
 pub(crate) const RESULT: u8 = 2;
 
-/// Whether `number` is one of the reserved method numbers from `SETTLE` to `REFUSE`, or concerns a
-/// queued call.
+/// Whether `number` is one of the reserved method numbers from `SETTLE` to `REFUSE`, concerns a
+/// queued call, or sets the budget for request ids.
 pub(crate) fn is_reserved_method(number: u64) -> bool {
-    (REFUSE..=SETTLE).contains(&number) || [queued::WITHDRAW, queued::AWAIT].contains(&number)
+    (REFUSE..=SETTLE).contains(&number)
+        || [queued::WITHDRAW, queued::AWAIT, SET_REQUEST_IDS].contains(&number)
 }
 
 /// Returns the number that identifies a method or constructor in calls. It depends only on the name

@@ -27,6 +27,11 @@ use std::time::Duration;
 /// nearest first, or the file that `kernel invite --client` wrote.
 pub const CLUSTER_VARIABLE: &str = "CMSL_CLUSTER";
 
+/// The reason why a Byzantine cluster has no gateway.
+#[doc(hidden)]
+pub const NOT_BYZANTINE: &str = "a Byzantine cluster has no gateway, because an HTTP caller would have \
+                                 to trust one host instead of comparing the replies of several";
+
 /// The environment variable that names the file with the hosts' shared secret. It applies if the
 /// cluster is given by its addresses.
 pub const SECRET_VARIABLE: &str = "CMSL_SECRET_FILE";

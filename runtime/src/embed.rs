@@ -40,6 +40,8 @@ mod served;
 mod sessions;
 #[cfg(feature = "sim")]
 pub mod testing;
+#[doc(hidden)]
+pub mod upstream;
 mod waits;
 
 pub use crate::call::directory::{Reads, Replication};

@@ -15,6 +15,7 @@ pub mod counters;
 pub mod directory;
 pub mod driver;
 pub mod fatal;
+pub mod gateway;
 pub mod host;
 pub mod job;
 pub mod keeper;

@@ -70,12 +70,13 @@ pub(crate) use agenda::WAITING_MAX;
 pub use agenda::{Agenda, after, cancel, every};
 pub use blob_store::{BLOB_STORE, DEFAULT_CONSTRUCTOR, blob_error_text, layout_of};
 pub(crate) use blob_store::{map_in, with_map};
-pub use call::{Answer, Arguments, Call, Many, Parameters, answer};
+pub use call::{Answer, Arguments, Call, Many, Parameters, ReplyHead, answer};
 pub(crate) use call::{decode_reply, decode_reply_with, exhausted, is_refusal, raised};
 pub(crate) use cells::{Arrival, Cells};
 pub use cells::{CellAccess, CellAttributes};
 pub use class::{Attribute, Class, ClassInfo, Field, Object};
 pub use context::{Code, Context, host, print, println, sleep};
+pub use definition::described_class;
 pub(crate) use definition::texts_of;
 pub use exception::{
     ArithmeticError, AssertionFailed, BadCast, Exception, IndexOutOfRange, InvariantFailed,
@@ -109,6 +110,7 @@ pub use remote::{
     invoke, or_timeout, result, start_server,
 };
 pub(crate) use remote::{raise_call_error, running_server, start_encoded};
+pub use replies::ReplyUsage;
 pub use served::{Served, ServerObject};
 pub use store::{AnyStore, Holds, Store};
 pub(crate) use stranger::UnknownClassService;
@@ -129,7 +131,7 @@ use crate::protocol::Settings;
 use std::fmt;
 
 /// Maximum size of a call with its arguments.
-pub(crate) const ARGUMENT_BYTES_MAX: usize = 1 << 20;
+pub const ARGUMENT_BYTES_MAX: usize = 1 << 20;
 
 /// Maximum combined size of the delta and the reply of a method that called other servers. Those
 /// calls have taken effect, so the method's result must always fit into a command (a log entry).
@@ -326,6 +328,11 @@ pub trait Service: Send {
     fn repeated(&self, request_id: u128, call: u64) -> Option<Execution> {
         let _ = (request_id, call);
         None
+    }
+
+    /// Returns the size of the table of replies to request ids.
+    fn reply_usage(&self) -> ReplyUsage {
+        ReplyUsage::default()
     }
 
     /// Commits all executions on a client's copy of the state, and drops the oldest replies to request

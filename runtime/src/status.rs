@@ -85,8 +85,24 @@ pub struct ReplicaStatus {
     pub waiting_calls: u64,
     /// The number of timers that are set.
     pub timers: u64,
+    /// The request ids that the replica remembers.
+    pub request_ids: RequestIds,
     /// `None` unless the cluster is Byzantine.
     pub audit: Option<AuditStatus>,
+}
+
+/// The table in which a server remembers request ids and their replies.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct RequestIds {
+    /// The number of ids.
+    pub count: u64,
+    /// The memory that they take.
+    pub bytes: u64,
+    /// The size beyond which the oldest ids are forgotten.
+    pub budget_bytes: u64,
+    /// The time after which an id is forgotten, at the recent rate of calls. `None` if the replica
+    /// has stored none since it started.
+    pub window_seconds: Option<u64>,
 }
 
 /// The findings of one replica in a Byzantine cluster.

@@ -10,7 +10,9 @@ mod status;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cmsl_runtime::call::directory::{Admission, DirectoryCall, DirectoryReply};
+use cmsl_runtime::call::directory::{
+    Admission, DirectoryCall, DirectoryReply, Token, TokenCall, TokenRights, Tokens,
+};
 use cmsl_runtime::call::{Call, method, read_only};
 use cmsl_runtime::client::{Model, ServerSpec};
 use cmsl_runtime::clock::Time;
@@ -473,6 +475,8 @@ fn directory() -> Vec<Vec<u8>> {
         },
         DirectoryCall::Finalize(4),
         DirectoryCall::Activate(4),
+        DirectoryCall::Token(TokenCall::Add(Box::new(token()))),
+        DirectoryCall::Token(TokenCall::Retire("shop".to_owned())),
         DirectoryCall::Move {
             server: ServerId(1),
             hosts: vec![HostId(3)],
@@ -492,10 +496,27 @@ fn directory() -> Vec<Vec<u8>> {
         DirectoryReply::Wait,
         DirectoryReply::Invited(HostId(3)),
         DirectoryReply::Done,
+        DirectoryReply::Tokens(tokens()),
     ];
     let calls = calls.iter().map(Wire::to_bytes);
     let replies = replies.iter().map(Wire::to_bytes);
     calls.chain(replies).chain(catalogues()).collect()
+}
+
+fn token() -> Token {
+    Token {
+        name: "shop".to_owned(),
+        rights: TokenRights {
+            patterns: vec!["stock/*".to_owned()],
+            is_read_only: true,
+        },
+        digest: [1; 32],
+        previous: Some([2; 32]),
+    }
+}
+
+fn tokens() -> std::sync::Arc<Tokens> {
+    Tokens::new(3, vec![token().into()]).into()
 }
 
 /// Returns samples of the directory's stored state and of changes to it.
@@ -517,6 +538,7 @@ fn catalogues() -> [Vec<u8>; 5] {
     let moved = Change {
         moves: vec![(ServerId(1), Some(moves)), (ServerId(2), None)],
         members: Some(Members::default()),
+        tokens: Some(tokens()),
         ..Change::default()
     };
     let mut catalogue = Catalogue::default();

@@ -1,12 +1,18 @@
 //! Requests to the directory, which is the replicated list of servers and hosts, and its replies.
 
 mod keys;
+mod tokens;
 
 use crate::identity::{HostId, PublicKey, ServerId, SignedConfiguration};
 use crate::wire::{Reader, Wire, WireError, Writer};
 
 pub use crate::identity::{Reads, Replication};
 pub use keys::{Holder, ListedKey};
+pub use tokens::{Token, TokenCall, TokenDigest, TokenRights, Tokens};
+
+/// Reserved method number: reads the catalogue's stamp, without a command. No [`DirectoryCall`] starts
+/// with its first byte.
+pub(crate) const STAMP: u64 = super::read_only(super::READ_ONLY - 13);
 
 /// The failure model of a server's replicas: the `model` property of a `server` expression.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
@@ -137,6 +143,8 @@ pub enum DirectoryCall {
     Finalize(u16),
     /// Puts a finalized version to use, once all hosts have stored it.
     Activate(u16),
+    /// Lists or changes the tokens of the HTTP gateway. `Remove` revokes one.
+    Token(TokenCall),
 }
 
 impl DirectoryCall {
@@ -207,6 +215,7 @@ impl DirectoryCall {
             | Self::Regroup(..)
             | Self::Place(..)
             | Self::SetTolerance { .. }
+            | Self::Token(_)
             | Self::Finalize(_)
             | Self::Activate(_) => {}
         }
@@ -242,6 +251,7 @@ pub enum DirectoryReply {
     /// The number of replicas that the server is to have.
     Replicas(u16),
     Keys(Vec<ListedKey>),
+    Tokens(std::sync::Arc<Tokens>),
 }
 
 /// The protocol is encoded in the upper four bits of the model's byte. It has no
@@ -372,6 +382,10 @@ impl Wire for DirectoryCall {
             }
             Self::Finalize(version) => (19_u8, *version).write(to),
             Self::Activate(version) => (20_u8, *version).write(to),
+            Self::Token(call) => {
+                to.u8(21);
+                call.write(to);
+            }
             members => members.write_members(to),
         }
     }
@@ -431,6 +445,7 @@ impl Wire for DirectoryCall {
             }),
             19 => Ok(Self::Finalize(from.u16()?)),
             20 => Ok(Self::Activate(from.u16()?)),
+            21 => Ok(Self::Token(from.value()?)),
             _ => Err(WireError::BadTag("directory call")),
         }
     }
@@ -468,6 +483,10 @@ impl Wire for DirectoryReply {
                 to.u8(9);
                 keys.write(to);
             }
+            Self::Tokens(tokens) => {
+                to.u8(10);
+                tokens.write(to);
+            }
         }
     }
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
@@ -482,6 +501,7 @@ impl Wire for DirectoryReply {
             7 => Ok(Self::Done),
             8 => Ok(Self::Replicas(from.u16()?)),
             9 => Ok(Self::Keys(from.value()?)),
+            10 => Ok(Self::Tokens(from.value()?)),
             _ => Err(WireError::BadTag("directory reply")),
         }
     }

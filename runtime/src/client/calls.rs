@@ -468,6 +468,7 @@ fn unexpected(reply: &DirectoryReply) -> CallError {
         | DirectoryReply::Done
         | DirectoryReply::Replicas(_)
         | DirectoryReply::Keys(_)
+        | DirectoryReply::Tokens(_)
         | DirectoryReply::Wait => {
             CallError::Invalid("the directory answered another question".to_owned())
         }

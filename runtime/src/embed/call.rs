@@ -71,8 +71,8 @@ impl<T, E> Call<T, E> {
     /// one is executed. The others get its result or exception, or `PreconditionFailed` if their
     /// arguments differ.
     ///
-    /// A server remembers its latest 250,000 ids, with up to 64 MiB of replies. Read-only methods
-    /// ignore the id.
+    /// A server remembers its latest ids and their replies, 80 MiB of them by default. Read-only
+    /// methods ignore the id.
     pub fn request_id(mut self, id: impl AsRef<[u8]>) -> Self {
         if let State::New(Ok(request)) = &mut self.state {
             request.id = blake3::hash(id.as_ref()).as_bytes().first_chunk().copied();
@@ -106,16 +106,20 @@ impl<T, E> Future for Call<T, E> {
     }
 }
 
-async fn run(
+pub(super) async fn run(
     mut cluster: Cluster,
     names: (&'static str, &'static str),
     mut request: Request,
 ) -> Result<Reply, CallError> {
     let mut observed = Observed::begin(names);
-    let deadline = request
-        .timeout
-        .map_or(Time::NEVER, |timeout| cluster.backend().now() + timeout);
+    let after = |cluster: &Cluster, time: Option<Duration>| {
+        time.map_or(Time::NEVER, |time| cluster.backend().now() + time)
+    };
+    let wait_until = after(&cluster, request.wait.or(request.timeout));
     loop {
+        let deadline = request
+            .wait
+            .map_or(wait_until, |_| after(&cluster, request.timeout));
         let session = match cluster.sessions().take(cluster.backend(), deadline).await {
             Ok(session) => session,
             Err(error) => return observed.end(Err(error)),
@@ -123,6 +127,7 @@ async fn run(
         observed.mark_sent();
         let sent = async move {
             let reply = session.call(&request, cluster.backend(), deadline).await;
+            request.permit = None;
             match standing(&reply) {
                 Some(Standing::Queued(number)) => {
                     let queued = Queued::new(cluster.clone(), (request.server, number));
@@ -136,9 +141,9 @@ async fn run(
             First::Final(reply) => return reply,
             First::Queued(rest) => *rest,
         };
-        let reply = Box::pin(queued.outcome(deadline)).await;
+        let reply = Box::pin(queued.outcome(wait_until)).await;
         // Calls with the same request id share their place, so another one may have withdrawn this one.
-        if standing(&reply) != Some(Standing::Withdrawn) || cluster.backend().now() >= deadline {
+        if standing(&reply) != Some(Standing::Withdrawn) || cluster.backend().now() >= wait_until {
             return observed.end(reply);
         }
     }

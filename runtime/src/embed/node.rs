@@ -11,6 +11,7 @@ use crate::identity::{HostId, Known, Secret};
 use crate::kernel::commands::arguments::NotRun;
 use crate::kernel::commands::{self, Command};
 use crate::kernel::driver::{Embedded, LimitSettings};
+use crate::kernel::gateway::LocalHost;
 use crate::kernel::options::KernelOptions;
 use crate::object::Code;
 use crate::object::Program;
@@ -231,17 +232,12 @@ impl HostBuilder {
         };
         Embedded::run(self.program, &options, self.limits, |kernel| {
             started(kernel.map(|kernel| {
-                let (hosts, name, key) = (kernel.hosts(), self.name.clone(), options.key.clone());
                 let has_key = self.key.is_some();
                 let byzantine = options.data.clone().filter(|_| options.byzantine.is_some());
                 let route: Route = match (self.key, &byzantine) {
                     (Some(file), _) => through(file),
                     (None, Some(_)) => Arc::new(|| Err(NO_KEY.to_owned())),
-                    (None, None) => Arc::new(move || {
-                        let hosts = hosts();
-                        let contact = Contact::of(id_of(&name, &hosts).0, &hosts, key.clone());
-                        Ok((contact.addresses.clone(), Arc::new(contact.access())))
-                    }),
+                    (None, None) => own_route(kernel.host.clone()),
                 };
                 let cluster = Cluster::at(self.code, route, self.sessions, None);
                 Node {
@@ -355,6 +351,15 @@ impl HostBuilder {
     }
 }
 
+/// Returns the route to the cluster of a host in this process, with the host's key.
+pub(super) fn own_route(host: LocalHost) -> Route {
+    Arc::new(move || {
+        let hosts = host.hosts();
+        let contact = Contact::of(id_of(&host.name, &hosts).0, &hosts, host.key.clone());
+        Ok((contact.addresses.clone(), Arc::new(contact.access())))
+    })
+}
+
 /// Returns the id of the host with this name. A host that replaces another has the higher id.
 fn id_of(name: &str, hosts: &[Known]) -> HostId {
     let named = hosts.iter().filter(|host| host.name == name);
@@ -368,6 +373,13 @@ fn absolute(path: &Path) -> OsString {
 }
 
 impl Node {
+    /// Called by the gateway.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn local_host(&self) -> LocalHost {
+        self.kernel.host.clone()
+    }
+
     /// Returns the `NAME=ADDRESS/KEY` with which `kernel configure` names this host, or `None` if its
     /// cluster is not Byzantine.
     #[must_use]
@@ -386,7 +398,7 @@ impl Node {
     /// The reason why the host is not ready, or why it has [failed](Self::failed).
     pub async fn ready(&self) -> Result<(), HostError> {
         let route = Arc::clone(&self.sessions().route);
-        let me = id_of(&self.name, &self.kernel.hosts()());
+        let me = id_of(&self.name, &self.kernel.host.hosts());
         let was_ready = self.was_ready.load(Ordering::Relaxed);
         let (byzantine, has_key) = (self.byzantine.clone(), self.has_key);
         let lacks = move || {

@@ -105,13 +105,7 @@ impl<C: Class> Remote<C> {
                     return Err(Raised::resource_exhausted(why));
                 }
                 let server = self.server.server()?.ok_or_else(Raised::null)?.id;
-                Ok(Request {
-                    server,
-                    method,
-                    arguments,
-                    id: None,
-                    timeout: None,
-                })
+                Ok(Request::new(server, method, arguments))
             });
         Call::new(
             self.cluster.clone(),
@@ -125,13 +119,7 @@ impl<C: Class> Remote<C> {
     pub fn refresh<E: Exceptions>(&self) -> Call<(), E> {
         let server = self.server.server();
         let server = server.and_then(|server| server.ok_or_else(Raised::null));
-        let request = server.map(|server| Request {
-            server: server.id,
-            method: REFRESH,
-            arguments: Vec::new(),
-            id: None,
-            timeout: None,
-        });
+        let request = server.map(|server| Request::new(server.id, REFRESH, Vec::new()));
         let decode = |reply: Outcome<Reply>, cluster: &Cluster| match reply {
             Ok(_) => Ok(()),
             failed => decode::<(), (), E>(failed, cluster),

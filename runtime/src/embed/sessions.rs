@@ -49,6 +49,25 @@ pub(super) struct Request {
     pub arguments: Vec<u8>,
     pub id: Option<[u8; 16]>,
     pub timeout: Option<Duration>,
+    /// Time after which the call is withdrawn from the queue. If it is set, `timeout` applies only to
+    /// the reply that queues the call.
+    pub wait: Option<Duration>,
+    /// Dropped at the first reply.
+    pub permit: Option<Box<dyn Send + Sync>>,
+}
+
+impl Request {
+    pub(super) fn new(server: ServerId, method: u64, arguments: Vec<u8>) -> Self {
+        Self {
+            server,
+            method,
+            arguments,
+            id: None,
+            timeout: None,
+            wait: None,
+            permit: None,
+        }
+    }
 }
 
 pub(super) struct Sessions {

@@ -27,6 +27,10 @@ enum Order {
 pub(super) struct Waits(Mutex<Option<mpsc::UnboundedSender<Order>>>);
 
 impl Waits {
+    pub(super) fn is_running(&self) -> bool {
+        self.lock().is_some()
+    }
+
     fn lock(&self) -> MutexGuard<'_, Option<mpsc::UnboundedSender<Order>>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -14,8 +14,10 @@ mod finalize;
 mod hosts;
 mod keys;
 mod operator;
+mod request_ids;
 mod running;
 mod syntax;
+mod tokens;
 mod tolerance;
 
 use super::options::KernelOptions;
@@ -33,11 +35,13 @@ pub(super) use hosts::{addresses, replace_after, shared_key};
 use hosts::{first_host, join, run};
 pub use keys::{ClientKey, admit, list as list_keys, rotate};
 pub use operator::{Operator, keygen, renew};
+pub use request_ids::set_request_ids;
 use running::contact;
 pub(crate) use running::register;
 pub use running::{introduce, invite, own_contact, remove, require_keys, status, status_with};
 use std::num::NonZero;
 use std::path::{Path, PathBuf};
+pub use tokens::{TokenCommand, token};
 pub use tolerance::{Tolerance, set_tolerance};
 
 /// The output of `kernel status`.
@@ -119,6 +123,10 @@ pub enum Command {
     Delete(String, Box<Contact>, Confirmation),
     /// Change the tolerance of a server.
     Tolerance(Tolerance, Box<Contact>),
+    /// Set the budget for request ids of the server with this name, class or id, in MiB.
+    RequestIds(String, u64, Box<Contact>),
+    /// List or change the tokens of the HTTP gateway.
+    Token(TokenCommand, Box<Contact>),
     /// Store, fetch, list or remove blobs.
     Blob(BlobCommand, Box<Contact>),
     /// List the keys of hosts and clients.
@@ -257,6 +265,15 @@ fn convert(program: &str, matches: &ArgMatches) -> Result<Command, String> {
             Command::Delete(server, cluster(matches)?, confirmation(matches))
         }
         "tolerance" => Command::Tolerance(tolerance_options(matches)?, cluster(matches)?),
+        "request-ids" => {
+            let (text, most) = (positional(matches, "MIB")?, crate::call::REQUEST_ID_MIB_MAX);
+            let mebibytes = text.parse().ok().filter(|it| (1..=most).contains(it));
+            let mebibytes =
+                mebibytes.ok_or(format!("{text}: not a number of MiB from 1 to {most}"))?;
+            let server = positional(matches, "SERVER")?.to_owned();
+            Command::RequestIds(server, mebibytes, cluster(matches)?)
+        }
+        "token" => Command::Token(tokens::convert(matches)?, cluster(matches)?),
         "keys" if is_set(matches, "json") => Command::Keys(cluster(matches)?, Shown::Json),
         "keys" => Command::Keys(cluster(matches)?, Shown::Text),
         "blob" => blob::convert(matches)?,

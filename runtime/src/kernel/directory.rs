@@ -15,6 +15,7 @@ mod catalogue;
 mod members;
 mod placement;
 mod stores;
+mod tokens;
 mod tolerance;
 mod version;
 
@@ -26,7 +27,7 @@ pub use placement::{HostLoad, PlacementRequest, TooFewHosts, place};
 pub use version::ClusterVersion;
 
 use super::replication::{ProtocolRecord, Requirements, requirements};
-use crate::call::directory::{DirectoryCall, DirectoryReply, ServerSpec};
+use crate::call::directory::{DirectoryCall, DirectoryReply, STAMP, ServerSpec};
 use crate::identity::{HostId, PublicKey, ServerId};
 use crate::object::ServerClass;
 use crate::object::{Damaged, Environment, Execution, Service, Verdict};
@@ -115,6 +116,20 @@ impl Directory {
         let nothing = Change::default();
         let done = |change: Option<Change>| (DirectoryReply::Done, change.unwrap_or_default());
         match call {
+            DirectoryCall::Token(call) => {
+                self.decide_token(call).unwrap_or_else(|it| (it, nothing))
+            }
+            DirectoryCall::Remove(name) if self.live.tokens.named(name).is_some() => {
+                self.replace_token(name, None)
+            }
+            DirectoryCall::Invite { name, .. }
+            | DirectoryCall::Admit { name, .. }
+            | DirectoryCall::AdmitReader(name, _)
+                if self.live.tokens.named(name).is_some() =>
+            {
+                let why = format!("a token named {name} already exists");
+                (DirectoryReply::Invalid(why), nothing)
+            }
             DirectoryCall::Create {
                 spec,
                 patient,
@@ -352,6 +367,14 @@ fn exhausted(spec: &ServerSpec, few: TooFewHosts) -> DirectoryReply {
 
 impl Service for Directory {
     fn execute(&mut self, call: &[u8], _environment: &Environment) -> Execution {
+        if call == STAMP.to_le_bytes() {
+            self.push(Change::default());
+            return Execution {
+                delta: Vec::new(),
+                reply: self.live.stamp().to_bytes(),
+                verdict: Verdict::Completed,
+            };
+        }
         let (reply, change) = match DirectoryCall::from_bytes(call) {
             Ok(call) => self.decide(&call),
             Err(error) => (

@@ -56,6 +56,7 @@ pub(crate) use {
     shutdown::{Departure, POLL_INTERVAL, Shutdown},
 };
 
+use super::gateway::{Attachment, LocalHost, Metrics};
 use super::host::{Effect, Event, Host};
 use super::job::{Finished, Job};
 use super::keeper::Keeper;
@@ -97,6 +98,8 @@ pub(super) struct Driver {
     main: Mutex<Option<service::MainState>>,
     /// The list of hosts, shared with clients in this process, which may outlive the kernel.
     known: Arc<Mutex<Vec<Known>>>,
+    /// Returns the metrics of the gateway, if the host has one.
+    gateway_metrics: OnceLock<Arc<OnceLock<Metrics>>>,
     me: HostId,
     /// The access rules for connections.
     access: Arc<Access>,
@@ -312,6 +315,18 @@ impl Driver {
     /// Logs a line at warning level.
     fn note(&self, line: impl fmt::Display) {
         self.say(Level::Warning, line);
+    }
+
+    /// Connects the view that a gateway has of the host to this kernel.
+    fn attach(&self, host: &LocalHost) {
+        let logger = self.logger.clone();
+        self.gateway_metrics
+            .get_or_init(|| Arc::clone(&host.metrics));
+        host.kernel.get_or_init(|| Attachment {
+            directory: self.core().host.share_directory(),
+            known: Arc::clone(&self.known),
+            log: Box::new(move |level, line| logger.line(system_time(), level, line)),
+        });
     }
 
     /// Logs a line. Never blocks.

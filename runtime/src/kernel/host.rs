@@ -531,6 +531,11 @@ impl Host {
         self.shared().hosts = hosts;
     }
 
+    /// Returns the state that the directory shares with the host.
+    pub(super) fn share_directory(&self) -> Arc<Mutex<Shared>> {
+        Arc::clone(&self.shared)
+    }
+
     fn shared(&self) -> MutexGuard<'_, Shared> {
         self.shared.lock().unwrap_or_else(PoisonError::into_inner)
     }

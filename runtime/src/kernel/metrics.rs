@@ -96,7 +96,7 @@ type Gauge = (
     fn(&ListedReplica) -> Option<u64>,
 );
 
-const GAUGES: [Gauge; 12] = [
+const GAUGES: [Gauge; 14] = [
     (
         "cmsl_commands_total",
         "counter",
@@ -151,6 +151,18 @@ const GAUGES: [Gauge; 12] = [
     ("cmsl_timers", "gauge", "Timers that are set.", |listed| {
         Some(listed.replica.timers)
     }),
+    (
+        "cmsl_request_id_bytes",
+        "gauge",
+        "Memory of the request ids that this replica remembers.",
+        |listed| Some(listed.replica.request_ids.bytes),
+    ),
+    (
+        "cmsl_request_id_window_seconds",
+        "gauge",
+        "Time after which a request id is forgotten, at the recent rate of calls.",
+        |listed| listed.replica.request_ids.window_seconds,
+    ),
     (
         "cmsl_time_stands_still",
         "gauge",

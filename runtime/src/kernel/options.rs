@@ -3,6 +3,7 @@
 
 use super::commands::arguments::{NotRun, is_set, required, value, values};
 use super::commands::{addresses, parse_static_host, replace_after, shared_key};
+use super::gateway::GatewayOptions;
 use super::host::{ByzantineOptions, Peer};
 use super::watching::Watching;
 use crate::contact::{address, is_address};
@@ -68,6 +69,7 @@ pub struct KernelOptions {
     pub is_temporary: bool,
     /// The logging and metrics settings.
     pub watching: Watching,
+    pub gateway: Option<GatewayOptions>,
     /// `None` unless the host belongs to a Byzantine cluster.
     pub byzantine: Option<Trust>,
     /// Whether the operator has declared that a copied data folder is complete (`--trust-copy`).
@@ -157,6 +159,7 @@ impl KernelOptions {
             with_parent: is_set(matches, "with-parent"),
             is_temporary: is_set(matches, "temporary") || is_set(matches, "volatile"),
             watching: Watching::parse(value(matches, "log"), value(matches, "metrics"))?,
+            gateway: GatewayOptions::from_matches(matches)?,
             byzantine: None,
             trusts_copy: false,
         };

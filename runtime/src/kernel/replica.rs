@@ -25,6 +25,7 @@ mod tests;
 mod time;
 mod unreadable;
 mod versions;
+mod window;
 mod work;
 
 pub use background::{BackgroundTask, Done};
@@ -118,6 +119,7 @@ pub struct Replica {
     state: State,
     requests: Requests,
     attendant: agenda::Attendant,
+    window: window::Window,
     local_reads: LocalReads,
     /// `None` unless clients contend at this replica.
     questions: Option<Questions>,
@@ -160,6 +162,7 @@ impl Replica {
             state: State::new(service),
             requests: Requests::default(),
             attendant: agenda::Attendant::default(),
+            window: window::Window::default(),
             local_reads: LocalReads::default(),
             executions: Executions::new(connector),
             inspections: Inspections::default(),

@@ -16,7 +16,7 @@ use super::{Damaged, Environment, Execution, Frozen, ServerClass, Service, Summa
 use crate::blob::{
     COMMAND, Census, Coder, Command, Map, QUERY, Query, REED_SOLOMON, Update, wire_enum,
 };
-use crate::call::{RESET_CLOCK, ROLL_BACK};
+use crate::call::{RESET_CLOCK, ROLL_BACK, SET_REQUEST_IDS};
 use crate::client::BlobError;
 use crate::clock::Time;
 use crate::wire::{Wire, Writer};
@@ -193,6 +193,10 @@ impl Service for BlobStore {
         Some(&REED_SOLOMON)
     }
 
+    fn reply_usage(&self) -> super::ReplyUsage {
+        self.replies.usage()
+    }
+
     fn census(&self) -> Option<Census> {
         self.states.front()?.as_ref().map(Map::census)
     }
@@ -203,12 +207,18 @@ impl Service for BlobStore {
         let id = environment.request_id;
         let repeated = id.and_then(|id| self.replies.repeated(id, || identify(call)));
         let id = id.filter(|_| repeated.is_none());
-        let mut execution = repeated.unwrap_or_else(|| self.run(call, environment));
-        let state = apply(self.live(), &execution.delta)
-            .expect("the delta was just encoded for this state");
-        self.states.push_back(state);
-        self.replies
-            .push(id.map(|id| StoredReply::add_to(&mut execution, id, call)));
+        let mut execution;
+        if call.starts_with(&SET_REQUEST_IDS.to_le_bytes()) {
+            self.states.push_back(self.live());
+            execution = self.replies.set_budget(call);
+        } else {
+            execution = repeated.unwrap_or_else(|| self.run(call, environment));
+            let state = apply(self.live(), &execution.delta)
+                .expect("the delta was just encoded for this state");
+            self.states.push_back(state);
+            self.replies
+                .push(id.map(|id| StoredReply::add_to(&mut execution, id, call)));
+        }
         self.executions
             .finish(running, &mut execution, &self.context);
         execution

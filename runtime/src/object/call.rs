@@ -12,6 +12,7 @@ use super::graph::{Decoder, Encoder};
 use super::value::Value;
 use crate::call::queued::Standing;
 use crate::call::{RESULT, read_only, with_names};
+use crate::wire::{Reader, WireError};
 use std::cell::Cell;
 
 /// The arguments of a call: a tuple of values, or [`Many`].
@@ -300,6 +301,42 @@ pub(crate) fn decode_reply_with<T>(reply: &[u8], read: Read<T>, cx: &mut Context
             Predefined::BadCast,
             format!("the method was executed, and its result cannot be read here: {damaged}"),
         )),
+    }
+}
+
+/// The start of a reply, for a reader that has no heap.
+pub enum ReplyHead<'a> {
+    /// The encoded result, followed by its objects.
+    Result(&'a [u8]),
+    /// The encoded reference to an exception, followed by its objects.
+    Thrown(&'a [u8]),
+    /// An exception that the runtime has raised.
+    Predefined {
+        kind: Predefined,
+        message: &'a str,
+        position: &'a str,
+    },
+}
+
+impl<'a> ReplyHead<'a> {
+    /// # Errors
+    /// If the reply is malformed, or in the format of release 0.1.0.
+    pub fn read(reply: &'a [u8]) -> Result<Self, WireError> {
+        let mut from = Reader::new(reply);
+        let position = match from.u8()? {
+            RESULT => return Ok(Self::Result(from.rest())),
+            EXCEPTION => from.str()?,
+            _ => return Err(WireError::BadTag("reply")),
+        };
+        if from.bool()? {
+            return Ok(Self::Thrown(from.rest()));
+        }
+        let kind = Predefined::ALL.get(usize::from(from.u8()?));
+        Ok(Self::Predefined {
+            kind: *kind.ok_or(WireError::BadTag("exception"))?,
+            message: from.str()?,
+            position,
+        })
     }
 }
 

@@ -98,6 +98,20 @@ pub(crate) fn texts_of(schema: &Schema) -> Vec<String> {
     Classes::of(&[]).texts().into_iter().chain(own).collect()
 }
 
+/// Returns the class with this name, and its definition.
+#[must_use]
+pub fn described_class(code: &super::Code, name: &str) -> Option<(&'static ClassInfo, String)> {
+    let predefined = super::PREDEFINED
+        .iter()
+        .chain([&<super::OutcomeUnknown as super::Class>::INFO]);
+    let class = code
+        .classes
+        .iter()
+        .chain(predefined)
+        .find(|it| it.name == name)?;
+    Some((class, text_of(class)))
+}
+
 fn text_of(class: &ClassInfo) -> String {
     text(class.stored_name(), present(class).attributes.into_iter())
 }

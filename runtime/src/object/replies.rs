@@ -5,33 +5,86 @@
 //! snapshots contain the whole table. Like the heap, the table keeps one undo record for each
 //! uncommitted command. It takes no space in the state of a server that never received a request
 //! id.
+//!
+//! The oldest replies are evicted when the table exceeds its *budget*. Each replica evicts
+//! independently and must evict the same replies, so the budget is replicated too, and the constants
+//! of this module are part of the state format.
+
+mod ring;
 
 use super::call::described;
 use super::exception::Predefined;
 use super::heap::DEFINED;
 use super::{Damaged, Execution, Verdict};
-use crate::wire::{Reader, Wire, WireError, Writer};
-use imbl::Vector;
+use crate::call::REQUEST_ID_MIB_MAX;
+use crate::wire::{Reader, WireError, Writer};
+use ring::{Entries, Ring};
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::Arc;
 
-/// Maximum number of stored replies. The oldest replies are evicted first. Each replica evicts
-/// independently and must evict the same replies, so this limit is part of the state format.
-const REPLIES_MAX: usize = 250_000;
-/// Maximum total size of the stored replies. Like `REPLIES_MAX`, it is part of the state format.
-const BYTES_MAX: usize = 64 << 20;
+/// The budget that the first reply sets. It holds whatever the limits of release 0.2.0 allow.
+const DEFAULT_MIB: u64 = 80;
+/// The limits of release 0.2.0, which apply while a table has only replies of that release.
+const LEGACY_REPLIES_MAX: usize = 250_000;
+const LEGACY_BYTES_MAX: usize = 64 << 20;
+
+/// Size of an encoded entry without its body, if that is shorter than 128 bytes.
+const HEADER_BYTES: usize = 26;
+/// The bytes of the budget that a reply takes in addition to its body: the header, and the index.
+const OVERHEAD_BYTES: usize = HEADER_BYTES + 20;
 
 /// Marks a delta or snapshot that contains replies. The marker is unambiguous, because `DEFINED` is
 /// otherwise followed by the heap's next object id, which is never 0.
 const WITH_REPLIES: [u8; 2] = [DEFINED, 0];
 
-/// The stored reply to a call with a request id.
-pub(super) struct Reply {
+/// The flags of an entry. Release 0.2.0 wrote only the first.
+const RAISED: u8 = 1;
+const BUDGETED: u8 = 2;
+/// The entry is no reply, and has a budget in MiB in place of the hash of a call.
+const SETS_BUDGET: u8 = 4;
+
+/// The stored reply to a call with a request id, or a new budget.
+#[derive(Clone, Copy)]
+struct Entry<'a> {
     id: u128,
     /// The hash of the method and its arguments.
     call: u64,
-    raised: bool,
-    body: Vec<u8>,
+    flags: u8,
+    body: &'a [u8],
+}
+
+impl<'a> Entry<'a> {
+    fn of_budget(mebibytes: u64) -> Self {
+        Self {
+            id: 0,
+            call: mebibytes,
+            flags: SETS_BUDGET,
+            body: &[],
+        }
+    }
+
+    fn write(self, to: &mut Writer) {
+        to.u128(self.id);
+        to.u64(self.call);
+        to.u8(self.flags);
+        to.bytes(self.body);
+    }
+
+    fn read(from: &mut Reader<'a>) -> Result<Self, WireError> {
+        let (id, call, flags, body) = (from.u128()?, from.u64()?, from.u8()?, from.bytes()?);
+        if flags > SETS_BUDGET || (flags == SETS_BUDGET && !is_budget(call)) {
+            return Err(WireError::BadValue("a stored reply"));
+        }
+        Ok(Self {
+            id,
+            call,
+            flags,
+            body,
+        })
+    }
+}
+
+fn is_budget(mebibytes: u64) -> bool {
+    (1..=REQUEST_ID_MIB_MAX).contains(&mebibytes)
 }
 
 /// Hashes a method number and its arguments.
@@ -44,17 +97,39 @@ pub(super) fn identify(call: &[u8]) -> u64 {
     u64::from_le_bytes(bytes)
 }
 
+/// The encoded entry that a command adds to the table.
+pub(super) struct Reply(Vec<u8>);
+
 impl Reply {
-    /// Builds the table entry for `execution`, and prefixes it to the execution's delta.
+    /// Builds the entry for `execution`, and prefixes it to the execution's delta.
     pub(super) fn add_to(execution: &mut Execution, id: u128, call: &[u8]) -> Self {
-        let reply = Self {
+        Self::with_flags(BUDGETED, execution, id, call)
+    }
+
+    /// Like `add_to`, for a call that is replayed from a log of release 0.2.0.
+    pub(super) fn add_legacy(execution: &mut Execution, id: u128, call: &[u8]) -> Self {
+        Self::with_flags(0, execution, id, call)
+    }
+
+    fn with_flags(flags: u8, execution: &mut Execution, id: u128, call: &[u8]) -> Self {
+        let reply = Self::of(Entry {
             id,
             call: identify(call),
-            raised: execution.verdict != Verdict::Completed,
-            body: execution.reply.clone(),
-        };
-        execution.delta = [&WITH_REPLIES, reply.to_bytes().as_slice(), &execution.delta].concat();
+            flags: flags | (RAISED * u8::from(execution.verdict != Verdict::Completed)),
+            body: &execution.reply,
+        });
+        execution.delta = [&WITH_REPLIES, &*reply.0, &execution.delta].concat();
         reply
+    }
+
+    fn of(entry: Entry<'_>) -> Self {
+        let mut bytes = Writer::with_capacity(HEADER_BYTES + entry.body.len());
+        entry.write(&mut bytes);
+        Self(bytes.into_bytes())
+    }
+
+    fn entry(&self) -> Entry<'_> {
+        Entry::read(&mut Reader::new(&self.0)).expect("`of` has encoded the entry")
     }
 
     /// Splits a delta into its reply, if any, and the changes to the objects.
@@ -63,43 +138,39 @@ impl Reply {
             return Ok((None, delta));
         };
         let mut reader = Reader::new(rest);
-        Ok((Some(Self::read(&mut reader)?), reader.rest()))
+        Ok((Some(Self::of(Entry::read(&mut reader)?)), reader.rest()))
     }
 }
 
-impl Wire for Reply {
-    const BYTES_MIN: usize = 26;
-
-    fn write(&self, to: &mut Writer) {
-        to.u128(self.id);
-        to.u64(self.call);
-        to.bool(self.raised);
-        to.bytes(&self.body);
-    }
-
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Ok(Self {
-            id: from.u128()?,
-            call: from.u64()?,
-            raised: from.bool()?,
-            body: from.bytes()?.to_vec(),
-        })
-    }
+/// The size of a table. All sizes are in bytes of the budget.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ReplyUsage {
+    pub count: u64,
+    pub bytes: u64,
+    pub budget: u64,
+    /// The total size of the replies that were committed since the table was created or restored.
+    pub added: u64,
 }
 
 /// The reply table of one replica.
 #[derive(Default)]
 pub(super) struct Replies {
-    /// Both committed and uncommitted replies.
-    by_id: BTreeMap<u128, Arc<Reply>>,
-    committed: Committed,
-    committed_bytes: usize,
-    uncommitted: VecDeque<Option<Arc<Reply>>>,
+    committed: Ring,
+    /// In MiB. `None` while the limits of release 0.2.0 apply.
+    budget: Option<u64>,
+    added: u64,
+    uncommitted: VecDeque<Option<Reply>>,
+    /// The number of the command that stored each uncommitted reply.
+    commands: BTreeMap<u128, u64>,
+    /// The number of the oldest uncommitted command.
+    first_command: u64,
 }
 
-/// The replies of committed commands, oldest first. Cheap to clone.
-#[derive(Clone, Default)]
-pub(super) struct Committed(Vector<Arc<Reply>>);
+/// The committed part of a table. Cheap to create.
+pub(super) struct Committed {
+    entries: Entries,
+    budget: Option<u64>,
+}
 
 /// The message for a request id that an earlier call has used. Clients recognise it by this text.
 pub(crate) const REUSED: &str = "a call with this request id was executed, with another method or other \
@@ -109,9 +180,12 @@ impl Replies {
     /// Returns the stored reply for a request id, if any. `call` computes the [hash](identify) of
     /// the method and its arguments.
     pub(super) fn repeated(&self, id: u128, call: impl FnOnce() -> u64) -> Option<Execution> {
-        let known = self.by_id.get(&id)?;
+        let command = self.commands.get(&id);
+        let reply = command.and_then(|it| self.uncommitted.get((it - self.first_command) as usize));
+        let known = reply.and_then(Option::as_ref).map(Reply::entry);
+        let known = known.or_else(|| self.committed.find(id))?;
         let (reply, raised) = if known.call == call() {
-            (known.body.clone(), known.raised)
+            (known.body.to_vec(), known.flags & RAISED != 0)
         } else {
             (described(Predefined::PreconditionFailed, REUSED), true)
         };
@@ -126,34 +200,98 @@ impl Replies {
         })
     }
 
+    /// Executes a call of `SET_REQUEST_IDS`, and pushes its undo record.
+    pub(super) fn set_budget(&mut self, call: &[u8]) -> Execution {
+        let mebibytes = crate::call::queued::number_in(call).filter(|it| is_budget(*it));
+        let reply = mebibytes.map(|it| Reply::of(Entry::of_budget(it)));
+        let execution = match &reply {
+            Some(reply) => Execution {
+                delta: [&WITH_REPLIES, &*reply.0].concat(),
+                reply: Vec::new(),
+                verdict: Verdict::Completed,
+            },
+            None => Execution {
+                delta: Vec::new(),
+                reply: super::raised("the budget for request ids is out of range"),
+                verdict: Verdict::Raised,
+            },
+        };
+        self.push(reply);
+        execution
+    }
+
     /// Pushes the undo record of a command, and stores its reply if it has one.
     pub(super) fn push(&mut self, reply: Option<Reply>) {
-        let reply = reply.map(Arc::new);
-        if let Some(reply) = &reply {
-            self.by_id.insert(reply.id, Arc::clone(reply));
+        if let Some(id) = id_of(reply.as_ref()) {
+            let command = self.first_command + self.uncommitted.len() as u64;
+            self.commands.insert(id, command);
         }
         self.uncommitted.push_back(reply);
     }
 
     /// Rolls back the newest undo record.
     pub(super) fn undo(&mut self) {
-        if let Some(reply) = self.uncommitted.pop_back().flatten() {
-            self.forget(&reply);
+        let Some(id) = id_of(self.uncommitted.pop_back().flatten().as_ref()) else {
+            return;
+        };
+        // An id is stored again after its waiting call was withdrawn, or after the leader has evicted it.
+        let mut replies = self.uncommitted.iter();
+        match replies.rposition(|it| id_of(it.as_ref()) == Some(id)) {
+            Some(place) => self.commands.insert(id, self.first_command + place as u64),
+            None => self.commands.remove(&id),
+        };
+    }
+
+    /// Commits the oldest undo record, and evicts replies that exceed the budget.
+    pub(super) fn discard_undo(&mut self) {
+        let Some(reply) = self.uncommitted.pop_front() else {
+            return;
+        };
+        if let Some(id) = id_of(reply.as_ref())
+            && self.commands.get(&id) == Some(&self.first_command)
+        {
+            self.commands.remove(&id);
+        }
+        self.first_command += 1;
+        if let Some(reply) = reply {
+            self.commit(reply.entry());
         }
     }
 
-    /// Commits the oldest undo record, and evicts replies that exceed the limits.
-    pub(super) fn discard_undo(&mut self) {
-        let Some(reply) = self.uncommitted.pop_front().flatten() else {
-            return;
-        };
-        self.committed_bytes += reply.body.len();
-        self.committed.0.push_back(reply);
-        while (self.committed.0.len() > REPLIES_MAX || self.committed_bytes > BYTES_MAX)
-            && let Some(oldest) = self.committed.0.pop_front()
-        {
-            self.committed_bytes -= oldest.body.len();
-            self.forget(&oldest);
+    fn commit(&mut self, entry: Entry<'_>) {
+        if entry.flags == SETS_BUDGET {
+            self.budget = Some(entry.call);
+        } else {
+            if entry.flags & BUDGETED != 0 {
+                self.budget.get_or_insert(DEFAULT_MIB);
+            }
+            self.added += (entry.body.len() + OVERHEAD_BYTES) as u64;
+            self.committed.push(entry);
+        }
+        while self.is_too_large() {
+            self.committed.pop();
+        }
+    }
+
+    /// The newest reply is kept even if it alone exceeds the budget.
+    fn is_too_large(&self) -> bool {
+        let (count, bodies) = (self.committed.len(), self.committed.body_bytes());
+        match self.budget {
+            Some(budget) => count > 1 && self.bytes() > budget << 20,
+            None => count > LEGACY_REPLIES_MAX || bodies > LEGACY_BYTES_MAX,
+        }
+    }
+
+    fn bytes(&self) -> u64 {
+        (self.committed.body_bytes() + self.committed.len() * OVERHEAD_BYTES) as u64
+    }
+
+    pub(super) fn usage(&self) -> ReplyUsage {
+        ReplyUsage {
+            count: self.committed.len() as u64,
+            bytes: self.bytes(),
+            budget: self.budget.unwrap_or(DEFAULT_MIB) << 20,
+            added: self.added,
         }
     }
 
@@ -164,30 +302,18 @@ impl Replies {
     /// Evicts the oldest replies, but not the newest, until the committed ones take at most about
     /// `bytes_max`. Returns their exact size in a snapshot.
     pub(super) fn trim(&mut self, bytes_max: usize) -> usize {
-        while self.committed_bytes + self.committed.0.len() * Reply::BYTES_MIN > bytes_max
-            && self.committed.0.len() > 1
-            && let Some(oldest) = self.committed.0.pop_front()
-        {
-            self.committed_bytes -= oldest.body.len();
-            self.forget(&oldest);
+        let ring = &mut self.committed;
+        while ring.body_bytes() + ring.len() * HEADER_BYTES > bytes_max && ring.len() > 1 {
+            ring.pop();
         }
-        self.committed.append_to(Writer::new()).as_slice().len()
-    }
-
-    /// Removes `reply` from the index, unless a newer reply has the same id. That happens if the
-    /// leader, which commits earlier, has already evicted the id and accepted it again.
-    fn forget(&mut self, reply: &Arc<Reply>) {
-        if self
-            .by_id
-            .get(&reply.id)
-            .is_some_and(|known| Arc::ptr_eq(known, reply))
-        {
-            self.by_id.remove(&reply.id);
-        }
+        self.committed().append_to(Writer::new()).len()
     }
 
     pub(super) fn committed(&self) -> Committed {
-        self.committed.clone()
+        Committed {
+            entries: self.committed.entries().clone(),
+            budget: self.budget,
+        }
     }
 
     /// Splits a snapshot into its reply table and the encoded objects.
@@ -197,54 +323,57 @@ impl Replies {
             return Ok((replies, snapshot));
         };
         let mut reader = Reader::new(rest);
-        for _ in 0..reader.count(Reply::BYTES_MIN)? {
-            replies.push(Some(Reply::read(&mut reader)?));
-            replies.discard_undo();
+        for _ in 0..reader.count(HEADER_BYTES)? {
+            replies.commit(Entry::read(&mut reader)?);
         }
+        replies.added = 0;
         Ok((replies, reader.rest()))
     }
 }
 
+fn id_of(reply: Option<&Reply>) -> Option<u128> {
+    let entry = reply?.entry();
+    (entry.flags != SETS_BUDGET).then_some(entry.id)
+}
+
 impl Committed {
+    fn len(&self) -> usize {
+        self.entries.len() + usize::from(self.budget.is_some())
+    }
+
+    /// Returns the bytes that precede the replies in a snapshot.
+    fn head(&self) -> Writer {
+        let mut out = Writer::new();
+        if self.len() > 0 {
+            out.raw(&WITH_REPLIES);
+            out.length(self.len());
+        }
+        if let Some(budget) = self.budget {
+            Entry::of_budget(budget).write(&mut out);
+        }
+        out
+    }
+
     /// Appends the table as it precedes the objects in a snapshot.
     pub(super) fn append_to(&self, mut out: Writer) -> Writer {
-        if !self.0.is_empty() {
-            out.raw(&WITH_REPLIES);
-            out.sequence(&self.0, |to, reply| reply.write(to));
-        }
+        out.raw(self.head().as_slice());
+        self.entries.slices().for_each(|bytes| out.raw(bytes));
         out
     }
 
     /// Combines the hash of the objects with the table, giving the hash of the state.
     pub(super) fn hash_with(&self, objects: [u8; 32]) -> [u8; 32] {
-        if self.0.is_empty() {
+        if self.len() == 0 {
             return objects;
         }
-        blake3::keyed_hash(&objects, self.append_to(Writer::new()).as_slice()).into()
+        let mut hasher = blake3::Hasher::new_keyed(&objects);
+        hasher.update(self.head().as_slice());
+        for bytes in self.entries.slices() {
+            hasher.update(bytes);
+        }
+        hasher.finalize().into()
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn oldest_replies_are_evicted_at_either_limit() {
-        for (kept, bytes) in [(REPLIES_MAX, 1), (64, BYTES_MAX / 64)] {
-            let mut replies = Replies::default();
-            for id in 0..=kept as u128 {
-                let (call, raised, body) = (0, false, vec![0; bytes]);
-                replies.push(Some(Reply {
-                    id,
-                    call,
-                    raised,
-                    body,
-                }));
-                replies.discard_undo();
-            }
-            assert!(replies.repeated(0, || 0).is_none());
-            assert!(replies.repeated(1, || 0).is_some());
-            assert_eq!(replies.by_id.len(), kept);
-        }
-    }
-}
+mod tests;

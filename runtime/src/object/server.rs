@@ -21,14 +21,14 @@ use super::heap::{Garbage, Heap, Marking, NoDelta, Writes};
 use super::observe::{self, Executions};
 use super::parameters::{self, Names};
 use super::refusal::{exhausted_without_position, named, stopped, too_large};
-use super::replies::{Replies, Reply, identify};
+use super::replies::{Replies, Reply, ReplyUsage, identify};
 use super::rules;
 use super::served::{Dispatch, NewDispatch};
 use super::unknown::convert_escaping;
 use super::{
     Damaged, EFFECT_BYTES_MAX, Environment, Execution, Frozen, Service, Summary, Surplus, Verdict,
 };
-use crate::call::{RESET_CLOCK, ROLL_BACK, is_read_only, read_only};
+use crate::call::{RESET_CLOCK, ROLL_BACK, SET_REQUEST_IDS, is_read_only, read_only};
 use crate::limits::{self, Exceeded};
 use crate::wire::Wire;
 use std::sync::Arc;
@@ -131,6 +131,11 @@ impl Replica {
                 verdict: Verdict::Completed,
             };
         }
+        if method == SET_REQUEST_IDS {
+            self.heap_mut().push_empty_record();
+            self.headers.applied(None);
+            return self.replies.set_budget(call);
+        }
         let mut execution = match self.surplus() {
             _ if method == ROLL_BACK => {
                 self.roll_back(call.get(size_of::<u64>()..).unwrap_or_default())
@@ -189,7 +194,12 @@ impl Replica {
 
     /// Runs a call, unless its request id already has a stored reply.
     fn execute_once(&mut self, call: &[u8], environment: &Environment) -> Execution {
-        let (whole, (call, _)) = (call, parameters::split(call));
+        let (whole, (call, names)) = (call, parameters::split(call));
+        let add_reply = if names.is_some() {
+            Reply::add_to
+        } else {
+            Reply::add_legacy
+        };
         let id = environment.request_id;
         if let Some(repeated) = id.and_then(|id| self.stored_reply(id, || identify(call))) {
             self.heap_mut().push_empty_record();
@@ -200,7 +210,7 @@ impl Replica {
         // A refusal does not use up the request id, because another version of the program may
         // accept the call later.
         let id = id.filter(|_| !self.has_refused);
-        let mut reply = id.map(|id| Reply::add_to(&mut execution, id, call));
+        let mut reply = id.map(|id| add_reply(&mut execution, id, call));
         let bytes = execution.delta.len() + execution.reply.len();
         if let Some(id) = id
             && bytes > EFFECT_BYTES_MAX
@@ -218,7 +228,7 @@ impl Replica {
                 reply: too_large(call, bytes, environment),
                 verdict: Verdict::Raised,
             };
-            reply = Some(Reply::add_to(&mut execution, id, call));
+            reply = Some(add_reply(&mut execution, id, call));
         }
         self.replies.push(reply);
         execution
@@ -380,6 +390,10 @@ impl Service for Replica {
 
     fn repeated(&self, request_id: u128, call: u64) -> Option<Execution> {
         self.stored_reply(request_id, || call)
+    }
+
+    fn reply_usage(&self) -> ReplyUsage {
+        self.replies.usage()
     }
 
     fn agenda(&self) -> Option<Arc<Agenda>> {

@@ -23,7 +23,7 @@ pub(super) fn print_secret(text: &str) -> i32 {
         Ok(()) => 0,
         Err(why) => {
             let why = format!(
-                "{why}; the key is registered but lost, so repeat `invite` for a host, or run `rotate \
+                "{why}; the key is registered but lost, so repeat `invite` or `token`, or run `rotate \
                  --client` for a client"
             );
             fail(CANNOT_WRITE, &why, RUNTIME_FAILURE)

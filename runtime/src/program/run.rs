@@ -136,6 +136,20 @@ fn kernel(program: &'static Program, arguments: &[String]) -> i32 {
             let summary = commands::set_tolerance(&cluster, &wanted);
             finish("kernel tolerance", summary.map(line))
         }
+        Command::RequestIds(server, mebibytes, cluster) => {
+            let summary = commands::set_request_ids(&cluster, &server, mebibytes);
+            finish("kernel request-ids", summary.map(line))
+        }
+        Command::Token(command, cluster) => {
+            let print = |list: String| match &command.secret {
+                Some(text) => secret(format!("{text}\n")),
+                None => help::print(&list),
+            };
+            finish(
+                "kernel token",
+                commands::token(&cluster, &command).map(print),
+            )
+        }
         Command::Blob(command, cluster) => {
             let text = commands::blob(program, &cluster, &command);
             finish("kernel blob", text.map(|text| help::print(&text)))

@@ -133,6 +133,7 @@ impl ClusterStatus {
     fn replica_json(&self, host: HostId, replica: &ReplicaStatus, committed: u64) -> Json {
         let state_hash = replica.state_hash.map(|hash| hex(&hash));
         let interrupted = replica.interrupted.as_ref().map(running_json);
+        let ids = replica.request_ids;
         let frozen_until = replica.stands_still_until.as_deref();
         let unreadable = replica.unreadable.as_ref().map(|it| &it.reason);
         Json::object([
@@ -153,6 +154,15 @@ impl ClusterStatus {
             ("waiting_calls", replica.waiting_calls.into()),
             ("timers", replica.timers.into()),
             ("unreadable", unreadable.into()),
+            (
+                "request_ids",
+                Json::object([
+                    ("count", ids.count.into()),
+                    ("bytes", ids.bytes.into()),
+                    ("budget_bytes", ids.budget_bytes.into()),
+                    ("window_seconds", ids.window_seconds.into()),
+                ]),
+            ),
         ])
     }
 

@@ -222,6 +222,24 @@ fn render_server(status: &ClusterStatus, view: &ServerView, width: usize, text: 
             latest.waiting_calls, latest.timers
         );
     }
+    if let Some(latest) = replicas
+        .clone()
+        .max_by_key(|replica| (replica.leads, replica.issued))
+        && let ids = latest.request_ids
+        && ids.count > 0
+    {
+        let (count, used, budget) = (ids.count, ids.bytes >> 20, ids.budget_bytes >> 20);
+        let window = ids.window_seconds.map(|seconds| match seconds {
+            ..600 => format!(", remembered for {seconds} s"),
+            600..36_000 => format!(", remembered for {} min", seconds / 60),
+            _ => format!(", remembered for {} h", seconds / 3600),
+        });
+        let window = window.unwrap_or_default();
+        let _ = writeln!(
+            text,
+            "    request ids: {count}, in {used} of {budget} MiB{window}"
+        );
+    }
     if let Some(until) = replicas
         .clone()
         .find_map(|replica| replica.stands_still_until.as_ref())
@@ -436,6 +454,7 @@ mod tests {
                 interrupted: None,
                 stands_still_until: None,
                 waiting_calls: 0,
+                request_ids: Default::default(),
                 timers: 0,
                 running: (me == HOSTS[1]).then(|| Running {
                     method: "add".to_owned(),

@@ -142,6 +142,11 @@ impl Wire for ReplicaStatus {
         self.unreadable.write(to);
         to.varint(self.waiting_calls);
         to.varint(self.timers);
+        let ids = self.request_ids;
+        for number in [ids.count, ids.bytes, ids.budget_bytes] {
+            to.varint(number);
+        }
+        to.option(ids.window_seconds, Writer::varint);
         to.option(self.audit.as_ref(), |to, audit| {
             to.u64(audit.epoch);
             audit.findings.write(to);
@@ -168,6 +173,12 @@ impl Wire for ReplicaStatus {
             unreadable: from.value()?,
             waiting_calls: from.varint()?,
             timers: from.varint()?,
+            request_ids: super::RequestIds {
+                count: from.varint()?,
+                bytes: from.varint()?,
+                budget_bytes: from.varint()?,
+                window_seconds: from.option(Reader::varint)?,
+            },
             audit: from.option(|from| {
                 Ok(AuditStatus {
                     epoch: from.u64()?,

@@ -92,6 +92,12 @@ pub(super) fn status() -> HostStatus {
             has_quorum: true,
             waiting: 9,
             waiting_calls: 11,
+            request_ids: cmsl_runtime::status::RequestIds {
+                count: 13,
+                bytes: 700,
+                budget_bytes: 1 << 20,
+                window_seconds: Some(14),
+            },
             timers: 12,
             interrupted: None,
             stands_still_until: Some("2031-01-02T03:04:05.678Z".to_owned()),

@@ -5,6 +5,7 @@ use super::arguments::{is_set, required, value, values};
 use super::{byzantine, owner, owner_here, positional};
 use crate::contact::{address, is_address};
 use crate::identity::{HostId, JoinState, Secret};
+use crate::kernel::gateway::GatewayOptions;
 use crate::kernel::host::Peer;
 use crate::kernel::options::{KernelOptions, REPLACE_AFTER};
 use crate::kernel::watching::Watching;
@@ -93,6 +94,7 @@ pub(super) fn first_host(matches: &ArgMatches) -> Result<KernelOptions, String> 
         with_parent: is_set(matches, "with-parent"),
         is_temporary: is_set(matches, "temporary"),
         watching: Watching::parse(value(matches, "log"), value(matches, "metrics"))?,
+        gateway: GatewayOptions::from_matches(matches)?,
         byzantine,
         trusts_copy: false,
     })
@@ -213,6 +215,7 @@ pub(super) fn host(
         with_parent: is_set(matches, "with-parent"),
         is_temporary: is_set(matches, "temporary"),
         watching: Watching::parse(value(matches, "log"), value(matches, "metrics"))?,
+        gateway: GatewayOptions::from_matches(matches)?,
         byzantine: node_identity.byzantine.clone(),
         trusts_copy: is_set(matches, "trust-copy"),
     })

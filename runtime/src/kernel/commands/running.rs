@@ -209,5 +209,7 @@ pub fn require_keys(data: &Path) -> Result<(), CommandError> {
 /// Fails if the cluster is unreachable or rejects the request.
 pub fn remove(data: &Path, name: &str) -> Result<(), CommandError> {
     let (node_identity, _) = owner_here(data)?;
-    ask(&node_identity, |client| client.remove_host(name))
+    ask(&node_identity, |client| client.remove_host(name))?;
+    super::tokens::await_all_hosts(&contact(&node_identity)?);
+    Ok(())
 }

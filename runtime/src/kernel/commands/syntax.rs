@@ -5,6 +5,7 @@
 
 use super::arguments::{NEXT_USAGE_LINE, command, main_arguments, option, switch, usage};
 use super::byzantine;
+use crate::kernel::gateway;
 use clap::{Arg, Command};
 
 const STATIC_HOSTS_HELP: &str = "\
@@ -69,10 +70,12 @@ pub(super) fn kernel() -> Command {
         ))
         .arg(temporary())
         .args(monitoring())
+        .args(gateway::arguments())
         .arg(with_parent())
         .subcommands([init(), run(), invite(), join(), remove(), status()])
         .subcommands([backup(), verify(), restore(), delete(), probe()])
-        .subcommands([tolerance(), keys(), rotate(), finalize()])
+        .subcommands([tolerance(), request_ids(), keys(), rotate(), finalize()])
+        .subcommand(super::tokens::subcommand())
         .subcommand(super::blob::subcommand())
         .subcommands(maintenance())
         .subcommands(byzantine::subcommands());
@@ -164,6 +167,7 @@ fn host_command(name: &'static str, about: &'static str, forms: &[&str]) -> Comm
             temporary().hide(true),
         ])
         .args(monitoring())
+        .args(gateway::arguments())
         .after_help(HOST_HELP)
 }
 
@@ -247,13 +251,13 @@ fn invite() -> Command {
 }
 
 fn remove() -> Command {
-    let about = "Remove a host or a client, or stop accepting unencrypted connections";
+    let about = "Remove a host, a client or a token, or stop accepting unencrypted connections";
     let forms = [
         "BIN kernel remove NAME (--data FOLDER | --key FILE)",
         "BIN kernel remove --plain --data FOLDER",
     ];
     let name = "A host, which leaves once its replicas have moved to other hosts, or a\n\
-                client, which loses access at once";
+                client or token, which loses access at once";
     let plain = "Accept only encrypted connections from now on. For a cluster that was\n\
                  started with --peers, once all of its hosts have keys";
     admin_command("remove", about, &forms)
@@ -315,6 +319,14 @@ fn tolerance() -> Command {
         tolerance.help("The new tolerance"),
         option("replicas", "N", replicas),
     ])
+}
+
+fn request_ids() -> Command {
+    let about = "Set the memory in which a server remembers request ids and idempotency keys";
+    let form = "BIN kernel request-ids SERVER MIB (--data FOLDER | --cluster CLUSTER | --key FILE)";
+    let help = "The budget, 80 by default. An id takes 46 bytes, plus its reply";
+    cluster_command("request-ids", about, form)
+        .args([server(), Arg::new("MIB").required(true).help(help)])
 }
 
 fn keys() -> Command {

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use super::{Change, Directory, Entry};
 use crate::call::directory::{DirectoryCall, DirectoryReply, Holder, ListedKey, Model, ServerSpec};
-use crate::call::{Call, REFUSE, RESET_CLOCK, ROLL_BACK, SETTLE};
+use crate::call::{Call, REFUSE, RESET_CLOCK, ROLL_BACK, SET_REQUEST_IDS, SETTLE};
 use crate::identity::{Configuration, PublicKey, Reads, ServerId, SignedConfiguration};
 use crate::kernel::replication::{ProtocolRecord, byzantine_obstacle, is_byzantine_protocol};
 use crate::protocol::Privilege;
@@ -51,7 +51,7 @@ pub(in crate::kernel) fn privilege(server: ServerId, call: &[u8]) -> Privilege {
     let Ok(call) = Call::decode(call) else {
         return Privilege::Ordinary;
     };
-    if [RESET_CLOCK, ROLL_BACK, REFUSE].contains(&call.method()) {
+    if [RESET_CLOCK, ROLL_BACK, REFUSE, SET_REQUEST_IDS].contains(&call.method()) {
         return Privilege::Operator;
     }
     if server != ServerId::DIRECTORY || call.method() == SETTLE {
@@ -84,6 +84,7 @@ impl Directory {
                 let keys = self.live.roster.keys(operator);
                 return Some((DirectoryReply::Keys(keys), Change::default()));
             }
+            DirectoryCall::Token(_) => invalid(crate::kernel::gateway::NOT_BYZANTINE),
             DirectoryCall::SetTolerance { .. } => invalid(
                 "in a Byzantine cluster, every server runs on all hosts and tolerates as many faults as the cluster",
             ),

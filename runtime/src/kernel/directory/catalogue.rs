@@ -6,6 +6,7 @@
 
 use super::members::{Members, Moves};
 use super::{ClusterVersion, Roster};
+use crate::call::directory::Tokens;
 use crate::identity::{HostId, Reads, Replication, ServerId};
 use crate::kernel::replication::{Policy, Properties, ProtocolRecord};
 use crate::protocol::Quorum;
@@ -91,6 +92,8 @@ pub struct Change {
     pub roster: Option<Arc<Roster>>,
     /// The new cluster version, if it changes.
     pub version: Option<ClusterVersion>,
+    /// The new tokens of the gateway, if they change.
+    pub tokens: Option<Arc<Tokens>>,
 }
 
 impl Change {
@@ -106,7 +109,12 @@ impl Change {
     #[must_use]
     pub fn is_empty(&self) -> bool {
         let servers = self.begin.len() + self.end.len() + self.moves.len();
-        servers == 0 && self.members.is_none() && self.roster.is_none() && self.version.is_none()
+        servers == 0 && self.members.is_none() && !self.has_later_fields()
+    }
+
+    /// Whether a field is set that release 0.2.0 does not have.
+    fn has_later_fields(&self) -> bool {
+        self.roster.is_some() || self.version.is_some() || self.tokens.is_some()
     }
 }
 
@@ -122,6 +130,7 @@ pub struct Catalogue {
     /// Empty unless the cluster is Byzantine.
     pub(in crate::kernel) roster: Arc<Roster>,
     pub(in crate::kernel) version: ClusterVersion,
+    pub tokens: Arc<Tokens>,
 }
 
 impl Default for Catalogue {
@@ -134,6 +143,7 @@ impl Default for Catalogue {
             members: Members::default(),
             roster: Arc::default(),
             version: ClusterVersion::default(),
+            tokens: Arc::default(),
         }
     }
 }
@@ -143,6 +153,12 @@ impl Catalogue {
     #[must_use]
     pub fn next(&self) -> u64 {
         self.next
+    }
+
+    /// Returns two counters that grow with each new server, and with each change of the tokens.
+    #[must_use]
+    pub fn stamp(&self) -> (u64, u64) {
+        (self.next, self.tokens.revision)
     }
 
     #[must_use]
@@ -234,6 +250,9 @@ impl Catalogue {
         if let Some(version) = change.version {
             inverse.version = Some(std::mem::replace(&mut self.version, version));
         }
+        if let Some(tokens) = &change.tokens {
+            inverse.tokens = Some(std::mem::replace(&mut self.tokens, Arc::clone(tokens)));
+        }
         inverse
     }
 
@@ -297,7 +316,7 @@ impl Wire for Change {
         self.end.write(to);
         // The format of release 0.1.0 ends here. The newer fields are written only if they are in
         // use.
-        let has_more = self.roster.is_some() || self.version.is_some();
+        let has_more = self.has_later_fields();
         if self.members.is_some() || !self.moves.is_empty() || has_more {
             to.sequence(&self.moves, |to, (id, moves)| {
                 id.write(to);
@@ -308,6 +327,9 @@ impl Wire for Change {
         if has_more {
             self.roster.write(to);
             self.version.write(to);
+        }
+        if let Some(tokens) = &self.tokens {
+            tokens.write(to);
         }
     }
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
@@ -327,6 +349,7 @@ impl Wire for Change {
             members,
             roster,
             version,
+            tokens: (from.remaining() > 0).then(|| from.value()).transpose()?,
         })
     }
 }
@@ -338,7 +361,8 @@ impl Wire for Catalogue {
         to.sequence(self.entries.values(), |to, entry| entry.write(to));
         // The format of release 0.1.0 ends here. The newer fields are written only if they are in
         // use.
-        let has_version = self.version != ClusterVersion::default();
+        let has_tokens = self.tokens.revision > 0;
+        let has_version = self.version != ClusterVersion::default() || has_tokens;
         let has_roster = *self.roster != Roster::default() || has_version;
         if !self.members.has_initial_members() || !self.moves.is_empty() || has_roster {
             to.sequence(&self.moves, |to, (id, moves)| {
@@ -352,6 +376,9 @@ impl Wire for Catalogue {
         }
         if has_version {
             self.version.write(to);
+        }
+        if has_tokens {
+            self.tokens.write(to);
         }
     }
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
@@ -383,6 +410,9 @@ impl Wire for Catalogue {
         }
         if from.remaining() > 0 {
             catalogue.version = from.value()?;
+        }
+        if from.remaining() > 0 {
+            catalogue.tokens = from.value()?;
         }
         Ok(catalogue)
     }

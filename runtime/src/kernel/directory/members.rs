@@ -118,7 +118,7 @@ impl Members {
         hosts.filter_map(|(id, member)| Some((*id, member.admission?)))
     }
 
-    fn named(&self, name: &str) -> Option<HostId> {
+    pub(super) fn named(&self, name: &str) -> Option<HostId> {
         let mut hosts = self.hosts.iter();
         let found = hosts.find(|(_, member)| member.name == name);
         found.map(|(id, _)| *id)
@@ -133,7 +133,7 @@ fn invalid<T>(why: String) -> Result<T, DirectoryReply> {
 
 /// Checks that `name` is valid for a host or a client program, and that no client program already
 /// has it.
-fn check_name(name: &str, members: &Members) -> Result<(), DirectoryReply> {
+pub(super) fn check_name(name: &str, members: &Members) -> Result<(), DirectoryReply> {
     let is_odd = |c: char| c.is_control() || c.is_whitespace() || "=,".contains(c);
     if name.is_empty() || name.len() > NAME_BYTES_MAX || name.contains(is_odd) {
         return invalid(format!(
@@ -151,7 +151,7 @@ fn check_name(name: &str, members: &Members) -> Result<(), DirectoryReply> {
 impl Directory {
     /// Returns the current hosts. While the record is empty, it is built from the kernel's initial
     /// hosts.
-    fn members(&self) -> Members {
+    pub(super) fn members(&self) -> Members {
         if !self.live.members().has_initial_members() {
             return self.live.members().clone();
         }
@@ -303,7 +303,7 @@ impl Directory {
             return Ok((DirectoryReply::Done, members));
         }
         let Some(id) = members.named(name) else {
-            return invalid(format!("there is no host or client named {name}"));
+            return invalid(format!("there is no host, client or token named {name}"));
         };
         for entry in self
             .live

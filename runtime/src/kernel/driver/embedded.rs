@@ -8,16 +8,16 @@ use super::enrol::find_cluster;
 use super::shutdown::{Departure, PATIENCE, POLL_INTERVAL, Shutdown};
 use super::start::{self, Running, launch};
 use super::{Driver, LimitSettings, await_configuration, logger};
-use crate::identity::Known;
 use crate::output::log_line;
 
+use crate::kernel::gateway::LocalHost;
 use crate::kernel::log::Level;
 use crate::kernel::options::KernelOptions;
 use crate::object::Program;
 use crate::thread;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::thread::Thread;
 use std::time::Instant;
 use tokio::runtime::Runtime;
@@ -28,9 +28,7 @@ type Outcome = Option<Result<(), String>>;
 
 /// Handle to a running kernel. Dropping it stops the kernel.
 pub(crate) struct Embedded {
-    /// Stands in for `known` until the kernel runs.
-    first_known: Vec<Known>,
-    known: Arc<OnceLock<Arc<Mutex<Vec<Known>>>>>,
+    pub host: LocalHost,
     supervisor: Thread,
     is_to_stop: Arc<AtomicBool>,
     outcome: watch::Receiver<Outcome>,
@@ -48,10 +46,10 @@ impl Embedded {
         let ending = Arc::new(Ending::supervised_here());
         thread::set_owner(Arc::clone(&ending) as _);
         let (tell, outcome) = watch::channel(None);
-        let (is_to_stop, known) = (Arc::<AtomicBool>::default(), Arc::<OnceLock<_>>::default());
+        let is_to_stop = Arc::<AtomicBool>::default();
+        let host = LocalHost::new(options, super::dialer::known(&options.peers));
         let kernel = Self {
-            first_known: super::dialer::known(&options.peers),
-            known: Arc::clone(&known),
+            host: host.clone(),
             supervisor: std::thread::current(),
             is_to_stop: Arc::clone(&is_to_stop),
             outcome,
@@ -92,7 +90,7 @@ impl Embedded {
         {
             return clean_up(runtime, running, |_| report(Err(why)));
         }
-        known.get_or_init(|| Arc::clone(&running.driver.known));
+        running.driver.attach(&host);
         report(Ok(()));
         while !is_to_stop.load(Ordering::Acquire) && !ending.is_over() {
             std::thread::park();
@@ -104,17 +102,6 @@ impl Embedded {
         clean_up(runtime, running, |cleared| {
             tell.send_replace(Some(outcome.and(cleared)));
         });
-    }
-
-    /// Returns a function that lists the cluster's hosts. After the kernel has stopped, the
-    /// function returns the last known list.
-    pub(crate) fn hosts(&self) -> impl Fn() -> Vec<Known> + use<> {
-        let known = Arc::clone(&self.known);
-        let read = |known: &Arc<Mutex<Vec<Known>>>| {
-            known.lock().unwrap_or_else(PoisonError::into_inner).clone()
-        };
-        let first = self.first_known.clone();
-        move || known.get().map_or_else(|| first.clone(), read)
     }
 
     /// Starts the shutdown without waiting for it.

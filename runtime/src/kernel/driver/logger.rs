@@ -7,6 +7,7 @@ use crate::output::{self, STDERR, STDOUT};
 use std::fmt::Display;
 
 /// Writes the log of one host.
+#[derive(Clone)]
 pub(super) struct Logger {
     pub host: String,
     pub style: LogStyle,

@@ -63,9 +63,16 @@ impl Driver {
                     fragments: self.core().host.uses_blobs().then(|| self.keeper.traffic()),
                     dropped_prints: output::STDOUT.dropped(),
                 };
+                let gateway = self
+                    .gateway_metrics
+                    .get()
+                    .and_then(|it| it.get())
+                    .map(|render| render());
                 (
                     "200 OK",
-                    metrics.render(self.data_bytes()) + &system.render(),
+                    metrics.render(self.data_bytes())
+                        + &system.render()
+                        + &gateway.unwrap_or_default(),
                 )
             }
             Err(status) => (status, format!("{status}\n")),

@@ -7,6 +7,7 @@ use super::enrol::find_cluster;
 use super::shutdown::Departure;
 use super::start::{self, StartError, launch};
 use super::{LimitSettings, logger};
+use crate::kernel::gateway::{LocalHost, NOT_BYZANTINE};
 use crate::kernel::options::KernelOptions;
 use crate::object::Program;
 use crate::output;
@@ -26,8 +27,11 @@ pub const FAILED: i32 = 125;
 /// Runs the kernel of a host until it is asked to stop.
 ///
 /// # Errors
-/// Fails if the kernel cannot start. Nothing has changed on disk or on the network in that case.
+/// Fails if the kernel or its gateway cannot start.
 pub fn run(program: &'static Program, options: &KernelOptions) -> Result<(), StartError> {
+    if options.gateway.is_some() && options.byzantine.is_some() {
+        return Err(StartError::Setting(format!("--gateway: {NOT_BYZANTINE}")));
+    }
     thread::mark_essential();
     exit_on_panic();
     raise_open_files();
@@ -57,8 +61,18 @@ pub fn run(program: &'static Program, options: &KernelOptions) -> Result<(), Sta
     };
     let launched = launch(program, options, ending, LimitSettings::default());
     let (runtime, running) = launched.inspect_err(|_| logger::flush())?;
-    listens(running.listening.address());
-    runtime.block_on(shutdown_requested(Arc::clone(&orphaned.told)));
+    let host = LocalHost::new(options, Vec::new());
+    running.driver.attach(&host);
+    let gateway = options
+        .gateway
+        .as_ref()
+        .map(|it| it.start(host))
+        .transpose();
+    let outcome = gateway.map(|gateway| {
+        listens(running.listening.address());
+        runtime.block_on(shutdown_requested(Arc::clone(&orphaned.told)));
+        drop(gateway);
+    });
     if !options.is_temporary {
         shut_down(&running.driver, Departure::Rest);
     }
@@ -67,7 +81,7 @@ pub fn run(program: &'static Program, options: &KernelOptions) -> Result<(), Sta
     // A method that never returns must not keep the process alive.
     runtime.shutdown_background();
     logger::flush();
-    Ok(())
+    outcome.map_err(StartError::Setting)
 }
 
 /// Raises the limit on open files to the hard limit, because every log and connection needs a file

@@ -357,6 +357,7 @@ fn driver(
         clock,
         dialer: OnceLock::new(),
         known: Arc::new(Mutex::new(known(peers))),
+        gateway_metrics: OnceLock::new(),
         me: options.me,
         access,
         logger: logger(options, &ending),

@@ -6,7 +6,7 @@
 //! wait, and other hosts take over as leaders.
 
 use super::{Effect, Host};
-use crate::call::{Call, is_read_only, is_reserved_method};
+use crate::call::{Call, NO_SPACE, is_read_only, is_reserved_method};
 use crate::clock::Time;
 use crate::identity::{HostId, ServerId};
 use crate::kernel::fatal::Fatal;
@@ -113,7 +113,7 @@ impl Host {
         }
         let (host, disk) = self.indispensable_short_disk(replica)?;
         let why = format!(
-            "{}: {} was not executed, because host {} has {} of free disk space and a reserve of {}",
+            "{}: {} {NO_SPACE} {} has {} of free disk space and a reserve of {}",
             replica.entry.class,
             method_name(replica.class.calls, method),
             self.name_of(host),

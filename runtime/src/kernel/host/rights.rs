@@ -3,7 +3,7 @@
 use super::{Effect, Host};
 use crate::blob::{COMMAND, Command};
 use crate::call::directory::DirectoryCall;
-use crate::call::{Call, REFRESH, RESET_CLOCK, ROLL_BACK, SETTLE, is_read_only};
+use crate::call::{Call, REFRESH, RESET_CLOCK, ROLL_BACK, SET_REQUEST_IDS, SETTLE, is_read_only};
 use crate::identity::{Caller, ServerId, generation_of, is_of_reader};
 use crate::kernel::replica::ClientId;
 use crate::message::{Question, Refusal, ServerRequest, ToClient, ToKernel};
@@ -78,8 +78,9 @@ impl Host {
             (Rights::Calls, ServerId::DIRECTORY) => {
                 asked().is_none_or(|call| call.is_allowed_for_programs())
             }
-            (Rights::Calls, _) => !Call::decode(call)
-                .is_ok_and(|call| [RESET_CLOCK, ROLL_BACK].contains(&call.method())),
+            (Rights::Calls, _) => !Call::decode(call).is_ok_and(|call| {
+                [RESET_CLOCK, ROLL_BACK, SET_REQUEST_IDS].contains(&call.method())
+            }),
             (Rights::Reads, ServerId::DIRECTORY) => {
                 asked().is_none_or(|call| matches!(call, DirectoryCall::Find { .. }))
             }

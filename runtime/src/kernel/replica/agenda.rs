@@ -111,10 +111,11 @@ impl Attendant {
 }
 
 impl Replica {
-    /// Follows the committed agenda of a service that is not in use.
+    /// Follows the committed agenda and replies of a service that is not in use.
     pub(super) fn note_service(&mut self, service: &dyn Service, cx: &mut HostContext<'_>) {
         self.attendant.uncommitted.clear();
         self.note_agenda(service.agenda(), cx);
+        self.note_replies(service.reply_usage(), cx);
     }
 
     /// Follows the commits that are queued behind a running method. That method may be waiting for a

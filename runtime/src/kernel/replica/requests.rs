@@ -182,9 +182,10 @@ impl Replica {
 
     /// Whether `request` calls a read-only method and can run without a log entry.
     fn only_reads(&self, request: &Request) -> bool {
-        self.entry.id != ServerId::DIRECTORY
-            && Call::decode(&request.call)
-                .is_ok_and(|call| is_read_only(call.method()) && call.request_id.is_none())
+        Call::decode(&request.call).is_ok_and(|call| match self.entry.id {
+            ServerId::DIRECTORY => call.body == crate::call::directory::STAMP.to_le_bytes(),
+            _ => is_read_only(call.method()) && call.request_id.is_none(),
+        })
     }
 
     /// Answers a client's query about the progress of its request.

@@ -3,6 +3,7 @@
 use super::Value;
 use super::cast::{Castable, Wide};
 use crate::object::{Damaged, Decoder, Encoder, Outcome, Raised};
+use crate::wire::{Reader, Writer};
 use rust_decimal::{Decimal as Number, RoundingStrategy};
 use serde_core::{Deserialize, Deserializer, Serialize, Serializer, de};
 use std::fmt;
@@ -237,18 +238,17 @@ impl<'de> Deserialize<'de> for Decimal {
 }
 
 /// The encoding is the scale with the sign, and then the low and the high bits of the digits.
-impl Value for Decimal {
-    const NOMINAL_BYTES: usize = 16;
-
-    fn write(&self, out: &mut Encoder) {
-        let (digits, out) = (self.0.mantissa(), out.out());
+impl Decimal {
+    #[doc(hidden)]
+    pub fn write_to(&self, out: &mut Writer) {
+        let digits = self.0.mantissa();
         out.u8(self.0.scale() as u8 | if digits < 0 { NEGATIVE } else { 0 });
         out.varint(digits.unsigned_abs() as u64);
         out.varint((digits.unsigned_abs() >> 64) as u64);
     }
 
-    fn read(from: &mut Decoder<'_>) -> Result<Decimal, Damaged> {
-        let from = from.reader();
+    #[doc(hidden)]
+    pub fn read_from(from: &mut Reader<'_>) -> Result<Decimal, Damaged> {
         let (scale, low, high) = (from.u8()?, from.varint()?, from.varint()?);
         let high = u32::try_from(high).map_err(Damaged::new)?;
         let digits = i128::from(high) << 64 | i128::from(low);
@@ -259,6 +259,18 @@ impl Value for Decimal {
         };
         let number = Number::try_from_i128_with_scale(digits, (scale & !NEGATIVE).into());
         number.map(Decimal::from).map_err(Damaged::new)
+    }
+}
+
+impl Value for Decimal {
+    const NOMINAL_BYTES: usize = 16;
+
+    fn write(&self, out: &mut Encoder) {
+        self.write_to(out.out());
+    }
+
+    fn read(from: &mut Decoder<'_>) -> Result<Decimal, Damaged> {
+        Decimal::read_from(from.reader())
     }
 
     fn describe(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

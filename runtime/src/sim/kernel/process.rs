@@ -110,6 +110,7 @@ impl SimulatedHost {
             with_parent: false,
             is_temporary: false,
             watching: Watching::default(),
+            gateway: None,
             byzantine: None,
             trusts_copy: false,
         };

@@ -1,0 +1,155 @@
+//! The interface through which the crate `cmsl-gateway` reaches the cluster of its host: calls with
+//! encoded arguments, blob operations, and the status.
+
+use super::cluster::Cluster;
+use super::node::own_route;
+use super::sessions::Request;
+use crate::call::NO_SPACE;
+use crate::call::directory::STAMP;
+use crate::call::queued::Standing;
+use crate::client::{BlobError, CallError, Client, Reply};
+use crate::identity::ServerId;
+use crate::kernel::gateway::LocalHost;
+use crate::object::replies::REUSED;
+use crate::object::{Code, Predefined, is_refusal};
+use crate::status::{self, ClusterStatus};
+use crate::wire::Wire as _;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Interval at which `catch_up` looks at the local replica of the directory.
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
+
+/// A call whose arguments are encoded, and end with the names of the parameters.
+pub struct EncodedCall {
+    /// The names of the class and the method.
+    pub names: (&'static str, &'static str),
+    pub server: ServerId,
+    pub method: u64,
+    pub arguments: Vec<u8>,
+    pub request_id: Option<[u8; 16]>,
+    /// Time limit for the first reply, which may say that the call is queued.
+    pub timeout: Duration,
+    /// Time after which a queued call is withdrawn.
+    pub wait: Duration,
+    /// Dropped at the first reply, even if the caller has stopped waiting.
+    pub permit: Box<dyn Send + Sync>,
+}
+
+/// Cheap to clone.
+#[derive(Clone)]
+pub struct Upstream {
+    cluster: Cluster,
+    pub host: LocalHost,
+}
+
+impl Upstream {
+    /// Creates a handle with its own sessions.
+    #[must_use]
+    pub fn new(code: &'static Code, host: LocalHost, sessions: usize) -> Self {
+        let cluster = Cluster::at(code, own_route(host.clone()), sessions, None);
+        Self { cluster, host }
+    }
+
+    /// Sends a call. Dropping the future has the same effect as dropping a [`Call`](super::Call).
+    ///
+    /// # Errors
+    /// If the server does not reply in time.
+    pub async fn call(&self, call: EncodedCall) -> Result<Reply, CallError> {
+        let request = Request {
+            id: call.request_id,
+            timeout: Some(call.timeout),
+            wait: Some(call.wait),
+            permit: Some(call.permit),
+            ..Request::new(call.server, call.method, call.arguments)
+        };
+        super::call::run(self.cluster.clone(), call.names, request).await
+    }
+
+    /// Waits until the host knows every server and token that the directory has now.
+    ///
+    /// # Errors
+    /// If that takes longer than `timeout`.
+    pub async fn catch_up(&self, timeout: Duration) -> Result<(), String> {
+        let deadline = self.cluster.backend().now() + timeout;
+        let request = Request {
+            timeout: Some(timeout),
+            ..Request::new(ServerId::DIRECTORY, STAMP, Vec::new())
+        };
+        let reply = super::call::run(self.cluster.clone(), ("directory", "stamp"), request).await;
+        let reply = reply.map_err(|why| why.to_string())?;
+        let latest = <(u64, u64)>::from_bytes(&reply.body).map_err(|why| why.to_string())?;
+        loop {
+            let own = self.host.catalogue(|it| it.stamp());
+            if own.0 >= latest.0 && own.1 >= latest.1 {
+                return Ok(());
+            }
+            if self.cluster.backend().now() >= deadline {
+                return Err("this host is still catching up".to_owned());
+            }
+            self.cluster.sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Runs a blocking operation on a background thread. It runs to completion even if the future is
+    /// dropped.
+    ///
+    /// # Errors
+    /// The error of the operation, or the reason why the cluster is unreachable.
+    pub async fn with_client<T: Send + 'static>(
+        &self,
+        operation: impl FnOnce(&mut Client) -> Result<T, BlobError> + Send + 'static,
+    ) -> Result<T, BlobError> {
+        let done = self
+            .cluster
+            .run(|cx| Ok(cx.connector()?.with_blobs(operation)));
+        (done.await).unwrap_or_else(|failure| Err(CallError::ServerFailed(failure.message).into()))
+    }
+
+    /// Queries all hosts.
+    ///
+    /// # Errors
+    /// If none answers.
+    pub async fn status(&self) -> Result<ClusterStatus, String> {
+        let route = Arc::clone(&self.cluster.sessions().route);
+        let status = self.cluster.backend().spawn(move || {
+            let (addresses, access) = route()?;
+            status::ask_with(&addresses, &access).map_err(|why| format!("no host answers: {why}"))
+        });
+        (status.await)
+            .unwrap_or_else(|_| Err("cannot start a thread for the status query".to_owned()))
+    }
+
+    /// Whether a call is queued, or is still being withdrawn.
+    #[must_use]
+    pub fn has_waiting_calls(&self) -> bool {
+        self.cluster.sessions().waits.is_running()
+    }
+}
+
+/// Whether a reply says that the call was withdrawn at the end of its wait.
+#[must_use]
+pub fn is_withdrawn(reply: &Reply) -> bool {
+    Standing::of(&reply.body) == Some(Standing::Withdrawn)
+}
+
+/// The reason why a server has raised an exception without starting the method.
+pub enum Refused {
+    KeyReused,
+    /// The server runs another version of the program, or a disk is full. The request id is still unused.
+    ForNow,
+}
+
+impl Refused {
+    /// Classifies an exception that the runtime has raised.
+    #[must_use]
+    pub fn of(kind: Predefined, message: &str, position: &str) -> Option<Self> {
+        match kind {
+            _ if !position.is_empty() => None,
+            Predefined::PreconditionFailed if message == REUSED => Some(Self::KeyReused),
+            Predefined::ServerFailed if is_refusal(message) => Some(Self::ForNow),
+            Predefined::ResourceExhausted if message.contains(NO_SPACE) => Some(Self::ForNow),
+            _ => None,
+        }
+    }
+}
