@@ -1,9 +1,9 @@
-//! Embeds the runtime's sources and the lock file in the `cmsl` executable.
+//! Embeds the sources of the runtime and of its gateway, and the lock file, in the `cmsl` executable.
 //!
 //! An installed `cmsl` therefore needs no checkout: it unpacks these files into its cache and
 //! builds generated programs against them. The folder `packed` holds symlinks to the files, which
-//! makes them part of this package wherever cargo obtains it. The runtime's manifest inherits from
-//! the workspace, so it is rewritten to be self-contained. Nothing here uses the network.
+//! makes them part of this package wherever cargo obtains it. The manifests inherit from
+//! the workspace, so they are rewritten to be self-contained. Nothing here uses the network.
 
 use std::error::Error;
 use std::fmt::Write as _;
@@ -13,29 +13,26 @@ use toml::{Table, Value};
 
 fn main() -> Result<(), Box<dyn Error>> {
     let packed = PathBuf::from(variable("CARGO_MANIFEST_DIR")?).join("packed");
-    let sources_path = packed.join("src");
-    let manifest_path = packed.join("runtime.toml");
-    let root_path = packed.join("workspace.toml");
     let lock_path = packed.join("lock.toml");
-    for path in [&manifest_path, &root_path, &lock_path, &sources_path] {
-        println!("cargo::rerun-if-changed={}", path.display());
-    }
-
-    let manifest = stand_alone(&read_table(&manifest_path)?, &read_table(&root_path)?)?;
-    let mut sources = Vec::new();
-    collect(&sources_path, &mut sources)?;
-    sources.sort();
+    println!("cargo::rerun-if-changed={}", lock_path.display());
+    let root = read_table(&packed.join("workspace.toml"))?;
 
     let mut code = String::new();
     writeln!(code, "pub(crate) const FILES: &[(&str, &str)] = &[")?;
-    writeln!(code, "    (\"Cargo.toml\", {manifest:?}),")?;
-    for source in &sources {
-        let name = source
-            .strip_prefix(&packed)?
-            .to_str()
-            .ok_or("a file name is not UTF-8")?;
-        let path = source.to_str().ok_or("a path is not UTF-8")?;
-        writeln!(code, "    ({name:?}, include_str!({path:?})),")?;
+    for (folder, manifest, link) in [
+        ("", "runtime.toml", "src"),
+        ("gateway/", "gateway.toml", "gateway"),
+    ] {
+        let manifest = stand_alone(&read_table(&packed.join(manifest))?, &root)?;
+        writeln!(code, "    (\"{folder}Cargo.toml\", {manifest:?}),")?;
+        let (link, mut sources) = (packed.join(link), Vec::new());
+        collect(&link, &mut sources)?;
+        sources.sort();
+        for source in &sources {
+            let name = format!("{folder}src/{}", source.strip_prefix(&link)?.display());
+            let path = source.to_str().ok_or("a path is not UTF-8")?;
+            writeln!(code, "    ({name:?}, include_str!({path:?})),")?;
+        }
     }
     writeln!(code, "];")?;
     let lock = lock_path.to_str().ok_or("a path is not UTF-8")?;
@@ -57,19 +54,24 @@ fn read_table(path: &Path) -> Result<Table, Box<dyn Error>> {
 }
 
 fn collect(folder: &Path, sources: &mut Vec<PathBuf>) -> Result<(), Box<dyn Error>> {
+    println!("cargo::rerun-if-changed={}", folder.display());
+    let is_source = |it: &str| ["rs", "html", "css", "js"].contains(&it);
     for entry in fs::read_dir(folder)? {
         let path = entry?.path();
         if path.is_dir() {
-            println!("cargo::rerun-if-changed={}", path.display());
             collect(&path, sources)?;
-        } else if path.extension().is_some_and(|extension| extension == "rs") {
+        } else if path
+            .extension()
+            .and_then(|it| it.to_str())
+            .is_some_and(is_source)
+        {
             sources.push(path);
         }
     }
     Ok(())
 }
 
-/// Returns the runtime's manifest with inherited values resolved, and without tests, benches and
+/// Returns a manifest with inherited values resolved, and without tests, benches and
 /// lints.
 fn stand_alone(manifest: &Table, root: &Table) -> Result<String, Box<dyn Error>> {
     let workspace = table(root, "workspace")?;
@@ -139,6 +141,10 @@ fn dependency(name: &str, value: &Value, shared: &Table) -> Result<Value, String
                 resolved.insert(key.clone(), value.clone());
             }
         }
+    }
+    // The gateway is unpacked into the folder of the runtime.
+    if let Some(path) = resolved.get_mut("path") {
+        *path = "..".into();
     }
     Ok(Value::Table(resolved))
 }

@@ -11,7 +11,12 @@ use std::process::Command;
 const FOREIGN: [&str; 3] = ["target", ".git", "snapshots"];
 
 /// The workspace crates that each crate may depend on.
-const CRATES: [(&str, &[&str]); 10] = [
+const CRATES: [(&str, &[&str]); 12] = [
+    ("runtime/gateway", &["cmsl-runtime"]),
+    (
+        "tests/gateway",
+        &["cmsl-codegen", "cmsl-gateway", "cmsl-runtime"],
+    ),
     ("cmsl-parser", &[]),
     ("codegen", &["cmsl-parser"]),
     ("runtime", &[]),
@@ -62,7 +67,7 @@ const LAYERS: [&str; 30] = [
 ];
 
 /// The top-level modules of the compiler, in the same sense.
-const PHASES: [&str; 19] = [
+const PHASES: [&str; 20] = [
     "ir",
     "codes",
     "predefined",
@@ -77,6 +82,7 @@ const PHASES: [&str; 19] = [
     "passes",
     "emit",
     "embedding",
+    "gateway",
     "package",
     "analyse",
     "report",
@@ -258,6 +264,7 @@ fn crates_use_only_the_crates_below_them() {
     let ours: BTreeSet<&str> = [
         "cmsl",
         "cmsl-codegen",
+        "cmsl-gateway",
         "cmsl-parser",
         "cmsl-runtime",
         "cmsl-tests",

@@ -46,6 +46,8 @@ pub enum Command {
     Fmt(Fmt),
     /// Write the Rust code that a program compiles to.
     Emit(Emit),
+    /// Print the OpenAPI document of a program's HTTP gateway.
+    Openapi(Openapi),
     /// Build a program into one executable.
     Build(Build),
     /// Run a program on a private cluster on this machine.
@@ -155,6 +157,16 @@ pub struct Emit {
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
+Example:
+  cmsl openapi . > openapi.json     write the input of a client generator")]
+pub struct Openapi {
+    /// A folder whose cmsl.toml has a `[gateway]` section.
+    #[arg(value_name = "FILE", value_hint = ValueHint::AnyPath)]
+    pub file: PathBuf,
+}
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
 The executable contains both the client and the host:
   ./counter                   runs main (CMSL_CLUSTER=ADDR,ADDR selects the cluster)
   ./counter kernel --name host1 --listen ADDR --peers host1=ADDR,host2=ADDR --data DIR
@@ -225,6 +237,13 @@ pub struct Run {
     /// Build with full optimisation.
     #[arg(long)]
     pub release: bool,
+    /// The port of the first host's HTTP gateway, 8080 by default. The other hosts take the next ones, and 0
+    /// picks free ports.
+    #[arg(long, value_name = "PORT", conflicts_with = "rollback")]
+    pub gateway: Option<u16>,
+    /// Serve no gateway, and stop when main ends.
+    #[arg(long, conflicts_with = "gateway")]
+    pub no_gateway: bool,
     /// Kill (SIGKILL) a host, or the `leader` of the first replicated server, SECONDS after main
     /// starts.
     #[arg(long, value_name = "WHO@SECONDS")]
@@ -457,6 +476,8 @@ pub struct Deploy {
     /// --write, the port for the whole pod network (default: the hosts' port plus 1).
     #[arg(long, value_name = "PORT")]
     pub metrics: Option<String>,
+    #[command(flatten)]
+    pub http: crate::deploy::GatewayOptions,
     /// The command that connects to a machine, with any arguments (default: ssh).
     #[arg(long, value_name = "COMMAND")]
     pub ssh: Option<String>,

@@ -9,6 +9,7 @@ mod addresses;
 mod byzantine;
 mod control;
 mod folder;
+mod gateway;
 mod host;
 mod lifeline;
 mod supervise;
@@ -20,6 +21,7 @@ use crate::{build, say, status};
 use cmsl_runtime::contact::Contact;
 use cmsl_runtime::schema::Schema;
 pub use folder::Folder;
+pub use gateway::{Gateway, PORT as GATEWAY_PORT};
 use host::Host;
 use signal_hook::consts::signal::SIGCHLD;
 use std::path::{Path, PathBuf};
@@ -60,6 +62,7 @@ pub struct Setup<'a> {
     pub wrong: Vec<(String, PathBuf)>,
     /// Whether to keep the logs and data after the run.
     pub keep: bool,
+    pub gateway: Option<Gateway>,
     /// Provides a temporary folder if `data` is `None`.
     pub cache: &'a Cache,
     /// The program's name.
@@ -86,6 +89,7 @@ pub struct Cluster {
     end_within: Duration,
     /// `None` unless the cluster is Byzantine and has been configured.
     operator: Option<Operator>,
+    gateway: Option<Gateway>,
 }
 
 impl Cluster {
@@ -120,6 +124,12 @@ impl Cluster {
         if is_temporary {
             hosts.iter_mut().for_each(Host::set_temporary);
         }
+        for (host, port) in hosts
+            .iter_mut()
+            .zip(setup.gateway.iter().flat_map(|it| &it.ports))
+        {
+            host.set_gateway(*port);
+        }
         if let Some(schema) = &setup.written_by {
             let file = folder.path().join(WRITTEN_BY);
             cache::write(&file, &schema.text())?;
@@ -137,6 +147,7 @@ impl Cluster {
             hosts,
             end_within,
             operator: None,
+            gateway: setup.gateway,
         };
         for (name, executable) in setup.wrong {
             cluster

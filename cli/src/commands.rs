@@ -10,6 +10,7 @@ mod explain;
 mod fmt;
 mod lsp;
 mod new;
+mod openapi;
 mod replicate;
 mod run;
 mod sim;
@@ -34,6 +35,7 @@ pub fn main() -> ExitCode {
         Command::Check(check) => check::check(check),
         Command::Fmt(fmt) => fmt::fmt(fmt),
         Command::Emit(emit) => emit::emit(emit),
+        Command::Openapi(openapi) => openapi::openapi(openapi),
         Command::Replicate(replicate) => replicate::replicate(replicate),
         Command::Build(build) => build::build(build),
         Command::Deploy(deploy) => deploy::deploy(deploy),

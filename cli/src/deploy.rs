@@ -8,6 +8,7 @@
 
 mod byzantine;
 mod checks;
+mod gateway;
 mod health;
 mod install;
 mod joining;
@@ -24,8 +25,9 @@ mod verify;
 
 use crate::failure::Failure;
 use crate::say;
+pub use gateway::GatewayOptions;
 pub use joining::{client_name, write_client_key};
-pub use kubernetes::Manifest;
+pub use kubernetes::{Manifest, Scheme};
 use machine::{Build, Machine};
 pub use saved::Saved;
 use std::cell::Cell;

@@ -173,6 +173,10 @@ fn checked_with(
         let files = externs::for_compiler(&files);
         diagnostics.extend(cmsl_codegen::embedding(program, &files));
     }
+    if let (Some(program), Some(gateway)) = (&mut program, &project.gateway) {
+        let found = cmsl_codegen::gateway::expose(program, &gateway.settings);
+        diagnostics.extend(found.map_err(|bad| gateway.error(&bad))?);
+    }
     if let (Some(program), Some(deployed)) = (&program, deployed) {
         diagnostics.extend(misfits(program, deployed));
     }

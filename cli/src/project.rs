@@ -4,7 +4,7 @@
 
 mod settings;
 
-pub use settings::{Dependency, HOSTS_MAX, MANIFEST, is_name};
+pub use settings::{Dependency, Gateway, HOSTS_MAX, MANIFEST, is_name};
 
 use crate::failure::Failure;
 use settings::Settings;
@@ -35,9 +35,18 @@ pub struct Project {
     pub hosts: u16,
     /// Whether `cmsl deploy` also keeps the program's `main` running, in addition to the hosts.
     pub service: bool,
+    pub gateway: Option<Gateway>,
 }
 
 impl Project {
+    /// Returns the error for a command that needs the HTTP gateway.
+    pub fn lacks_gateway(&self) -> Failure {
+        Failure::Usage(format!(
+            "{} exposes nothing over HTTP; add `[gateway]` and `expose = [\"CLASS\"]` to its {MANIFEST}",
+            self.name
+        ))
+    }
+
     /// Opens the project at `path`: a `.cmsl` file, a `cmsl.toml`, or a folder that contains one.
     pub fn open(path: &Path) -> Result<Self, Failure> {
         let absolute = fs::canonicalize(path).map_err(|why| match why.kind() {
@@ -80,6 +89,7 @@ impl Project {
             dependencies: BTreeMap::new(),
             hosts: HOSTS_DEFAULT,
             service: false,
+            gateway: None,
         })
     }
 }
@@ -120,6 +130,7 @@ fn folder(absolute: &Path, shown: &Path) -> Result<Project, Failure> {
         dependencies: settings.dependencies,
         hosts: settings.hosts.unwrap_or(HOSTS_DEFAULT),
         service: settings.service,
+        gateway: settings.gateway,
     })
 }
 

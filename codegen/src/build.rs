@@ -36,7 +36,7 @@ use cmsl_parser::{Diagnostic, Sources};
 
 use crate::embedding::{RustFile, embedding_in};
 use crate::emit::Derives;
-use crate::ir::Program;
+use crate::ir::{GatewaySettings, Program};
 use crate::load::load;
 use crate::{emit, passes};
 
@@ -63,6 +63,11 @@ pub fn compile(path: impl AsRef<Path>) {
 #[must_use]
 pub struct Options {
     derives: Derives,
+    expose: &'static [&'static str],
+    anonymous: &'static [&'static str],
+    origins: &'static [&'static str],
+    docs: bool,
+    blob_mib: Option<u32>,
 }
 
 impl Options {
@@ -85,6 +90,45 @@ impl Options {
         self
     }
 
+    /// Exposes classes, single methods (`"stock.left"`) and blob stores (`"blobs/photos"`) over HTTP.
+    /// The module then has the function `gateway`, and the package must depend on `cmsl-gateway`.
+    pub fn expose(self, expose: &'static [&'static str]) -> Self {
+        Self { expose, ..self }
+    }
+
+    /// Lets callers without a token use these exposed classes and methods.
+    pub fn anonymous(self, anonymous: &'static [&'static str]) -> Self {
+        Self { anonymous, ..self }
+    }
+
+    /// Lets the pages of these sites, such as `"https://example.com"`, call the gateway.
+    pub fn origins(self, origins: &'static [&'static str]) -> Self {
+        Self { origins, ..self }
+    }
+
+    /// Makes the gateway serve `/docs`, a page for trying calls.
+    pub fn docs(self) -> Self {
+        Self { docs: true, ..self }
+    }
+
+    /// Sets the maximum size of a blob that the gateway accepts. The default is 1024 MiB.
+    pub fn blob_mib(mut self, mebibytes: u32) -> Self {
+        self.blob_mib = Some(mebibytes);
+        self
+    }
+
+    fn gateway(self) -> Option<GatewaySettings> {
+        let owned = |list: &[&str]| list.iter().map(|&it| it.to_owned()).collect();
+        let settings = GatewaySettings {
+            expose: owned(self.expose),
+            anonymous: owned(self.anonymous),
+            origins: owned(self.origins),
+            docs: self.docs,
+            blob_mib: self.blob_mib.unwrap_or(GatewaySettings::BLOB_MIB),
+        };
+        (settings != GatewaySettings::default()).then_some(settings)
+    }
+
     /// Like [`compile`], but with these options.
     pub fn compile(self, path: impl AsRef<Path>) {
         write_modules(path.as_ref(), self);
@@ -100,7 +144,7 @@ impl Options {
         name: &str,
         read: &mut dyn FnMut(&Path) -> std::io::Result<Vec<u8>>,
     ) -> Result<Module, String> {
-        let (program, sources, warnings) = checked(root, name, read)?;
+        let (program, sources, warnings) = checked(root, name, self, read)?;
         let text = emit::service(&program, &sources, name, self.derives).map_err(internal)?;
         Ok(Module { text, warnings })
     }
@@ -116,7 +160,7 @@ fn write_modules(path: &Path, options: Options) {
         }
         std::fs::read(path)
     };
-    let checked = claim(&name, path).and_then(|()| checked(path, &name, &mut read));
+    let checked = claim(&name, path).and_then(|()| checked(path, &name, options, &mut read));
     let (program, sources, warnings) = checked.unwrap_or_else(|why| {
         eprint!("{why}");
         std::process::exit(1);
@@ -179,7 +223,7 @@ pub fn module(
     name: &str,
     read: &mut dyn FnMut(&Path) -> std::io::Result<Vec<u8>>,
 ) -> Result<Module, String> {
-    let (program, sources, warnings) = checked(root, name, read)?;
+    let (program, sources, warnings) = checked(root, name, Options::new(), read)?;
     let text = emit::embed(&program, &sources, name).map_err(internal)?;
     Ok(Module { text, warnings })
 }
@@ -188,6 +232,7 @@ pub fn module(
 fn checked(
     root: &Path,
     name: &str,
+    options: Options,
     read: &mut dyn FnMut(&Path) -> std::io::Result<Vec<u8>>,
 ) -> Result<(Program, Sources, Vec<String>), String> {
     if !is_identifier(name) {
@@ -203,6 +248,10 @@ fn checked(
     diagnostics.extend(found);
     if let Some(program) = program.as_mut().filter(|program| program.has_externals()) {
         diagnostics.extend(embedding_in(Some(name), program, &rust_code(read)));
+    }
+    if let (Some(program), Some(settings)) = (&mut program, options.gateway()) {
+        let found = crate::gateway::expose(program, &settings);
+        diagnostics.extend(found.map_err(|why| format!("build.rs: {why}\n"))?);
     }
     diagnostic::sort(&mut diagnostics);
     let Some(program) = program.filter(|_| !diagnostics.iter().any(Diagnostic::is_error)) else {

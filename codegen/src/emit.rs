@@ -33,6 +33,7 @@ mod ending;
 mod expr;
 mod external;
 pub(crate) mod external_names;
+mod gateway;
 mod in_place;
 mod info;
 mod interface;
@@ -68,6 +69,7 @@ use store::Tables;
 
 pub use embed::embed;
 pub(crate) use external::collection;
+pub use gateway::openapi;
 pub use print::{InvalidRust, MapEntry, SourceMap};
 pub use service::{Derives, raised_by_servers, service};
 
@@ -178,8 +180,12 @@ impl Emitter<'_> {
         printer.items(self.globals());
         printer.text(&self.store());
         printer.items(self.statics(name));
+        let api = self.gateway(&quote!(include_str!("openapi.json")));
+        let offer = api.is_some().then(|| quote!(cmsl_gateway::offer(&API);));
         printer.items(quote! {
+            #api
             fn main() {
+                #offer
                 cmsl_runtime::program::run(&PROGRAM)
             }
         });

@@ -18,6 +18,7 @@ mod allocation;
 mod builtin;
 mod effects;
 mod expr;
+mod gateway;
 mod items;
 mod program;
 mod stmt;
@@ -33,6 +34,7 @@ pub use expr::{
     Layout, Link, LinkOp, Literal, Place, PlaceRoot, PlaceStep, Protocol, ServerCreation, Shape,
     StepKind, StepOp, Template, TemplatePiece, Timeout, Timer, UnaryOp,
 };
+pub use gateway::{Exposed, Gateway, GatewaySettings};
 pub use items::{
     Body, CellUse, Cells, Class, ClassKind, Condition, Constructor, Documentation, Enumeration,
     Field, Function, Global, Local, Method, Module, Multiplicity, PredefinedClass, Typedef,

@@ -15,6 +15,8 @@ mod embedding;
 pub mod emit;
 mod fingerprint;
 #[doc(hidden)]
+pub mod gateway;
+#[doc(hidden)]
 pub mod index;
 #[doc(hidden)]
 pub mod ir;

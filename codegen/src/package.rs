@@ -34,5 +34,8 @@ pub fn package(
     if let Some(data) = data {
         files.insert("src/data.rs".to_owned(), data);
     }
+    if let Some(document) = emit::openapi(program, name) {
+        files.insert("src/openapi.json".to_owned(), document);
+    }
     Ok((files, map))
 }

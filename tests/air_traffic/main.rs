@@ -6,7 +6,6 @@
 //! a *track* for each aircraft. An *extended squitter* is a 112-bit frame that carries ADS-B data,
 //! such as a position.
 
-mod browser;
 mod clocks;
 mod crowds;
 mod export;

@@ -1,8 +1,8 @@
 //! Tests the web page in a real browser, and the access control of its kill and restart buttons.
 
-use crate::browser::{Browser, announced, http};
 use crate::crowds::crowd;
 use crate::harness::{program, turn};
+use cmsl_harness::browser::{Browser, announced, http};
 use cmsl_harness::{Process, until};
 use cmsl_tests::Cmsl;
 use serde_json::json;
@@ -53,7 +53,7 @@ fn the_leader_is_killed_by_keyboard_and_only_the_twin_loses_anything() {
         if host == twin {
             browser.sees("#twin-state", "Down with");
             browser.sees("#failover", " ms");
-            browser.screenshot("killed");
+            browser.screenshot("scope-killed");
         }
         browser.press(&format!("[aria-label='Restart {host}']"), ENTER);
         browser.sees("#log", &format!("{host} is back"));
@@ -64,7 +64,7 @@ fn the_leader_is_killed_by_keyboard_and_only_the_twin_loses_anything() {
 
     browser.resize(375, 1400);
     assert_eq!(browser.value("document.documentElement.scrollWidth"), 375);
-    browser.screenshot("phone");
+    browser.screenshot("scope-phone");
     assert_eq!(
         browser.post("/se/log", &json!({"type": "browser"})),
         json!([])
@@ -101,7 +101,7 @@ fn five_hundred_aircraft_are_drawn_and_markup_is_escaped() {
         })",
     );
     println!("500 aircraft for 10 s, times in ms: {measured}");
-    browser.screenshot("crowd");
+    browser.screenshot("scope-crowd");
     assert!(measured["pictures"].as_u64() >= Some(5), "{measured}");
 }
 

@@ -1,7 +1,7 @@
 //! The display keeps its aircraft when the database loses its majority, and marks them as stale.
 
-use crate::browser::{announced, http};
 use crate::harness::{program, turn};
+use cmsl_harness::browser::{announced, http};
 use cmsl_harness::{Process, Signal, until};
 use cmsl_runtime::status;
 use cmsl_tests::programs::start_hosts;

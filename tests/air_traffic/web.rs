@@ -1,7 +1,7 @@
 //! The example's web server: slow clients, `HEAD`, and host names.
 
-use crate::browser::announced;
 use crate::harness::{program, turn};
+use cmsl_harness::browser::announced;
 use cmsl_harness::{Process, until};
 use std::io::{self, Write as _};
 use std::net::{TcpListener, TcpStream};

@@ -9,6 +9,7 @@ mod deploy;
 mod edited;
 mod embedding;
 mod fmt;
+mod gateway;
 mod hostile;
 mod kernel;
 mod knowledge;

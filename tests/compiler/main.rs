@@ -6,6 +6,7 @@
 //!
 //! `cases/codes/CODE.cmsl` is a minimal program that produces that diagnostic code and no other.
 //! `CODE.json`, if present, is the schema of the deployed version to check against.
+//! `CODE.expose` lists what the gateway exposes.
 
 mod again;
 mod blobs;
@@ -100,8 +101,19 @@ fn load(path: &Path) -> Vec<Diagnostic> {
     let bytes = std::fs::read(path).unwrap();
     let loaded = cmsl_codegen::load(path, bytes, &mut |path| std::fs::read(path));
     let mut diagnostics = loaded.diagnostics;
-    let (program, found) = cmsl_codegen::check(&loaded.sources, &loaded.files, &diagnostics);
+    let (mut program, found) = cmsl_codegen::check(&loaded.sources, &loaded.files, &diagnostics);
     diagnostics.extend(found);
+    if let (Some(program), Ok(list)) = (
+        &mut program,
+        std::fs::read_to_string(path.with_extension("expose")),
+    ) {
+        let expose = list.lines().map(str::to_owned).collect();
+        let settings = cmsl_codegen::ir::GatewaySettings {
+            expose,
+            ..Default::default()
+        };
+        diagnostics.extend(cmsl_codegen::gateway::expose(program, &settings).unwrap());
+    }
     if let (Some(program), Ok(deployed)) = (&program, Schema::open(&path.with_extension("json"))) {
         diagnostics.extend(cmsl::misfits(program, &deployed));
     }

@@ -2,6 +2,7 @@
 
 mod checks;
 mod flagship;
+mod gateway;
 mod linking;
 mod machines;
 mod operating;

@@ -23,8 +23,12 @@ impl Ledger {
         let node = Node::start();
         let executable = node.folder.path().join("ledger");
         let source = concat!(env!("CARGO_MANIFEST_DIR"), "/deploy/ledger.cmsl");
-        let build = Cmsl::new(["build", "--static", source, "-o"]).arg(&executable);
-        let _ = build.run().expect_status(0);
+        let project = cmsl_tests::beside_tests("ledger-with-gateway");
+        let settings =
+            format!("name = 'ledger'\nmain = '{source}'\n[gateway]\nexpose = ['ledger']");
+        cmsl_tests::write_if_changed(&project.join("cmsl.toml"), &settings);
+        let build = Cmsl::new(["build", "--static", "-o"]).arg(&executable);
+        let _ = build.arg(project).run().expect_status(0);
         node.import("ledger:1", &executable);
         node.import("ledger:2", &executable);
         Self {
@@ -35,7 +39,8 @@ impl Ledger {
     }
 
     fn apply(&self, options: &str) {
-        let write = Cmsl::new(["deploy", "--write", "kubernetes"]).arg(&self.executable);
+        let write = Cmsl::new(["deploy", "--write", "kubernetes", "--gateway", "8443"])
+            .arg(&self.executable);
         let manifests = write.args(options.split(' ')).run().expect_status(0).stdout;
         self.node.feed(
             "apply --validate=strict --warnings-as-errors -f -",
@@ -110,8 +115,21 @@ fn the_manifests_survive_upgrades_lost_volumes_scaling_and_a_restore() {
     ledger
         .node
         .feed(secret, "0123456789abcdef0123456789abcdef\n");
+    let mut openssl = std::process::Command::new("openssl");
+    openssl.args("req -x509 -nodes -newkey rsa:2048 -subj /CN=ledger -keyout -".split(' '));
+    let pem = cmsl_tests::run(openssl).expect_status(0).stdout;
+    ledger.node.feed(
+        "create secret tls ledger-tls --cert=/dev/stdin --key=/dev/stdin",
+        &pem,
+    );
     ledger.apply("--image ledger:1 --service -- serve");
     let first = ledger.wait_for_hosts(3);
+    let ready =
+        "get --raw /api/v1/namespaces/default/services/https:ledger-gateway:8443/proxy/ready";
+    assert_eq!(
+        until("the gateway", PATIENCE, || ledger.node.attempt(ready)).trim(),
+        "ready"
+    );
     ledger
         .node
         .kubectl("rollout status deployment ledger-main --timeout 2m");

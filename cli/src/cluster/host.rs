@@ -24,6 +24,8 @@ pub struct Host {
     written_by: Option<PathBuf>,
     /// Whether no later run will use the data.
     is_temporary: bool,
+    /// The port of the HTTP gateway.
+    gateway: Option<u16>,
     /// The values of `--byzantine` and `--operator`, if the cluster is Byzantine.
     byzantine: Option<[String; 2]>,
     /// Replaces the executable of the cluster.
@@ -42,6 +44,7 @@ impl Host {
             log: folder.join(format!("{name}.log")),
             written_by: None,
             is_temporary: false,
+            gateway: None,
             byzantine: None,
             executable: None,
             child: None,
@@ -52,6 +55,10 @@ impl Host {
     /// running methods.
     pub fn set_temporary(&mut self) {
         self.is_temporary = true;
+    }
+
+    pub fn set_gateway(&mut self, port: u16) {
+        self.gateway = Some(port);
     }
 
     pub fn set_byzantine(&mut self, tolerance: u16, operator: &str) {
@@ -141,6 +148,7 @@ impl Host {
             .arg("--with-parent")
             .args(self.is_temporary.then_some("--temporary"))
             .args(written_by)
+            .args(self.gateway.map(|port| format!("--gateway={port}")))
             .stdin(Stdio::piped())
             .stdout(log)
             .stderr(second)

@@ -103,6 +103,7 @@ impl Cluster {
         })
         .map_err(|why| Failure::world(format!("cannot listen on the loopback interface: {why}")))?;
         say::note("cluster", self.named());
+        self.open_gateway()?;
         let main = Command::new(&self.executable)
             // Keep arguments such as `kernel` from being parsed as subcommands.
             .arg("--")
@@ -143,6 +144,9 @@ impl Supervisor {
         loop {
             let lost = |why| Failure::world(format!("cannot wait for main: {why}"));
             if let Some(status) = self.main.try_wait().map_err(lost)? {
+                if status.success() && self.ending.is_none() && self.cluster.gateway.is_some() {
+                    return self.serve(arrivals);
+                }
                 return Ok(self.conclude(status, arrivals));
             }
             self.look_after_hosts()?;
@@ -160,6 +164,22 @@ impl Supervisor {
             {
                 return Ok(self.end_at_once(signal));
             }
+        }
+    }
+
+    /// Keeps the hosts running for HTTP callers, until a signal arrives.
+    fn serve(&mut self, arrivals: &SignalChannel) -> Result<u8, Failure> {
+        say::note("serving", "main has ended; press Ctrl-C to stop the hosts");
+        loop {
+            self.look_after_hosts()?;
+            self.take_due_steps()?;
+            if let Ok(SIGCHLD) | Err(RecvTimeoutError::Timeout) =
+                arrivals.receiver.recv_timeout(self.until_next())
+            {
+                continue;
+            }
+            self.cluster.end(Some(&arrivals.receiver));
+            return Ok(0);
         }
     }
 

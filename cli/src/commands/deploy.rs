@@ -4,8 +4,9 @@ use crate::args::{Deploy, System};
 use crate::build;
 use crate::cache::Cache;
 use crate::cargo::{Linking, Platform, Profile};
+use crate::cluster::GATEWAY_PORT;
 use crate::deploy::{
-    Deployment, Manifest, Mode, PORT, Saved, Service, client_name, write_client_key,
+    Deployment, Manifest, Mode, PORT, Saved, Scheme, Service, client_name, write_client_key,
 };
 use crate::failure::Failure;
 use crate::front::{self, Generated};
@@ -14,6 +15,7 @@ use crate::preflight::{check_kind_of_cluster, host_count};
 use crate::project::{HOSTS_MAX, Project, is_name};
 use crate::say;
 use cmsl_codegen::report::creations;
+use cmsl_runtime::contact::NOT_BYZANTINE;
 use std::env::consts::{ARCH, OS};
 use std::ffi::OsStr;
 use std::fs::Metadata;
@@ -71,8 +73,17 @@ pub fn deploy(arguments: &Deploy) -> Result<(), Failure> {
             format!("CMSL_CLUSTER={}", file.display())
         }
     };
+    let has_gateway = options.http.gateway.is_some();
     options.write(&file);
     say::note("deployed", cluster);
+    if has_gateway {
+        let service = Service::named(&name);
+        let (executable, data) = (service.executable("current"), service.data());
+        say::note(
+            "tokens",
+            format_args!("on a machine, {executable} kernel token NAME --allow '*' --data {data}"),
+        );
+    }
     Ok(())
 }
 
@@ -107,7 +118,65 @@ fn service(
     }
     options.client.as_deref().map(client_name).transpose()?;
     let main = is_service.then_some(options.arguments.as_slice());
-    Service::of(name, options.metrics.as_deref(), main).with_writable(&options.writable)
+    check_gateway(options, program)?;
+    let service = Service::of(name, options.metrics.as_deref(), main);
+    service
+        .with_gateway(&options.http.arguments()?)
+        .with_writable(&options.writable)
+}
+
+fn check_gateway(options: &Saved, program: &Program) -> Result<(), Failure> {
+    let is_asked = options.http.gateway.is_some();
+    match program {
+        _ if is_asked && options.byzantine.is_some() => {
+            Err(Failure::Usage(format!("--gateway: {NOT_BYZANTINE}")))
+        }
+        Program::Sources(sources) if is_asked && sources.0.gateway.is_none() => {
+            Err(sources.0.lacks_gateway())
+        }
+        Program::Sources(sources) if !is_asked && sources.0.gateway.is_some() => {
+            say::warning(match options.byzantine {
+                Some(_) => NOT_BYZANTINE,
+                None => {
+                    "the hosts will not serve the program's gateway, because --gateway is missing"
+                }
+            });
+            Ok(())
+        }
+        Program::Sources(_) | Program::Built => Ok(()),
+    }
+}
+
+/// Returns the port and the scheme of the gateway on Kubernetes, if there is to be one.
+fn pod_gateway(
+    arguments: &Deploy,
+    project: Option<&Project>,
+    taken: [u16; 2],
+) -> Result<Option<(u16, Scheme)>, Failure> {
+    let http = &arguments.http;
+    let is_asked = http.gateway.is_some() || http.gateway_plain;
+    match project {
+        Some(project) if is_asked && project.gateway.is_none() => {
+            return Err(project.lacks_gateway());
+        }
+        _ if !is_asked && project.is_none_or(|it| it.gateway.is_none()) => return Ok(None),
+        _ => {}
+    }
+    let port = http
+        .gateway
+        .as_ref()
+        .map_or(Some(GATEWAY_PORT), |it| it.parse().ok());
+    let port = port.filter(|it| *it > 0 && !taken.contains(it)).ok_or_else(|| {
+        Failure::Usage("with --write, --gateway takes only a port, which must differ from --port and --metrics".to_owned())
+    })?;
+    Ok(Some((
+        port,
+        if http.gateway_plain {
+            Scheme::Http
+        } else {
+            Scheme::Https
+        },
+    )))
 }
 
 fn check_main(is_service: bool, arguments: &[String]) -> Result<(), Failure> {
@@ -161,9 +230,9 @@ fn check_kind(options: &Saved, program: &Program, is_service: bool) -> Result<()
 
 /// Prints the Kubernetes manifests.
 fn write(arguments: &Deploy, image: &str) -> Result<(), Failure> {
-    let (program, needs, is_service) = match built(&arguments.file)? {
+    let (program, needs, project) = match built(&arguments.file)? {
         // An executable does not reveal how many hosts its servers need.
-        Some(name) => (name, Vec::new(), false),
+        Some(name) => (name, Vec::new(), None),
         None => hosts_needed(&arguments.file)?,
     };
     let most = needs.iter().copied().max().unwrap_or_default();
@@ -173,7 +242,7 @@ fn write(arguments: &Deploy, image: &str) -> Result<(), Failure> {
     // replicated server survives, but allow at least one.
     let fewest = needs.iter().copied().filter(|count| *count > 1).min();
     let fewest = fewest.unwrap_or(HOSTS_MIN.into()).min(hosts.into());
-    let is_service = is_service || arguments.service;
+    let is_service = project.as_ref().is_some_and(|it| it.service) || arguments.service;
     check_main(is_service, &arguments.arguments)?;
     let port = arguments.port.unwrap_or(PORT);
     let metrics = arguments
@@ -195,6 +264,7 @@ fn write(arguments: &Deploy, image: &str) -> Result<(), Failure> {
         .map(OsStr::to_string_lossy);
     let manifest = Manifest {
         metrics,
+        gateway: pod_gateway(arguments, project.as_ref(), [port, metrics])?,
         main: is_service.then_some(&arguments.arguments),
         backup: backup.as_deref(),
         program: &program,
@@ -210,17 +280,19 @@ fn write(arguments: &Deploy, image: &str) -> Result<(), Failure> {
     }
     say::print(&manifest.text()?)?;
     if backup.is_none() {
-        say::note(
-            "once, before the first deployment",
-            manifest.secret_command(),
-        );
+        for command in [manifest.secret_command()]
+            .into_iter()
+            .chain(manifest.certificate_command())
+        {
+            say::note("once, before the first deployment", command);
+        }
     }
     Ok(())
 }
 
 /// Returns the program's name, the number of hosts that each `server` expression needs, and whether
 /// `main` is a service. Expressions for which that number is not known at compile time are omitted.
-fn hosts_needed(file: &Path) -> Result<(String, Vec<u32>, bool), Failure> {
+fn hosts_needed(file: &Path) -> Result<(String, Vec<u32>, Option<Project>), Failure> {
     let project = Project::open(file)?;
     let generated = front::compile(&project, &Cache::open()?.runtime()?)?;
     check_kind_of_cluster(&generated, None)?;
@@ -228,7 +300,7 @@ fn hosts_needed(file: &Path) -> Result<(String, Vec<u32>, bool), Failure> {
     let creations = origin.map(|origin| creations(origin.program()));
     let known = creations.into_iter().flatten();
     let known = known.filter_map(|creation| creation.hosts);
-    Ok((project.name, known.collect(), project.service))
+    Ok((project.name.clone(), known.collect(), Some(project)))
 }
 
 /// Returns the program's name if `file` is an executable. Fails if it is not a CMSL program that

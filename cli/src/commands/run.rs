@@ -4,12 +4,13 @@ use crate::args::{MessageFormat, Run};
 use crate::build;
 use crate::cache::Cache;
 use crate::cargo::Profile;
-use crate::cluster::{self, Cluster, Setup};
+use crate::cluster::{self, Cluster, Gateway, Setup};
 use crate::failure::{Failure, exit};
 use crate::front;
 use crate::preflight::{host_count, preflight};
 use crate::project::{HOSTS_DEFAULT, Project};
 use crate::schedule;
+use cmsl_runtime::contact::NOT_BYZANTINE;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -46,6 +47,7 @@ fn attempt(arguments: &Run) -> Result<u8, Failure> {
         None => None,
     };
     let cache = Cache::open()?;
+    let port = gateway_port(arguments, &subject)?;
     let executable = match &subject {
         Subject::Executable(path) => path.clone(),
         Subject::Program(project) => {
@@ -60,7 +62,13 @@ fn attempt(arguments: &Run) -> Result<u8, Failure> {
             build::executable(&generated, project, &cache, profile)?
         }
     };
+    let own_folder = match &subject {
+        Subject::Program(project) => cache.program(&project.name, &project.source),
+        Subject::Executable(path) => cache.program(&subject.name(), path),
+    };
+    let gateway = port.map(|port| Gateway::prepare(port, hosts.len(), &own_folder));
     let cluster = Cluster::start(Setup {
+        gateway: gateway.transpose()?,
         executable: &executable,
         hosts: &hosts,
         data,
@@ -75,6 +83,24 @@ fn attempt(arguments: &Run) -> Result<u8, Failure> {
         return cluster.roll_back(arguments.yes.then_some("--yes"));
     }
     cluster.run_main(&arguments.arguments, subject.folder(), steps)
+}
+
+/// Returns the port of the first host's gateway, if the hosts are to serve one.
+fn gateway_port(arguments: &Run, subject: &Subject) -> Result<Option<u16>, Failure> {
+    let port = match (subject, arguments.gateway) {
+        _ if arguments.no_gateway || arguments.rollback => None,
+        (Subject::Program(project), port) if project.gateway.is_some() => {
+            port.or(Some(cluster::GATEWAY_PORT))
+        }
+        (Subject::Program(project), Some(_)) => return Err(project.lacks_gateway()),
+        (_, port) => port,
+    };
+    if port.is_some() && arguments.byzantine.is_some() {
+        return Err(Failure::Usage(format!(
+            "{NOT_BYZANTINE}; pass --no-gateway"
+        )));
+    }
+    Ok(port)
 }
 
 /// Parses the value of `--wrong`.

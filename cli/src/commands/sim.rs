@@ -53,6 +53,11 @@ fn attempt(arguments: &Sim) -> Result<u8, Failure> {
             "`--liars {liars}`: there are only {hosts} hosts"
         )));
     }
+    // A simulation has no HTTP callers.
+    let project = Project {
+        gateway: None,
+        ..project
+    };
     let generated = front::compile(&project, &cache.runtime()?)?;
     preflight(&project, &generated, (usize::from(hosts), tolerance), &[])?;
     let executable = build::executable(&generated, &project, &cache, Profile::Simulation)?;

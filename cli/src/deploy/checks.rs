@@ -145,6 +145,7 @@ impl Deployment {
         for (flag, what, remedy) in [
             ("--main", "`main`", "--service"),
             ("--metrics", "the metrics", "--metrics"),
+            ("--gateway", "the gateway", "--gateway"),
         ] {
             let has = |unit: &str| super::unit::has_option(unit, flag);
             if self.machines.iter().any(|it| has(&it.unit)) && !has(&self.service.unit("run")) {

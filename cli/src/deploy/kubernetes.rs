@@ -52,6 +52,12 @@ accessModes: [ReadWriteOnce]
 resources:
   requests: {storage: 10Gi}";
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Scheme {
+    Http,
+    Https,
+}
+
 /// The parameters of the manifests.
 #[derive(Debug)]
 pub struct Manifest<'a> {
@@ -61,6 +67,8 @@ pub struct Manifest<'a> {
     pub hosts: u16,
     pub port: u16,
     pub metrics: u16,
+    /// The port of the HTTP gateway.
+    pub gateway: Option<(u16, Scheme)>,
     /// The number of hosts that may be stopped at the same time.
     pub tolerance: u32,
     /// The arguments of `main`, if it is to be kept running.
@@ -82,7 +90,12 @@ impl Manifest<'_> {
                 self.program
             )));
         }
-        let hosts = include_str!("kubernetes/hosts.yaml");
+        let mut hosts = include_str!("kubernetes/hosts.yaml").to_owned();
+        hosts.extend(
+            self.gateway
+                .map(|_| include_str!("kubernetes/gateway.yaml")),
+        );
+        let hosts = &self.applicable_lines(&hosts);
         Ok(match (self.backup, self.main) {
             (Some(_), _) => self.fill(include_str!("kubernetes/restore.yaml")),
             (None, Some(_)) => self.fill(hosts) + &self.fill(include_str!("kubernetes/main.yaml")),
@@ -96,6 +109,34 @@ impl Manifest<'_> {
         format!(
             "openssl rand -hex 32 | kubectl create secret generic {name} --from-file=secret=/dev/stdin"
         )
+    }
+
+    /// Returns the command that stores the certificate of the gateway, if it needs one.
+    pub fn certificate_command(&self) -> Option<String> {
+        let command = format!(
+            "kubectl create secret tls {}-tls --cert=FILE --key=FILE",
+            self.name()
+        );
+        matches!(self.gateway, Some((_, Scheme::Https))).then_some(command)
+    }
+
+    /// Leaves out the lines that end with `# if CONDITION`, unless the condition holds.
+    fn applicable_lines(&self, template: &str) -> String {
+        let holds = |condition| {
+            matches!(
+                (condition, self.gateway),
+                ("gateway", Some(_))
+                    | ("http", Some((_, Scheme::Http)))
+                    | ("https", Some((_, Scheme::Https)))
+            )
+        };
+        let lines = template
+            .lines()
+            .filter_map(|line| match line.split_once(" # if ") {
+                Some((line, condition)) => holds(condition).then_some(line),
+                None => Some(line),
+            });
+        lines.flat_map(|line| [line, "\n"]).collect()
     }
 
     /// Kubernetes names consist of lower-case letters, digits and dashes.
@@ -146,6 +187,8 @@ impl Manifest<'_> {
             "hosts" => self.hosts.to_string(),
             "port" => self.port.to_string(),
             "metrics" => self.metrics.to_string(),
+            "gateway" => self.gateway.map_or(0, |it| it.0).to_string(),
+            "create-certificate" => self.certificate_command().unwrap_or_default(),
             "tolerance" => self.tolerance.to_string(),
             _ => format!("<{word}>"),
         }

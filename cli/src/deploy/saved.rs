@@ -16,6 +16,8 @@ pub struct Saved {
     pub ssh: Option<String>,
     pub port: Option<u16>,
     pub metrics: Option<String>,
+    #[serde(flatten)]
+    pub http: super::GatewayOptions,
     pub service: bool,
     pub arguments: Vec<String>,
     pub writable: Vec<String>,
@@ -68,6 +70,11 @@ impl Saved {
             ssh: given.ssh.clone().or(last.ssh),
             port: given.port.or(last.port),
             metrics: given.metrics.clone().or(last.metrics),
+            http: if given.http.gateway.is_some() || given.http.gateway_plain {
+                given.http.clone()
+            } else {
+                last.http
+            },
             service: given.service || last.service,
             arguments: list(&given.arguments, last.arguments),
             writable: list(&given.writable, last.writable),

@@ -42,7 +42,7 @@ const LIMITS: [&str; 20] = [
 ];
 
 /// The folders that the directives above hide or replace.
-const HIDDEN: [&str; 6] = ["/home", "/root", "/run/user", "/tmp", "/var/tmp", "/dev"];
+pub(super) const HIDDEN: [&str; 6] = ["/home", "/root", "/run/user", "/tmp", "/var/tmp", "/dev"];
 
 impl Service {
     /// `metrics` is the address at which the hosts serve metrics, if any. If `main` is given, the
@@ -69,6 +69,20 @@ impl Service {
     /// Returns the service without options, which is enough to know its paths.
     pub fn named(program: &str) -> Self {
         Self::of(program, None, None)
+    }
+
+    /// Adds the options of the gateway.
+    pub fn with_gateway(mut self, arguments: &[&str]) -> Self {
+        let word = |it: &&str| {
+            if it.starts_with("--") {
+                format!(" {it}")
+            } else {
+                format!(" {}", quoted(it))
+            }
+        };
+        self.options
+            .insert_str(0, &arguments.iter().map(word).collect::<String>());
+        self
     }
 
     /// Lets the service write to these folders.

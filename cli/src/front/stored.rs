@@ -12,6 +12,7 @@ mod attributes;
 mod calls;
 mod classes;
 mod deployed;
+mod gateway;
 mod incomplete;
 
 use cmsl_codegen::ir::{Body, ClassId, ClassKind, ConstructorId, FieldId, MethodId, Program, Type};
@@ -75,6 +76,7 @@ pub fn misfits(program: &Program, deployed: &Schema) -> Vec<Diagnostic> {
     }
     found.extend(compared.enumerations());
     found.extend(compared.missing_facts());
+    found.extend(gateway::renamed(program, deployed));
     cmsl_parser::diagnostic::sort(&mut found);
     found
 }

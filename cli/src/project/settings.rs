@@ -1,5 +1,9 @@
 //! Parses `cmsl.toml`. Errors include the line number and, for an unknown key, the closest match.
 
+mod gateway;
+
+pub use gateway::Gateway;
+
 use crate::failure::Failure;
 use cmsl_parser::diagnostic::nearest;
 use std::collections::BTreeMap;
@@ -14,7 +18,7 @@ pub const MANIFEST: &str = "cmsl.toml";
 /// The maximum number of hosts that `cmsl run` starts on one machine.
 pub const HOSTS_MAX: u16 = 64;
 
-const KEYS: [&str; 7] = [
+const KEYS: [&str; 8] = [
     "name",
     "main",
     "hosts",
@@ -22,6 +26,7 @@ const KEYS: [&str; 7] = [
     "deployed",
     "service",
     "dependencies",
+    "gateway",
 ];
 
 /// A Rust dependency in cargo's format: a version string or a table.
@@ -43,6 +48,7 @@ pub struct Settings {
     pub deployed: Option<String>,
     /// Whether `cmsl deploy` also keeps the program's `main` running, in addition to the hosts.
     pub service: bool,
+    pub gateway: Option<Gateway>,
     /// The Rust crates that the program depends on.
     pub dependencies: BTreeMap<String, Dependency>,
 }
@@ -64,10 +70,24 @@ struct Place<'a> {
 }
 
 impl Place<'_> {
-    fn error(&self, span: &Range<usize>, what: impl std::fmt::Display) -> Failure {
+    /// Returns `FILE:LINE`.
+    fn line(&self, span: &Range<usize>) -> String {
         let before = self.text.get(..span.start).unwrap_or(self.text);
         let line = before.matches('\n').count() + 1;
-        Failure::ProgramError(format!("{}:{line}: {what}", self.path.display()))
+        format!("{}:{line}", self.path.display())
+    }
+
+    fn error(&self, span: &Range<usize>, what: impl std::fmt::Display) -> Failure {
+        Failure::ProgramError(format!("{}: {what}", self.line(span)))
+    }
+
+    fn unknown_key(&self, key: &str, span: &Range<usize>, keys: &[&str]) -> Failure {
+        let advice = match nearest(key, keys.iter().copied()) {
+            _ if key == "expose" => "it belongs under `[gateway]`".to_owned(),
+            Some(key) => format!("did you mean `{key}`?"),
+            None => format!("the keys are {}", keys.join(", ")),
+        };
+        self.error(span, format_args!("unknown key `{key}`; {advice}"))
     }
 
     fn string(&self, key: &str, item: &Item<'_>) -> Result<String, Failure> {
@@ -182,14 +202,8 @@ impl Settings {
                 "deployed" => settings.deployed = Some(place.string("deployed", item)?),
                 "service" => settings.service = place.boolean("service", item)?,
                 "dependencies" => settings.dependencies = place.dependencies(item)?,
-                unknown => {
-                    let advice = match nearest(unknown, KEYS) {
-                        Some(key) => format!("did you mean `{key}`?"),
-                        None => format!("the keys are {}", KEYS.join(", ")),
-                    };
-                    let what = format_args!("unknown key `{unknown}`; {advice}");
-                    return Err(place.error(&key.span(), what));
-                }
+                "gateway" => settings.gateway = Some(place.gateway(item)?),
+                unknown => return Err(place.unknown_key(unknown, &key.span(), &KEYS)),
             }
         }
         if settings.main.is_empty() {

@@ -1,4 +1,5 @@
-//! Diagnostic codes for the Rust code that implements `extern "rust"` declarations.
+//! Diagnostic codes for the Rust code that implements `extern "rust"` declarations, and for the HTTP
+//! gateway.
 
 use cmsl_parser::rules;
 
@@ -28,6 +29,18 @@ rules! {
     /// An object of an `extern` class can be a result, but not an argument. `docs/book/src/extern.md`
     /// lists the types that can be passed.
     NOT_PASSABLE = "E0702" Error "a type has no equivalent in Rust";
+
+    /// `expose` in the `[gateway]` section of `cmsl.toml` lists a method that cannot be called over
+    /// HTTP, or the class of such a method:
+    ///
+    /// - The method is overloaded, but a path has only its name.
+    /// - A parameter, the result, or a public attribute in them is a future or an `extern` object.
+    /// - A class in them has two public attributes with the same name.
+    /// - A class in a parameter has a private attribute. The gateway creates objects without running a
+    ///   constructor, so nothing would guard that attribute.
+    ///
+    /// Change the method, or expose the other methods one by one: `expose = ["stock.sell"]`.
+    NOT_EXPOSABLE = "E0703" Error "a method cannot be exposed over HTTP";
 
     /// Rust code that implements an `extern "rust"` declaration gets time, randomness, threads,
     /// files, connections or processes directly from the operating system. This works, but `cmsl

@@ -154,4 +154,11 @@ rules! {
     ///
     /// To get a complete schema, run `cmsl build` of this release on the deployed source.
     SCHEMA_INCOMPLETE = "W0806" Warning "the schema is incomplete";
+
+    /// The HTTP gateway identifies classes, parameters and attributes by their current names. One that
+    /// it exposes has been renamed, so requests with the old name are refused, and results have the
+    /// new name. `was` does not help HTTP callers.
+    ///
+    /// Keep the old name, or change the callers together with the hosts.
+    HTTP_NAME_CHANGED = "W0807" Warning "a name that HTTP callers use has changed";
 }

@@ -171,7 +171,7 @@ impl Emitter<'_> {
     }
 
     /// Returns the path, from the root module, of the constant that holds a method's call number.
-    fn call_path(&self, id: MethodId) -> TokenStream {
+    pub(super) fn call_path(&self, id: MethodId) -> TokenStream {
         let class = self.class_path(self.program.method(id).class, ModuleId::at(0));
         let call = self.method_call(id);
         quote!(#class::#call)

@@ -25,7 +25,7 @@ use super::name::{Names, ident};
 use super::print::InvalidRust;
 use super::{Emitter, on_large_stack};
 use crate::ir::{ClassId, EnumId, Program};
-use raises::Raises;
+pub(super) use raises::Raises;
 pub use raises::raised_by_servers;
 
 /// The traits that the generated structs and enums derive.
@@ -91,6 +91,10 @@ fn module_text(
     let mut printer = begin(name, service.about(name));
     printer.begin_module(quote!(#[doc(hidden)] pub mod program));
     let positions = emitter.included(name, sources, &mut printer);
+    let document = super::openapi(program, name).map(|text| super::literal::string(&text));
+    if let Some(api) = document.and_then(|document| emitter.gateway(&document)) {
+        printer.items(api);
+    }
     emitter.data_module(emitter.external_data(), &mut printer);
     printer.items(positions);
     printer.items(quote! {
@@ -103,7 +107,7 @@ fn module_text(
     });
     printer.end_module();
     printer.items(service.imports());
-    printer.items(entries());
+    printer.items(entries(program));
     let mut passed = BTreeSet::new();
     for id in emitter.server_classes() {
         printer.items(service.client(id));
@@ -118,7 +122,24 @@ fn module_text(
 }
 
 /// Generates the functions that start a host or connect to a cluster.
-fn entries() -> TokenStream {
+fn entries(program: &Program) -> TokenStream {
+    let offer = program
+        .gateway
+        .as_ref()
+        .map(|_| quote!(cmsl_gateway::offer(&program::API);));
+    let gateway = program.gateway.as_ref().map(|_| {
+        quote! {
+            /// Returns the routes of the HTTP gateway, to serve or to nest in an axum router.
+            pub fn gateway(node: &embed::Node) -> cmsl_gateway::Router {
+                cmsl_gateway::router(&program::API, node)
+            }
+
+            /// Returns the OpenAPI document of the gateway.
+            pub fn openapi() -> &'static str {
+                program::API.openapi
+            }
+        }
+    });
     quote! {
         /// Returns a builder for a host that runs in this process. Configure it, then call
         /// `.spawn().await`.
@@ -135,8 +156,11 @@ fn entries() -> TokenStream {
         /// Runs the host command if this process was started as `BIN kernel …`, for example for a
         /// backup or a status, and in that case does not return. Call this at the start of `main`.
         pub fn host_if_asked() {
+            #offer
             embed::host_if_asked(program::client::PROGRAM);
         }
+
+        #gateway
 
         cmsl_runtime::testing_module!();
     }

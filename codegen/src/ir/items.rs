@@ -311,6 +311,8 @@ pub struct Method {
     /// Whether the method has `when`. Its condition is the last of `pre`, because a local call cannot
     /// wait.
     pub waits: bool,
+    /// The default values of the last parameters, with constants folded. Calls do not use these.
+    pub defaults: Vec<Expr>,
     /// Whether an `after` or `every` expression names the method.
     pub is_timer_target: bool,
     /// Preconditions. They can use `this` and the parameters.

@@ -44,6 +44,8 @@ pub struct Program {
     pub takes_outside: BTreeSet<CallTarget>,
     /// The optimiser's result for each `for every` loop that calls servers, in source order.
     pub loops: Vec<ServerLoop>,
+    /// `None` unless the settings of the program ask for the HTTP gateway.
+    pub gateway: Option<super::Gateway>,
 }
 
 /// A `for every` loop whose body calls a server.

@@ -4,7 +4,7 @@ use cmsl_parser::{Diagnostic, ast};
 
 use crate::checker::{Checker, Source};
 use crate::codes::types;
-use crate::ir::{CallTarget, Effects, Expr, Type};
+use crate::ir::{CallTarget, Effects, Expr, ExprKind, Type};
 
 impl<'a> Checker<'a> {
     pub(super) fn lower_defaults(&mut self, target: CallTarget, source: &Source<'a>) {
@@ -59,7 +59,23 @@ impl<'a> Checker<'a> {
             }
             defaults.push(value);
         }
+        if let CallTarget::Method(id) = target {
+            let mut folded = defaults.clone();
+            folded.iter_mut().for_each(|value| self.fold_default(value));
+            self.program.methods[id.index()].defaults = folded;
+        }
         self.defaults.insert(target, defaults);
+    }
+
+    fn fold_default(&mut self, value: &mut Expr) {
+        match (self.evaluate(value), &mut value.kind) {
+            (Ok(Some(literal)), kind) => *kind = ExprKind::Literal(literal),
+            (_, ExprKind::Collection(_, parts) | ExprKind::Builtin(_, parts)) => {
+                parts.iter_mut().for_each(|part| self.fold_default(part));
+            }
+            (_, ExprKind::Convert(_, part) | ExprKind::Unary(_, part)) => self.fold_default(part),
+            _ => {}
+        }
     }
 
     /// Returns the default values of the last parameters. An override without any inherits them.

@@ -159,6 +159,7 @@ impl<'a> Checker<'a> {
         };
         let body = self.parameters(function, scope);
         self.program.methods.push(Method {
+            defaults: Vec::new(),
             name: function.name.name.as_str().to_owned(),
             span: function.name.span,
             class,

@@ -2,11 +2,13 @@
 //!
 //! - [`Process`] is a child process that is killed when it is dropped.
 //! - [`Hosts`] is a cluster of such processes, with an address, a data folder and a log for each.
+//! - [`browser::Browser`] drives Chromium.
 //! - [`until`] waits for a condition. Tests use it instead of sleeping or measuring time.
 //!
 //! Every function panics on failure, which fails the calling test. This crate does not depend on
 //! the compiler or the runtime, so any test crate can use it without building them again.
 
+pub mod browser;
 mod byzantine;
 mod hosts;
 mod process;

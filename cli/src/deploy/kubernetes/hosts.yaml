@@ -1,5 +1,7 @@
 # The hosts of <program>. They need this secret, which changes only after `kernel rotate`:
 #   <create-secret>
+# Their gateways need a certificate, and read it again when it changes: # if https
+#   <create-certificate> # if https
 # `kubectl delete -f` on this file also deletes the claim with the backups.
 apiVersion: v1
 kind: Service
@@ -68,9 +70,14 @@ spec:
             - --discover=<service>
             - --replace-after=300
             - --metrics=[::]:<metrics>
+            - --gateway=[::]:<gateway> # if gateway
+            - --gateway-plain # if http
+            - --gateway-cert=/tls/tls.crt # if https
+            - --gateway-key=/tls/tls.key # if https
           ports:
             - {name: hosts, containerPort: <port>}
             - {name: metrics, containerPort: <metrics>}
+            - {name: gateway, containerPort: <gateway>} # if gateway
           startupProbe:
             tcpSocket: {port: hosts}
             periodSeconds: 2
@@ -88,8 +95,10 @@ spec:
           volumeMounts:
             <mounts>
             - {name: data, mountPath: /data}
+            - {name: tls, mountPath: /tls, readOnly: true} # if https
       volumes:
         <volumes>
+        - {name: tls, secret: {secretName: <name>-tls}} # if https
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -15,7 +15,7 @@ type Classes = BTreeSet<ClassId>;
 type Source = Option<CallTarget>;
 
 #[derive(Default)]
-pub(super) struct Raises {
+pub(in crate::emit) struct Raises {
     classes: BTreeMap<Source, Classes>,
     /// For each source, the bodies that must be analysed again when its set of exception classes
     /// grows.
@@ -49,7 +49,7 @@ pub fn raised_by_servers(program: &Program) -> BTreeSet<ClassId> {
 }
 
 impl Raises {
-    pub(super) fn of(program: &Program) -> Self {
+    pub(in crate::emit) fn of(program: &Program) -> Self {
         let functions = (0..program.functions.len()).map(FunctionId::at);
         let methods = (0..program.methods.len()).map(MethodId::at);
         let constructors = (0..program.constructors.len()).map(ConstructorId::at);
@@ -85,7 +85,7 @@ impl Raises {
     }
 
     /// Returns the classes that a method or any of its overrides can raise.
-    pub(super) fn by(&self, method: MethodId) -> impl Iterator<Item = ClassId> {
+    pub(in crate::emit) fn by(&self, method: MethodId) -> impl Iterator<Item = ClassId> {
         self.classes
             .get(&Some(CallTarget::Method(method)))
             .into_iter()

@@ -1,6 +1,6 @@
 //! A minimal WebDriver client for Chromium.
 
-use cmsl_harness::{Process, until};
+use crate::{Process, until};
 use serde_json::{Value, json};
 use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
@@ -41,6 +41,7 @@ pub fn announced(output: impl io::Read + Send + 'static, text: &str) -> String {
     found.unwrap_or_else(|| panic!("the output never contained `{text}`"))
 }
 
+/// A headless Chromium, which is closed when this is dropped.
 pub struct Browser {
     address: String,
     session: String,
@@ -48,6 +49,8 @@ pub struct Browser {
 }
 
 impl Browser {
+    /// Needs `chromedriver` on the path.
+    #[must_use]
     pub fn start() -> Self {
         let mut driver = Process::spawn(
             Command::new("chromedriver")
@@ -83,6 +86,7 @@ impl Browser {
         browser
     }
 
+    /// Sends a WebDriver command, and returns its value.
     pub fn post(&self, path: &str, body: &Value) -> Value {
         let (status, answer) = http(
             &self.address,
@@ -102,6 +106,7 @@ impl Browser {
         )
     }
 
+    /// A width below 600 emulates a phone.
     pub fn resize(&self, width: u32, height: u32) {
         let screen = json!({"width": width, "height": height, "deviceScaleFactor": 1, "mobile": width < 600});
         self.devtools("Emulation.setDeviceMetricsOverride", &screen);
@@ -115,6 +120,7 @@ impl Browser {
         )
     }
 
+    /// Returns the visible text of an element, which is empty if there is none.
     pub fn text(&self, selector: &str) -> String {
         let text = self.value(&format!("document.querySelector('{selector}')?.innerText"));
         text.as_str().unwrap_or_default().to_owned()
@@ -149,8 +155,9 @@ impl Browser {
     /// Saves a screenshot in the build folder, for manual inspection.
     pub fn screenshot(&self, name: &str) {
         let picture = self.devtools("Page.captureScreenshot", &json!({}));
-        let file =
-            std::fs::File::create(cmsl_tests::beside_tests(&format!("scope-{name}.png"))).unwrap();
+        let test = std::env::current_exe().unwrap();
+        let file = test.parent().unwrap().with_file_name(format!("{name}.png"));
+        let file = std::fs::File::create(file).unwrap();
         let mut decoder = Command::new("base64")
             .arg("-d")
             .stdin(Stdio::piped())

@@ -1,0 +1,194 @@
+//! Generates the description that the HTTP gateway follows when it converts between JSON and calls.
+//! It consists of tables, so a gateway adds no code for the program's types.
+
+mod json;
+mod openapi;
+mod schemas;
+
+use std::collections::BTreeSet;
+
+use proc_macro2::TokenStream;
+use quote::quote;
+
+use super::Emitter;
+use super::literal::{number, string};
+use super::service::Raises;
+use crate::ir::{ClassId, ClassKind, Exposed, Gateway, Program, Type};
+use json::Json;
+pub use openapi::openapi;
+
+/// An exposed method, with the facts that the description and the OpenAPI document share.
+struct Operation<'a> {
+    exposed: Exposed,
+    /// The name, the type and the default value of each parameter.
+    parameters: Vec<(&'a str, Type, Option<Json>)>,
+    exceptions: Vec<ClassId>,
+    waits: bool,
+    allows_get: bool,
+}
+
+fn operations<'a>(program: &'a Program, gateway: &Gateway) -> Vec<Operation<'a>> {
+    let raises = Raises::of(program);
+    let operation = |&exposed: &Exposed| {
+        let own = program.implementation(exposed.method, exposed.class);
+        let mut declarations = std::iter::successors(Some(own), |&id| program.method(id).overrides);
+        let with_defaults = declarations.find(|&id| !program.method(id).defaults.is_empty());
+        let defaults = with_defaults.map_or(&[][..], |id| &program.method(id).defaults);
+        let required = program
+            .method(own)
+            .body
+            .parameters
+            .saturating_sub(defaults.len());
+        let default =
+            |place: usize| json::constant(program, defaults.get(place.checked_sub(required)?)?);
+        let parameters = program.parameters(own).enumerate();
+        let mut family = program.family(exposed.class).into_iter();
+        Operation {
+            exposed,
+            parameters: parameters
+                .map(|(place, (name, ty))| (name, ty, default(place)))
+                .collect(),
+            exceptions: raises.by(exposed.method).collect(),
+            waits: family.any(|id| {
+                program
+                    .method(program.implementation(exposed.method, id))
+                    .waits
+            }),
+            allows_get: program.method(exposed.method).is_const
+                && program.method(exposed.method).reads_only()
+                && program
+                    .parameters(own)
+                    .all(|it| json::is_scalar(program, it.1)),
+        }
+    };
+    gateway.methods.iter().map(operation).collect()
+}
+
+/// Whether the JSON form of an object can contain the object itself.
+fn is_cyclic(program: &Program, id: ClassId) -> bool {
+    let fields = program.json_fields(id).into_iter();
+    program
+        .json_classes(fields.map(|it| program.field(it).ty))
+        .contains(&id)
+}
+
+/// Whether the JSON form of an object names its class.
+fn is_tagged(program: &Program, id: ClassId) -> bool {
+    program.class(id).base.is_some() || !program.class(id).derived.is_empty()
+}
+
+impl Emitter<'_> {
+    /// Generates the static `API`, if the program has a gateway. `openapi` is an expression for the text
+    /// of its document.
+    pub(super) fn gateway(&self, openapi: &TokenStream) -> Option<TokenStream> {
+        let (program, gateway) = (self.program, self.program.gateway.as_ref()?);
+        let operations = operations(program, gateway);
+        let types = operations.iter().flat_map(|it| {
+            let classes = it.exceptions.iter().map(|&id| Type::Class(id));
+            let own = [
+                Type::Class(it.exposed.class),
+                program.method(it.exposed.method).result,
+            ];
+            it.parameters
+                .iter()
+                .map(|it| it.1)
+                .chain(classes)
+                .chain(own)
+        });
+        let stores = program
+            .own_classes()
+            .filter(|&id| program.class(id).is_blob_store);
+        let classes: BTreeSet<ClassId> = program.json_classes(types.chain(stores.map(Type::Class)));
+        let classes = classes.into_iter().map(|id| self.exposed_class(id));
+        let methods = operations.iter().map(|it| self.exposed_method(it));
+        let settings = &gateway.settings;
+        let stores = gateway.stores.iter().map(|it| string(it));
+        let origins = settings.origins.iter().map(|it| string(it));
+        let (docs, blob_mib) = (settings.docs, number(settings.blob_mib));
+        Some(quote! {
+            /// The exposed methods and the classes of their values, for the HTTP gateway.
+            pub(crate) static API: cmsl_gateway::Api = cmsl_gateway::Api {
+                program: &PROGRAM,
+                code: &CODE,
+                methods: &[#(#methods),*],
+                classes: &[#(#classes),*],
+                stores: &[#(#stores),*],
+                origins: &[#(#origins),*],
+                docs: #docs,
+                blob_mib: #blob_mib,
+                openapi: #openapi,
+            };
+        })
+    }
+
+    fn exposed_method(&self, operation: &Operation<'_>) -> TokenStream {
+        let (
+            program,
+            Operation {
+                exposed,
+                waits,
+                allows_get,
+                ..
+            },
+        ) = (self.program, operation);
+        let method = program.method(exposed.method);
+        let (class, name) = (
+            string(&program.class_name(exposed.class)),
+            string(&method.name),
+        );
+        let (call, is_anonymous) = (self.call_path(exposed.method), exposed.is_anonymous);
+        let result = string(&program.stored_type(method.result, None));
+        let parameters = operation.parameters.iter().map(|(name, ty, default)| {
+            let (name, ty) = (string(name), string(&program.stored_type(*ty, None)));
+            let default = default.as_ref().map(|it| string(&it.to_string()));
+            let default = default.map_or(quote!(None), |it| quote!(Some(#it)));
+            quote!((#name, #ty, #default))
+        });
+        quote! {
+            cmsl_gateway::Method {
+                class: #class,
+                name: #name,
+                number: #call,
+                parameters: &[#(#parameters),*],
+                result: #result,
+                waits: #waits,
+                allows_get: #allows_get,
+                is_anonymous: #is_anonymous,
+            }
+        }
+    }
+
+    fn exposed_class(&self, id: ClassId) -> TokenStream {
+        let program = self.program;
+        let name = string(&program.class_name(id));
+        let bases = program
+            .ancestry(id)
+            .skip(1)
+            .map(|it| string(&program.class_name(it)));
+        let is_server = program.class(id).kind == ClassKind::Server;
+        let (is_tagged, is_cyclic) = (is_tagged(program, id), is_cyclic(program, id));
+        let place = |field| {
+            let fields = program.stored_fields(program.class(program.field(field).class));
+            number(
+                fields
+                    .iter()
+                    .position(|it| *it == field)
+                    .unwrap_or_default(),
+            )
+        };
+        let members = program.json_fields(id).into_iter().map(|field| {
+            let (own, inverse) = (place(field), program.field(field).inverse.map(place));
+            inverse.map_or(quote!((#own, None)), |it| quote!((#own, Some(#it))))
+        });
+        quote! {
+            cmsl_gateway::Class {
+                name: #name,
+                bases: &[#(#bases),*],
+                is_server: #is_server,
+                is_tagged: #is_tagged,
+                is_cyclic: #is_cyclic,
+                members: &[#(#members),*],
+            }
+        }
+    }
+}

@@ -1,0 +1,89 @@
+//! The part of a program that the HTTP gateway exposes.
+
+use std::collections::BTreeSet;
+
+use super::items::ClassKind;
+use super::program::Program;
+use super::types::{ClassId, FieldId, MethodId, Type};
+
+/// The `[gateway]` section of `cmsl.toml`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct GatewaySettings {
+    /// Classes, `CLASS.METHOD`, and `blobs/STORE`.
+    pub expose: Vec<String>,
+    /// The exposed classes and methods that need no token.
+    pub anonymous: Vec<String>,
+    /// The sites whose pages may call the gateway.
+    pub origins: Vec<String>,
+    /// Whether `/docs` is served beyond the loopback interface.
+    pub docs: bool,
+    /// Maximum size of an uploaded blob.
+    pub blob_mib: u32,
+}
+
+impl GatewaySettings {
+    pub const BLOB_MIB: u32 = 1024;
+}
+
+impl Default for GatewaySettings {
+    fn default() -> Self {
+        Self {
+            expose: Vec::new(),
+            anonymous: Vec::new(),
+            origins: Vec::new(),
+            docs: false,
+            blob_mib: Self::BLOB_MIB,
+        }
+    }
+}
+
+/// The settings, with their names resolved.
+#[derive(Clone, Debug)]
+pub struct Gateway {
+    pub settings: GatewaySettings,
+    pub methods: Vec<Exposed>,
+    /// The names of the blob stores under `/blobs`. `*` stands for all.
+    pub stores: Vec<String>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub struct Exposed {
+    /// The class in the path, which may have inherited the method.
+    pub class: ClassId,
+    /// The original declaration.
+    pub method: MethodId,
+    pub is_anonymous: bool,
+}
+
+impl Program {
+    /// Returns the attributes that the JSON form of an object has. A server has only its name.
+    #[must_use]
+    pub fn json_fields(&self, id: ClassId) -> Vec<FieldId> {
+        let mut fields = self.stored_fields(self.class(id));
+        fields.retain(|&it| self.field(it).is_public && self.class(id).kind != ClassKind::Server);
+        fields
+    }
+
+    /// Returns the classes of all objects that the JSON form of these types can contain.
+    pub fn json_classes(&self, types: impl IntoIterator<Item = Type>) -> BTreeSet<ClassId> {
+        let (mut next, mut found) = (Vec::new(), BTreeSet::new());
+        types
+            .into_iter()
+            .for_each(|ty| self.classes_in(ty, &mut next));
+        while let Some(id) = next.pop() {
+            if found.insert(id) {
+                for field in self.json_fields(id) {
+                    self.classes_in(self.field(field).ty, &mut next);
+                }
+            }
+        }
+        found
+    }
+
+    /// Returns the names and types of a method's parameters.
+    pub fn parameters(&self, id: MethodId) -> impl Iterator<Item = (&str, Type)> {
+        let body = &self.method(id).body;
+        let parameters = body.locals.iter().take(body.parameters);
+        parameters.map(|it| (it.name.as_str(), it.ty))
+    }
+}

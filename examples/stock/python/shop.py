@@ -1,0 +1,73 @@
+"""Buys pears through a client that openapi-python-client has generated."""
+
+import os
+import time
+import uuid
+from collections.abc import Callable
+from typing import TypeVar
+
+import httpx
+from stock_client import AuthenticatedClient
+from stock_client.api.stock import stock_deliver, stock_sell
+from stock_client.models import (
+    Order,
+    SoldOutProblem,
+    StockDeliverArguments,
+    StockSellArguments,
+)
+from stock_client.types import Response
+
+T = TypeVar("T")
+
+
+def once(send: Callable[[str], Response[T]]) -> T | None:
+    """Repeats a request with one key until its answer is final."""
+    key = str(uuid.uuid4())
+    for _ in range(30):
+        try:
+            response = send(key)
+            if response.status_code != 429 and response.status_code < 500:
+                return response.parsed
+        except httpx.TransportError:
+            pass
+        time.sleep(1)
+    raise TimeoutError(f"the outcome of the request with the key {key} is unknown")
+
+
+client = AuthenticatedClient(
+    os.environ.get("GATEWAY", "http://127.0.0.1:8080"),
+    token=os.environ["TOKEN"],
+    timeout=httpx.Timeout(30),
+)
+
+
+def deliver(item: str, count: int) -> None:
+    body = StockDeliverArguments(item=item, count=count)
+    left = once(
+        lambda key: stock_deliver.sync_detailed(
+            "berlin", client=client, body=body, idempotency_key=key
+        )
+    )
+    if not isinstance(left, int):
+        raise SystemExit(f"refused: {left}")
+    print(f"{left} {item} in stock")
+
+
+def sell(item: str, count: int) -> None:
+    body = StockSellArguments(item=item, count=count)
+    match once(
+        lambda key: stock_sell.sync_detailed(
+            "berlin", client=client, body=body, idempotency_key=key
+        )
+    ):
+        case Order() as order:
+            print(f"sold {order.count} {order.item}")
+        case SoldOutProblem() as problem:
+            print(f"sold out: {problem.exception.left} left")
+        case other:
+            raise SystemExit(f"refused: {other}")
+
+
+deliver("pears", 3)
+sell("pears", 2)
+sell("pears", 2)

@@ -1,0 +1,94 @@
+//! The limits that all requests to one gateway share.
+
+use crate::problem::{self, Problem};
+use cmsl_runtime::identity::ServerId;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+/// Maximum number of running calls. A call that waits for its `when` condition is not running.
+pub const CALLS_MAX: usize = 256;
+/// A server that does not answer leaves the other half to the others.
+const CALLS_OF_ONE_MAX: usize = CALLS_MAX / 2;
+/// Maximum number of concurrent transfers of blobs, each of which buffers a few MiB.
+const TRANSFERS_MAX: usize = 16;
+/// Memory for the bodies of requests and responses.
+const BODY_BYTES_MAX: usize = 128 << 20;
+/// Bodies up to this size do not count, so large ones cannot crowd them out.
+const SMALL_BYTES: usize = 4 << 10;
+/// Time for which a request waits for a free place.
+const PATIENCE: Duration = Duration::from_secs(2);
+
+pub type Permit = OwnedSemaphorePermit;
+
+pub struct Capacity {
+    calls: Arc<Semaphore>,
+    servers: Mutex<BTreeMap<ServerId, Arc<Semaphore>>>,
+    transfers: Arc<Semaphore>,
+    memory: Arc<Semaphore>,
+}
+
+/// A share of the memory for bodies.
+#[derive(Default)]
+pub struct Memory(Option<Permit>);
+
+fn busy(what: &str) -> Problem {
+    Problem::new(problem::BUSY, format!("this host has too many {what}"))
+}
+
+async fn acquire(semaphore: Arc<Semaphore>, what: &str) -> Result<Permit, Problem> {
+    if let Ok(permit) = Arc::clone(&semaphore).try_acquire_owned() {
+        return Ok(permit);
+    }
+    let permit = tokio::time::timeout(PATIENCE, semaphore.acquire_owned()).await;
+    permit.ok().and_then(Result::ok).ok_or_else(|| busy(what))
+}
+
+impl Capacity {
+    pub fn new() -> Self {
+        Self {
+            calls: Arc::new(Semaphore::new(CALLS_MAX)),
+            servers: Mutex::default(),
+            transfers: Arc::new(Semaphore::new(TRANSFERS_MAX)),
+            memory: Arc::new(Semaphore::new(BODY_BYTES_MAX)),
+        }
+    }
+
+    pub async fn call(&self, server: ServerId) -> Result<[Permit; 2], Problem> {
+        let own = acquire(self.of_server(server), "running calls of this server").await?;
+        Ok([
+            own,
+            acquire(Arc::clone(&self.calls), "running calls").await?,
+        ])
+    }
+
+    fn of_server(&self, server: ServerId) -> Arc<Semaphore> {
+        let mut servers = self.servers.lock().unwrap_or_else(PoisonError::into_inner);
+        if servers.len() >= 4 * CALLS_MAX && !servers.contains_key(&server) {
+            servers.retain(|_, it| Arc::strong_count(it) > 1);
+        }
+        let new = || Arc::new(Semaphore::new(CALLS_OF_ONE_MAX));
+        Arc::clone(servers.entry(server).or_insert_with(new))
+    }
+
+    pub async fn transfer(&self) -> Result<Permit, Problem> {
+        acquire(Arc::clone(&self.transfers), "transfers of blobs").await
+    }
+
+    /// Grows a share to this size. It does not wait, because requests that each hold a part would deadlock.
+    pub fn reserve(&self, share: &mut Memory, bytes: usize) -> Result<(), Problem> {
+        let more = bytes.saturating_sub(share.0.as_ref().map_or(0, Permit::num_permits));
+        if bytes <= SMALL_BYTES || more == 0 {
+            return Ok(());
+        }
+        let more =
+            Arc::clone(&self.memory).try_acquire_many_owned(more.try_into().unwrap_or(u32::MAX));
+        let more = more.map_err(|_| busy("large requests and responses"))?;
+        match &mut share.0 {
+            Some(permit) => permit.merge(more),
+            None => share.0 = Some(more),
+        }
+        Ok(())
+    }
+}

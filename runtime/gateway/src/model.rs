@@ -1,0 +1,209 @@
+//! The program's description in the form that the converter follows, with its types parsed.
+
+use crate::api::{self, Api};
+use cmsl_runtime::object::{ClassInfo, described_class};
+use cmsl_runtime::schema::{self, Kind};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// A type whose values have a form as text, for the keys of maps and for queries.
+#[derive(Debug, PartialEq)]
+pub enum Scalar {
+    Boolean,
+    Integer { bytes: usize, is_signed: bool },
+    Float,
+    Double,
+    Decimal,
+    Timer,
+    Char,
+    String,
+    Bytes,
+    Date,
+    Time,
+    Timestamp,
+    Interval,
+    Host,
+    Enum(Vec<String>),
+}
+
+#[derive(Debug, PartialEq)]
+pub enum Type {
+    Void,
+    Scalar(Scalar),
+    /// `list<octet>`, which has the encoding and the JSON form of `bytes`.
+    Octets,
+    Error,
+    Blob,
+    /// The index of the class in [`Model::classes`], unless only private attributes refer to it.
+    Reference(Option<usize>),
+    /// A list, a set, a bag, or an array with its length if that is declared.
+    List(Box<Type>, Option<usize>),
+    Map(Box<Type>, Box<Type>),
+}
+
+/// The attributes that the objects of a class have in a message.
+pub struct Layout {
+    pub name: String,
+    /// The index in [`Model::classes`].
+    pub class: Option<usize>,
+    pub attributes: Vec<(String, Type)>,
+}
+
+pub struct Class {
+    pub about: &'static api::Class,
+    pub info: &'static ClassInfo,
+    /// The text that describes the class in a message.
+    pub definition: String,
+    pub layout: Arc<Layout>,
+    /// The indices of the class and of its subclasses.
+    pub family: Vec<usize>,
+}
+
+pub struct Method {
+    pub about: &'static api::Method,
+    pub class: usize,
+    pub parameters: Vec<Type>,
+    pub result: Type,
+}
+
+pub struct Model {
+    pub classes: Vec<Class>,
+    /// The indices of the classes, by their current and former names.
+    indices: BTreeMap<&'static str, usize>,
+    methods: BTreeMap<&'static str, BTreeMap<&'static str, Method>>,
+}
+
+impl Model {
+    /// # Panics
+    /// If the description is not that of the program.
+    pub fn new(api: &Api) -> Self {
+        let described = |class: &api::Class| {
+            described_class(api.code, class.name)
+                .expect("the compiler describes only its own classes")
+        };
+        let infos: Vec<_> = api.classes.iter().map(described).collect();
+        let names = infos.iter().enumerate().flat_map(|(index, (info, _))| {
+            info.was
+                .iter()
+                .chain([&info.name])
+                .map(move |name| (*name, index))
+        });
+        let mut model = Self {
+            classes: Vec::new(),
+            indices: names.collect(),
+            methods: BTreeMap::new(),
+        };
+        let valid = "the compiler writes valid types";
+        for (index, (about, (info, definition))) in api.classes.iter().zip(infos).enumerate() {
+            let all = api.classes.iter().enumerate();
+            let derived = all.filter(|(_, it)| it.bases.contains(&about.name));
+            model.classes.push(Class {
+                about,
+                info,
+                layout: Arc::new(model.parse_layout(&definition).expect(valid)),
+                definition,
+                family: [index].into_iter().chain(derived.map(|it| it.0)).collect(),
+            });
+        }
+        for about in api.methods {
+            let ty = |text| model.parse_type(text).expect(valid);
+            let method = Method {
+                about,
+                class: model
+                    .index(about.class)
+                    .expect("exposed classes are described"),
+                parameters: about.parameters.iter().map(|it| ty(it.1)).collect(),
+                result: ty(about.result),
+            };
+            model
+                .methods
+                .entry(about.class)
+                .or_default()
+                .insert(about.name, method);
+        }
+        model
+    }
+
+    pub fn index(&self, class: &str) -> Option<usize> {
+        self.indices.get(class).copied()
+    }
+
+    pub fn methods_of(&self, class: &str) -> Option<&BTreeMap<&'static str, Method>> {
+        self.methods.get(class)
+    }
+
+    /// Returns the layout that a definition describes. Another version of the program may have written it.
+    pub fn layout(&self, definition: &str) -> Option<Arc<Layout>> {
+        let own = self.class_in(definition).map(|index| &self.classes[index]);
+        match own.filter(|class| class.definition == definition) {
+            Some(class) => Some(Arc::clone(&class.layout)),
+            None => self.parse_layout(definition).map(Arc::new),
+        }
+    }
+
+    pub fn class_in(&self, definition: &str) -> Option<usize> {
+        self.index(definition.lines().next()?)
+    }
+
+    fn parse_layout(&self, definition: &str) -> Option<Layout> {
+        // The lines without a space name the class and its bases.
+        let lines = definition.lines().filter_map(|line| line.split_once(' '));
+        let attributes = lines.map(|(name, ty)| Some((name.to_owned(), self.parse_type(ty)?)));
+        Some(Layout {
+            name: definition.lines().next()?.to_owned(),
+            class: self.class_in(definition),
+            attributes: attributes.collect::<Option<_>>()?,
+        })
+    }
+
+    fn parse_type(&self, text: &str) -> Option<Type> {
+        self.convert(&schema::Type::parse(text)?)
+    }
+
+    fn convert(&self, ty: &schema::Type) -> Option<Type> {
+        let inner = |ty| self.convert(ty).map(Box::new);
+        Some(match ty {
+            schema::Type::Nothing => Type::Void,
+            schema::Type::Plain(name) => plain(name)?,
+            schema::Type::Reference(class) => Type::Reference(self.index(class)),
+            schema::Type::Enumeration(values) => Type::Scalar(Scalar::Enum(values.clone())),
+            schema::Type::Collection(kind, of) => match (kind, &of[..]) {
+                (Kind::Map, [key, value]) => Type::Map(inner(key)?, inner(value)?),
+                (Kind::List, [schema::Type::Plain(name)]) if name == "octet" => Type::Octets,
+                (Kind::Array(length @ 1..), [item]) => Type::List(inner(item)?, Some(*length)),
+                (_, [item]) => Type::List(inner(item)?, None),
+                _ => return None,
+            },
+        })
+    }
+}
+
+fn plain(name: &str) -> Option<Type> {
+    let integer = |bytes, is_signed| Scalar::Integer { bytes, is_signed };
+    Some(Type::Scalar(match name {
+        "void" => return Some(Type::Void),
+        "error" => return Some(Type::Error),
+        "::blob" => return Some(Type::Blob),
+        "boolean" => Scalar::Boolean,
+        "octet" => integer(1, false),
+        "short" => integer(2, true),
+        "int" => integer(4, true),
+        "long" => integer(8, true),
+        "unsigned short" => integer(2, false),
+        "unsigned int" => integer(4, false),
+        "unsigned long" => integer(8, false),
+        "float" => Scalar::Float,
+        "double" => Scalar::Double,
+        "::decimal" => Scalar::Decimal,
+        "::timer" => Scalar::Timer,
+        "char" => Scalar::Char,
+        "string" => Scalar::String,
+        "::bytes" => Scalar::Bytes,
+        "date" => Scalar::Date,
+        "time" => Scalar::Time,
+        "timestamp" => Scalar::Timestamp,
+        "interval" => Scalar::Interval,
+        "host" => Scalar::Host,
+        _ => return None,
+    }))
+}

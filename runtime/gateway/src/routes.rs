@@ -1,0 +1,117 @@
+//! The routes of the gateway.
+
+pub mod blobs;
+mod calls;
+mod headers;
+mod pages;
+
+use crate::api::Api;
+use crate::gateway::Gateway;
+use crate::problem::{self, Problem};
+use axum::Router;
+use axum::extract::rejection::PathRejection;
+use axum::extract::{Path, Request, State};
+use axum::http::header::{ALLOW, AUTHORIZATION, CONTENT_RANGE, CONTENT_TYPE, RANGE, RETRY_AFTER};
+use axum::http::{HeaderValue, Method};
+use axum::response::{IntoResponse, Response};
+use axum::routing::any;
+use cmsl_runtime::embed::Node;
+use cmsl_runtime::kernel::gateway::NOT_BYZANTINE;
+use cmsl_runtime::kernel::log::Level;
+use std::sync::Arc;
+use std::time::Duration;
+use tower_http::cors::{AllowOrigin, CorsLayer};
+
+pub use pages::Docs;
+
+type Answer = Result<Response, Problem>;
+type Segments<T> = Result<Path<T>, PathRejection>;
+
+/// Returns the routes for a Rust service. In a Byzantine cluster, they refuse every request.
+pub fn router(api: &'static Api, node: &Node) -> Router {
+    let host = node.local_host();
+    if host.is_byzantine {
+        host.log(Level::Warning, NOT_BYZANTINE);
+        return Router::new().fallback(async || Problem::new(problem::BYZANTINE, NOT_BYZANTINE));
+    }
+    let docs = if api.docs { Docs::Served } else { Docs::Hidden };
+    routes(Arc::new(Gateway::new(api, host)), docs)
+}
+
+pub fn routes(gateway: Arc<Gateway>, docs: Docs) -> Router {
+    let unknown = async || {
+        Problem::new(
+            problem::NOT_FOUND,
+            "the path of a call is /CLASS/NAME/METHOD",
+        )
+    };
+    let origins = gateway.api.origins;
+    let router = pages::routes(docs)
+        .method_not_allowed_fallback(async || not_allowed("GET, HEAD"))
+        .route("/{class}/{server}/{method}", any(call))
+        .route("/blobs/{store}/{*name}", any(blob))
+        .fallback(unknown)
+        .with_state(gateway);
+    if origins.is_empty() {
+        router
+    } else {
+        router.layer(cors(origins))
+    }
+}
+
+async fn call(
+    State(gateway): State<Arc<Gateway>>,
+    path: Segments<[String; 3]>,
+    request: Request,
+) -> Response {
+    let answer = async { calls::answer(&gateway, &decoded(path)?, request).await };
+    counted(&gateway, answer.await)
+}
+
+async fn blob(
+    State(gateway): State<Arc<Gateway>>,
+    path: Segments<[String; 2]>,
+    request: Request,
+) -> Response {
+    let answer = async { blobs::answer(&gateway, decoded(path)?, request).await };
+    counted(&gateway, answer.await)
+}
+
+fn decoded<T>(path: Segments<T>) -> Result<T, Problem> {
+    path.map(|it| it.0)
+        .map_err(|why| Problem::new(problem::BAD_REQUEST, why.body_text()))
+}
+
+fn counted(gateway: &Gateway, answer: Answer) -> Response {
+    let response = answer.into_response();
+    gateway.metrics.count(response.status());
+    response
+}
+
+fn not_allowed(verbs: &str) -> Problem {
+    Problem::new(
+        problem::METHOD_NOT_ALLOWED,
+        format!("this path accepts {verbs}"),
+    )
+    .with_header(ALLOW, verbs)
+}
+
+fn cors(origins: &'static [&'static str]) -> CorsLayer {
+    let listed = || AllowOrigin::list(origins.iter().map(|it| HeaderValue::from_static(it)));
+    CorsLayer::new()
+        .allow_origin(if origins.contains(&"*") {
+            AllowOrigin::any()
+        } else {
+            listed()
+        })
+        .allow_methods([Method::GET, Method::POST, Method::PUT, Method::DELETE])
+        .allow_headers([
+            AUTHORIZATION,
+            CONTENT_TYPE,
+            RANGE,
+            headers::IDEMPOTENCY_KEY,
+            headers::PREFER,
+        ])
+        .expose_headers([CONTENT_RANGE, RETRY_AFTER])
+        .max_age(Duration::from_secs(600))
+}

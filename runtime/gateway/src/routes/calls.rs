@@ -1,0 +1,275 @@
+//! `/CLASS/NAME/METHOD`: calls a method of a named server.
+
+use super::{Answer, headers, not_allowed};
+use crate::access::Caller;
+use crate::body::read_json;
+use crate::capacity::Memory;
+use crate::convert::{self, Outcome, Source, shown};
+use crate::gateway::Gateway;
+use crate::model::Method;
+use crate::names::Names;
+use crate::problem::{self, Problem, data_headers};
+use axum::body::Bytes;
+use axum::extract::Request;
+use axum::http::{self, HeaderMap};
+use axum::response::IntoResponse as _;
+use cmsl_runtime::call::{REFRESH, is_read_only};
+use cmsl_runtime::client::{CallError, Reply};
+use cmsl_runtime::embed::upstream::{EncodedCall, Refused, is_withdrawn};
+use cmsl_runtime::embed::{Reads, Replication};
+use cmsl_runtime::kernel::directory::Entry;
+use cmsl_runtime::kernel::log::Level;
+use cmsl_runtime::object::{Predefined, append_names};
+use futures_util::future::{Either, select};
+use std::pin::pin;
+use std::time::Duration;
+
+/// Time limit of a call, not counting the wait for its `when` condition.
+const CALL_TIMEOUT: Duration = Duration::from_secs(15);
+const WAIT_SECONDS: u64 = 25;
+const WAIT_SECONDS_MAX: u64 = 300;
+
+pub async fn answer(
+    gateway: &Gateway,
+    [class, name, method]: &[String; 3],
+    request: Request,
+) -> Answer {
+    let (request, body) = request.into_parts();
+    let caller = Caller::of(gateway, &request.headers).await?;
+    let method = permitted(gateway, &caller, [class, name, method])?;
+    let is_get = match request.method {
+        http::Method::POST => false,
+        http::Method::GET | http::Method::HEAD if method.about.allows_get => true,
+        _ if method.about.allows_get => return Err(not_allowed("GET, HEAD, POST")),
+        _ => return Err(not_allowed("POST")),
+    };
+    let server = gateway
+        .look_up(|it| gateway.named(it, method.class, name))
+        .await?;
+    let (server, own_class) = server.ok_or_else(|| {
+        let detail = format!(
+            "no {class} is named {}; a program creates one with `name (…)`",
+            shown(name)
+        );
+        Problem::new(problem::NOT_FOUND, detail)
+    })?;
+    let request_id = match is_read_only(method.about.number)
+        || server.protocol.kind() == Replication::Register
+    {
+        true => None,
+        false => caller.request_id(headers::idempotency_key(&request.headers)?),
+    };
+    let (mut memory, query) = (Memory::default(), request.uri.query().unwrap_or_default());
+    let mut arguments = {
+        let json = read_json(&request.headers, body, &gateway.capacity, &mut memory).await?;
+        let source = match (is_get, &*json, query) {
+            (true, [], query) => Source::Query(query),
+            (false, json, "") => Source::Body(json),
+            _ => {
+                return Err(Problem::new(
+                    problem::BAD_REQUEST,
+                    "GET takes its arguments in the query, and POST in the body",
+                ));
+            }
+        };
+        let encode = |names: &mut Names<'_>| convert::encode(&gateway.model, method, source, names);
+        Names::new(gateway, &caller).convert(encode).await??
+    };
+    append_names(
+        &mut arguments,
+        Some(gateway.model.classes[own_class].info),
+        method.about.number,
+    );
+    gateway
+        .capacity
+        .reserve(&mut memory, arguments.capacity())?;
+    let reply = send(
+        gateway,
+        method,
+        &server,
+        &request.headers,
+        (arguments, memory),
+        request_id,
+    )
+    .await?;
+    respond(gateway, &caller, method, &reply).await
+}
+
+/// Returns the method if the caller may call it. A caller without a token does not learn which methods exist.
+fn permitted<'a>(
+    gateway: &'a Gateway,
+    caller: &Caller,
+    [class, name, method]: [&str; 3],
+) -> Result<&'a Method, Problem> {
+    let methods = gateway.model.methods_of(class);
+    let found = methods.and_then(|methods| methods.get(method));
+    if let Some(found) = found.filter(|it| it.about.is_anonymous) {
+        return Ok(found);
+    }
+    caller.token()?;
+    let found = found.ok_or_else(|| {
+        let detail = match methods {
+            Some(all) => format!(
+                "{class} exposes no method {}, only {:?}",
+                shown(method),
+                Vec::from_iter(all.keys())
+            ),
+            None => format!(
+                "no class {} is exposed; the path of a call is /CLASS/NAME/METHOD",
+                shown(class)
+            ),
+        };
+        Problem::new(problem::NOT_FOUND, detail)
+    })?;
+    caller.check(&[class, name, method])?;
+    if !is_read_only(found.about.number) {
+        caller.check_write()?;
+    }
+    Ok(found)
+}
+
+async fn send(
+    gateway: &Gateway,
+    method: &Method,
+    server: &Entry,
+    headers: &HeaderMap,
+    (arguments, memory): (Vec<u8>, Memory),
+    request_id: Option<[u8; 16]>,
+) -> Result<Reply, Problem> {
+    let (about, permit) = (method.about, gateway.capacity.call(server.id).await?);
+    let seconds = headers::preference(headers, "wait").and_then(headers::number);
+    let wait = Duration::from_secs(seconds.unwrap_or(WAIT_SECONDS).min(WAIT_SECONDS_MAX));
+    let call = |method, arguments, permit| {
+        gateway.upstream.call(EncodedCall {
+            names: (about.class, about.name),
+            server: server.id,
+            method,
+            arguments,
+            request_id,
+            timeout: CALL_TIMEOUT,
+            wait,
+            permit,
+        })
+    };
+    let failed = |error| match error {
+        CallError::OutcomeUnknown { why, .. } if is_read_only(about.number) => {
+            Problem::new(problem::UNAVAILABLE, why)
+        }
+        error => error.into(),
+    };
+    // The caller may have written through another host, whose bookmarks this one does not have.
+    let accepts_stale =
+        || headers::preference(headers, "reads").is_some_and(|it| it.eq_ignore_ascii_case("any"));
+    if is_read_only(about.number) && server.reads == Reads::Any && !accepts_stale() {
+        call(REFRESH, Vec::new(), Box::new(()))
+            .await
+            .map_err(failed)?;
+    }
+    if !about.waits {
+        return call(about.number, arguments, Box::new((permit, memory)))
+            .await
+            .map_err(failed);
+    }
+    // The arguments stay in memory while the call waits.
+    let (reply, mut stopping) = (
+        call(about.number, arguments, Box::new(permit)),
+        gateway.stopping.subscribe(),
+    );
+    match select(pin!(reply), pin!(stopping.wait_for(|it| *it))).await {
+        Either::Left((Ok(reply), _)) if is_withdrawn(&reply) => {
+            let detail = format!(
+                "the condition of {} did not hold within {} s",
+                about.name,
+                wait.as_secs()
+            );
+            Err(Problem::new(problem::NOT_READY, detail))
+        }
+        Either::Left((reply, _)) => reply.map_err(failed),
+        Either::Right(_) => Err(Problem::new(
+            problem::OUTCOME_UNKNOWN,
+            "this host is stopping",
+        )),
+    }
+}
+
+/// The body of a response, which counts against the gateway's memory until it is sent.
+struct Counted {
+    json: Vec<u8>,
+    memory: Memory,
+}
+
+impl AsRef<[u8]> for Counted {
+    fn as_ref(&self) -> &[u8] {
+        &self.json
+    }
+}
+
+async fn respond(gateway: &Gateway, caller: &Caller, method: &Method, reply: &Reply) -> Answer {
+    // These problems must not claim that the method was not executed.
+    let unsent = |_| {
+        Problem::new(
+            problem::OUTCOME_UNKNOWN,
+            "this host cannot send the result now",
+        )
+    };
+    let decode =
+        |names: &mut Names<'_>| convert::decode(&gateway.model, &method.result, &reply.body, names);
+    let outcome = Names::new(gateway, caller)
+        .convert(decode)
+        .await
+        .map_err(unsent)?;
+    let (class, name) = (method.about.class, method.about.name);
+    let log = |line: String| {
+        gateway
+            .upstream
+            .host
+            .log(Level::Warning, &format!("gateway: {class}.{name} {line}"))
+    };
+    match outcome {
+        Ok(Outcome::Result(json)) => {
+            let memory = Memory::default();
+            let mut body = Counted { json, memory };
+            body.json.push(b'\n');
+            gateway
+                .capacity
+                .reserve(&mut body.memory, body.json.len())
+                .map_err(unsent)?;
+            Ok((data_headers("application/json"), Bytes::from_owner(body)).into_response())
+        }
+        Ok(Outcome::Thrown(class, message, attributes)) => {
+            Err(Problem::raised(class, message, attributes))
+        }
+        Ok(Outcome::Predefined(kind, message, position)) => {
+            Err(match Refused::of(kind, message, position) {
+                Some(Refused::KeyReused) => Problem::new(
+                    problem::KEY_REUSED,
+                    "an earlier call with this `Idempotency-Key` had another method or other arguments",
+                ),
+                Some(Refused::ForNow) => Problem::new(problem::UNAVAILABLE, message),
+                None if kind == Predefined::PreconditionFailed => {
+                    Problem::raised(kind.name().to_owned(), message.to_owned(), None)
+                }
+                // The message may quote private data.
+                None => {
+                    log(format!("raised {} at {position}: {message:?}", kind.name()));
+                    let detail = format!(
+                        "the method failed; the log of host {} has the message",
+                        gateway.upstream.host.name
+                    );
+                    Problem::raised(kind.name().to_owned(), detail, None)
+                }
+            })
+        }
+        Err(why) => {
+            let detail = format!(
+                "was executed, but its result has no JSON form, because {}",
+                why.0
+            );
+            log(detail.clone());
+            Err(Problem::new(
+                problem::NO_JSON_FORM,
+                format!("the method {detail}"),
+            ))
+        }
+    }
+}

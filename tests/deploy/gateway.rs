@@ -1,0 +1,64 @@
+//! A deployment whose hosts serve the HTTP gateway with TLS.
+
+use crate::expect;
+use crate::machines::{ALL, Machines};
+use cmsl_tests::build;
+use std::fs;
+
+#[test]
+#[ignore = "needs root, debootstrap, systemd-nspawn and openssl"]
+fn every_deployed_host_answers_https() {
+    let machines = Machines::new(3);
+    let program = machines.folder.path().join("stock");
+    fs::copy(build("examples/stock"), &program).unwrap();
+    let certificate = machines.folder.path().join("tls.pem");
+    let mut openssl = std::process::Command::new("openssl");
+    openssl.args("req -x509 -nodes -newkey rsa:2048 -subj /CN=stock -keyout -".split(' '));
+    let pem = cmsl_tests::run(openssl).expect_status(0).stdout;
+    fs::write(&certificate, &pem).unwrap();
+    (0..3).for_each(|host| drop(machines.ask(host, &format!("printf %s '{pem}' > /etc/tls.pem"))));
+
+    let options = [
+        "--gateway",
+        "0.0.0.0:443",
+        "--gateway-cert",
+        "/etc/tls.pem",
+        "--gateway-key",
+        "/etc/tls.pem",
+    ];
+    expect(
+        &machines.deploy(&program, ALL, &options),
+        0,
+        "kernel token NAME",
+    );
+    let token = machines.kernel(0, "stock", "token shop --allow 'stock/*'");
+    let key = machines.key();
+    let again = cmsl_tests::Cmsl::new(["deploy", "--client"])
+        .arg(&key)
+        .arg(&program);
+    expect(&again.run(), 0, "kernel token NAME");
+    machines.says(&program, &[]);
+    for address in machines.network.addresses(3) {
+        let mut curl = std::process::Command::new("curl");
+        curl.args([
+            "-sS",
+            "--resolve",
+            &format!("stock:443:{}", address.ip()),
+            "--cacert",
+        ]);
+        curl.arg(&certificate)
+            .arg("https://stock/stock/berlin/sell");
+        curl.args([
+            "-H",
+            &format!("Authorization: Bearer {}", token.trim()),
+            "-H",
+            "Idempotency-Key: 1",
+        ]);
+        curl.args(["--json", r#"{"item": "apples", "count": 60}"#]);
+        let answer = cmsl_tests::run(curl).expect_status(0).stdout;
+        assert!(
+            answer.starts_with(r#"{"item":"apples","count":60,"#),
+            "{answer}"
+        );
+    }
+}

@@ -1,0 +1,3 @@
+//! The program that the tests of the gateway call.
+
+cmsl_runtime::include!("zoo");

@@ -1,0 +1,13 @@
+//! Tests of the HTTP gateway, with hosts that are real processes.
+
+mod access;
+mod blobs;
+mod browser;
+mod client;
+mod hosts;
+mod limits;
+mod retries;
+mod serving;
+mod tools;
+mod values;
+mod waiting;

@@ -1,0 +1,181 @@
+//! The ways to serve the gateway: the options of a host, TLS, and the router of a Rust service.
+
+use crate::client::Request;
+use crate::hosts::{ZOO, assert_refused, succeeded};
+use cmsl_harness::{Hosts, Process, free_addresses, until};
+use serde_json::json;
+use std::net::SocketAddr;
+use std::path::Path;
+use std::process::Command;
+
+fn operator_key(folder: &Path) -> String {
+    let made = succeeded(
+        Command::new(ZOO)
+            .args(["kernel", "keygen"])
+            .arg(folder.join("operator"))
+            .output()
+            .unwrap(),
+    );
+    made.split_whitespace()
+        .find(|word| word.len() == 64)
+        .unwrap()
+        .to_owned()
+}
+
+fn mounted(folder: &Path, operator: Option<String>) -> (Process, SocketAddr) {
+    let addresses = free_addresses(2);
+    let mut command = Command::new(ZOO);
+    command
+        .arg("mount")
+        .args(addresses.iter().map(ToString::to_string))
+        .arg(folder.join("data"))
+        .args(operator);
+    let mut process = Process::spawn_logged(&mut command, &folder.join("log"));
+    process.wait_until_listening();
+    (process, addresses[0])
+}
+
+#[test]
+fn rust_service_nests_the_router() {
+    let folder = tempfile::tempdir().unwrap();
+    let (_service, address) = mounted(folder.path(), None);
+    let mut command = Command::new(ZOO);
+    let token = succeeded(
+        command
+            .args(["kernel", "token", "shop", "--allow", "*", "--data"])
+            .arg(folder.path().join("data"))
+            .output()
+            .unwrap(),
+    );
+    let deposit = Request::new(address, "POST /api/farm::account/main/deposit")
+        .token(&token)
+        .json(json!({"amount": 2}))
+        .key(1);
+    assert_eq!(
+        [deposit.send().result(), deposit.send().result()],
+        ["2", "2"]
+    );
+    assert_eq!(
+        Request::new(address, "GET /api/status.json")
+            .token(&token)
+            .send()
+            .result()["host"],
+        "alone"
+    );
+    Request::new(address, "GET /api/docs")
+        .send()
+        .says(404, "not_found", "`docs`");
+}
+
+#[test]
+fn byzantine_cluster_refuses_the_gateway() {
+    let folder = tempfile::tempdir().unwrap();
+    let operator = operator_key(folder.path());
+    let mut host = Command::new(ZOO);
+    host.args([
+        "kernel",
+        "init",
+        "--byzantine",
+        "1",
+        "--operator",
+        &operator,
+        "--listen",
+        "127.0.0.1:0",
+        "--gateway",
+        "0",
+        "--data",
+    ]);
+    assert_refused(
+        host.arg(folder.path().join("host")).output().unwrap(),
+        "a Byzantine cluster has no gateway",
+    );
+    let (_service, address) = mounted(folder.path(), Some(operator));
+    Request::new(address, "GET /api/panel/main/title")
+        .send()
+        .says(501, "byzantine_cluster", "replies of several");
+}
+
+#[test]
+fn host_does_not_start_with_an_unsafe_or_unusable_gateway() {
+    let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let hosts = Hosts::new(1);
+    for (options, text) in [
+        ("--gateway 0.0.0.0:0", "--gateway-plain"),
+        ("--gateway here", "--gateway here"),
+        ("--gateway 0 --gateway-cert c", "--gateway-key is missing"),
+        (
+            "--gateway 0 --gateway-cert none.pem --gateway-key none.pem",
+            "--gateway-cert none.pem",
+        ),
+        (
+            "--gateway 0 --gateway-cert Cargo.toml --gateway-key Cargo.toml",
+            "no certificate in PEM format",
+        ),
+        (
+            &format!("--gateway {}", taken.local_addr().unwrap()),
+            "in use",
+        ),
+    ] {
+        assert_refused(
+            hosts
+                .command(0, Path::new(ZOO))
+                .args(options.split(' '))
+                .output()
+                .unwrap(),
+            text,
+        );
+    }
+}
+
+#[test]
+#[ignore = "needs openssl and curl"]
+fn certificate_is_replaced_without_a_restart() {
+    let (mut hosts, address) = (Hosts::new(1), free_addresses(1)[0]);
+    let folder = hosts.folder.path().to_owned();
+    let run = |line: &str| {
+        let (program, words) = line.split_once(' ').unwrap();
+        Command::new(program)
+            .args(words.split(' '))
+            .current_dir(&folder)
+            .output()
+            .unwrap()
+    };
+    for (name, key) in [
+        ("old", "rsa:2048"),
+        ("new", "ec -pkeyopt ec_paramgen_curve:P-256"),
+    ] {
+        let subject = "-subj /CN=test -addext subjectAltName=IP:127.0.0.1";
+        succeeded(run(&format!(
+            "openssl req -x509 -nodes -newkey {key} -keyout {name}.key -out {name}.crt {subject}"
+        )));
+    }
+    let install = |from: &str, to: &str| std::fs::copy(folder.join(from), folder.join(to)).unwrap();
+    install("old.crt", "tls.crt");
+    install("old.key", "tls.key");
+    let mut command = hosts.command(0, Path::new(ZOO));
+    command.args([
+        "--gateway",
+        &address.to_string(),
+        "--gateway-cert",
+        "tls.crt",
+        "--gateway-key",
+        "tls.key",
+    ]);
+    hosts.spawn(0, command.current_dir(&folder));
+    let trusts = |name: &str| {
+        run(&format!(
+            "curl -sf --cacert {name}.crt https://{address}/ready"
+        ))
+        .status
+        .success()
+    };
+    until("the old certificate", || trusts("old").then_some(()));
+    Request::new(address, "GET /ready")
+        .send()
+        .says(400, "bad_request", "https://");
+    install("new.crt", "tls.crt");
+    hosts.wait_for_log("keeping the previous certificate");
+    assert!(trusts("old") && !trusts("new"));
+    install("new.key", "tls.key");
+    until("the new certificate", || trusts("new").then_some(()));
+}

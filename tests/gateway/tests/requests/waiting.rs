@@ -1,0 +1,83 @@
+//! Methods with `when` as long polls.
+
+use crate::client::{Request, Response};
+use crate::hosts::Zoo;
+use cmsl_harness::Signal;
+use serde_json::json;
+
+fn next(zoo: &Zoo, host: usize, key: impl ToString) -> Request {
+    zoo.at(host, "POST /farm::inbox/main/next")
+        .key(key)
+        .header("Prefer", "wait=300")
+}
+
+fn put(zoo: &Zoo, message: &str) {
+    zoo.post("farm::inbox/main/put", json!({"message": message}))
+        .key(message)
+        .repeat()
+        .result();
+}
+
+#[test]
+fn wait_that_ends_leaves_the_key_unused() {
+    let zoo = Zoo::start();
+    for seconds in ["wait=0", "WAIT=\"1\""] {
+        next(&zoo, 0, "k")
+            .header("Prefer", seconds)
+            .send()
+            .says(429, "not_ready", "did not hold");
+        zoo.await_waiting_calls(0);
+    }
+    let waiting = next(&zoo, 1, "k").start();
+    zoo.await_waiting_calls(1);
+    put(&zoo, "first");
+    assert_eq!(Response::read(waiting).result(), "first");
+    assert_eq!(next(&zoo, 2, "k").send().result(), "first");
+
+    let closed = next(&zoo, 0, "closed").start();
+    zoo.await_waiting_calls(1);
+    drop(closed);
+    zoo.await_waiting_calls(0);
+    put(&zoo, "second");
+    assert_eq!(next(&zoo, 0, "other").send().result(), "second");
+}
+
+#[test]
+fn repetition_keeps_its_place_when_its_host_fails_and_a_stopping_host_answers() {
+    let mut zoo = Zoo::start();
+    let _lost = next(&zoo, 2, "early").start();
+    zoo.await_waiting_calls(1);
+    let late = next(&zoo, 0, "late").start();
+    zoo.await_waiting_calls(2);
+    zoo.hosts.kill(2);
+    let early = next(&zoo, 1, "early").start();
+    put(&zoo, "first");
+    put(&zoo, "second");
+    assert_eq!(
+        [early, late].map(|it| Response::read(it).result()),
+        ["first", "second"]
+    );
+
+    zoo.start_host(2, crate::hosts::ZOO);
+    let stopped = next(&zoo, 1, "stopped").start();
+    zoo.await_waiting_calls(1);
+    zoo.hosts.stop(&[1], Signal::TERM);
+    Response::read(stopped).says(504, "outcome_unknown", "stopping");
+    put(&zoo, "third");
+    assert_eq!(next(&zoo, 0, "another").send().result(), "third");
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn waiting_calls_do_not_count_as_running() {
+    let zoo = Zoo::start();
+    let mut waiting = Vec::new();
+    for batch in 1..=6 {
+        waiting.extend((0..50).map(|it| next(&zoo, 0, format!("{batch} {it}")).start()));
+        zoo.await_waiting_calls(batch * 50);
+    }
+    put(&zoo, "one");
+    zoo.await_waiting_calls(299);
+    drop(waiting);
+    zoo.await_waiting_calls(0);
+}
