@@ -70,6 +70,9 @@ pub fn expose(
             return wrong("blobs always need a token");
         }
         let (class, listed) = methods_in(program, entry).map_err(bad("anonymous", entry))?;
+        if program.class(class).is_blob_store {
+            return wrong("blobs always need a token");
+        }
         let is_listed = |it: &Exposed| it.class == class && listed.contains(&it.method);
         if !methods.iter().any(is_listed) {
             return wrong("`expose` does not");

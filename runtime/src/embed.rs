@@ -34,6 +34,7 @@ mod creation;
 mod failure;
 mod node;
 mod observe;
+mod pipelines;
 mod pool;
 mod remote;
 mod served;

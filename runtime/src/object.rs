@@ -96,7 +96,7 @@ pub use main::{
     Flow, assertion, attempt, invariant, postcondition, precondition, run_main, several,
 };
 
-pub use parameters::append_names;
+pub use parameters::{append_names, append_trailer};
 pub use program::{Program, ServerClass, Start};
 pub use reference::{Handle, Identity, Item, Ref};
 pub use refresh::refresh;

@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 
 use proc_macro2::{Ident, TokenStream};
-use quote::quote;
+use quote::{format_ident, quote};
 
 use super::Emitter;
 use super::body::BodyEmitter;
@@ -412,6 +412,23 @@ impl Emitter<'_> {
             .collect()
     }
 
+    /// Pairs attributes with the names of their fields in a struct. An attribute that a subclass hides
+    /// with one of the same name gets the prefix `base_`.
+    pub(super) fn with_struct_names(&self, fields: Vec<FieldId>) -> Vec<(FieldId, Ident)> {
+        let with_name = |id: FieldId| (id, self.names.fields[id.index()].clone());
+        let mut named: Vec<_> = fields.into_iter().map(with_name).collect();
+        for place in (0..named.len()).rev() {
+            let mut name = named[place].1.clone();
+            if named[place + 1..].iter().any(|it| it.1 == name) {
+                while named.iter().any(|it| it.1 == name) {
+                    name = format_ident!("base_{}", name);
+                }
+                named[place].1 = name;
+            }
+        }
+        named
+    }
+
     pub(super) fn is_plain(&self, ty: Type) -> bool {
         match ty {
             Type::Class(id) => {
@@ -455,21 +472,22 @@ impl Emitter<'_> {
     pub(super) fn plain_struct(&self, id: ClassId) -> TokenStream {
         let name = self.names.plain(id);
         let class = self.class_path(id, elsewhere());
-        let fields = self.all_fields(id);
+        let fields = self.with_struct_names(self.all_fields(id));
         let mut declared = TokenStream::new();
-        for &field in &fields {
-            let name = &self.names.fields[field.index()];
-            let ty = self.program.field(field).ty;
+        for (field, name) in &fields {
+            let ty = self.program.field(*field).ty;
             let data = self.data_type(ty);
             declared.extend(match ty {
                 Type::Class(_) => quote!(pub #name: Option<Box<#data>>,),
                 _ => quote!(pub #name: #data,),
             });
         }
-        let read = fields.iter().map(|&field| self.field_read(id, field));
+        let read = fields
+            .iter()
+            .map(|(field, name)| self.field_read(id, *field, name));
         let written: TokenStream = fields
             .iter()
-            .map(|&field| self.field_written(field))
+            .map(|(field, name)| self.field_written(*field, name))
             .collect();
         let source = &self.program.class(id).name;
         let docs = format!("A copy of an object of class `{source}`.");
@@ -496,8 +514,8 @@ impl Emitter<'_> {
     }
 
     /// Generates the initialiser of one field of a plain struct.
-    fn field_read(&self, class: ClassId, field: FieldId) -> TokenStream {
-        let name = &self.names.fields[field.index()];
+    fn field_read(&self, class: ClassId, field: FieldId, name: &Ident) -> TokenStream {
+        let attribute = &self.names.fields[field.index()];
         let field = self.program.field(field);
         let bases = self
             .program
@@ -506,7 +524,7 @@ impl Emitter<'_> {
             .unwrap_or(0);
         let bases: TokenStream = (0..bases).map(|_| quote!(base.)).collect();
         let clone = (!is_copy(field.ty)).then(|| quote!(.clone()));
-        let value = quote!(object.read(cx)?.#bases #name #clone);
+        let value = quote!(object.read(cx)?.#bases #attribute #clone);
         if !matches!(field.ty, Type::Class(_)) {
             let converted = self.to_data(field.ty, value, quote!(depth + 1), 0);
             return quote!(#name: #converted);
@@ -523,8 +541,7 @@ impl Emitter<'_> {
     }
 
     /// Generates the statements that store one field of a plain struct in the new object.
-    fn field_written(&self, field: FieldId) -> TokenStream {
-        let name = &self.names.fields[field.index()];
+    fn field_written(&self, field: FieldId, name: &Ident) -> TokenStream {
         let constant = &self.names.field_constants[field.index()];
         let field = self.program.field(field);
         let owner = self.class_path(field.class, elsewhere());

@@ -1,6 +1,7 @@
 //! The limits that all requests to one gateway share.
 
 use crate::problem::{self, Problem};
+use axum::body::Bytes;
 use cmsl_runtime::identity::ServerId;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -32,6 +33,18 @@ pub struct Capacity {
 /// A share of the memory for bodies.
 #[derive(Default)]
 pub struct Memory(Option<Permit>);
+
+/// The body of a response, which counts against the gateway's memory until it is sent.
+struct Counted {
+    json: Vec<u8>,
+    _memory: Memory,
+}
+
+impl AsRef<[u8]> for Counted {
+    fn as_ref(&self) -> &[u8] {
+        &self.json
+    }
+}
 
 fn busy(what: &str) -> Problem {
     Problem::new(problem::BUSY, format!("this host has too many {what}"))
@@ -74,6 +87,16 @@ impl Capacity {
 
     pub async fn transfer(&self) -> Result<Permit, Problem> {
         acquire(Arc::clone(&self.transfers), "transfers of blobs").await
+    }
+
+    /// Reserves the memory of a response body until it is sent.
+    pub fn counted(&self, json: Vec<u8>) -> Result<Bytes, Problem> {
+        let mut memory = Memory::default();
+        self.reserve(&mut memory, json.len())?;
+        Ok(Bytes::from_owner(Counted {
+            json,
+            _memory: memory,
+        }))
     }
 
     /// Grows a share to this size. It does not wait, because requests that each hold a part would deadlock.

@@ -47,6 +47,31 @@ pub struct Layout {
     /// The index in [`Model::classes`].
     pub class: Option<usize>,
     pub attributes: Vec<(String, Type)>,
+    /// For each attribute, the name of the class that declares it.
+    owners: Vec<String>,
+}
+
+impl Layout {
+    /// Returns the place of an attribute of `class` in this layout, which may be that of another version.
+    pub fn place_of(&self, class: &Class, own_place: usize) -> Option<usize> {
+        let own = &*class.layout;
+        if std::ptr::eq(self, own) {
+            return Some(own_place);
+        }
+        let name = &own.attributes[own_place].0;
+        let is_called = |it: &String| it == name || class.info.former.contains(&(it, name));
+        let named = |layout: &Self| -> Vec<usize> {
+            let places = 0..layout.attributes.len();
+            places
+                .filter(|&it| is_called(&layout.attributes[it].0))
+                .collect()
+        };
+        match (&named(self)[..], &named(own)[..]) {
+            (&[only], [_]) => Some(only),
+            // The others with this name may be private.
+            (all, _) => (all.iter().copied()).find(|&it| self.owners[it] == own.owners[own_place]),
+        }
+    }
 }
 
 pub struct Class {
@@ -146,13 +171,22 @@ impl Model {
     }
 
     fn parse_layout(&self, definition: &str) -> Option<Layout> {
-        // The lines without a space name the class and its bases.
-        let lines = definition.lines().filter_map(|line| line.split_once(' '));
-        let attributes = lines.map(|(name, ty)| Some((name.to_owned(), self.parse_type(ty)?)));
+        let name = definition.lines().next()?;
+        let (mut owner, mut owners, mut attributes) = (name, Vec::new(), Vec::new());
+        for line in definition.lines() {
+            // A line without a space names the class that declares the following attributes.
+            let Some((name, ty)) = line.split_once(' ') else {
+                owner = line;
+                continue;
+            };
+            attributes.push((name.to_owned(), self.parse_type(ty)?));
+            owners.push(owner.to_owned());
+        }
         Some(Layout {
-            name: definition.lines().next()?.to_owned(),
+            name: name.to_owned(),
             class: self.class_in(definition),
-            attributes: attributes.collect::<Option<_>>()?,
+            attributes,
+            owners,
         })
     }
 

@@ -22,6 +22,8 @@ pub struct Names<'a> {
     /// Whether the host has caught up with the directory since the conversion started.
     is_current: bool,
     wants_directory: bool,
+    /// Whether an argument names a server or a blob that does not exist.
+    pub lacks_a_name: bool,
     /// The blobs so far. A value is `None` until it is resolved, and `Some(None)` if there is no such blob.
     numbers: BTreeMap<(ServerId, String), Option<Option<u64>>>,
     names: BTreeMap<BlobId, Option<Option<String>>>,
@@ -34,6 +36,7 @@ impl<'a> Names<'a> {
             caller,
             is_current: false,
             wants_directory: false,
+            lacks_a_name: false,
             numbers: BTreeMap::new(),
             names: BTreeMap::new(),
         }
@@ -41,11 +44,11 @@ impl<'a> Names<'a> {
 
     /// Runs a conversion until it has all the names that it needs.
     pub async fn convert<T>(
-        mut self,
+        &mut self,
         mut convert: impl FnMut(&mut Self) -> T,
     ) -> Result<T, Problem> {
         loop {
-            let converted = convert(&mut self);
+            let converted = convert(self);
             let wants_blobs = self.numbers.values().any(Option::is_none)
                 || self.names.values().any(Option::is_none);
             if !self.wants_directory && !wants_blobs {
@@ -109,6 +112,7 @@ impl<'a> Names<'a> {
         match (self.gateway.upstream.host).catalogue(|it| self.gateway.named(it, class, name)) {
             Some((entry, class)) => Ok((entry.id, class)),
             None if self.is_current => {
+                self.lacks_a_name = true;
                 let class = self.gateway.model.classes[class].about.name;
                 Err(Problem::new(
                     problem::BAD_ARGUMENTS,
@@ -144,6 +148,7 @@ impl<'a> Names<'a> {
                 format!("a call can pass {BLOBS_MAX} blobs"),
             ));
         }
+        self.lacks_a_name |= number == Some(None);
         let number = number.unwrap_or(Some(1)).ok_or_else(missing)?;
         Ok(BlobId { store, number })
     }

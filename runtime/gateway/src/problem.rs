@@ -2,6 +2,7 @@
 //!
 //! Invariant: a request may be repeated after status 429 and 5xx, and every other status is final.
 
+use axum::body::Bytes;
 use axum::http::header::{
     CACHE_CONTROL, CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS,
 };
@@ -132,13 +133,17 @@ impl From<CallError> for Problem {
 
 impl IntoResponse for Problem {
     fn into_response(self) -> Response {
+        let document = self.document().into();
+        self.with_body(document)
+    }
+}
+
+impl Problem {
+    /// Returns the response whose body is this [document](Self::document).
+    pub fn with_body(self, document: Bytes) -> Response {
         let status = self.0.status;
-        let mut response = (
-            status,
-            data_headers("application/problem+json"),
-            self.document(),
-        )
-            .into_response();
+        let mut response =
+            (status, data_headers("application/problem+json"), document).into_response();
         let implied = match status.as_u16() {
             401 => Some((WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"))),
             429 | 503 | 504 => Some((RETRY_AFTER, HeaderValue::from(1))),

@@ -7,6 +7,9 @@
 
 use super::{Call, READ_ONLY};
 
+/// The end of the message for a call that finds no room to wait. Its request id stays unused.
+pub(crate) const QUEUE_IS_FULL: &str = "can wait, not more";
+
 /// Reserved method number: runs the timers that are due, and the waiting calls that may run. It does
 /// nothing if there are none, so it does not matter who sends it or how often.
 pub(crate) const TICK: u64 = READ_ONLY - 8;

@@ -56,6 +56,8 @@ pub(super) struct Sockets {
     name: String,
     access: Arc<Access>,
     next: u32,
+    /// The frames for each link, between `hold` and `release`.
+    held: Option<BTreeMap<LinkId, Vec<u8>>>,
     clock: WallClock,
 }
 
@@ -92,13 +94,22 @@ impl Links for Sockets {
     }
 
     fn send(&mut self, id: LinkId, message: &ToKernel) {
-        let Some(line) = self.links.get_mut(&id).and_then(|link| link.line.as_mut()) else {
+        let Ok(frame) = frame_with(FROM_CLIENT, |to| message.write(to)) else {
             return;
         };
-        if let Ok(bytes) = frame_with(FROM_CLIENT, |to| message.write(to))
-            && line.send(&bytes).is_err()
-        {
-            self.lose(id);
+        match &mut self.held {
+            Some(held) => held.entry(id).or_default().extend_from_slice(&frame),
+            None => self.send_frames(id, &frame),
+        }
+    }
+
+    fn hold(&mut self) {
+        self.held.get_or_insert_default();
+    }
+
+    fn release(&mut self) {
+        for (id, frames) in self.held.take().into_iter().flatten() {
+            self.send_frames(id, &frames);
         }
     }
 
@@ -156,6 +167,7 @@ impl Sockets {
             name,
             access,
             next: 0,
+            held: None,
             clock,
         })
     }
@@ -249,7 +261,7 @@ impl Sockets {
         let ready: Vec<PollFlags> = waited.iter().map(PollFd::revents).collect();
         for (id, ready) in ids.into_iter().zip(ready.iter().skip(1)) {
             if ready.contains(PollFlags::OUT) {
-                self.send_rest(id);
+                self.send_frames(id, &[]);
             }
             if ready.intersects(PollFlags::IN | PollFlags::HUP | PollFlags::ERR) {
                 self.receive(id);
@@ -261,9 +273,9 @@ impl Sockets {
         ready.iter().any(|ready| !ready.is_empty())
     }
 
-    fn send_rest(&mut self, id: LinkId) {
+    fn send_frames(&mut self, id: LinkId, frames: &[u8]) {
         let line = self.links.get_mut(&id).and_then(|link| link.line.as_mut());
-        if line.is_some_and(|line| line.send(&[]).is_err()) {
+        if line.is_some_and(|line| line.send(frames).is_err()) {
             self.lose(id);
         }
     }

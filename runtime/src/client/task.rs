@@ -38,6 +38,13 @@ impl Client {
         self.submit(server, Kind::Change, Call::encode(&[], &parts))
     }
 
+    /// Runs `begin`, and sends the messages that it causes together.
+    pub(crate) fn in_one_write(&mut self, begin: impl FnOnce(&mut Self)) {
+        self.links.hold();
+        begin(self);
+        self.links.release();
+    }
+
     /// Processes events and timers, and returns the state of the call.
     pub(crate) fn progress(&mut self, ticket: Ticket) -> Progress {
         self.drive();

@@ -120,13 +120,19 @@ pub(super) async fn run(
         let deadline = request
             .wait
             .map_or(wait_until, |_| after(&cluster, request.timeout));
-        let session = match cluster.sessions().take(cluster.backend(), deadline).await {
-            Ok(session) => session,
-            Err(error) => return observed.end(Err(error)),
+        let session = match request.is_pipelined {
+            true => None,
+            false => match cluster.sessions().take(cluster.backend(), deadline).await {
+                Ok(session) => Some(session),
+                Err(error) => return observed.end(Err(error)),
+            },
         };
         observed.mark_sent();
         let sent = async move {
-            let reply = session.call(&request, cluster.backend(), deadline).await;
+            let reply = match session {
+                Some(session) => session.call(&request, cluster.backend(), deadline).await,
+                None => super::pipelines::call(&cluster, &request, deadline).await,
+            };
             request.permit = None;
             match standing(&reply) {
                 Some(Standing::Queued(number)) => {

@@ -54,6 +54,8 @@ pub(super) struct Request {
     pub wait: Option<Duration>,
     /// Dropped at the first reply.
     pub permit: Option<Box<dyn Send + Sync>>,
+    /// Whether the call goes through the [pipeline](super::pipelines) of its server.
+    pub is_pipelined: bool,
 }
 
 impl Request {
@@ -66,6 +68,7 @@ impl Request {
             timeout: None,
             wait: None,
             permit: None,
+            is_pipelined: false,
         }
     }
 }
@@ -74,6 +77,7 @@ pub(super) struct Sessions {
     pub route: Route,
     pub bookmarks: Bookmarks,
     pub waits: super::waits::Waits,
+    pub pipelines: super::pipelines::Pipelines,
     places: Arc<Semaphore>,
     idle: Arc<Idle>,
 }
@@ -101,6 +105,7 @@ impl Sessions {
             route,
             bookmarks: Bookmarks::default(),
             waits: super::waits::Waits::default(),
+            pipelines: super::pipelines::Pipelines::default(),
             places,
             idle: Arc::default(),
         }
@@ -170,6 +175,15 @@ impl Session {
         self.client
     }
 
+    pub(super) fn client(&mut self) -> &mut (Client, Timer) {
+        &mut self.client
+    }
+
+    /// Returns the session to the pool.
+    pub(super) fn release(self) {
+        self.idle.clients().push(self.client);
+    }
+
     /// Sends a request, retrying until it is answered or times out. Then returns the session to the
     /// pool.
     pub(super) async fn call(
@@ -179,12 +193,12 @@ impl Session {
         deadline: Time,
     ) -> Result<Reply, CallError> {
         let reply = exchange(&mut self.client, request, backend, deadline).await;
-        self.idle.clients().push(self.client);
+        self.release();
         reply
     }
 }
 
-fn late(why: &str) -> CallError {
+pub(super) fn late(why: &str) -> CallError {
     CallError::ServerFailed(format!("the call was not sent in time: {why}"))
 }
 

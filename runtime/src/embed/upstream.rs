@@ -3,10 +3,11 @@
 
 use super::cluster::Cluster;
 use super::node::own_route;
+use super::pipelines;
 use super::sessions::Request;
-use crate::call::NO_SPACE;
 use crate::call::directory::STAMP;
-use crate::call::queued::Standing;
+use crate::call::queued::{QUEUE_IS_FULL, Standing};
+use crate::call::{NO_SPACE, REFUSE};
 use crate::client::{BlobError, CallError, Client, Reply};
 use crate::identity::ServerId;
 use crate::kernel::gateway::LocalHost;
@@ -25,6 +26,8 @@ pub struct EncodedCall {
     /// The names of the class and the method.
     pub names: (&'static str, &'static str),
     pub server: ServerId,
+    /// A register has no leader that executes the calls one at a time.
+    pub is_register: bool,
     pub method: u64,
     pub arguments: Vec<u8>,
     pub request_id: Option<[u8; 16]>,
@@ -61,6 +64,8 @@ impl Upstream {
             timeout: Some(call.timeout),
             wait: Some(call.wait),
             permit: Some(call.permit),
+            is_pipelined: !call.is_register
+                && call.arguments.len() <= pipelines::ARGUMENT_BYTES_MAX,
             ..Request::new(call.server, call.method, call.arguments)
         };
         super::call::run(self.cluster.clone(), call.names, request).await
@@ -127,6 +132,13 @@ impl Upstream {
     }
 }
 
+/// Returns the method and the arguments of a call that only asks for the reply that is stored under its
+/// request id.
+#[must_use]
+pub fn inquiry(fingerprint: u64) -> (u64, Vec<u8>) {
+    (REFUSE, fingerprint.to_le_bytes().to_vec())
+}
+
 /// Whether a reply says that the call was withdrawn at the end of its wait.
 #[must_use]
 pub fn is_withdrawn(reply: &Reply) -> bool {
@@ -138,6 +150,10 @@ pub enum Refused {
     KeyReused,
     /// The server runs another version of the program, or a disk is full. The request id is still unused.
     ForNow,
+    /// Too many calls are waiting. The request id is still unused.
+    QueueIsFull,
+    /// The call was an [inquiry], and its request id is unused.
+    NotFound,
 }
 
 impl Refused {
@@ -149,6 +165,10 @@ impl Refused {
             Predefined::PreconditionFailed if message == REUSED => Some(Self::KeyReused),
             Predefined::ServerFailed if is_refusal(message) => Some(Self::ForNow),
             Predefined::ResourceExhausted if message.contains(NO_SPACE) => Some(Self::ForNow),
+            Predefined::ResourceExhausted if message.ends_with(QUEUE_IS_FULL) => {
+                Some(Self::QueueIsFull)
+            }
+            Predefined::ResourceExhausted if message.is_empty() => Some(Self::NotFound),
             _ => None,
         }
     }

@@ -204,8 +204,8 @@ impl Service for BlobStore {
     fn execute(&mut self, call: &[u8], environment: &Environment) -> Execution {
         let (call, running) =
             Executions::start(call, (environment.server, "blob_store", 0), &self.context);
-        let id = environment.request_id;
-        let repeated = id.and_then(|id| self.replies.repeated(id, || identify(call)));
+        let id = environment.request_id.map(|id| (id, identify(call)));
+        let repeated = id.and_then(|(id, call)| self.replies.repeated(id, call));
         let id = id.filter(|_| repeated.is_none());
         let mut execution;
         if call.starts_with(&SET_REQUEST_IDS.to_le_bytes()) {
@@ -217,7 +217,7 @@ impl Service for BlobStore {
                 .expect("the delta was just encoded for this state");
             self.states.push_back(state);
             self.replies
-                .push(id.map(|id| StoredReply::add_to(&mut execution, id, call)));
+                .push(id.map(|id| StoredReply::add_to(&mut execution, id)));
         }
         self.executions
             .finish(running, &mut execution, &self.context);

@@ -6,9 +6,14 @@
 //!
 //! | bytes | content |
 //! | --- | --- |
+//! | 8 or none | the caller's *fingerprint* of the call |
 //! | 4 each | the checksums of the names in the caller's program; none for a single parameter |
-//! | 2 | the number of checksums |
+//! | 2 | the number of checksums, plus [`HAS_FINGERPRINT`] |
 //! | 8 | [`MARK`] |
+//!
+//! A call with a request id is a repetition if it has the same fingerprint as the first one. By
+//! default that is a hash of the encoded call. The gateway supplies a hash of the JSON instead, because
+//! the encoding depends on its host's version of the program and on what names currently refer to.
 //!
 //! Calls stored by releases 0.1.0 and 0.2.0 have no trailer. Replaying such a call must produce the
 //! same delta and outgoing calls as in those releases. The replay therefore omits two later
@@ -16,6 +21,7 @@
 //! [rules](super::rules) (invariants and inverse relations) in the state.
 
 use super::class::ClassInfo;
+use super::replies::identify;
 use crate::call::read_only;
 use crate::schema::moved_parameter;
 use crate::wire::checksum;
@@ -24,9 +30,11 @@ use crate::wire::checksum;
 /// are unlikely to end with them.
 const MARK: [u8; 8] = [0xe7, 0x4a, 0x91, 0xd3, 0x0c, 0xb8, 0x5f, 0xa6];
 
-/// The checksums in a trailer.
+const HAS_FINGERPRINT: u16 = 1 << 15;
+
+/// The checksums and the fingerprint in a trailer.
 #[derive(Clone, Copy)]
-pub(super) struct Names<'a>(&'a [u8]);
+pub(super) struct Names<'a>(&'a [u8], Option<u64>);
 
 /// Returns the parameter names of method `number`, or an empty slice if `class` does not list it.
 /// Only methods with two or more parameters are listed.
@@ -44,11 +52,22 @@ fn hashed(name: &str) -> [u8; 4] {
 
 /// Appends the trailer to the arguments of a call to a server of this class.
 pub fn append_names(arguments: &mut Vec<u8>, class: Option<&ClassInfo>, number: u64) {
+    append_trailer(arguments, class, number, None);
+}
+
+/// Like [`append_names`], with the caller's own fingerprint of the call.
+pub fn append_trailer(
+    arguments: &mut Vec<u8>,
+    class: Option<&ClassInfo>,
+    number: u64,
+    fingerprint: Option<u64>,
+) {
     let names = class.map_or(&[][..], |class| declared(class, number));
-    let count = u16::try_from(names.len()).unwrap_or(u16::MAX);
+    let count = names.len().min((HAS_FINGERPRINT - 1).into()) as u16;
     let names = names.iter().take(count.into());
+    arguments.extend(fingerprint.into_iter().flat_map(u64::to_le_bytes));
     arguments.extend(names.flat_map(|name| hashed(name)));
-    arguments.extend(count.to_le_bytes());
+    arguments.extend((count | fingerprint.map_or(0, |_| HAS_FINGERPRINT)).to_le_bytes());
     arguments.extend(MARK);
 }
 
@@ -56,10 +75,22 @@ pub fn append_names(arguments: &mut Vec<u8>, class: Option<&ClassInfo>, number: 
 pub(super) fn split(call: &[u8]) -> (&[u8], Option<Names<'_>>) {
     let parts = call.strip_suffix(&MARK).and_then(|rest| {
         let (rest, count) = rest.split_last_chunk()?;
-        let bytes = 4 * usize::from(u16::from_le_bytes(*count));
-        rest.split_at_checked(rest.len().checked_sub(bytes)?)
+        let count = u16::from_le_bytes(*count);
+        let bytes = 4 * usize::from(count & !HAS_FINGERPRINT);
+        let (rest, names) = rest.split_at_checked(rest.len().checked_sub(bytes)?)?;
+        if count & HAS_FINGERPRINT == 0 {
+            return Some((rest, Names(names, None)));
+        }
+        let (rest, fingerprint) = rest.split_last_chunk()?;
+        Some((rest, Names(names, Some(u64::from_le_bytes(*fingerprint)))))
     });
-    parts.map_or((call, None), |(call, names)| (call, Some(Names(names))))
+    parts.map_or((call, None), |(call, names)| (call, Some(names)))
+}
+
+/// Returns the fingerprint of a call, which may end with a trailer.
+pub(super) fn fingerprint(call: &[u8]) -> u64 {
+    let (call, names) = split(call);
+    names.and_then(|it| it.1).unwrap_or_else(|| identify(call))
 }
 
 impl Names<'_> {

@@ -8,7 +8,6 @@ use super::call::described;
 use super::class::ClassInfo;
 use super::exception::{Cause, Position, Predefined, Raised};
 use super::graph::MESSAGE_BYTES_MAX;
-use super::replies::identify;
 use super::{
     ARGUMENT_BYTES_MAX, EFFECT_BYTES_MAX, Environment, Execution, Executors, Service, Verdict,
     parameters,
@@ -141,7 +140,7 @@ pub(super) fn named(class: &str, raised: Raised, call: &[u8], environment: &Envi
 pub(crate) fn encode_refusal(call: &Call<'_>, why: &str) -> Vec<u8> {
     let with_id = |id: u128| [&WITH_REQUEST_ID.to_le_bytes()[..], &id.to_le_bytes()].concat();
     let id = call.request_id.map(with_id).unwrap_or_default();
-    let hash = identify(parameters::split(call.body).0).to_le_bytes();
+    let hash = parameters::fingerprint(call.body).to_le_bytes();
     Call::encode(&[], &[&id, &REFUSE.to_le_bytes(), &hash, why.as_bytes()])
 }
 

@@ -46,7 +46,7 @@ const SETS_BUDGET: u8 = 4;
 #[derive(Clone, Copy)]
 struct Entry<'a> {
     id: u128,
-    /// The hash of the method and its arguments.
+    /// The fingerprint of the call.
     call: u64,
     flags: u8,
     body: &'a [u8],
@@ -97,24 +97,27 @@ pub(super) fn identify(call: &[u8]) -> u64 {
     u64::from_le_bytes(bytes)
 }
 
+/// The request id and the fingerprint of a call.
+type Identified = (u128, u64);
+
 /// The encoded entry that a command adds to the table.
 pub(super) struct Reply(Vec<u8>);
 
 impl Reply {
     /// Builds the entry for `execution`, and prefixes it to the execution's delta.
-    pub(super) fn add_to(execution: &mut Execution, id: u128, call: &[u8]) -> Self {
-        Self::with_flags(BUDGETED, execution, id, call)
+    pub(super) fn add_to(execution: &mut Execution, call: Identified) -> Self {
+        Self::with_flags(BUDGETED, execution, call)
     }
 
     /// Like `add_to`, for a call that is replayed from a log of release 0.2.0.
-    pub(super) fn add_legacy(execution: &mut Execution, id: u128, call: &[u8]) -> Self {
-        Self::with_flags(0, execution, id, call)
+    pub(super) fn add_legacy(execution: &mut Execution, call: Identified) -> Self {
+        Self::with_flags(0, execution, call)
     }
 
-    fn with_flags(flags: u8, execution: &mut Execution, id: u128, call: &[u8]) -> Self {
+    fn with_flags(flags: u8, execution: &mut Execution, (id, call): Identified) -> Self {
         let reply = Self::of(Entry {
             id,
-            call: identify(call),
+            call,
             flags: flags | (RAISED * u8::from(execution.verdict != Verdict::Completed)),
             body: &execution.reply,
         });
@@ -177,14 +180,13 @@ pub(crate) const REUSED: &str = "a call with this request id was executed, with 
                        arguments: give each request an id of its own";
 
 impl Replies {
-    /// Returns the stored reply for a request id, if any. `call` computes the [hash](identify) of
-    /// the method and its arguments.
-    pub(super) fn repeated(&self, id: u128, call: impl FnOnce() -> u64) -> Option<Execution> {
+    /// Returns the stored reply for a request id, if any. `call` is the fingerprint of the call.
+    pub(super) fn repeated(&self, id: u128, call: u64) -> Option<Execution> {
         let command = self.commands.get(&id);
         let reply = command.and_then(|it| self.uncommitted.get((it - self.first_command) as usize));
         let known = reply.and_then(Option::as_ref).map(Reply::entry);
         let known = known.or_else(|| self.committed.find(id))?;
-        let (reply, raised) = if known.call == call() {
+        let (reply, raised) = if known.call == call {
             (known.body.to_vec(), known.flags & RAISED != 0)
         } else {
             (described(Predefined::PreconditionFailed, REUSED), true)

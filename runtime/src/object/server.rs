@@ -21,7 +21,7 @@ use super::heap::{Garbage, Heap, Marking, NoDelta, Writes};
 use super::observe::{self, Executions};
 use super::parameters::{self, Names};
 use super::refusal::{exhausted_without_position, named, stopped, too_large};
-use super::replies::{Replies, Reply, ReplyUsage, identify};
+use super::replies::{Replies, Reply, ReplyUsage};
 use super::rules;
 use super::served::{Dispatch, NewDispatch};
 use super::unknown::convert_escaping;
@@ -200,8 +200,8 @@ impl Replica {
         } else {
             Reply::add_legacy
         };
-        let id = environment.request_id;
-        if let Some(repeated) = id.and_then(|id| self.stored_reply(id, || identify(call))) {
+        let id = (environment.request_id).map(|id| (id, parameters::fingerprint(whole)));
+        if let Some(repeated) = id.and_then(|(id, hash)| self.stored_reply(id, hash)) {
             self.heap_mut().push_empty_record();
             self.replies.push(None);
             return repeated;
@@ -210,7 +210,7 @@ impl Replica {
         // A refusal does not use up the request id, because another version of the program may
         // accept the call later.
         let id = id.filter(|_| !self.has_refused);
-        let mut reply = id.map(|id| add_reply(&mut execution, id, call));
+        let mut reply = id.map(|id| add_reply(&mut execution, id));
         let bytes = execution.delta.len() + execution.reply.len();
         if let Some(id) = id
             && bytes > EFFECT_BYTES_MAX
@@ -228,14 +228,14 @@ impl Replica {
                 reply: too_large(call, bytes, environment),
                 verdict: Verdict::Raised,
             };
-            reply = Some(add_reply(&mut execution, id, call));
+            reply = Some(add_reply(&mut execution, id));
         }
         self.replies.push(reply);
         execution
     }
 
     /// Returns the reply stored under a request id. A waiting call that was withdrawn does not use up its id.
-    fn stored_reply(&self, id: u128, call: impl FnOnce() -> u64) -> Option<Execution> {
+    fn stored_reply(&self, id: u128, call: u64) -> Option<Execution> {
         let is_revoked = |reply: &[u8]| self.agendas.live().is_some_and(|it| it.is_revoked(reply));
         self.replies
             .repeated(id, call)
@@ -389,7 +389,7 @@ impl Service for Replica {
     }
 
     fn repeated(&self, request_id: u128, call: u64) -> Option<Execution> {
-        self.stored_reply(request_id, || call)
+        self.stored_reply(request_id, call)
     }
 
     fn reply_usage(&self) -> ReplyUsage {

@@ -49,6 +49,9 @@ pub trait Links: Send {
     }
     /// Like `dial`, for a host that must prove its key.
     fn dial_pinned(&mut self, target: Pinned) -> LinkId;
+    /// Allows `send` to keep messages until `release`.
+    fn hold(&mut self) {}
+    fn release(&mut self) {}
     /// Closes a link.
     fn hang_up(&mut self, id: LinkId);
     /// Sends a message if the link is connected. The session resends lost messages.

@@ -1,6 +1,6 @@
 //! The Rust code for `extern_rust.cmsl`.
 
-use crate::data::Reading;
+use crate::data::{Reading, Relabelled};
 
 pub struct Device {
     label: String,
@@ -44,6 +44,14 @@ pub fn scale(value: f64, by: i32) -> f64 {
 
 pub fn label_of(reading: &Reading) -> String {
     format!("<{}>", reading.label)
+}
+
+pub fn swapped(both: &Relabelled) -> Relabelled {
+    Relabelled {
+        base_label: both.label.clone(),
+        label: both.base_label.clone(),
+        value: both.value,
+    }
 }
 
 pub fn checked(n: i32) -> Result<i32, String> {

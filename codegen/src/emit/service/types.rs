@@ -95,11 +95,8 @@ impl Service<'_> {
             documentation(&class.documentation)
         };
         let (mut declared, mut zeros) = (TokenStream::new(), Vec::new());
-        for id in self.fields(id) {
-            let (name, field) = (
-                &self.emitter.names.fields[id.index()],
-                self.program.field(id),
-            );
+        for (id, name) in self.emitter.with_struct_names(self.fields(id)) {
+            let field = self.program.field(id);
             let (docs, ty) = (documentation(&field.documentation), self.owned(field.ty));
             let form = self.api_form(field.ty).map(|form| {
                 let path = format!("generated::api::As::<{form}>");
@@ -135,14 +132,14 @@ impl Service<'_> {
     /// Generates the conversions between an object and its struct.
     fn copied(&self, class: ClassId) -> TokenStream {
         let (mut read, mut written) = (Vec::new(), TokenStream::new());
-        for id in self.fields(class) {
-            let (name, owner) = (
+        for (id, name) in self.emitter.with_struct_names(self.fields(class)) {
+            let (attribute, owner) = (
                 &self.emitter.names.fields[id.index()],
                 self.program.field(id).class,
             );
             let bases = self.program.ancestry(class).take_while(|&id| id != owner);
             let bases: TokenStream = bases.map(|_| quote!(base.)).collect();
-            read.push(quote!(#name: from.copy(&object.#bases #name)?));
+            read.push(quote!(#name: from.copy(&object.#bases #attribute)?));
             let owner = self.emitter.class_path(owner, elsewhere());
             let constant = &self.emitter.names.field_constants[id.index()];
             written.extend(quote! {

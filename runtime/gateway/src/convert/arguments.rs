@@ -102,28 +102,48 @@ fn parse_query(query: &str) -> Result<Json<'static>, String> {
     Json::object(pairs.collect::<Result<_, String>>()?)
 }
 
-/// Returns the encoded arguments. They are incomplete if `names` wants anything afterwards.
-///
-/// Equal arguments give equal bytes, whatever their spacing and the order of their members.
+/// The arguments of a request that is valid JSON.
+pub struct Arguments {
+    /// A hash of the method's name and the JSON, whatever its spacing and the order of its members.
+    pub fingerprint: u64,
+    pub encoded: Result<Vec<u8>, Problem>,
+}
+
+/// Converts the arguments. They are incomplete if `names` wants anything afterwards.
 pub fn encode(
     model: &Model,
     method: &Method,
     source: Source<'_>,
     names: &mut Names<'_>,
-) -> Result<Vec<u8>, Problem> {
+) -> Result<Arguments, Problem> {
     let root = match source {
         Source::Body(bytes) if bytes.trim_ascii().is_empty() => Ok(Json::Object(Vec::new())),
         Source::Body(bytes) => Json::parse(bytes),
         Source::Query(query) => parse_query(query),
     };
-    let (root, parameters) = (root.map_err(invalid)?, method.about.parameters);
-    let mut defaults = Vec::new();
+    let (root, mut hasher, mut hash) = (root.map_err(invalid)?, blake3::Hasher::new(), [0; 8]);
+    Json::Text(method.about.name.into()).hash(&mut hasher);
+    root.hash(&mut hasher);
+    hasher.finalize_xof().fill(&mut hash);
+    Ok(Arguments {
+        fingerprint: u64::from_le_bytes(hash),
+        encoded: encode_parsed(model, method, (&root, source), names),
+    })
+}
+
+fn encode_parsed(
+    model: &Model,
+    method: &Method,
+    (root, source): (&Json<'_>, Source<'_>),
+    names: &mut Names<'_>,
+) -> Result<Vec<u8>, Problem> {
+    let (parameters, mut defaults) = (method.about.parameters, Vec::new());
     let located = |(value, problem): Refusal<'_>| {
         let mut pointer = String::new();
         let is_found = root.locate(value, &mut pointer);
         problem.at(is_found.then_some(pointer))
     };
-    only_members(&root, parameters.iter().map(|it| it.0)).map_err(located)?;
+    only_members(root, parameters.iter().map(|it| it.0)).map_err(located)?;
     for (name, _, default) in parameters {
         let missing = || {
             let mut pointer = String::new();
@@ -154,7 +174,7 @@ pub fn encode(
         .map_err(located)?;
     }
     encoder.objects().map_err(located)?;
-    encoder.check_size(&root).map_err(located)?;
+    encoder.check_size(root).map_err(located)?;
     Ok(encoder.out.into_bytes())
 }
 

@@ -64,6 +64,34 @@ impl<'a> Json<'a> {
         members.get(place).map(|it| &it.1)
     }
 
+    /// Hashes the value. A number and the string with its digits have the same hash.
+    pub fn hash(&self, to: &mut blake3::Hasher) {
+        let mut start = |kind: u8, length: usize| {
+            to.update(&[kind]).update(&(length as u64).to_le_bytes());
+        };
+        let text: Cow<'_, str> = match self {
+            Self::Null => return start(0, 0),
+            Self::Array(items) => {
+                start(1, items.len());
+                return items.iter().for_each(|it| it.hash(to));
+            }
+            Self::Object(members) => {
+                start(2, members.len());
+                return members.iter().for_each(|(name, value)| {
+                    Json::Text(Cow::from(&**name)).hash(to);
+                    value.hash(to);
+                });
+            }
+            Self::Boolean(value) => value.to_string().into(),
+            Self::Signed(value) => value.to_string().into(),
+            Self::Unsigned(value) => value.to_string().into(),
+            Self::Float(value) => value.to_string().into(),
+            Self::Text(text) => Cow::from(&**text),
+        };
+        start(3, text.len());
+        to.update(text.as_bytes());
+    }
+
     /// Appends the JSON Pointer of a value within this one. Returns whether it found the value.
     pub fn locate(&self, target: &Json<'_>, pointer: &mut String) -> bool {
         let length = pointer.len();

@@ -322,13 +322,7 @@ impl Printer<'_, '_> {
         let level = std::mem::replace(&mut self.level, Level::Attribute);
         for &(place, _) in class.about.members.iter().filter(|it| it.0 >= first) {
             let (name, own) = &class.layout.attributes[place];
-            let is_called =
-                |it: &(String, Type)| it.0 == *name || class.info.former.contains(&(&it.0, name));
-            let place = match std::ptr::eq(layout, &*class.layout) {
-                true => Some(place),
-                false => layout.attributes.iter().rposition(is_called),
-            };
-            self.member(name, |this| match place {
+            self.member(name, |this| match layout.place_of(class, place) {
                 Some(place) => {
                     let mut from = message.attribute(object, place).ok_or(MALFORMED)?;
                     this.value((&layout.attributes[place].1, own), &mut from)

@@ -3,6 +3,7 @@
 use super::{Answer, headers, not_allowed};
 use crate::access::Caller;
 use crate::body::{self, Limited};
+use crate::capacity::Permit;
 use crate::convert::shown;
 use crate::gateway::Gateway;
 use crate::problem::{self, Problem, data_headers};
@@ -21,6 +22,7 @@ use cmsl_runtime::object::blob_error_text;
 use futures_util::stream::try_unfold;
 use std::io;
 use std::ops::Range;
+use std::sync::Arc;
 use tokio::time::Instant;
 
 pub const STORE_CLASS: &str = "blob_store";
@@ -44,6 +46,8 @@ struct Store {
     upstream: Upstream,
     id: ServerId,
     coder: &'static Coder,
+    /// Held until the last operation has ended, even if the caller has left.
+    permit: Arc<Permit>,
 }
 
 pub async fn answer(gateway: &Gateway, [store, name]: [String; 2], request: Request) -> Answer {
@@ -80,8 +84,8 @@ pub async fn answer(gateway: &Gateway, [store, name]: [String; 2], request: Requ
         upstream: gateway.upstream.clone(),
         id: entry.id,
         coder: gateway.api.program.coder().ok_or_else(missing)?,
+        permit: Arc::new(gateway.capacity.transfer().await?),
     };
-    let permit = gateway.capacity.transfer().await?;
     match request.method {
         Method::PUT => {
             let body = Limited::new(
@@ -93,9 +97,7 @@ pub async fn answer(gateway: &Gateway, [store, name]: [String; 2], request: Requ
         }
         Method::DELETE => drop(store.command(Command::Remove(name)).await?),
         _ => {
-            return store
-                .get(name, (&request.method, &request.headers), permit)
-                .await;
+            return store.get(name, &request.method, &request.headers).await;
         }
     }
     Ok(StatusCode::NO_CONTENT.into_response())
@@ -119,9 +121,12 @@ impl Store {
         &self,
         operation: impl FnOnce(&mut Client, ServerId) -> Result<T, BlobError> + Send + 'static,
     ) -> Result<T, Problem> {
-        let id = self.id;
+        let (id, permit) = (self.id, Arc::clone(&self.permit));
         self.upstream
-            .with_client(move |client| operation(client, id))
+            .with_client(move |client| {
+                let _permit = permit;
+                operation(client, id)
+            })
             .await
             .map_err(failed)
     }
@@ -184,12 +189,7 @@ impl Store {
     }
 
     /// If the blob is replaced during the transfer, the response breaks off instead of mixing two versions.
-    async fn get(
-        self,
-        name: String,
-        (verb, headers): (&Method, &HeaderMap),
-        permit: impl Send + 'static,
-    ) -> Answer {
+    async fn get(self, name: String, verb: &Method, headers: &HeaderMap) -> Answer {
         let mut attempts = 1..ATTEMPTS;
         let Opened {
             blob,
@@ -227,14 +227,14 @@ impl Store {
             )
         });
         let chunks = try_unfold(
-            (self, range.start, Some(first), permit),
-            move |(store, at, first, permit)| async move {
+            (self, range.start, Some(first)),
+            move |(store, at, first)| async move {
                 let chunk = match first {
                     Some(chunk) => chunk,
                     None => (store.read(blob, at, end).await.ok().flatten())
                         .ok_or_else(|| io::Error::other("the blob cannot be read"))?,
                 };
-                let next = (store, at + chunk.len() as u64, None, permit);
+                let next = (store, at + chunk.len() as u64, None);
                 Ok::<_, io::Error>((!chunk.is_empty()).then_some((chunk, next)))
             },
         );

@@ -4,22 +4,21 @@ use super::{Answer, headers, not_allowed};
 use crate::access::Caller;
 use crate::body::read_json;
 use crate::capacity::Memory;
-use crate::convert::{self, Outcome, Source, shown};
+use crate::convert::{self, Arguments, Outcome, Source, shown};
 use crate::gateway::Gateway;
 use crate::model::Method;
 use crate::names::Names;
 use crate::problem::{self, Problem, data_headers};
-use axum::body::Bytes;
 use axum::extract::Request;
 use axum::http::{self, HeaderMap};
 use axum::response::IntoResponse as _;
 use cmsl_runtime::call::{REFRESH, is_read_only};
 use cmsl_runtime::client::{CallError, Reply};
-use cmsl_runtime::embed::upstream::{EncodedCall, Refused, is_withdrawn};
+use cmsl_runtime::embed::upstream::{EncodedCall, Refused, inquiry, is_withdrawn};
 use cmsl_runtime::embed::{Reads, Replication};
 use cmsl_runtime::kernel::directory::Entry;
 use cmsl_runtime::kernel::log::Level;
-use cmsl_runtime::object::{Predefined, append_names};
+use cmsl_runtime::object::{Predefined, append_trailer};
 use futures_util::future::{Either, select};
 use std::pin::pin;
 use std::time::Duration;
@@ -60,7 +59,11 @@ pub async fn answer(
         false => caller.request_id(headers::idempotency_key(&request.headers)?),
     };
     let (mut memory, query) = (Memory::default(), request.uri.query().unwrap_or_default());
-    let mut arguments = {
+    let mut names = Names::new(gateway, &caller);
+    let Arguments {
+        fingerprint,
+        encoded,
+    } = {
         let json = read_json(&request.headers, body, &gateway.capacity, &mut memory).await?;
         let source = match (is_get, &*json, query) {
             (true, [], query) => Source::Query(query),
@@ -73,13 +76,25 @@ pub async fn answer(
             }
         };
         let encode = |names: &mut Names<'_>| convert::encode(&gateway.model, method, source, names);
-        Names::new(gateway, &caller).convert(encode).await??
+        names.convert(encode).await??
     };
-    append_names(
-        &mut arguments,
-        Some(gateway.model.classes[own_class].info),
-        method.about.number,
-    );
+    let ((number, arguments), unless_stored) = match encoded {
+        Ok(mut arguments) => {
+            let (class, number) = (gateway.model.classes[own_class].info, method.about.number);
+            append_trailer(
+                &mut arguments,
+                Some(class),
+                number,
+                request_id.map(|_| fingerprint),
+            );
+            ((number, arguments), None)
+        }
+        // The call may be a repetition, and the server or blob may have existed the first time.
+        Err(problem) if names.lacks_a_name && request_id.is_some() => {
+            (inquiry(fingerprint), Some(problem))
+        }
+        Err(problem) => return Err(problem),
+    };
     gateway
         .capacity
         .reserve(&mut memory, arguments.capacity())?;
@@ -88,11 +103,11 @@ pub async fn answer(
         method,
         &server,
         &request.headers,
-        (arguments, memory),
+        (number, arguments, memory),
         request_id,
     )
     .await?;
-    respond(gateway, &caller, method, &reply).await
+    respond(gateway, &caller, method, &reply, unless_stored).await
 }
 
 /// Returns the method if the caller may call it. A caller without a token does not learn which methods exist.
@@ -133,7 +148,7 @@ async fn send(
     method: &Method,
     server: &Entry,
     headers: &HeaderMap,
-    (arguments, memory): (Vec<u8>, Memory),
+    (number, arguments, memory): (u64, Vec<u8>, Memory),
     request_id: Option<[u8; 16]>,
 ) -> Result<Reply, Problem> {
     let (about, permit) = (method.about, gateway.capacity.call(server.id).await?);
@@ -143,6 +158,7 @@ async fn send(
         gateway.upstream.call(EncodedCall {
             names: (about.class, about.name),
             server: server.id,
+            is_register: server.protocol.kind() == Replication::Register,
             method,
             arguments,
             request_id,
@@ -166,13 +182,13 @@ async fn send(
             .map_err(failed)?;
     }
     if !about.waits {
-        return call(about.number, arguments, Box::new((permit, memory)))
+        return call(number, arguments, Box::new((permit, memory)))
             .await
             .map_err(failed);
     }
     // The arguments stay in memory while the call waits.
     let (reply, mut stopping) = (
-        call(about.number, arguments, Box::new(permit)),
+        call(number, arguments, Box::new(permit)),
         gateway.stopping.subscribe(),
     );
     match select(pin!(reply), pin!(stopping.wait_for(|it| *it))).await {
@@ -192,19 +208,14 @@ async fn send(
     }
 }
 
-/// The body of a response, which counts against the gateway's memory until it is sent.
-struct Counted {
-    json: Vec<u8>,
-    memory: Memory,
-}
-
-impl AsRef<[u8]> for Counted {
-    fn as_ref(&self) -> &[u8] {
-        &self.json
-    }
-}
-
-async fn respond(gateway: &Gateway, caller: &Caller, method: &Method, reply: &Reply) -> Answer {
+/// `unless_stored` is the answer to an inquiry that finds no reply.
+async fn respond(
+    gateway: &Gateway,
+    caller: &Caller,
+    method: &Method,
+    reply: &Reply,
+    unless_stored: Option<Problem>,
+) -> Answer {
     // These problems must not claim that the method was not executed.
     let unsent = |_| {
         Problem::new(
@@ -226,21 +237,22 @@ async fn respond(gateway: &Gateway, caller: &Caller, method: &Method, reply: &Re
             .log(Level::Warning, &format!("gateway: {class}.{name} {line}"))
     };
     match outcome {
-        Ok(Outcome::Result(json)) => {
-            let memory = Memory::default();
-            let mut body = Counted { json, memory };
-            body.json.push(b'\n');
-            gateway
-                .capacity
-                .reserve(&mut body.memory, body.json.len())
-                .map_err(unsent)?;
-            Ok((data_headers("application/json"), Bytes::from_owner(body)).into_response())
+        Ok(Outcome::Result(mut json)) => {
+            json.push(b'\n');
+            let body = gateway.capacity.counted(json).map_err(unsent)?;
+            Ok((data_headers("application/json"), body).into_response())
         }
         Ok(Outcome::Thrown(class, message, attributes)) => {
-            Err(Problem::raised(class, message, attributes))
+            let problem = Problem::raised(class, message, attributes);
+            let body = gateway.capacity.counted(problem.document());
+            Ok(problem.with_body(body.map_err(unsent)?))
         }
         Ok(Outcome::Predefined(kind, message, position)) => {
             Err(match Refused::of(kind, message, position) {
+                Some(Refused::NotFound) => unless_stored.unwrap_or_else(|| {
+                    Problem::new(problem::UNAVAILABLE, "the server has refused the call")
+                }),
+                Some(Refused::QueueIsFull) => Problem::new(problem::BUSY, message),
                 Some(Refused::KeyReused) => Problem::new(
                     problem::KEY_REUSED,
                     "an earlier call with this `Idempotency-Key` had another method or other arguments",

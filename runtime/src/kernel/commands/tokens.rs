@@ -145,11 +145,16 @@ pub(super) fn await_all_hosts(cluster: &Contact) {
         (status.servers.into_iter()).find(|view| view.about.server == ServerId::DIRECTORY)
     };
     let mut target = None;
-    let _ = wait_for(|| {
+    let is_confirmed = wait_for(|| {
         Ok(directory(status_of(cluster, &access)?).is_none_or(|view| {
             let target = *target.get_or_insert(view.issued);
             let mut replicas = view.replicas.iter();
             replicas.all(|(host, it)| it.issued >= target || view.missing.contains(host))
         }))
     });
+    if !is_confirmed.unwrap_or(false) {
+        eprintln!(
+            "warning: the change is stored, but not every host has confirmed it; their gateways may not apply it yet"
+        );
+    }
 }

@@ -201,9 +201,12 @@ impl Replica {
         cx: &mut HostContext<'_>,
         inner: &mut VecDeque<InternalInput>,
     ) -> Result<(), Fatal> {
-        let is_due = |at: &mut u64| *at <= self.state.committed && self.state.service.is_some();
-        if self.versions.reviews_at.take_if(is_due).is_some() {
-            return self.review(cx, inner);
+        let is_due = |at: u64| at <= self.state.committed && self.state.service.is_some();
+        if self.versions.reviews_at.is_some_and(is_due) {
+            // The review still counts as reading the stored data.
+            let reviewed = self.review(cx, inner);
+            self.versions.reviews_at = None;
+            return reviewed;
         }
         self.log_warnings(cx);
         Ok(())

@@ -67,7 +67,7 @@ impl Entries {
 #[derive(Default)]
 pub(super) struct Ring {
     entries: Entries,
-    /// For each entry, 32 bits of its id, and the lower 32 bits of its position. Those identify the
+    /// For the newest entry of each id, 32 bits of its id, and the lower 32 bits of its position. Those identify the
     /// position, because the entries take less than 4 GiB.
     index: BTreeSet<(u32, u32)>,
     body_bytes: usize,
@@ -93,16 +93,22 @@ impl Ring {
 
     /// Returns the newest entry with this id.
     pub fn find(&self, id: u128) -> Option<Entry<'_>> {
+        self.locate(id).map(|(_, entry)| entry)
+    }
+
+    fn locate(&self, id: u128) -> Option<(u64, Entry<'_>)> {
         let (key, start) = (key_of(id), self.entries.start);
         let candidates = self.index.range((key, 0)..=(key, u32::MAX));
         let positions =
             candidates.map(|(_, low)| start + u64::from(low.wrapping_sub(start as u32)));
-        let entries = positions.filter_map(|at| Some((at, self.entries.at(at)?.0)));
-        let newest = entries.filter(|it| it.1.id == id).max_by_key(|it| it.0);
-        newest.map(|(_, entry)| entry)
+        let mut entries = positions.filter_map(|at| Some((at, self.entries.at(at)?.0)));
+        entries.find(|it| it.1.id == id)
     }
 
     pub fn push(&mut self, entry: Entry<'_>) {
+        if let Some((older, _)) = self.locate(entry.id) {
+            self.index.remove(&(key_of(entry.id), older as u32));
+        }
         self.index
             .insert((key_of(entry.id), self.entries.end as u32));
         self.body_bytes += entry.body.len();
@@ -114,7 +120,7 @@ impl Ring {
     pub fn pop(&mut self) {
         let start = self.entries.start;
         let (entry, bytes) = self.entries.at(start).expect("the ring is not empty");
-        assert!(self.index.remove(&(key_of(entry.id), start as u32)));
+        self.index.remove(&(key_of(entry.id), start as u32));
         self.body_bytes -= entry.body.len();
         self.entries.drop_oldest(bytes);
     }
@@ -139,6 +145,7 @@ mod tests {
                 body,
             });
         }
+        assert_eq!((ring.len(), ring.index.len()), (21, 20));
         (0..2).for_each(|_| ring.pop());
         let calls = [1, 2, 5, 19, 20].map(|it| ring.find(id(it)).map(|entry| entry.call));
         assert_eq!(calls, [None, Some(2), Some(20), Some(19), None]);

@@ -22,7 +22,7 @@ fn commit(replies: &mut Replies, flags: u8, ids: std::ops::Range<usize>, bytes: 
 }
 
 fn stored(replies: &Replies, id: u128) -> Option<Vec<u8>> {
-    replies.repeated(id, || 0).map(|it| it.reply)
+    replies.repeated(id, 0).map(|it| it.reply)
 }
 
 fn set_budget(replies: &mut Replies, mebibytes: u64) -> Execution {

@@ -6,7 +6,7 @@
 
 use super::{Caller, Replica};
 use crate::call::RESULT;
-use crate::call::queued::{ORPHAN, Standing, TICK, WITHDRAW, number_in};
+use crate::call::queued::{ORPHAN, QUEUE_IS_FULL, Standing, TICK, WITHDRAW, number_in};
 use crate::limits::{ABANDONED, is_interrupted};
 use crate::object::agenda::{Change, Entry, WAITING_BYTES_MAX, WAITING_MAX, prefix_changes};
 use crate::object::call::{Call, exhausted};
@@ -109,13 +109,11 @@ impl Replica {
         let Some(number) = number else {
             let (class, mebibytes) = (self.class.name, WAITING_BYTES_MAX >> 20);
             let why = format!(
-                "{class}: {WAITING_MAX} calls with {mebibytes} MiB of arguments can wait, not more"
+                "{class}: {WAITING_MAX} calls with {mebibytes} MiB of arguments {QUEUE_IS_FULL}"
             );
-            let verdict = Verdict::Raised;
-            return Execution {
-                verdict,
-                ..self.nothing(exhausted(&why))
-            };
+            let (verdict, nothing) = (Verdict::Raised, self.nothing(exhausted(&why)));
+            self.has_refused = true;
+            return Execution { verdict, ..nothing };
         };
         let entry = Entry {
             number,

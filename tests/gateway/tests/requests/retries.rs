@@ -59,6 +59,31 @@ fn repetition_gets_the_first_answer_at_any_host() {
 }
 
 #[test]
+fn repetition_gets_the_first_answer_after_its_blob_was_replaced_or_removed() {
+    let zoo = Zoo::start();
+    let put = |text: &str| {
+        zoo.at(0, "PUT /blobs/files/a")
+            .body(text.as_bytes().to_vec())
+            .repeat()
+            .status
+    };
+    let deposit = |name| {
+        let of = json!({"of": {"store": "files", "name": name}});
+        zoo.post("farm::account/main/deposit_size", of)
+    };
+    assert_eq!(put("one"), 204);
+    assert_eq!(deposit("a").key(1).repeat().result(), "3");
+    assert_eq!(put("another"), 204);
+    assert_eq!(deposit("a").key(1).repeat().result(), "3");
+    assert_eq!(zoo.at(0, "DELETE /blobs/files/a").repeat().status, 204);
+    assert_eq!(deposit("a").key(1).repeat().result(), "3");
+    deposit("b").key(1).repeat().problem(422, "key_reused");
+    (deposit("a").key(2).repeat()).says(400, "bad_arguments", "has no blob");
+    assert_eq!(put("new"), 204);
+    assert_eq!(deposit("a").key(2).repeat().result(), "6");
+}
+
+#[test]
 fn register_takes_no_key() {
     let zoo = Zoo::start();
     let set = |value| zoo.post("panel/main/set_title", json!({"value": value}));

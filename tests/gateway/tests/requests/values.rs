@@ -244,6 +244,14 @@ fn gateway_of_a_later_version_converts_to_its_own_classes() {
         same,
         json!({"rank": "high", "name": "", "count": "3", "weight": 0.0})
     );
+    let stock = |host| {
+        let request = zoo.at(host, "POST /shelf/main/stock");
+        let request = request.json(json!({"value": {"count": 3}}));
+        request.key("one").repeat().result()
+    };
+    assert_eq!([stock(0), stock(2)], ["1", "1"]);
+    let parcel = zoo.at(2, "GET /shelf/main/wrapped").repeat().result();
+    assert_eq!(parcel["note"], "");
     zoo.at(2, "GET /shelf/main/added")
         .send()
         .says(503, "unavailable", "no such method");

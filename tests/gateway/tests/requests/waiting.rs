@@ -81,3 +81,23 @@ fn waiting_calls_do_not_count_as_running() {
     drop(waiting);
     zoo.await_waiting_calls(0);
 }
+
+#[test]
+#[ignore = "fills a queue of 64 MiB; run by .ci/long"]
+fn full_queue_leaves_the_key_unused() {
+    let zoo = Zoo::start();
+    put(&zoo, "first");
+    let put_alone = |key: usize| {
+        zoo.at(key % 3, "POST /farm::inbox/main/put_alone")
+            .json(json!({"message": "m".repeat(1_000_000)}))
+            .key(key)
+            .header("Prefer", "wait=300")
+    };
+    let waiting = Vec::from_iter((0..67).map(|key| put_alone(key).start()));
+    zoo.await_waiting_calls(67);
+    put_alone(67).send().says(429, "busy", "can wait");
+    drop(waiting);
+    zoo.await_waiting_calls(0);
+    assert_eq!(next(&zoo, 0, "next").repeat().result(), "first");
+    assert_eq!(put_alone(67).repeat().result(), json!(null));
+}
