@@ -293,6 +293,10 @@ fn manual_leads_from_a_new_project_to_its_calls() {
 fn readme_and_both_clients_call_the_example() {
     let (_run, address, token) = serve(&repository().join("examples/stock"));
     assert_eq!(run_curl_lines("README.md", &address, &token), 1);
+    // The clients must go on to the next host.
+    let [unused] = cmsl_harness::free_addresses(1)[..] else {
+        unreachable!()
+    };
     let clients = Path::new(env!("CARGO_TARGET_TMPDIR")).join("clients");
     for (program, script, expected) in [
         (
@@ -309,7 +313,7 @@ fn readme_and_both_clients_call_the_example() {
         let mut client = Command::new(program);
         client
             .arg(clients.join(script))
-            .env("GATEWAY", format!("http://{address}"))
+            .env("GATEWAYS", format!("http://{unused},http://{address}"))
             .env("TOKEN", &token);
         assert_eq!(cmsl_tests::run(client).expect_status(0).stdout, expected);
     }

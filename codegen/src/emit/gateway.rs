@@ -180,6 +180,10 @@ impl Emitter<'_> {
             let (own, inverse) = (place(field), program.field(field).inverse.map(place));
             inverse.map_or(quote!((#own, None)), |it| quote!((#own, Some(#it))))
         });
+        let required = program.json_fields(id).into_iter();
+        let required = required
+            .filter(|&it| program.field(it).init.is_some())
+            .map(place);
         quote! {
             cmsl_gateway::Class {
                 name: #name,
@@ -188,6 +192,7 @@ impl Emitter<'_> {
                 is_tagged: #is_tagged,
                 is_cyclic: #is_cyclic,
                 members: &[#(#members),*],
+                required: &[#(#required),*],
             }
         }
     }

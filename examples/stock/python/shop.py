@@ -1,5 +1,6 @@
 """Buys pears through a client that openapi-python-client has generated."""
 
+import itertools
 import os
 import time
 import uuid
@@ -19,13 +20,18 @@ from stock_client.types import Response
 
 T = TypeVar("T")
 
+CLIENTS = [
+    AuthenticatedClient(url, token=os.environ["TOKEN"], timeout=httpx.Timeout(30))
+    for url in os.environ.get("GATEWAYS", "http://127.0.0.1:8080").split(",")
+]
 
-def once(send: Callable[[str], Response[T]]) -> T | None:
-    """Repeats a request with one key until its answer is final."""
+
+def once(send: Callable[[AuthenticatedClient, str], Response[T]]) -> T | None:
+    """Repeats a request with one key, at each host in turn, until its answer is final."""
     key = str(uuid.uuid4())
-    for _ in range(30):
+    for client in itertools.islice(itertools.cycle(CLIENTS), 30):
         try:
-            response = send(key)
+            response = send(client, key)
             if response.status_code != 429 and response.status_code < 500:
                 return response.parsed
         except httpx.TransportError:
@@ -34,17 +40,10 @@ def once(send: Callable[[str], Response[T]]) -> T | None:
     raise TimeoutError(f"the outcome of the request with the key {key} is unknown")
 
 
-client = AuthenticatedClient(
-    os.environ.get("GATEWAY", "http://127.0.0.1:8080"),
-    token=os.environ["TOKEN"],
-    timeout=httpx.Timeout(30),
-)
-
-
 def deliver(item: str, count: int) -> None:
     body = StockDeliverArguments(item=item, count=count)
     left = once(
-        lambda key: stock_deliver.sync_detailed(
+        lambda client, key: stock_deliver.sync_detailed(
             "berlin", client=client, body=body, idempotency_key=key
         )
     )
@@ -56,7 +55,7 @@ def deliver(item: str, count: int) -> None:
 def sell(item: str, count: int) -> None:
     body = StockSellArguments(item=item, count=count)
     match once(
-        lambda key: stock_sell.sync_detailed(
+        lambda client, key: stock_sell.sync_detailed(
             "berlin", client=client, body=body, idempotency_key=key
         )
     ):

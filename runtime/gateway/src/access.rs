@@ -11,8 +11,7 @@ use std::sync::Arc;
 /// The sender of a request, with its token if it has shown one.
 pub struct Caller(Option<Arc<Token>>);
 
-const NO_TOKEN: &str =
-    "send the header `Authorization: Bearer TOKEN`, with a token from `kernel token`";
+const NO_TOKEN: &str = "send the header `Authorization: Bearer TOKEN`, with a token from `cmsl run` or from the program's `kernel token`";
 
 impl Caller {
     /// Fails if the request has a token that is invalid, even if it needs none.
@@ -59,7 +58,10 @@ impl Caller {
         match self.token()? {
             token if token.rights.is_read_only => Err(Problem::new(
                 problem::FORBIDDEN,
-                format!("the token {} is read-only", token.name),
+                format!(
+                    "the token {} is read-only, so it can neither change anything nor call a method with `when`",
+                    token.name
+                ),
             )),
             _ => Ok(()),
         }

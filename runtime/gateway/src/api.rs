@@ -44,4 +44,6 @@ pub struct Class {
     pub is_cyclic: bool,
     /// The index of each public attribute, and that of its inverse in the related class.
     pub members: &'static [(usize, Option<usize>)],
+    /// The indices of the attributes with an initial value, which an argument must not omit.
+    pub required: &'static [usize],
 }

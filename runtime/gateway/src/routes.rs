@@ -11,6 +11,7 @@ use crate::problem::{self, Problem};
 use axum::Router;
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, Request, State};
+use axum::http::Uri;
 use axum::http::header::{ALLOW, AUTHORIZATION, CONTENT_RANGE, CONTENT_TYPE, RANGE, RETRY_AFTER};
 use axum::http::{HeaderValue, Method};
 use axum::response::{IntoResponse, Response};
@@ -39,11 +40,15 @@ pub fn router(api: &'static Api, node: &Node) -> Router {
 }
 
 pub fn routes(gateway: Arc<Gateway>, docs: Docs) -> Router {
-    let unknown = async || {
-        Problem::new(
-            problem::NOT_FOUND,
-            "the path of a call is /CLASS/NAME/METHOD",
-        )
+    let unknown = async |uri: Uri| {
+        let detail = match uri.path() {
+            path if path.starts_with("/blobs/") => "the path of a blob is /blobs/STORE/NAME",
+            path if path.len() > 1 && path.ends_with('/') => {
+                "remove the `/` at the end of the path"
+            }
+            _ => "the path of a call is /CLASS/NAME/METHOD",
+        };
+        Problem::new(problem::NOT_FOUND, detail)
     };
     let origins = gateway.api.origins;
     let router = pages::routes(docs)

@@ -300,7 +300,7 @@ impl<'a> Schemas<'a> {
         (
             &field.name,
             described(schema, &field.documentation),
-            place == Use::Result,
+            place == Use::Result || field.init.is_some(),
         )
     }
 }

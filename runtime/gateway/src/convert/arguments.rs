@@ -386,6 +386,9 @@ impl<'j> Encoder<'_, '_, 'j> {
                 match (json.member(name), parent.filter(|it| it.0 == place)) {
                     (given, Some((_, parent))) => self.with_parent(ty, given, parent, inverse)?,
                     (Some(given), None) => self.value(ty, given, inverse)?,
+                    (None, None) if class.about.required.contains(&place) => {
+                        required(json, name)?;
+                    }
                     (None, None) => zero(ty, &mut self.out),
                 }
             }

@@ -65,7 +65,7 @@ impl Scalar {
             Self::Bytes => "a string in Base64",
             Self::Date => "a date such as \"2030-01-31\"",
             Self::Time => "a time such as \"08:30:00\"",
-            Self::Timestamp => "a timestamp such as \"2030-01-31T08:30:00Z\", from 1678 to 2261",
+            Self::Timestamp => "a timestamp from 1678 to 2261 with an offset, such as \"2030-01-31T08:30:00Z\" (in a query, write + as %2B)",
             Self::Interval => "an interval such as \"1.5s\", of at most 292 years",
             Self::Host => "the name of a host",
             Self::Enum(values) => return format!("one of {values:?}"),

@@ -56,20 +56,27 @@ pub async fn answer(gateway: &Gateway, [store, name]: [String; 2], request: Requ
     caller.check(&["blobs", &store, &name])?;
     match request.method {
         Method::GET | Method::HEAD => {}
-        Method::PUT | Method::DELETE => caller.check_write()?,
+        Method::PUT | Method::DELETE => {
+            caller.check_write()?;
+            headers::check_unconditional(&request.headers)?;
+        }
         _ => return Err(not_allowed("GET, HEAD, PUT, DELETE")),
     }
-    let missing = || {
-        Problem::new(
-            problem::NOT_FOUND,
-            format!("no blob store named {} is exposed", shown(&store)),
-        )
-    };
     let is_exposed = gateway
         .api
         .stores
         .iter()
         .any(|it| *it == "*" || *it == store);
+    let missing = || {
+        let why = match is_exposed {
+            true => "exists; a program creates one with `name (…)`",
+            false => "is exposed",
+        };
+        Problem::new(
+            problem::NOT_FOUND,
+            format!("no blob store named {} {why}", shown(&store)),
+        )
+    };
     let class = gateway
         .model
         .index(STORE_CLASS)

@@ -40,6 +40,13 @@ pub async fn answer(
         http::Method::POST => false,
         http::Method::GET | http::Method::HEAD if method.about.allows_get => true,
         _ if method.about.allows_get => return Err(not_allowed("GET, HEAD, POST")),
+        _ if method.about.waits => {
+            let problem = Problem::new(
+                problem::METHOD_NOT_ALLOWED,
+                "a method with `when` accepts only POST",
+            );
+            return Err(problem.with_header(http::header::ALLOW, "POST"));
+        }
         _ => return Err(not_allowed("POST")),
     };
     let server = gateway

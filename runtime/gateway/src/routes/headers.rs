@@ -1,7 +1,9 @@
-//! Parses the headers `Idempotency-Key`, `Prefer` and `Range`.
+//! Parses the headers `Idempotency-Key`, `Prefer` and `Range`, and refuses those that it cannot honour.
 
 use crate::problem::{self, Problem};
-use axum::http::header::{CONTENT_RANGE, IF_RANGE, RANGE};
+use axum::http::header::{
+    CONTENT_RANGE, IF_MATCH, IF_NONE_MATCH, IF_RANGE, IF_UNMODIFIED_SINCE, RANGE,
+};
 use axum::http::{HeaderMap, HeaderName};
 use std::ops::Range;
 
@@ -20,13 +22,22 @@ pub fn idempotency_key(headers: &HeaderMap) -> Result<&[u8], Problem> {
         quoted.unwrap_or(key.as_bytes())
     });
     let detail = match (keys.next(), keys.next()) {
-        (None | Some([]), _) => "this method does more than read, so send the header `Idempotency-Key` with a new value, \
+        (None | Some([]), _) => "this method changes something or waits, so send the header `Idempotency-Key` with a new value, \
                                  such as a UUID; a repetition with the same key then runs it only once"
             .to_owned(),
         (Some(key), None) if key.len() <= KEY_BYTES_MAX => return Ok(key),
         _ => format!("send one `Idempotency-Key` of at most {KEY_BYTES_MAX} bytes"),
     };
     Err(Problem::new(problem::KEY_REQUIRED, detail))
+}
+
+/// Refuses a partial or conditional write, which would otherwise replace or remove the whole blob.
+pub fn check_unconditional(headers: &HeaderMap) -> Result<(), Problem> {
+    let mut unsupported = [CONTENT_RANGE, IF_MATCH, IF_NONE_MATCH, IF_UNMODIFIED_SINCE].into_iter();
+    unsupported.find(|it| headers.contains_key(it)).map_or(Ok(()), |name| {
+        let detail = format!("the header `{name}` is not supported: a write always affects the whole blob, without a condition");
+        Err(Problem::new(problem::BAD_REQUEST, detail))
+    })
 }
 
 /// Returns the value of a preference, as RFC 7240 defines them.

@@ -71,6 +71,13 @@ impl fmt::Display for CommandError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Storage(why) => why.fmt(f),
+            // The layout of `cmsl run --data`.
+            Self::NoHostData(data) if data.join("host1").is_dir() => write!(
+                f,
+                "{} contains the folders of several hosts; use one of them, such as {}",
+                data.display(),
+                data.join("host1").display()
+            ),
             Self::NoHostData(data) => write!(
                 f,
                 "{} contains no host data. Is its disk mounted? If the data is lost, replace the \

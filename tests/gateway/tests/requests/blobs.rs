@@ -67,6 +67,21 @@ fn incomplete_upload_leaves_the_old_blob() {
     let zoo = Zoo::start();
     let put = zoo.at(0, "PUT /blobs/files/b");
     assert_eq!(put.clone().body("old").repeat().status, 204);
+    for (name, value) in [
+        ("Content-Range", "bytes 1-3/4"),
+        ("If-None-Match", "*"),
+        ("If-Match", "\"x\""),
+    ] {
+        for write in [put.clone().body("new"), zoo.at(0, "DELETE /blobs/files/b")] {
+            write
+                .header(name, value)
+                .send()
+                .says(400, "bad_request", &name.to_lowercase());
+        }
+    }
+    zoo.get("blobs/files/")
+        .send()
+        .says(404, "not_found", "/blobs/STORE/NAME");
     let broken = put
         .clone()
         .body(content(5 << 20))

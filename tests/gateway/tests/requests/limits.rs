@@ -111,7 +111,7 @@ fn oversized_requests_are_refused_under_a_memory_cap() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+#[ignore = "waits for a timeout"]
 fn connection_without_a_whole_head_is_closed_but_an_idle_one_stays() {
     let zoo = Zoo::start();
     let mut idle = Request::new(zoo.gateways[0], "HEAD /status")

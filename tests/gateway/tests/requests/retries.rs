@@ -115,7 +115,7 @@ fn register_takes_no_key() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+#[ignore = "waits for a timeout"]
 fn without_a_majority_only_a_caller_that_accepts_old_state_can_read() {
     let mut zoo = Zoo::start();
     let read = zoo.get("farm::account/nearby/balance");

@@ -21,6 +21,8 @@ fn put(zoo: &Zoo, message: &str) {
 #[test]
 fn wait_that_ends_leaves_the_key_unused() {
     let zoo = Zoo::start();
+    (zoo.get("farm::inbox/main/next").send()).says(405, "method_not_allowed", "`when`");
+    (zoo.get("farm::inbox/main/next/").send()).says(404, "not_found", "remove the `/`");
     for seconds in ["wait=0", "WAIT=\"1\""] {
         next(&zoo, 0, "k")
             .header("Prefer", seconds)
@@ -83,7 +85,7 @@ fn waiting_calls_do_not_count_as_running() {
 }
 
 #[test]
-#[ignore = "fills a queue of 64 MiB; run by .ci/long"]
+#[ignore = "takes long"]
 fn full_queue_leaves_the_key_unused() {
     let zoo = Zoo::start();
     put(&zoo, "first");
