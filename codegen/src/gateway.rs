@@ -89,7 +89,7 @@ pub fn expose(
     for error in methods.iter().filter_map(|it| check(program, it).err()) {
         // Several classes may inherit the method.
         if errors.iter().all(|known| known.span != error.span) {
-            errors.push(error);
+            errors.push(*error);
         }
     }
     let settings = settings.clone();
@@ -175,7 +175,7 @@ fn advice(name: &str, known: Vec<&str>) -> String {
     }
 }
 
-fn check(program: &Program, exposed: &Exposed) -> Result<(), Diagnostic> {
+fn check(program: &Program, exposed: &Exposed) -> Result<(), Box<Diagnostic>> {
     let method = program.method(exposed.method);
     let class = program.class_name(exposed.class);
     let error = |why: String, at: Option<(Span, &str)>, help: &str| {
@@ -184,9 +184,9 @@ fn check(program: &Program, exposed: &Exposed) -> Result<(), Diagnostic> {
         let error = at
             .into_iter()
             .fold(error, |error, (span, what)| error.label(span, what));
-        Err(error.help(format!(
+        Err(Box::new(error.help(format!(
             "{help}, or list only the other methods in `expose`, as \"{class}.METHOD\""
-        )))
+        ))))
     };
     // Overloads are always exposed together, so only the later ones are reported.
     let mut methods = program.public_methods(exposed.class).into_iter();

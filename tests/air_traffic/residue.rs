@@ -10,7 +10,7 @@ use std::net::TcpListener;
 use std::process::{Command, Stdio};
 
 #[test]
-#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+#[ignore = "takes long"]
 fn replaced_sensor_leaves_no_server_and_few_journals() {
     let (_turn, journals) = (turn(), tempfile::tempdir().unwrap());
     let mut hosts = start_hosts(&program(), &[]);
@@ -48,7 +48,7 @@ fn replaced_sensor_leaves_no_server_and_few_journals() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+#[ignore = "takes long"]
 fn alert_is_forgotten_ten_minutes_after_its_end() {
     let _turn = turn();
     let program = build_by(Cmsl::new(["build"]), "tests/air_traffic/residue.cmsl");

@@ -53,7 +53,7 @@ fn the_unreplicated_program_finds_the_same_tracks() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+#[ignore = "takes long"]
 fn a_second_sensor_changes_neither_tracks_nor_fixes() {
     let account = cluster(&[], &["--sensors", "1", "--speed", "max"]);
     account.assert_undisturbed_tracks();

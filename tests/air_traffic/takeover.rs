@@ -41,7 +41,7 @@ fn have_ended(journals: &Path) -> bool {
 }
 
 #[test]
-#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+#[ignore = "takes long"]
 fn orphaned_sensors_do_not_consume_their_successors_sequence_numbers() {
     let lines = timed_lines();
     let folder = tempfile::tempdir().unwrap();

@@ -174,7 +174,7 @@ class entry { public: attribute string note; attribute level at; attribute long 
 }
 
 #[test]
-#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+#[ignore = "takes long"]
 fn hosts_get_another_program_one_by_one_while_a_client_calls() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();

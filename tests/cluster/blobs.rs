@@ -300,7 +300,7 @@ fn scrub_finds_a_flipped_bit_and_the_fragment_is_rebuilt() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+#[ignore = "takes long"]
 fn rolling_upgrade_waits_for_repair_and_status_and_metrics_show_it() {
     let upgraded = built(
         "blobs/second/files.cmsl",

@@ -126,7 +126,7 @@ pub fn falsify_memory(pid: u32) -> usize {
 }
 
 #[test]
-#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+#[ignore = "takes long"]
 fn text_changed_in_the_memory_of_any_host_never_reaches_a_client() {
     let mut hosts = start();
     let metrics = free_addresses(1)[0];
@@ -214,7 +214,7 @@ fn snapshot_with_a_repaired_checksum_is_not_used() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+#[ignore = "takes long"]
 fn cluster_survives_a_replacement_an_upgrade_and_a_restore() {
     let mut hosts = start();
     let old_key = hosts.client_key().with_extension("old");

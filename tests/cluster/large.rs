@@ -13,7 +13,7 @@ const NUMBERS: u64 = 500_000;
 const COMMANDS: usize = 6;
 
 #[test]
-#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+#[ignore = "takes long"]
 fn a_state_larger_than_any_message_is_transferred_and_shown() {
     let mut cluster = Cluster::start(3);
     let mut client = cluster.client_avoiding(0);

@@ -67,7 +67,7 @@ fn under_load(spec: &ServerSpec, faults: impl FnOnce(&mut Cluster, ServerId)) {
 }
 
 #[test]
-#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+#[ignore = "takes long"]
 fn a_spare_takes_the_place_of_each_member_that_is_killed() {
     for durable in [true, false] {
         under_load(&ServerSpec { durable, ..spec() }, |cluster, server| {

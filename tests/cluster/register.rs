@@ -19,7 +19,7 @@ fn restart(hosts: &mut CompiledCluster, program: &Path) {
 }
 
 #[test]
-#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+#[ignore = "takes long"]
 fn renamed_attribute_needs_was_and_the_previous_version_names_what_it_cannot_read() {
     let renamed = SOURCE.replace("level", "height");
     let first = built("register/first/panel.cmsl", SOURCE);

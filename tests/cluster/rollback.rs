@@ -177,7 +177,7 @@ fn a_host_that_missed_the_rollback_catches_up_and_a_backup_has_it() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+#[ignore = "takes long"]
 fn new_values_in_old_attributes_are_refused_until_the_later_program_has_replaced_them() {
     for protocol in PROTOCOLS {
         let mut hosts = upgraded(protocol, &LATER);
@@ -218,7 +218,7 @@ fn calls_that_only_the_later_program_can_replay_are_not_dropped() {
 }
 
 #[test]
-#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+#[ignore = "takes long"]
 fn a_host_with_the_previous_program_votes_for_a_server_of_a_new_class() {
     let mut hosts = upgraded("executive", &LATER);
     assert_eq!(says(&hosts, &LATER, "stock executive"), "");

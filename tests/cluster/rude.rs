@@ -68,7 +68,7 @@ fn ask_without_end(cluster: &Cluster, server: ServerId) -> Vec<TcpStream> {
 }
 
 #[test]
-#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+#[ignore = "takes long"]
 fn clients_that_take_too_much_leave_enough_for_others() {
     let cluster = Cluster::start(1);
     let mut honest = cluster.client();

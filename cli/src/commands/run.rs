@@ -124,7 +124,7 @@ fn wrong_host(text: &str, hosts: &[String]) -> Result<(String, PathBuf), Failure
 /// The program to run.
 enum Subject {
     /// Source code, which must be built first.
-    Program(Project),
+    Program(Box<Project>),
     /// An executable from `cmsl build`.
     Executable(PathBuf),
 }
@@ -137,7 +137,7 @@ impl Subject {
                 .metadata()
                 .is_ok_and(|about| about.permissions().mode() & 0o111 != 0);
         if !is_executable {
-            return Project::open(path).map(Self::Program);
+            return Project::open(path).map(|it| Self::Program(Box::new(it)));
         }
         let absolute = path
             .canonicalize()

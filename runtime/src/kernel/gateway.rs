@@ -87,11 +87,13 @@ impl GatewayOptions {
 /// Returns metrics in the text format of Prometheus.
 pub(crate) type Metrics = Box<dyn Fn() -> String + Send + Sync>;
 
+type Log = Box<dyn Fn(Level, &str) + Send + Sync>;
+
 /// The parts of a running kernel that a gateway uses. They outlive the kernel.
 pub(crate) struct Attachment {
     pub directory: Arc<Mutex<Shared>>,
     pub known: Arc<Mutex<Vec<Known>>>,
-    pub log: Box<dyn Fn(Level, &str) + Send + Sync>,
+    pub log: Log,
 }
 
 /// A host in this process.

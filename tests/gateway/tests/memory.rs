@@ -1,4 +1,5 @@
 //! Measures the memory of request ids. It is alone in its process, whose resident size it reads.
+#![expect(clippy::unwrap_used, reason = "it is a test")]
 
 use cmsl_runtime::object::{Environment, append_names};
 use gateway_tests::zoo::program::client::PROGRAM;

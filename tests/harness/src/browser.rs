@@ -1,5 +1,10 @@
 //! A minimal WebDriver client for Chromium.
 
+#![expect(
+    clippy::unwrap_used,
+    reason = "a test that cannot drive the browser should stop"
+)]
+
 use crate::{Process, until};
 use serde_json::{Value, json};
 use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};

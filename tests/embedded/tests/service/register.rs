@@ -53,7 +53,7 @@ async fn calls_fail_without_a_quorum_and_cells_survive_a_restart() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+#[ignore = "takes long"]
 async fn value_of_almost_the_size_of_a_call_is_stored_and_a_larger_one_is_refused() {
     let (cluster, vault) = start().await;
     let large = vec![7; (1 << 20) - 100];

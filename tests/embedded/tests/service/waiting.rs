@@ -170,7 +170,7 @@ async fn each_job_is_taken_once(seeds: std::ops::Range<u64>) {
 }
 
 #[tokio::test]
-#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+#[ignore = "takes long"]
 async fn each_job_is_taken_once_under_random_faults() {
     each_job_is_taken_once(1..2).await;
 }

@@ -1,4 +1,5 @@
 //! Tests of the HTTP gateway, with hosts that are real processes.
+#![expect(clippy::unwrap_used, reason = "it is a test")]
 
 mod access;
 mod blobs;
