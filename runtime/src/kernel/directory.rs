@@ -250,7 +250,13 @@ impl Directory {
         if patient && may_improve {
             return Err(DirectoryReply::Wait);
         }
-        let sets = placed.map_err(|few| exhausted(spec, few))?;
+        let sets = placed.map_err(|mut few| {
+            // A cluster that is too small has not waited for its hosts, which may still be starting.
+            if hosts.len() < replicas as usize {
+                few.available = hosts.len();
+            }
+            exhausted(spec, few)
+        })?;
         let numbered = sets.into_iter().zip(self.live.next()..);
         let begin = numbered.map(|(set, id)| entry(ServerId(id), spec, owner, set, &hosts));
         Ok(Change {
@@ -497,6 +503,17 @@ mod tests {
             ..ServerSpec::default()
         };
         assert_eq!(placed(durable, &hosts), Ok(vec![vec![0]]));
+    }
+
+    #[test]
+    fn cluster_that_is_too_small_counts_the_hosts_that_are_starting() {
+        let spec = ServerSpec {
+            replicas: 3,
+            ..ServerSpec::default()
+        };
+        let why = "server c: 3 hosts are needed, 2 available".to_owned();
+        let placed = placed(spec, &[(true, 1), (false, 0)]);
+        assert_eq!(placed, Err(DirectoryReply::Exhausted(why)));
     }
 
     #[test]
