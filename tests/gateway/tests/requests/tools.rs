@@ -71,7 +71,7 @@ fn schemathesis_finds_no_server_error_and_no_mismatch() {
             .join("\n")
     );
     let cases = report
-        .split_once(" generated")
+        .rsplit_once(" generated,")
         .unwrap()
         .0
         .split_whitespace()
