@@ -16,7 +16,12 @@ fn every_deployed_host_answers_https() {
     openssl.args("req -x509 -nodes -newkey rsa:2048 -subj /CN=stock -keyout -".split(' '));
     let pem = cmsl_tests::run(openssl).expect_status(0).stdout;
     fs::write(&certificate, &pem).unwrap();
-    (0..3).for_each(|host| drop(machines.ask(host, &format!("printf %s '{pem}' > /etc/tls.pem"))));
+    (0..3).for_each(|host| {
+        drop(machines.ask(
+            host,
+            &format!("printf %s '{pem}' > /etc/tls.pem; chmod 644 /etc/tls.pem"),
+        ))
+    });
 
     let options = [
         "--gateway",
