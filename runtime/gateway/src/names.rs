@@ -1,6 +1,6 @@
 //! Translates between the names of hosts, servers and blobs in JSON, and their ids in calls.
 //!
-//! A conversion cannot wait. If it needs the cluster, it gets a placeholder, and is repeated once
+//! A conversion cannot wait. If it needs the cluster, it uses a provisional id, and is repeated once
 //! [`Names::resolve`] has made the queries.
 
 use crate::access::Caller;

@@ -54,7 +54,7 @@ impl Upstream {
         Self { cluster, host }
     }
 
-    /// Sends a call. Dropping the future has the same effect as dropping a [`Call`](super::Call).
+    /// Sends a call. A call that has entered a pipeline or been sent continues if the future is dropped.
     ///
     /// # Errors
     /// If the server does not reply in time.

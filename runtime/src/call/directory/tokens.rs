@@ -7,7 +7,7 @@ use std::sync::Arc;
 /// The hash of a token's secret.
 pub type TokenDigest = [u8; 32];
 
-/// What the holder of a token may do.
+/// The permissions of a token.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TokenRights {
     /// `*`, `status`, or `CLASS/NAME/METHOD`, in which each part may end with `*`.
