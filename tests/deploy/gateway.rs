@@ -16,12 +16,10 @@ fn every_deployed_host_answers_https() {
     openssl.args("req -x509 -nodes -newkey rsa:2048 -subj /CN=stock -keyout -".split(' '));
     let pem = cmsl_tests::run(openssl).expect_status(0).stdout;
     fs::write(&certificate, &pem).unwrap();
-    (0..3).for_each(|host| {
-        drop(machines.ask(
-            host,
-            &format!("printf %s '{pem}' > /etc/tls.pem; chmod 644 /etc/tls.pem"),
-        ))
-    });
+    let on_all = |line: &str| (0..3).for_each(|host| drop(machines.ask(host, line)));
+    on_all(&format!(
+        "printf %s '{pem}' > /etc/tls.pem; chmod 600 /etc/tls.pem"
+    ));
 
     let options = [
         "--gateway",
@@ -31,6 +29,12 @@ fn every_deployed_host_answers_https() {
         "--gateway-key",
         "/etc/tls.pem",
     ];
+    expect(
+        &machines.deploy(&program, ALL, &options),
+        1,
+        "--gateway-cert /etc/tls.pem: Permission denied",
+    );
+    on_all("chmod 644 /etc/tls.pem");
     expect(
         &machines.deploy(&program, ALL, &options),
         0,

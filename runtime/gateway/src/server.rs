@@ -19,6 +19,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
+use tls::Tls;
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::Semaphore;
@@ -36,9 +37,18 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Makes `kernel --gateway` available in this process.
 pub fn offer(api: &'static Api) {
-    kernel::offer(Box::new(move |host, options| {
-        Ok(Box::new(start(api, host, options)?))
+    kernel::offer(Box::new(move |options| {
+        let bound = Bound::new(options)?;
+        Ok(Box::new(move |host| Box::new(bound.start(api, host))))
     }));
+}
+
+/// A gateway that has its port and its certificate, and accepts no connections yet.
+struct Bound {
+    listener: TcpListener,
+    address: SocketAddr,
+    tls: Option<Tls>,
+    runtime: Runtime,
 }
 
 /// Stops the gateway when it is dropped.
@@ -48,38 +58,48 @@ struct Running {
     runtime: Option<Runtime>,
 }
 
-fn start(api: &'static Api, host: LocalHost, options: &GatewayOptions) -> Result<Running, String> {
-    let failed = |why: io::Error| format!("--gateway {}: {why}", options.address);
-    let processors = std::thread::available_parallelism().map_or(1, usize::from);
-    let runtime = Builder::new_multi_thread()
-        .worker_threads((processors / 2).clamp(1, WORKERS_MAX))
-        .thread_name("cmsl-gateway")
-        .enable_all()
-        .build()
-        .map_err(failed)?;
-    let _context = runtime.enter();
-    let acceptor = options
-        .tls
-        .clone()
-        .map(|files| tls::acceptor(files, host.clone()))
-        .transpose()?;
-    let listener = listen(options.address).map_err(failed)?;
-    let scheme = if acceptor.is_some() { "https" } else { "http" };
-    let url = format!("{scheme}://{}", listener.local_addr().map_err(failed)?);
-    host.log(Level::Info, &format!("gateway at {url}"));
-    host.announce(&url);
-    let gateway = Arc::new(Gateway::new(api, host));
-    let (docs, first_page) = match api.docs || options.address.ip().is_loopback() {
-        true => (Docs::Served, "docs"),
-        false => (Docs::Hidden, "status"),
-    };
-    let router = routes(Arc::clone(&gateway), docs)
-        .route("/", get(async move || Redirect::temporary(first_page)));
-    Ok(Running {
-        accepting: runtime.spawn(accept(listener, acceptor, router, Arc::clone(&gateway))),
-        gateway,
-        runtime: Some(runtime),
-    })
+impl Bound {
+    fn new(options: &GatewayOptions) -> Result<Self, String> {
+        let failed = |why: io::Error| format!("--gateway {}: {why}", options.address);
+        let tls = options.tls.clone().map(Tls::load).transpose()?;
+        let processors = std::thread::available_parallelism().map_or(1, usize::from);
+        let runtime = Builder::new_multi_thread()
+            .worker_threads((processors / 2).clamp(1, WORKERS_MAX))
+            .thread_name("cmsl-gateway")
+            .enable_all()
+            .build()
+            .map_err(failed)?;
+        let _context = runtime.enter();
+        let listener = listen(options.address).map_err(failed)?;
+        Ok(Self {
+            address: listener.local_addr().map_err(failed)?,
+            listener,
+            tls,
+            runtime,
+        })
+    }
+
+    fn start(self, api: &'static Api, host: LocalHost) -> Running {
+        let _context = self.runtime.enter();
+        let acceptor = self.tls.map(|tls| tls.acceptor(host.clone()));
+        let scheme = if acceptor.is_some() { "https" } else { "http" };
+        let url = format!("{scheme}://{}", self.address);
+        host.log(Level::Info, &format!("gateway at {url}"));
+        host.announce(&url);
+        let gateway = Arc::new(Gateway::new(api, host));
+        let (docs, first_page) = match api.docs || self.address.ip().is_loopback() {
+            true => (Docs::Served, "docs"),
+            false => (Docs::Hidden, "status"),
+        };
+        let router = routes(Arc::clone(&gateway), docs)
+            .route("/", get(async move || Redirect::temporary(first_page)));
+        let accepting = accept(self.listener, acceptor, router, Arc::clone(&gateway));
+        Running {
+            accepting: tokio::spawn(accepting),
+            gateway,
+            runtime: Some(self.runtime),
+        }
+    }
 }
 
 fn listen(address: SocketAddr) -> io::Result<TcpListener> {

@@ -14,14 +14,17 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 pub use crate::contact::NOT_BYZANTINE;
 
-/// Starts the gateway of a host. Dropping the result stops it.
-type Start = dyn Fn(LocalHost, &GatewayOptions) -> Result<Box<dyn Send>, String> + Send + Sync;
+/// Binds the gateway's port and loads its certificate.
+type Prepare = dyn Fn(&GatewayOptions) -> Result<Prepared, String> + Send + Sync;
 
-static OFFERED: OnceLock<Box<Start>> = OnceLock::new();
+/// Starts to answer requests for a host. Dropping the result stops the gateway.
+pub type Prepared = Box<dyn FnOnce(LocalHost) -> Box<dyn Send>>;
+
+static OFFERED: OnceLock<Box<Prepare>> = OnceLock::new();
 
 /// Makes `--gateway` available in this process.
-pub fn offer(start: Box<Start>) {
-    OFFERED.get_or_init(|| start);
+pub fn offer(prepare: Box<Prepare>) {
+    OFFERED.get_or_init(|| prepare);
 }
 
 /// The options `--gateway…`.
@@ -79,8 +82,8 @@ impl GatewayOptions {
         Ok(Some(Self { address, tls }))
     }
 
-    pub(super) fn start(&self, host: LocalHost) -> Result<Box<dyn Send>, String> {
-        OFFERED.get().ok_or("this program has no gateway")?(host, self)
+    pub(super) fn prepare(&self) -> Result<Prepared, String> {
+        OFFERED.get().ok_or("this program has no gateway")?(self)
     }
 }
 

@@ -64,20 +64,39 @@ fn parse(contents: &Contents) -> Result<Arc<CertifiedKey>, String> {
         .map_err(|why| format!("--gateway-key does not fit --gateway-cert: {why}"))
 }
 
-/// Loads the certificate, and starts a task that follows its files.
-pub fn acceptor(files: Files, host: LocalHost) -> Result<TlsAcceptor, String> {
-    let contents = read(&files);
-    let current = Arc::new(Current(Mutex::new(parse(&contents)?)));
-    let builder = ServerConfig::builder_with_provider(Arc::new(provider()));
-    let builder = builder
-        .with_safe_default_protocol_versions()
-        .map_err(|why| why.to_string())?;
-    let mut config = builder
-        .with_no_client_auth()
-        .with_cert_resolver(Arc::clone(&current) as _);
-    config.alpn_protocols = vec![b"http/1.1".to_vec()];
-    tokio::spawn(follow(files, contents, current, host));
-    Ok(Arc::new(config).into())
+/// A certificate that has been loaded and checked.
+pub struct Tls {
+    files: Files,
+    contents: Contents,
+    current: Arc<Current>,
+    config: ServerConfig,
+}
+
+impl Tls {
+    pub fn load(files: Files) -> Result<Self, String> {
+        let contents = read(&files);
+        let current = Arc::new(Current(Mutex::new(parse(&contents)?)));
+        let builder = ServerConfig::builder_with_provider(Arc::new(provider()));
+        let builder = builder
+            .with_safe_default_protocol_versions()
+            .map_err(|why| why.to_string())?;
+        let mut config = builder
+            .with_no_client_auth()
+            .with_cert_resolver(Arc::clone(&current) as _);
+        config.alpn_protocols = vec![b"http/1.1".to_vec()];
+        Ok(Self {
+            files,
+            contents,
+            current,
+            config,
+        })
+    }
+
+    /// Returns the acceptor, and starts a task that follows the certificate's files.
+    pub fn acceptor(self, host: LocalHost) -> TlsAcceptor {
+        tokio::spawn(follow(self.files, self.contents, self.current, host));
+        Arc::new(self.config).into()
+    }
 }
 
 async fn follow(files: Files, mut known: Contents, current: Arc<Current>, host: LocalHost) {

@@ -7,7 +7,7 @@ use super::enrol::find_cluster;
 use super::shutdown::Departure;
 use super::start::{self, StartError, launch};
 use super::{LimitSettings, logger};
-use crate::kernel::gateway::{LocalHost, NOT_BYZANTINE};
+use crate::kernel::gateway::{GatewayOptions, LocalHost, NOT_BYZANTINE};
 use crate::kernel::options::KernelOptions;
 use crate::object::Program;
 use crate::output;
@@ -35,6 +35,9 @@ pub fn run(program: &'static Program, options: &KernelOptions) -> Result<(), Sta
     thread::mark_essential();
     exit_on_panic();
     raise_open_files();
+    // This comes before anything is stored, so that a failed `init` or `join` can be repeated.
+    let gateway = options.gateway.as_ref().map(GatewayOptions::prepare);
+    let gateway = gateway.transpose().map_err(StartError::Setting)?;
     let orphaned = Arc::new(Orphaned::default());
     if options.with_parent {
         orphaned.watch();
@@ -63,16 +66,10 @@ pub fn run(program: &'static Program, options: &KernelOptions) -> Result<(), Sta
     let (runtime, running) = launched.inspect_err(|_| logger::flush())?;
     let host = LocalHost::new(options, Vec::new());
     running.driver.attach(&host);
-    let gateway = options
-        .gateway
-        .as_ref()
-        .map(|it| it.start(host))
-        .transpose();
-    let outcome = gateway.map(|gateway| {
-        listens(running.listening.address());
-        runtime.block_on(shutdown_requested(Arc::clone(&orphaned.told)));
-        drop(gateway);
-    });
+    let gateway = gateway.map(|start| start(host));
+    listens(running.listening.address());
+    runtime.block_on(shutdown_requested(Arc::clone(&orphaned.told)));
+    drop(gateway);
     if !options.is_temporary {
         shut_down(&running.driver, Departure::Rest);
     }
@@ -81,7 +78,7 @@ pub fn run(program: &'static Program, options: &KernelOptions) -> Result<(), Sta
     // A method that never returns must not keep the process alive.
     runtime.shutdown_background();
     logger::flush();
-    outcome.map_err(StartError::Setting)
+    Ok(())
 }
 
 /// Raises the limit on open files to the hard limit, because every log and connection needs a file

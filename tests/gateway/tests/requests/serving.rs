@@ -97,8 +97,17 @@ fn byzantine_cluster_refuses_the_gateway() {
 
 #[test]
 fn host_does_not_start_with_an_unsafe_or_unusable_gateway() {
-    let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let hosts = Hosts::new(1);
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let taken = listener.local_addr().unwrap();
+    let folder = tempfile::tempdir().unwrap();
+    let listen = free_addresses(1)[0].to_string();
+    // All attempts use one folder, which `init` would refuse if an earlier attempt had created a host.
+    let init = || {
+        let mut command = Command::new(ZOO);
+        command.args(["kernel", "init", "--listen", &listen, "--data"]);
+        command.arg(folder.path().join("data"));
+        command
+    };
     for (options, text) in [
         ("--gateway 0.0.0.0:0", "--gateway-plain"),
         ("--gateway here", "--gateway here"),
@@ -111,20 +120,29 @@ fn host_does_not_start_with_an_unsafe_or_unusable_gateway() {
             "--gateway 0 --gateway-cert Cargo.toml --gateway-key Cargo.toml",
             "no certificate in PEM format",
         ),
-        (
-            &format!("--gateway {}", taken.local_addr().unwrap()),
-            "in use",
-        ),
+        (&format!("--gateway {taken}"), "in use"),
+        (&format!("--gateway {listen}"), "in use"),
+        (&format!("--gateway 0 --metrics {taken}"), "in use"),
     ] {
-        assert_refused(
-            hosts
-                .command(0, Path::new(ZOO))
-                .args(options.split(' '))
-                .output()
-                .unwrap(),
-            text,
-        );
+        assert_refused(init().args(options.split(' ')).output().unwrap(), text);
     }
+    Process::spawn_logged(init().args(["--gateway", "0"]), &folder.path().join("log"))
+        .wait_until_listening();
+}
+
+#[test]
+fn token_command_names_a_host_inside_the_folder_of_cmsl_run() {
+    let folder = tempfile::tempdir().unwrap();
+    let host = folder.path().join("host1");
+    std::fs::create_dir(&host).unwrap();
+    let mut command = Command::new(ZOO);
+    command
+        .args(["kernel", "token", "--data"])
+        .arg(folder.path());
+    assert_refused(
+        command.output().unwrap(),
+        &format!("such as {}", host.display()),
+    );
 }
 
 #[test]
