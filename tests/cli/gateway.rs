@@ -82,6 +82,15 @@ fn mistakes_in_the_settings_name_their_line() {
 }
 
 #[test]
+fn methods_of_a_blob_store_cannot_be_anonymous() {
+    let program =
+        "void main () { blob_store files = server blob_store tolerance (1) model crash; }";
+    let settings = "[gateway]\nexpose = ['blob_store']\nanonymous = ['blob_store']";
+    let said = with(program, settings, "check .").expect_status(1).stderr;
+    assert!(said.contains("blobs always need a token"), "{said}");
+}
+
+#[test]
 fn methods_without_a_safe_json_form_are_refused() {
     let program = include_str!("gateway/unfit.cmsl");
     insta::assert_snapshot!(

@@ -140,6 +140,15 @@ pub fn token(cluster: &Contact, command: &TokenCommand) -> Result<String, Comman
 /// Waits until the hosts that follow the directory's leader have applied its commands, so that their
 /// gateways refuse a revoked secret. The others do so as soon as they have caught up.
 pub(super) fn await_all_hosts(cluster: &Contact) {
+    if !all_hosts_confirm(cluster) {
+        eprintln!(
+            "warning: the change is stored, but not every host has confirmed it; their gateways \
+             may not apply it yet"
+        );
+    }
+}
+
+fn all_hosts_confirm(cluster: &Contact) -> bool {
     let access = cluster.access();
     let directory = |status: ClusterStatus| {
         (status.servers.into_iter()).find(|view| view.about.server == ServerId::DIRECTORY)
@@ -152,9 +161,18 @@ pub(super) fn await_all_hosts(cluster: &Contact) {
             replicas.all(|(host, it)| it.issued >= target || view.missing.contains(host))
         }))
     });
-    if !is_confirmed.unwrap_or(false) {
-        eprintln!(
-            "warning: the change is stored, but not every host has confirmed it; their gateways may not apply it yet"
-        );
+    is_confirmed.unwrap_or(false)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn cluster_that_does_not_answer_has_not_confirmed_a_change() {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let cluster = Contact::named(&listener.local_addr().unwrap().to_string()).unwrap();
+        drop(listener);
+        assert!(!all_hosts_confirm(&cluster));
     }
 }
