@@ -159,7 +159,8 @@ async fn send(
     request_id: Option<[u8; 16]>,
 ) -> Result<Reply, Problem> {
     let (about, permit) = (method.about, gateway.capacity.call(server.id).await?);
-    let seconds = headers::preference(headers, "wait").and_then(headers::number);
+    let seconds = headers::preference(headers, "wait")
+        .and_then(|it| headers::number(it.strip_suffix('s').unwrap_or(it)));
     let wait = Duration::from_secs(seconds.unwrap_or(WAIT_SECONDS).min(WAIT_SECONDS_MAX));
     let call = |method, arguments, permit| {
         gateway.upstream.call(EncodedCall {

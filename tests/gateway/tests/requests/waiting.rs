@@ -23,11 +23,12 @@ fn wait_that_ends_leaves_the_key_unused() {
     let zoo = Zoo::start();
     (zoo.get("farm::inbox/main/next").send()).says(405, "method_not_allowed", "`when`");
     (zoo.get("farm::inbox/main/next/").send()).says(404, "not_found", "remove the `/`");
-    for seconds in ["wait=0", "WAIT=\"1\""] {
-        next(&zoo, 0, "k")
-            .header("Prefer", seconds)
-            .send()
-            .says(429, "not_ready", "did not hold");
+    for (prefer, seconds) in [("wait=0", 0), ("WAIT=\"1\"", 1), ("wait=0s", 0)] {
+        next(&zoo, 0, "k").header("Prefer", prefer).send().says(
+            429,
+            "not_ready",
+            &format!("did not hold within {seconds} s"),
+        );
         zoo.await_waiting_calls(0);
     }
     let waiting = next(&zoo, 1, "k").start();
