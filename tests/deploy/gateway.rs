@@ -29,11 +29,14 @@ fn every_deployed_host_answers_https() {
         "--gateway-key",
         "/etc/tls.pem",
     ];
-    expect(
-        &machines.deploy(&program, ALL, &options),
-        1,
-        "--gateway-cert /etc/tls.pem: Permission denied",
-    );
+    // The first failure is that of `kernel init`, and the second that of `kernel join`.
+    for name in ["m1", "m2"] {
+        let failed = machines.deploy(&program, ALL, &options);
+        let cause = format!("kernel {name}: --gateway-cert /etc/tls.pem: Permission denied");
+        expect(&failed, 125, &cause);
+        assert!(!failed.stderr.contains("data is lost"), "{}", failed.stderr);
+        machines.ask(0, "chmod 644 /etc/tls.pem");
+    }
     on_all("chmod 644 /etc/tls.pem");
     expect(
         &machines.deploy(&program, ALL, &options),

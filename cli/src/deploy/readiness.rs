@@ -150,6 +150,10 @@ impl Deployment {
         loop {
             let why = match ask()? {
                 Ok(answer) => return Ok(Ok(answer)),
+                // The advice for lost data does not apply to a new host.
+                Err(why) if !machine.has_data() && why.contains("contains no host data") => {
+                    "the new host has not started".to_owned()
+                }
                 Err(why) => why.trim_start_matches("kernel status: ").to_owned(),
             };
             // Not every release of systemd resets the counter when the service is restarted.
