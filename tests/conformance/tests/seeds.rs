@@ -128,7 +128,7 @@ fn assert_blobs_conform(seeds: Range<u64>) {
 #[test]
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn blobs_conform() {
-    assert_blobs_conform(0..1);
+    assert_blobs_conform(0..2);
 }
 
 #[test]

@@ -143,7 +143,7 @@ pub(super) fn await_all_hosts(cluster: &Contact) {
     if !all_hosts_confirm(cluster) {
         eprintln!(
             "warning: the change is stored, but not every host has confirmed it; their gateways \
-             may not apply it yet"
+             may not apply it yet. Run `kernel status` to find the hosts that are behind"
         );
     }
 }
