@@ -3,7 +3,7 @@
 use std::fs;
 use std::net::SocketAddr;
 use std::path::Path;
-use std::sync::{Arc, Barrier};
+use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -14,7 +14,7 @@ use cmsl_runtime::status::{ServerView, ask, ask_with};
 use cmsl_runtime::transport::Access;
 use cmsl_runtime::wire::Wire;
 
-use crate::load::{Load, WARM_UP};
+use crate::load::{Load, Offer};
 use crate::process::{Cpus, Running, free_port, output_of_this};
 use crate::raw::PAYLOAD_BYTES;
 use crate::service;
@@ -64,6 +64,15 @@ pub struct Cluster {
 impl Cluster {
     /// Starts three kernels and creates the server on them.
     pub fn start(keeping: StorageMode<'_>) -> Result<Self, String> {
+        let (StorageMode::Volatile(folder) | StorageMode::Durable(folder)) = keeping;
+        let mut cluster = Self::start_empty(folder)?;
+        let is_durable = matches!(keeping, StorageMode::Durable(_));
+        cluster.create(is_durable, Replication::default())?;
+        Ok(cluster)
+    }
+
+    /// Starts three kernels without a server.
+    pub fn start_empty(folder: &Path) -> Result<Self, String> {
         let mut peers = Vec::new();
         let mut addresses = Vec::new();
         for name in NAMES {
@@ -83,7 +92,6 @@ impl Cluster {
             ];
             let peers = peers.join(",");
             words.extend(["--peers", &peers]);
-            let (StorageMode::Volatile(folder) | StorageMode::Durable(folder)) = keeping;
             let data = folder.join(name).display().to_string();
             words.extend(["--data", &data]);
             kernels.push((words.iter().map(|&word| word.to_owned()).collect(), None));
@@ -100,10 +108,6 @@ impl Cluster {
         for kernel in 0..NAMES.len() {
             cluster.start_kernel(kernel)?;
         }
-        cluster.create(
-            matches!(keeping, StorageMode::Durable(_)),
-            Replication::default(),
-        )?;
         Ok(cluster)
     }
 
@@ -253,34 +257,29 @@ impl Cluster {
 
     /// Runs this many clients against the leader's host, each with one call in flight.
     pub fn load(&self, called: Called, clients: usize, duration: Duration) -> Result<Load, String> {
+        self.offer(called, Offer::closed(clients, duration))
+    }
+
+    pub fn offer(&self, called: Called, offer: Offer) -> Result<Load, String> {
         let mut leader = self.addresses[self.leader()?];
         if self.beyond.is_some() {
             // A kernel's Unix socket is named after its TCP address. No Unix socket exists for
             // 127.0.0.2, so the clients fall back to TCP.
             leader.set_ip([127, 0, 0, 2].into());
         }
-        let arguments = [
-            "cmsl-load".to_owned(),
-            leader.to_string(),
-            called.method().to_string(),
-            clients.to_string(),
-            duration.as_millis().to_string(),
-            self.beyond.clone().unwrap_or_default(),
-        ];
-        Running::this(Cpus::Both, &arguments)?
-            .numbers()
-            .map(Load::from_numbers)
+        let (leader, method) = (leader.to_string(), called.method().to_string());
+        let key = self.beyond.as_deref().unwrap_or_default();
+        offer.run(&["cmsl-load", &leader, &method, key])
     }
 
-    /// Returns the server's committed log index, and the highest sync count among its replicas.
-    pub fn committed_and_syncs(&self) -> Result<(u64, u64), String> {
-        let server = self.view()?;
-        let syncs = server
-            .replicas
-            .iter()
-            .map(|(_, replica)| replica.syncs)
-            .max();
-        Ok((server.issued, syncs.unwrap_or(0)))
+    pub fn kernels(&self) -> impl Iterator<Item = &Running> + Clone {
+        self.kernels.iter().flat_map(|(_, running)| running)
+    }
+
+    /// Returns the highest sync count among the server's replicas.
+    pub fn syncs(&self) -> Result<u64, String> {
+        let replicas = self.view()?.replicas.into_iter();
+        Ok(replicas.map(|(_, it)| it.syncs).max().unwrap_or(0))
     }
 
     /// Returns the number of signatures that all replicas of the server have verified.
@@ -409,57 +408,16 @@ impl Caller {
     }
 }
 
-/// Entry point of the load generator. The arguments are the address, the method number, the number
-/// of clients, the duration in milliseconds, and the key file (empty if none is needed).
-pub fn load_main(words: &[&str]) -> Result<(), String> {
-    let [address, method, clients, milliseconds, key] = words else {
-        return Err("cmsl-load ADDRESS METHOD CLIENTS MILLISECONDS KEY".to_owned());
-    };
-    let contact = match *key {
+/// Entry point of the load generator. `key` is the path of a key file, or empty if none is needed.
+pub fn load_main([address, method, key]: [&str; 3], offer: Offer) -> Result<(), String> {
+    let contact = match key {
         "" => Contact::default(),
         file => Contact::named(file)?,
     };
     let method: u64 = method.parse().map_err(|_| "not a method number")?;
     let address: SocketAddr = address.parse().map_err(|_| "not an address")?;
-    let clients: usize = clients.parse().map_err(|_| "not a number of clients")?;
-    let duration = Duration::from_millis(milliseconds.parse().map_err(|_| "not a duration")?);
-    let connected = Arc::new(Barrier::new(clients));
-    let threads: Vec<_> = (0..clients as u64)
-        .map(|key| {
-            let (connected, access) = (Arc::clone(&connected), contact.access());
-            let address = (address, access);
-            thread::spawn(move || run_client(address, (method, key), &connected, duration))
-        })
-        .collect();
-    let mut times = Vec::new();
-    for thread in threads {
-        times.extend(thread.join().map_err(|_| "a client panicked")??);
-    }
-    Load::new(times, duration).print();
-    Ok(())
-}
-
-/// Runs one client, and returns the latency of each call in microseconds.
-fn run_client(
-    (address, access): (SocketAddr, Access),
-    (method, key): (u64, u64),
-    connected: &Barrier,
-    duration: Duration,
-) -> Result<Vec<f64>, String> {
-    let caller = Caller::connect(&[address], access, key);
-    connected.wait();
-    let mut caller = caller?;
-    let begin = Instant::now() + WARM_UP;
-    let end = begin + duration;
-    let mut times = Vec::new();
-    loop {
-        let start = Instant::now();
-        if start >= end {
-            return Ok(times);
-        }
-        caller.call(method)?;
-        if start >= begin {
-            times.push(start.elapsed().as_secs_f64() * 1e6);
-        }
-    }
+    offer.on_threads(|key| {
+        let mut caller = Caller::connect(&[address], contact.access(), key)?;
+        Ok(move || caller.call(method))
+    })
 }

@@ -1,9 +1,9 @@
 //! Benchmarks of replicated calls. Each measurement alternates with that of its baseline.
 
 use std::path::Path;
+use std::time::Duration;
 
 use crate::cluster::{Called, Cluster, StorageMode};
-use crate::etcd::{self, EtcdCluster};
 use crate::load::Load;
 use crate::options::Options;
 use crate::raw;
@@ -27,8 +27,7 @@ pub fn latency(options: &Options, folder: &Path, report: &mut Report) -> Result<
             trips.last().copied().unwrap_or(f64::NAN)
         ));
     }
-    let ratio = median(&calls) / median(&trips);
-    report.figure("replicated_over_rtt", ratio, Target::AtMost(4.0));
+    report.ratio("replicated_over_rtt", (&calls, &trips), Target::AtMost(2.0));
     Ok(())
 }
 
@@ -51,50 +50,6 @@ pub fn encryption(options: &Options, folder: &Path, report: &mut Report) -> Resu
     }
     let ratio = median(&with) / median(&without);
     report.figure("encrypted_over_plain", ratio, Target::AtMost(1.2));
-    Ok(())
-}
-
-/// Compares the throughput of durable replicated calls from many clients with etcd's puts.
-pub fn durable(options: &Options, folder: &Path, report: &mut Report) -> Result<(), String> {
-    let cluster = Cluster::start(StorageMode::Durable(&folder.join("cmsl")))?;
-    let peer = match etcd::installed() {
-        Some(program) => Some(EtcdCluster::start(&program, &folder.join("etcd"))?),
-        None => {
-            report.warn(
-                "etcd is not installed (Debian: etcd-server): durable_over_etcd_64 is absent",
-            );
-            None
-        }
-    };
-    let (mut calls, mut puts, mut shares) = (Vec::new(), Vec::new(), Vec::new());
-    for _ in 0..options.rounds {
-        let before = cluster.committed_and_syncs()?;
-        let load = cluster.load(Called::Change, CLIENTS, options.load)?;
-        let after = cluster.committed_and_syncs()?;
-        calls.push(load.calls_a_second);
-        shares.push((after.0 - before.0) as f64 / (after.1 - before.1).max(1) as f64);
-        report.line(&format!(
-            "  durable replicated calls, {CLIENTS} clients: {:.0} per second, median {:.0} µs",
-            load.calls_a_second, load.median_microseconds
-        ));
-        if let Some(peer) = &peer {
-            let load = peer.load(CLIENTS, options.load)?;
-            puts.push(load.calls_a_second);
-            report.line(&format!(
-                "  etcd puts, {CLIENTS} clients: {:.0} per second, median {:.0} µs",
-                load.calls_a_second, load.median_microseconds
-            ));
-        }
-    }
-    if !puts.is_empty() {
-        let ratio = median(&calls) / median(&puts);
-        report.figure("durable_over_etcd_64", ratio, Target::AtLeast(1.0));
-    }
-    report.figure(
-        "commands_per_fsync_64",
-        median(&shares),
-        Target::AtLeast(2.0),
-    );
     Ok(())
 }
 
@@ -136,14 +91,26 @@ pub fn reads(options: &Options, folder: &Path, report: &mut Report) -> Result<()
 /// Measures the longest interruption after the leader's kernel is killed.
 pub fn fail_over(folder: &Path, report: &mut Report) -> Result<(), String> {
     let mut cluster = Cluster::start(StorageMode::Durable(&folder.join("failover")))?;
+    let worst = worst_fail_over(&mut cluster, Duration::ZERO, report)?;
+    report.figure("failover_worst_s", worst, Target::AtMost(0.26));
+    Ok(())
+}
+
+/// Kills the leader's kernel repeatedly, with a pause before each time. Returns the longest
+/// interruption in seconds.
+pub fn worst_fail_over(
+    cluster: &mut Cluster,
+    pause: Duration,
+    report: &Report,
+) -> Result<f64, String> {
     let mut worst: f64 = 0.0;
     for _ in 0..FAIL_OVERS {
+        std::thread::sleep(pause);
         let seconds = cluster.fail_over()?.as_secs_f64();
         report.line(&format!(
             "  interruption after the leader was killed: {seconds:.3} s"
         ));
         worst = worst.max(seconds);
     }
-    report.figure("failover_worst_s", worst, Target::AtMost(2.0));
-    Ok(())
+    Ok(worst)
 }

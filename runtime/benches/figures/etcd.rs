@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use tokio::runtime::Runtime;
 
 use crate::grpc::Etcd;
-use crate::load::{Load, WARM_UP};
+use crate::load::{Load, Offer, Pace};
 use crate::process::{Cpus, Running, free_port};
 use crate::raw::PAYLOAD_BYTES;
 
@@ -72,18 +72,8 @@ impl EtcdCluster {
         })
     }
 
-    /// Runs this many clients against the leader, each with its own connection and one put in
-    /// flight.
-    pub fn load(&self, clients: usize, duration: Duration) -> Result<Load, String> {
-        let arguments = [
-            "etcd-load".to_owned(),
-            self.leader.clone(),
-            clients.to_string(),
-            duration.as_millis().to_string(),
-        ];
-        Running::this(Cpus::Both, &arguments)?
-            .numbers()
-            .map(Load::from_numbers)
+    pub fn load(&self, offer: Offer) -> Result<Load, String> {
+        offer.run(&["etcd-load", &self.leader])
     }
 }
 
@@ -109,44 +99,32 @@ async fn find_leader(clients: &[String]) -> Result<String, String> {
     Err("etcd elected no leader".to_owned())
 }
 
-/// Entry point of the load generator. The arguments are the address, the number of clients, and the
-/// duration in milliseconds.
-pub fn load_main(words: &[&str]) -> Result<(), String> {
-    let [address, clients, milliseconds] = words else {
-        return Err("etcd-load ADDRESS CLIENTS MILLISECONDS".to_owned());
-    };
-    let clients: usize = clients.parse().map_err(|_| "not a number of clients")?;
-    let duration = Duration::from_millis(milliseconds.parse().map_err(|_| "not a duration")?);
-    runtime()?
-        .block_on(run_load(address, clients, duration))?
-        .print();
+/// Entry point of the load generator.
+pub fn load_main(address: &str, offer: Offer) -> Result<(), String> {
+    runtime()?.block_on(run_load(address, offer))?.print();
     Ok(())
 }
 
-async fn run_load(address: &str, clients: usize, duration: Duration) -> Result<Load, String> {
-    let begin = Instant::now() + WARM_UP;
-    let end = begin + duration;
+async fn run_load(address: &str, offer: Offer) -> Result<Load, String> {
     let mut tasks = Vec::new();
-    for client in 0..clients {
+    for client in 0..offer.clients {
         let mut etcd = Etcd::connect(address).await?;
         tasks.push(tokio::spawn(async move {
-            let key = format!("key{client:05}");
-            let mut times = Vec::new();
-            loop {
-                let start = Instant::now();
-                if start >= end {
-                    return Ok::<_, String>(times);
+            let (key, mut pace) = (format!("key{client:05}"), Pace::new(offer, client));
+            while let Some(pause) = pace.pause() {
+                if !pause.is_zero() {
+                    tokio::time::sleep(pause).await;
                 }
+                let start = pace.start(pause);
                 etcd.put(key.as_bytes(), &[7; PAYLOAD_BYTES]).await?;
-                if start >= begin {
-                    times.push(start.elapsed().as_secs_f64() * 1e6);
-                }
+                pace.finish(start);
             }
+            Ok::<_, String>(pace.times)
         }));
     }
     let mut times = Vec::new();
     for task in tasks {
         times.extend(task.await.map_err(|error| error.to_string())??);
     }
-    Ok(Load::new(times, duration))
+    Ok(Load::new(times, offer.duration))
 }

@@ -173,6 +173,10 @@ impl Hosts {
         &self.addresses
     }
 
+    pub fn kernels(&self) -> impl Iterator<Item = &Running> + Clone {
+        self.kernels.iter()
+    }
+
     /// Returns the processor time that each kernel has used.
     pub fn processor_seconds(&self) -> Result<Vec<f64>, String> {
         self.kernels

@@ -1,9 +1,134 @@
-//! Throughput and latency, as measured by a load generator.
+//! The load that a generator offers, and the throughput and latency that it measures.
 
-use std::time::Duration;
+use std::fmt;
+use std::sync::Barrier;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use crate::process::{Cpus, Running};
 
 /// Time under load before a measurement begins, to establish connections and warm caches.
 pub const WARM_UP: Duration = Duration::from_secs(1);
+
+/// The work of a load generator. Each client has its own connection and at most one call in flight.
+#[derive(Clone, Copy, Debug)]
+pub struct Offer {
+    pub clients: usize,
+    /// Calls per second of all clients together. `None` makes each call follow the previous reply.
+    pub rate: Option<f64>,
+    pub duration: Duration,
+}
+
+impl Offer {
+    pub fn closed(clients: usize, duration: Duration) -> Self {
+        Self {
+            clients,
+            rate: None,
+            duration,
+        }
+    }
+
+    /// Starts this executable as a load generator, with the offer as its last argument.
+    pub fn run(self, arguments: &[&str]) -> Result<Load, String> {
+        let (rate, seconds) = (self.rate.unwrap_or(0.0), self.duration.as_secs_f64());
+        let offer = format!("{},{rate},{seconds}", self.clients);
+        let mut generator = Running::this(Cpus::Both, &[arguments, &[&offer]].concat())?;
+        generator.numbers().map(Load::from_numbers)
+    }
+
+    pub fn parse(word: &str) -> Result<Self, String> {
+        let numbers: Vec<f64> = word.split(',').flat_map(str::parse).collect();
+        let [clients, rate, seconds] = numbers[..] else {
+            return Err(format!("{word} is not CLIENTS,RATE,SECONDS"));
+        };
+        Ok(Self {
+            clients: clients as usize,
+            rate: (rate > 0.0).then_some(rate),
+            duration: Duration::from_secs_f64(seconds),
+        })
+    }
+
+    /// Estimates the number of calls that a run has made.
+    pub fn calls_with_warm_up(self, load: &Load) -> f64 {
+        load.calls_a_second * (WARM_UP + self.duration).as_secs_f64()
+    }
+
+    /// Runs each client on a thread of its own, and prints the result. `connect` returns the function
+    /// that makes one call for a client.
+    pub fn on_threads<Call: FnMut() -> Result<(), String>>(
+        self,
+        connect: impl Fn(u64) -> Result<Call, String> + Sync,
+    ) -> Result<(), String> {
+        let connected = Barrier::new(self.clients);
+        let client = |number: usize| {
+            let call = connect(number as u64);
+            connected.wait();
+            let (mut call, mut pace) = (call?, Pace::new(self, number));
+            while let Some(pause) = pace.pause() {
+                thread::sleep(pause);
+                let start = pace.start(pause);
+                call()?;
+                pace.finish(start);
+            }
+            Ok::<_, String>(pace.times)
+        };
+        let mut times = Vec::new();
+        thread::scope(|scope| {
+            let spawn = |number| scope.spawn(move || client(number));
+            for thread in Vec::from_iter((0..self.clients).map(spawn)) {
+                times.extend(thread.join().map_err(|_| "a client panicked")??);
+            }
+            Ok::<_, String>(())
+        })?;
+        Load::new(times, self.duration).print();
+        Ok(())
+    }
+}
+
+/// The schedule of one client, and the latencies of its calls.
+pub struct Pace {
+    measured: std::ops::Range<Instant>,
+    interval: Option<Duration>,
+    /// The scheduled start of the next call, under a fixed rate.
+    due: Instant,
+    /// In microseconds.
+    pub times: Vec<f64>,
+}
+
+impl Pace {
+    pub fn new(offer: Offer, client: usize) -> Self {
+        let now = Instant::now();
+        let calls_take = |calls: usize| Some(Duration::from_secs_f64(calls as f64 / offer.rate?));
+        Self {
+            measured: now + WARM_UP..now + WARM_UP + offer.duration,
+            interval: calls_take(offer.clients),
+            due: now + calls_take(client).unwrap_or_default(),
+            times: Vec::new(),
+        }
+    }
+
+    /// Returns the time to wait before the next call, or `None` at the end of the measurement.
+    pub fn pause(&self) -> Option<Duration> {
+        let now = Instant::now();
+        (now < self.measured.end).then(|| self.due.saturating_duration_since(now))
+    }
+
+    /// Returns the time from which the next call's latency counts. A call that a slow reply has
+    /// delayed counts from its scheduled start, so that a stall shows in every call that it affects.
+    pub fn start(&self, pause: Duration) -> Instant {
+        match self.interval {
+            Some(_) if pause.is_zero() => self.due,
+            Some(_) | None => Instant::now(),
+        }
+    }
+
+    pub fn finish(&mut self, start: Instant) {
+        self.due += self.interval.unwrap_or_default();
+        if self.measured.contains(&start) {
+            self.times.push(start.elapsed().as_secs_f64() * 1e6);
+        }
+    }
+}
 
 /// The combined result of all clients of one load generator.
 #[derive(Clone, Copy, Debug)]
@@ -47,5 +172,15 @@ impl Load {
             median_microseconds,
             slow_microseconds,
         }
+    }
+}
+
+impl fmt::Display for Load {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "{:.0} per second, median {:.0} µs, 99 % within {:.0} µs",
+            self.calls_a_second, self.median_microseconds, self.slow_microseconds
+        )
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! cargo bench -p cmsl-runtime -- [--json] [--only NAME,…] [--rounds N] [--seconds S] [--data DIR]
+//! cargo bench -p cmsl-runtime -- --draw RESULTS.json
 //! ```
 //!
 //! Each result is either a time, or the ratio of two measurements that alternate in the same run on
@@ -16,22 +17,27 @@ mod cluster;
 mod compare;
 mod delay;
 mod etcd;
+mod graphs;
 mod grpc;
 mod hosts;
 mod load;
 mod logical;
+mod omnipaxos;
 mod options;
+mod peers;
 mod process;
 mod raw;
 mod reads_any;
 mod register;
 mod report;
+mod scale;
 mod service;
 mod stores;
 mod timed;
 
 use std::process::ExitCode;
 
+use load::Offer;
 use options::Options;
 use report::Report;
 
@@ -43,8 +49,17 @@ fn main() -> ExitCode {
         ["raw-echo"] => raw::echo_server(),
         ["raw-trips", address] => raw::trips(address),
         ["logical", ref rest @ ..] => logical::main(rest),
-        ["etcd-load", ref rest @ ..] => etcd::load_main(rest),
-        ["cmsl-load", ref rest @ ..] => cluster::load_main(rest),
+        ["omnipaxos", id, addresses, log] => omnipaxos::node::main(id, addresses, log),
+        ["omnipaxos-load", address, offer] => {
+            Offer::parse(offer).and_then(|offer| omnipaxos::load_main(address, offer))
+        }
+        ["etcd-load", address, offer] => {
+            Offer::parse(offer).and_then(|offer| etcd::load_main(address, offer))
+        }
+        ["cmsl-load", address, method, key, offer] => {
+            Offer::parse(offer).and_then(|offer| cluster::load_main([address, method, key], offer))
+        }
+        ["--draw", results, ..] => graphs::main(results.as_ref()),
         _ if !words.contains(&"--bench") => {
             eprintln!("run the benchmarks with: cargo bench -p cmsl-runtime -- --json");
             return ExitCode::SUCCESS;
@@ -76,7 +91,25 @@ fn measure(options: &Options) -> Result<(), String> {
         compare::encryption(options, folder.path(), &mut report)?;
     }
     if options.wants("durable") {
-        compare::durable(options, folder.path(), &mut report)?;
+        peers::etcd(options, folder.path(), &mut report)?;
+    }
+    if options.wants("omnipaxos") {
+        peers::omnipaxos(options, folder.path(), &mut report)?;
+    }
+    if options.wants("tail") {
+        peers::tail(options, folder.path(), &mut report)?;
+    }
+    if options.wants("curves") {
+        peers::curves(options, folder.path(), &mut report)?;
+    }
+    if options.wants("creation") {
+        scale::creation(options, folder.path(), &mut report)?;
+    }
+    if options.wants("servers") {
+        scale::servers(options, folder.path(), &mut report)?;
+    }
+    if options.wants("hosts") {
+        scale::hosts(options, folder.path(), &mut report)?;
     }
     if options.wants("reads") {
         compare::reads(options, folder.path(), &mut report)?;

@@ -16,12 +16,18 @@ pub struct Options {
     pub data: Option<PathBuf>,
 }
 
-const PARTS: [&str; 14] = [
+const PARTS: [&str; 20] = [
     "raw",
     "stores",
     "latency",
     "encryption",
     "durable",
+    "omnipaxos",
+    "tail",
+    "curves",
+    "creation",
+    "servers",
+    "hosts",
     "reads",
     "reads-any",
     "register",

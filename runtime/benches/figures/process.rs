@@ -1,9 +1,12 @@
 //! The child processes of a benchmark, which are pinned to processors and killed on drop.
 
+use std::collections::BTreeMap;
+use std::ffi::OsString;
 use std::fs;
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdout, Command, Stdio};
+use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 
@@ -96,6 +99,32 @@ impl Running {
         Ok(ticks.sum::<f64>() / 100.0)
     }
 
+    /// Returns the nanoseconds for which each of the child's threads has run.
+    fn thread_times(&self) -> Result<BTreeMap<OsString, f64>, String> {
+        let time = |thread: fs::DirEntry| {
+            let stat = fs::read_to_string(thread.path().join("schedstat")).ok()?;
+            Some((thread.file_name(), stat.split(' ').next()?.parse().ok()?))
+        };
+        Ok(self.list("task")?.flatten().filter_map(time).collect())
+    }
+
+    fn list(&self, folder: &str) -> Result<fs::ReadDir, String> {
+        let entries = fs::read_dir(format!("/proc/{}/{folder}", self.child.id()));
+        entries.map_err(|error| format!("{}: {error}", self.name))
+    }
+
+    pub fn open_files(&self) -> Result<f64, String> {
+        Ok(self.list("fd")?.count() as f64)
+    }
+
+    pub fn resident_kib(&self) -> Result<f64, String> {
+        let status = fs::read_to_string(format!("/proc/{}/status", self.child.id()));
+        let status = status.unwrap_or_default();
+        let mut words = status.split_whitespace().skip_while(|it| *it != "VmRSS:");
+        let size = words.nth(1).and_then(|size| size.parse().ok());
+        size.ok_or_else(|| format!("{} has exited", self.name))
+    }
+
     /// Suspends the child with SIGSTOP. Its connections stay open.
     pub fn stop(&mut self) {
         // The child may already have exited.
@@ -114,6 +143,22 @@ impl Drop for Running {
     fn drop(&mut self) {
         self.kill();
     }
+}
+
+/// Waits for `duration`, and returns the mean share of a core that the processes have used meanwhile.
+pub fn idle_load<'a>(
+    processes: impl Iterator<Item = &'a Running> + Clone,
+    duration: Duration,
+) -> Result<f64, String> {
+    let times = || -> Result<Vec<_>, _> { processes.clone().map(Running::thread_times).collect() };
+    let before = times()?;
+    std::thread::sleep(duration);
+    let mut nanoseconds = 0.0;
+    for (before, after) in before.iter().zip(times()?) {
+        let grown = |(thread, time)| time - before.get(&thread).copied().unwrap_or(0.0);
+        nanoseconds += after.into_iter().map(grown).sum::<f64>();
+    }
+    Ok(nanoseconds / 1e9 / duration.as_secs_f64() / before.len() as f64)
 }
 
 /// Runs this executable with different arguments, and returns its output.
