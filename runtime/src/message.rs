@@ -377,10 +377,36 @@ pub enum ToPeer<'a> {
         server: ServerId,
         /// Encoded by the server's replication protocol.
         message: &'a [u8],
+        /// Set only in the heartbeats of an idle replica.
+        offer: Option<Offer>,
+    },
+    /// The sender's replica of `server` has stopped its heartbeats.
+    Quiet {
+        server: ServerId,
+        /// The token of its last [`Offer`], or `None` if the sender has no replica.
+        token: Option<u64>,
     },
 }
 
+/// An idle replica's offer to stop its heartbeats.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Offer {
+    /// A hash of the replica's log position, leader and membership.
+    pub token: u64,
+    /// Whether all reachable replicas have offered the same token.
+    pub is_unanimous: bool,
+}
+
 impl<'a> ToPeer<'a> {
+    /// Encodes a [`Sender`] and this message.
+    #[must_use]
+    pub fn sent_by(self, sender: Sender) -> Vec<u8> {
+        let mut bytes = Writer::new();
+        sender.write(&mut bytes);
+        self.write(&mut bytes);
+        bytes.into_bytes()
+    }
+
     pub fn write(self, to: &mut Writer) {
         match self {
             Self::Heartbeat {
@@ -421,10 +447,23 @@ impl<'a> ToPeer<'a> {
                 to.u8(4);
                 to.bytes(&call);
             }
-            Self::Group { server, message } => {
-                to.u8(1);
+            Self::Group {
+                server,
+                message,
+                offer,
+            } => {
+                to.u8(if offer.is_some() { 7 } else { 1 });
                 server.write(to);
                 to.bytes(message);
+                if let Some(offer) = offer {
+                    to.u64(offer.token);
+                    to.bool(offer.is_unanimous);
+                }
+            }
+            Self::Quiet { server, token } => {
+                to.u8(8);
+                server.write(to);
+                token.write(to);
             }
         }
     }
@@ -471,9 +510,20 @@ impl<'a> ToPeer<'a> {
             3 => Self::Removed,
             4 => Self::Directory(from.bytes()?.to_vec()),
             5 => Self::State(Box::new(from.value()?)),
-            1 => Self::Group {
+            tag @ (1 | 7) => Self::Group {
                 server: from.value()?,
                 message: from.bytes()?,
+                offer: match tag {
+                    1 => None,
+                    _ => Some(Offer {
+                        token: from.u64()?,
+                        is_unanimous: from.bool()?,
+                    }),
+                },
+            },
+            8 => Self::Quiet {
+                server: from.value()?,
+                token: from.value()?,
             },
             _ => return Err(WireError::BadTag("peer message")),
         };

@@ -75,6 +75,9 @@ pub trait Store: Send {
     /// Fails on an I/O error, after which the store rejects all operations.
     fn sync(&mut self) -> Result<(), StorageError>;
 
+    /// Closes the files and frees the buffers that have nothing unsynced, until they are needed again.
+    fn close_files(&mut self) {}
+
     /// Makes all appended records durable, and starts a snapshot that will replace them. The
     /// snapshot is written separately, on any thread, while more records may be appended. Only one
     /// snapshot may be in progress at a time.

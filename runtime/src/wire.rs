@@ -22,7 +22,9 @@ mod reader;
 mod writer;
 
 pub use error::WireError;
-pub use frame::{FRAME_BYTES_MAX, Frame, FrameDecoder, HEADER_BYTES, VERSION, frame, frame_with};
+pub use frame::{
+    FRAME_BYTES_MAX, Frame, FrameDecoder, HEADER_BYTES, VERSION, append_frame, frame, frame_with,
+};
 pub use part::{Part, piece_bytes, piece_of};
 pub use primitive::Wire;
 pub use reader::Reader;

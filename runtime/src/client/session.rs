@@ -51,6 +51,9 @@ const PROBE: Duration = Duration::from_millis(200);
 /// Time without a response to a probe after which the client tries another host.
 const TIMEOUT: Duration = Duration::from_millis(400);
 
+/// Idle streams stay in `Session::busy` while it has at most this many, because most are used again soon.
+const BUSY_KEPT: usize = 4;
+
 /// The protocols whose steps the client performs itself.
 const COORDINATORS: [Coordinator; 4] = [
     local_reads::COORDINATOR,
@@ -93,6 +96,8 @@ pub(super) struct Session {
     id: u128,
     unavailable_after: Duration,
     streams: BTreeMap<StreamKey, Stream>,
+    /// The streams that have requests, and a few that have become idle.
+    busy: BTreeSet<StreamKey>,
     local: LocalReads,
     registers: Registers,
     turns: Turns,
@@ -134,6 +139,7 @@ impl Session {
             id,
             unavailable_after,
             streams: BTreeMap::new(),
+            busy: BTreeSet::new(),
             local: LocalReads::default(),
             registers: Registers::default(),
             turns: Turns::default(),
@@ -341,6 +347,7 @@ impl Session {
             stream.number_from(number, settled);
         }
         stream.push(ticket, (kind, origin), call, now);
+        self.busy.insert(key);
         if self.deleted.contains(&key.server) {
             self.deleted(&[key.server]);
         } else if self.connected.contains(&stream.target()) && stream.retry_at.is_none() {
@@ -384,13 +391,16 @@ impl Session {
     /// Returns the disconnected hosts for which requests are waiting, or which could answer local
     /// reads.
     pub(super) fn wanted(&self) -> BTreeSet<HostId> {
-        let busy = self.streams.values().filter(|stream| !stream.is_idle());
+        let busy = self.all_busy_streams();
         let is_missing = |target: &HostId| !self.connected.contains(target);
-        let mut wanted: BTreeSet<HostId> = busy.map(Stream::target).filter(is_missing).collect();
+        let mut wanted = BTreeSet::new();
+        wanted.extend(busy.map(Stream::target).filter(is_missing));
         for coordinator in &COORDINATORS {
             (coordinator.targets)(self, &mut wanted);
         }
-        wanted.retain(is_missing);
+        if !wanted.is_empty() {
+            wanted.retain(is_missing);
+        }
         wanted
     }
 
@@ -466,10 +476,14 @@ impl Session {
             (coordinator.tick)(self, now, out);
         }
         let mut given_up = Vec::new();
-        for (key, stream) in &mut self.streams {
-            if stream.is_idle() {
+        let is_busy = |key: &StreamKey| self.streams.get(key).is_some_and(|it| !it.is_idle());
+        if self.busy.len() > BUSY_KEPT {
+            self.busy.retain(is_busy);
+        }
+        for key in &self.busy {
+            let Some(stream) = self.streams.get_mut(key).filter(|it| !it.is_idle()) else {
                 continue;
-            }
+            };
             let is_overdue = now.since(stream.alive) > self.unavailable_after;
             if is_overdue && !stream.try_another(&self.hosts, now) {
                 let reason = stream.explain_silence(&self.known);
@@ -500,11 +514,14 @@ impl Session {
         }
     }
 
+    fn all_busy_streams(&self) -> impl Iterator<Item = &Stream> {
+        let streams = self.busy.iter().filter_map(|key| self.streams.get(key));
+        streams.filter(|stream| !stream.is_idle())
+    }
+
     /// Returns the time of the next [`Session::tick`], or `None` if no request is in flight.
     pub(super) fn due(&self) -> Option<Time> {
-        self.streams
-            .values()
-            .filter(|stream| !stream.is_idle())
+        self.all_busy_streams()
             .map(Stream::due)
             .chain(COORDINATORS.iter().filter_map(|it| (it.due)(self)))
             .min()

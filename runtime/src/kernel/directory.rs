@@ -11,7 +11,7 @@
 
 mod byzantine;
 mod catalogue;
-
+mod index;
 mod members;
 mod placement;
 mod stores;
@@ -33,7 +33,7 @@ use crate::object::ServerClass;
 use crate::object::{Damaged, Environment, Execution, Service, Verdict};
 use crate::protocol::REPLICAS_MAX;
 use crate::wire::Wire;
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// Maximum number of servers that one CMSL expression `server C[n]` may create.
@@ -52,6 +52,9 @@ pub struct Shared {
     pub committed: Catalogue,
     /// Incremented whenever `committed` changes.
     pub generation: u64,
+    /// The servers whose entries or moves have changed since the kernel last took this set. `None`
+    /// stands for all servers.
+    pub changed: Option<BTreeSet<ServerId>>,
 }
 
 /// A host as the local kernel currently sees it.
@@ -423,6 +426,9 @@ impl Service for Directory {
         {
             let mut shared = self.shared();
             shared.committed.apply(&record.change);
+            if let Some(changed) = &mut shared.changed {
+                changed.extend(record.change.servers());
+            }
             shared.generation += 1;
         }
     }
@@ -437,7 +443,7 @@ impl Service for Directory {
         self.uncommitted.clear();
         self.live = catalogue.clone();
         let mut shared = self.shared();
-        shared.committed = catalogue;
+        (shared.committed, shared.changed) = (catalogue, None);
         shared.generation += 1;
         Ok(())
     }

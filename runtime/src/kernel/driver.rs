@@ -29,6 +29,7 @@ mod greedy;
 mod limits;
 mod logger;
 mod metrics;
+mod outbox;
 mod process;
 mod replies;
 mod service;
@@ -38,6 +39,7 @@ mod start;
 mod states;
 mod turns;
 mod unconfigured;
+mod writes;
 
 pub(crate) use embedded::Embedded;
 pub(crate) use limits::LimitSettings;
@@ -89,6 +91,7 @@ pub(super) struct Driver {
     core: Mutex<Core>,
     /// Events that arrived while another thread was serving the core.
     event_queue: EventQueue,
+    writes: writes::Writes,
     clock: WallClock,
     /// Connects to the other hosts.
     dialer: OnceLock<Dialer>,
@@ -134,11 +137,14 @@ pub(super) struct Driver {
 struct Core {
     host: Host,
     effects: Vec<Effect>,
-    peers: BTreeMap<HostId, Connection>,
+    peers: outbox::Peers,
+    outbox: outbox::Outbox,
     carriers: Carriers,
     clients: BTreeMap<ClientId, Connection>,
     replies: Replies,
     stores: BTreeMap<ServerId, StoreId>,
+    /// The inverse of `stores`.
+    store_owners: BTreeMap<StoreId, ServerId>,
     /// Servers whose stores are being closed. Reopening a store waits for that.
     closing: BTreeSet<ServerId>,
     /// For each server, the size of a snapshot that did not fit on the disk. The entry is removed
@@ -161,10 +167,12 @@ impl Core {
             host,
             effects: Vec::new(),
             peers: BTreeMap::new(),
+            outbox: outbox::Outbox::default(),
             carriers,
             clients: BTreeMap::new(),
             replies: Replies::default(),
             stores: BTreeMap::new(),
+            store_owners: BTreeMap::new(),
             closing: BTreeSet::new(),
             without_room: BTreeMap::new(),
             unmeasured_bytes: 0,
@@ -185,7 +193,7 @@ impl Driver {
     }
 
     /// Runs one round: handles events and performs their effects under the lock. Returns the next
-    /// quick method to run.
+    /// quick method to run. The caller must then flush `writes`.
     fn handle(
         self: &Arc<Self>,
         events: impl FnOnce(&mut Host, Time, &mut Vec<Effect>),
@@ -201,6 +209,7 @@ impl Driver {
         core.host.set_system_time(system_time(), now);
         events(&mut core.host, now, &mut effects);
         self.perform(core, &mut effects);
+        core.outbox.flush(&core.peers);
         core.effects = effects;
         if core.host.wake() < core.scheduled {
             self.timer.notify_one();
@@ -211,6 +220,7 @@ impl Driver {
         let next = best.map(|best| core.ready.remove(best));
         let caller = next.as_ref().and_then(|job| job.caller);
         core.replies.end_round(caller, now);
+        self.writes.queue(&mut core.replies.ready);
         next
     }
 
@@ -234,6 +244,7 @@ impl Driver {
             drop(core);
             let ready = self.handle(|host, now, effects| host.handle(Event::Tick, now, effects));
             self.run_in_background(ready);
+            self.writes.flush();
             if self.worker_runs_methods.load(Ordering::Relaxed) {
                 // The worker that runs a method may be the one that was polling the network for all
                 // tasks. Spawning a task wakes another worker, which takes over the polling.

@@ -12,9 +12,9 @@ mod change_log;
 mod clients;
 mod disks;
 mod divergence;
+mod early;
 mod elsewhere;
 mod events;
-
 mod joining;
 mod members;
 mod moves;
@@ -24,6 +24,7 @@ mod refused;
 mod relay;
 mod replicas;
 mod rights;
+mod schedule;
 mod space;
 mod stopping;
 mod stores;
@@ -31,13 +32,14 @@ mod stores;
 mod testing;
 mod time;
 mod version;
+mod visits;
 
 use super::bootstrap::Bootstrap;
 use super::clocks::Clocks;
 use super::directory::{HostIncarnation, Shared};
 use super::fatal::Fatal;
 use super::membership::{FailureDetector, ProgramId};
-use super::replica::{ClientId, Done, ForHost, HostContext, Replica};
+use super::replica::{ClientId, Done, ForHost, Replica};
 use super::replication::Starter;
 use crate::clock::Time;
 use crate::identity::{HostId, JoinState, Secret, ServerId};
@@ -56,6 +58,8 @@ use joining::Logged;
 pub use members::{Peer, Stranger};
 use orphans::Presence;
 use programs::Record;
+use schedule::Schedule;
+pub(super) use schedule::{Activity, Slot, Urgency};
 use space::Space;
 use stopping::Stopping;
 use stores::Stores;
@@ -124,13 +128,17 @@ pub struct Host {
     /// Servers whose local leader has been told to change its set of replicas. The instruction is
     /// cancelled when it no longer applies.
     servers_changing_members: BTreeSet<ServerId>,
-    /// Time of the last request to the directory for a change of placement.
-    tended: Time,
+    planning: moves::Planning,
     membership: FailureDetector,
     shared: Arc<Mutex<Shared>>,
     generation: u64,
     replicas: BTreeMap<ServerId, Replica>,
+    schedule: Schedule,
+    /// The server at which the next heartbeat continues to visit quiet replicas.
+    rotated: ServerId,
     opening: BTreeSet<ServerId>,
+    /// Constructor calls that wait for their replicas, each with its deadline.
+    early: Vec<(Time, early::Arrival)>,
     /// Tasks that replicas have passed to the host during the current event.
     for_host: Vec<(ServerId, ForHost)>,
     /// The connected clients, with their sessions.
@@ -199,12 +207,15 @@ impl Host {
             options,
             peers,
             servers_changing_members: BTreeSet::new(),
-            tended: now,
+            planning: moves::Planning::new(now),
             membership,
             shared: Arc::default(),
             generation: 0,
             replicas: BTreeMap::new(),
+            schedule: Schedule::default(),
+            rotated: ServerId::DIRECTORY,
             opening: BTreeSet::new(),
+            early: Vec::new(),
             for_host: Vec::new(),
             clients: BTreeMap::new(),
             limited: BTreeMap::new(),
@@ -254,19 +265,30 @@ impl Host {
     fn follow_directory(&mut self, now: Time, effects: &mut Vec<Effect>) -> Result<(), Fatal> {
         loop {
             self.serve_replicas(now, effects)?;
-            if self.follow_members(now, effects) {
-                self.hosts_changed(now, effects)?;
+            if self.has_moved || self.shared().generation != self.generation {
+                self.follow_catalogue(now, effects)?;
             }
-            self.follow_roster(now, effects)?;
-            self.follow_keys(effects);
-            for server in self.reconcile(effects) {
-                self.tell_group(server, now, effects)?;
-                self.tell_reachable(server, now, effects)?;
+            if !self.early.is_empty() {
+                self.release_early(now, effects)?;
             }
+            self.give_turns(now, effects)?;
             if self.for_host.is_empty() {
                 return Ok(());
             }
         }
+    }
+
+    fn follow_catalogue(&mut self, now: Time, effects: &mut Vec<Effect>) -> Result<(), Fatal> {
+        if self.follow_members(now, effects) {
+            self.hosts_changed(now, effects)?;
+        }
+        self.follow_roster(now, effects)?;
+        self.follow_keys(effects);
+        for server in self.reconcile(effects) {
+            self.tell_group(server, now, effects)?;
+            self.tell_reachable(server, now, effects)?;
+        }
+        Ok(())
     }
 
     fn try_handle(
@@ -309,7 +331,7 @@ impl Host {
             Event::Disk(space) => self.disk_measured(space, now, effects),
             Event::Executed { finished, took } => {
                 let server = finished.server;
-                self.with_replica(server, now, effects, |replica, cx| {
+                self.visit(server, now, effects, |replica, cx| {
                     replica.finished(finished, took, cx)
                 })
             }
@@ -324,7 +346,7 @@ impl Host {
             Event::Durable {
                 server,
                 write_sequence,
-            } => self.with_replica(server, now, effects, |replica, cx| {
+            } => self.visit(server, now, effects, |replica, cx| {
                 replica.step(Input::Durable { write_sequence }, cx)
             }),
             Event::Opened {
@@ -352,7 +374,7 @@ impl Host {
             done.forget(effects);
             return Ok(());
         }
-        self.with_replica(server, now, effects, |replica, cx| {
+        self.visit(server, now, effects, |replica, cx| {
             replica.task_done(done, cx)
         })
     }
@@ -360,8 +382,7 @@ impl Host {
     /// Returns the time at which the next [`Event::Tick`] is due.
     #[must_use]
     pub fn wake(&self) -> Time {
-        let replicas = self.replicas.values().map(Replica::wake).min();
-        replicas.unwrap_or(Time::NEVER).min(self.membership.due())
+        self.schedule.wake().min(self.membership.due())
     }
 
     fn on_peer_message(
@@ -397,7 +418,11 @@ impl Host {
             ToPeer::Heartbeat { join_state, .. } if !belongs => {
                 self.on_peer_join_state(from, join_state)
             }
-            ToPeer::Group { .. } | ToPeer::Directory(_) | ToPeer::State(_) if !belongs => {}
+            ToPeer::Group { .. }
+            | ToPeer::Quiet { .. }
+            | ToPeer::Directory(_)
+            | ToPeer::State(_)
+                if !belongs => {}
             ToPeer::Group { .. } if self.space.is_disk_behind() => {}
             ToPeer::Directory(call) => self.ask_directory(call, now, effects)?,
             ToPeer::State(mark) => self.compare(from, *mark, effects)?,
@@ -427,12 +452,32 @@ impl Host {
                     .membership
                     .record_incarnation(from, incarnation, program);
             }
-            ToPeer::Group { server, message } => {
-                let input = Input::Message {
-                    from: ReplicaId(from.0),
-                    message,
-                };
-                self.with_replica(server, now, effects, |replica, cx| replica.step(input, cx))?;
+            ToPeer::Group {
+                server,
+                offer: Some(_),
+                ..
+            } if !self.replicas.contains_key(&server) => {
+                let message = ToPeer::Quiet {
+                    server,
+                    token: None,
+                }
+                .sent_by(self.sender());
+                effects.push(Effect::Tell { to: from, message });
+            }
+            ToPeer::Group {
+                server,
+                message,
+                offer,
+            } => {
+                self.visit(server, now, effects, |replica, cx| {
+                    replica.receive(from, (message, offer), cx)
+                })?;
+            }
+            ToPeer::Quiet { server, token } => {
+                self.visit(server, now, effects, |replica, cx| {
+                    replica.peer_is_quiet(from, token, cx);
+                    Ok(())
+                })?
             }
         }
         if changed {
@@ -453,22 +498,17 @@ impl Host {
                 None => self.tend_placement(now, effects)?,
             }
             self.note_waiting(now, effects);
-            self.notice(now, effects);
-            self.tend_clocks(now, effects)?;
-            self.tend_space(now, effects)?;
+            let attended = self.next_attended();
+            self.notice(&attended, now, effects);
+            self.tend_clocks(&attended, now, effects)?;
+            self.tend_space(&attended, now, effects)?;
             self.tend_stores(now, effects);
         }
         if changed {
             self.hosts_changed(now, effects)?;
         }
-        let due: Vec<ServerId> = self
-            .replicas
-            .iter()
-            .filter(|(_, replica)| replica.wake() <= now)
-            .map(|(server, _)| *server)
-            .collect();
-        for server in due {
-            self.with_replica(server, now, effects, |replica, cx| replica.tick(cx))?;
+        for server in self.schedule.due(now) {
+            self.visit(server, now, effects, Replica::tick)?;
         }
         Ok(())
     }
@@ -478,6 +518,7 @@ impl Host {
     fn hosts_changed(&mut self, now: Time, effects: &mut Vec<Effect>) -> Result<(), Fatal> {
         self.forget_announced_addresses();
         self.publish_hosts();
+        self.planning.invalidate();
         let directory = Arc::new(self.directory_here());
         if let Some(replica) = self.replicas.get_mut(&ServerId::DIRECTORY) {
             replica.entry = directory;
@@ -509,7 +550,7 @@ impl Host {
             .map(|host| ReplicaId(host.0))
             .collect();
         let share = membership.share(&replica.entry.hosts);
-        self.with_replica(server, now, effects, |replica, cx| {
+        self.visit(server, now, effects, |replica, cx| {
             replica.step(Input::Reachable { replica_ids }, cx)?;
             replica.set_share(share, cx)
         })
@@ -548,34 +589,6 @@ impl Host {
             !member.is_some_and(|member| member.leaves)
         };
         self.peers.keys().copied().filter(stays)
-    }
-
-    /// Runs `operation` on the local replica of `server`. Does nothing if there is none.
-    fn with_replica(
-        &mut self,
-        server: ServerId,
-        now: Time,
-        effects: &mut Vec<Effect>,
-        operation: impl FnOnce(&mut Replica, &mut HostContext<'_>) -> Result<(), Fatal>,
-    ) -> Result<(), Fatal> {
-        let Some(replica) = self.replicas.get_mut(&server) else {
-            return Ok(());
-        };
-        let mut cx = HostContext {
-            me: self.options.me,
-            now,
-            seeds: &mut self.seeds,
-            effects,
-            for_host: &mut self.for_host,
-            counters: &mut self.seen.counters,
-            logs_calls: self.options.logs_calls,
-            clocks: &self.clocks,
-            program: self.program,
-            assumes_unchanged: self.options.assumes_unchanged,
-            has_run: self.record.has_run(),
-            is_disk_full: self.disks.is_full(),
-        };
-        operation(replica, &mut cx)
     }
 }
 

@@ -17,6 +17,8 @@ mod monitor;
 mod outputs;
 mod oversized;
 mod questions;
+mod quiescence;
+mod quiet;
 mod requests;
 mod show;
 mod space;
@@ -51,13 +53,14 @@ use super::clocks::Clocks;
 use super::counters::Counters;
 use super::directory::Entry;
 use super::fatal::Fatal;
-use super::host::Effect;
+use super::host::{Activity, Effect, Slot, Urgency};
 use super::job::Incarnation;
+use super::membership::FailureDetector;
 use crate::blob::Census;
 use crate::client::Connector;
 use crate::clock::Time;
 use crate::identity::{Caller, HostId, ServerId};
-use crate::message::{Refusal, ToClient};
+use crate::message::{Refusal, Sender, ToClient};
 use crate::object::Service;
 use crate::protocol::{self, Execution, Input, LogIndex, MayServe, Output, Protocol, Ticket};
 use crate::random::Random;
@@ -73,6 +76,7 @@ pub struct ClientId(pub u64);
 /// The parts of the host that a replica uses while it handles an event.
 pub(super) struct HostContext<'a> {
     pub me: HostId,
+    pub sender: Sender,
     pub now: Time,
     /// Source of the seeds for `random()`, one per execution.
     pub seeds: &'a mut Random,
@@ -81,6 +85,7 @@ pub(super) struct HostContext<'a> {
     pub counters: &'a mut Counters,
     pub logs_calls: bool,
     pub clocks: &'a Clocks,
+    pub detector: &'a FailureDetector,
     /// The id of the program that this host runs.
     pub program: u64,
     /// Whether the operator has declared the source code unchanged since release 0.2.0 ran it.
@@ -115,7 +120,11 @@ pub struct Replica {
     machine: Box<dyn Protocol>,
     /// The outputs of `machine` that have not been handled yet.
     outputs: Vec<Output>,
+    /// The time of the state machine's next tick, by its own clock.
     wake: Time,
+    quiet: quiet::Quiet,
+    /// The slot under which the host's schedule lists the replica.
+    pub(super) slot: Slot,
     state: State,
     requests: Requests,
     attendant: agenda::Attendant,
@@ -159,6 +168,8 @@ impl Replica {
             machine,
             outputs: Vec::new(),
             wake: Time::NEVER,
+            quiet: quiet::Quiet::default(),
+            slot: Slot::NONE,
             state: State::new(service),
             requests: Requests::default(),
             attendant: agenda::Attendant::default(),
@@ -178,22 +189,35 @@ impl Replica {
         }
     }
 
-    /// Does what was scheduled for [`Replica::wake`].
+    /// Does the work of the agenda and of the state machine that is due.
     pub(super) fn tick(&mut self, cx: &mut HostContext<'_>) -> Result<(), Fatal> {
         if self.attendant.wake() <= cx.now {
             self.attend(cx)?;
-            if self.wake > cx.now {
-                return Ok(());
-            }
         }
-        // No further tick is due unless the state machine requests one.
-        self.wake = Time::NEVER;
-        self.step(Input::Tick, cx)
+        if self.quiet.state.host_time(self.wake) > cx.now {
+            return Ok(());
+        }
+        self.tick_machine(cx)
     }
 
-    /// Returns the time at which the state machine or the agenda needs attention.
-    pub(super) fn wake(&self) -> Time {
-        self.wake.min(self.attendant.wake())
+    /// Returns the time of the next tick, and whether the replica is quiet.
+    pub(super) fn current_slot(&self) -> Slot {
+        let activity = match (self.is_quiet(), self.is_disturbed()) {
+            (false, _) => Activity::Awake,
+            (true, false) => Activity::Quiet,
+            (true, true) => {
+                let status = self.machine.status();
+                Activity::Disturbed(
+                    match status.quorum_connected && status.serving_replica.is_some() {
+                        true => Urgency::Available,
+                        false => Urgency::Unavailable,
+                    },
+                )
+            }
+        };
+        let wake = self.quiet.state.host_time(self.wake);
+        let wake = wake.min(self.attendant.wake());
+        Slot { wake, activity }
     }
 
     /// Starts the replica by processing the outputs of recovery.
@@ -258,8 +282,17 @@ impl Replica {
     fn step_machine(&mut self, input: Input<'_>, cx: &HostContext<'_>) {
         // Under `reads any`, a change can take its time from a read at a host whose clock is ahead.
         let waits = 1 + u32::from(self.reads_any());
-        let (now, clock @ (offset, skew)) =
-            (cx.now, (cx.clocks.offset(), cx.clocks.skew() * waits));
+        let now = self.quiet.state.machine_time(cx.now);
+        let offset = (cx.clocks.offset()).saturating_add(cx.now.nanos() - now.nanos());
+        let clock @ (offset, skew) = (offset, cx.clocks.skew() * waits);
+        match input {
+            Input::Request(_) | Input::LocalRead { .. } | Input::Signed { .. } => {
+                self.quiet.state.note_work(cx.now)
+            }
+            // `tick_machine` finds out whether these have changed anything.
+            Input::Message { .. } | Input::Tick => {}
+            _ => self.quiet.state.disturb(),
+        }
         // Only protocols that put the time into their log need the clock.
         if self.entry.all_execute() && self.told_clock.replace(clock) != Some(clock) {
             self.machine

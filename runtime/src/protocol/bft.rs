@@ -389,8 +389,8 @@ impl Bft {
         }
     }
 
-    fn next_beat(&self) -> Time {
-        let is_settled = self.pool.is_empty()
+    fn is_settled(&self) -> bool {
+        self.pool.is_empty()
             && self.round.proposal.is_none()
             && self.closing.is_none()
             && self.executor.executed.term.is_none_or(|it| it.is_open())
@@ -402,8 +402,15 @@ impl Bft {
             && self
                 .voting
                 .voted
-                .is_none_or(|voted| voted.index <= self.chain.tip().index);
-        let heartbeats = if is_settled { IDLE_HEARTBEATS } else { 1 };
+                .is_none_or(|voted| voted.index <= self.chain.tip().index)
+    }
+
+    fn next_beat(&self) -> Time {
+        let heartbeats = if self.is_settled() {
+            IDLE_HEARTBEATS
+        } else {
+            1
+        };
         self.last_beat + self.config.settings.heartbeat * heartbeats
     }
 
@@ -544,6 +551,19 @@ impl Protocol for Bft {
                 rounds: self.committed_rounds(),
             }),
         }
+    }
+
+    fn settled_round(&self) -> Option<u64> {
+        let is_settled = self.is_settled()
+            && self.stable.is_idle()
+            && self.oldest_work().is_none()
+            && self.announced_configuration().is_none()
+            && self.have_expiries_aged()
+            && self.agrees_with_peers();
+        // These only grow, so replicas with the same history differ in the sum if they differ at all.
+        let certified = self.checkpoints.certified_index().0;
+        let progress = [self.voting.epoch, self.voting.view.0, certified];
+        is_settled.then(|| progress.into_iter().fold(0, u64::wrapping_add))
     }
 
     fn footprint(&self) -> Footprint {

@@ -52,7 +52,7 @@
 //!   methods that call other servers. `reads`: requests that are answered without a command.
 //!   `local_reads`: reads that need no quorum.
 //! - `election`: failure detection and election timers. `pre_vote`: permission to campaign.
-//!   `links`: adaptive timeouts. `handover`: leadership transfer.
+//!   `links`: adaptive timeouts. `handover`: leadership transfer. `settled`: when the timers may stop.
 //! - `snapshot`: compaction. `transfer`: snapshot transfer. `recovery`: restart from stable
 //!   storage. `stale_recovery`, `lost_recovery`: restart from stale or empty storage. `members`:
 //!   membership changes.
@@ -98,6 +98,7 @@ mod reads;
 mod record;
 mod recovery;
 mod request_queue;
+mod settled;
 mod snapshot;
 mod stale_recovery;
 #[cfg(test)]
@@ -497,6 +498,14 @@ impl Protocol for Executive {
 
     fn snapshot(&self) -> Option<(LogIndex, Vec<Part>)> {
         self.snapshots.latest()
+    }
+
+    fn settled_round(&self) -> Option<u64> {
+        self.round_if_settled()
+    }
+
+    fn resume(&mut self) {
+        self.election.forget_echoes();
     }
 
     fn step(&mut self, input: Input<'_>, now: Time, out: &mut Vec<Output>) {

@@ -46,6 +46,16 @@ pub trait Protocol: Any + Send {
     /// all replicas, as parts to be concatenated.
     fn snapshot(&self) -> Option<(LogIndex, Vec<Part>)>;
 
+    /// Returns a number if the replica has no timer but that of its heartbeats, and nothing to tell or
+    /// ask a reachable replica. The driver may then stop the clock of all replicas that have the same
+    /// number, commit index, leader and members.
+    fn settled_round(&self) -> Option<u64> {
+        None
+    }
+
+    /// Announces that the clock, which the driver had stopped, runs again.
+    fn resume(&mut self) {}
+
     /// Announces a backup. Until the state holds every change that has been answered so far,
     /// [`Protocol::snapshot`] must return `None`. Nothing needs to be done if a serving replica
     /// always has these changes.

@@ -454,6 +454,18 @@ impl Protocol for Logical {
         }
     }
 
+    fn settled_round(&self) -> Option<u64> {
+        let member = self.member.as_ref()?;
+        let is_idle = member.due().min(self.ageing.due()) == Time::NEVER
+            && member.order.awaited().next().is_none()
+            && self.waiting_bytes() == 0
+            && self.lagging().next().is_none()
+            && self.donation.is_none()
+            && self.stable.is_idle();
+        let stays = !self.stops && self.differing.is_empty() && self.epochs.is_settled(self.me);
+        (is_idle && stays).then_some(member.epoch.number)
+    }
+
     fn footprint(&self) -> Footprint {
         Footprint {
             state_bytes: self.offered.state_bytes(),

@@ -277,6 +277,17 @@ impl Protocol for Register {
         }
     }
 
+    fn settled_round(&self) -> Option<u64> {
+        let group = &self.config.group;
+        let is_settled = group.base.is_some()
+            && group.next.is_none()
+            && self.stable.is_idle()
+            && !self.snapshots.is_pulling()
+            && self.has_all_cells()
+            && self.successor().is_none();
+        is_settled.then_some(group.active.number)
+    }
+
     fn footprint(&self) -> Footprint {
         Footprint {
             state_bytes: self.snapshots.state_bytes,

@@ -121,6 +121,11 @@ impl<Held> Stable<Held> {
         self.held.len()
     }
 
+    /// Whether everything has been written, including the lazy records, and no action is held.
+    pub fn is_idle(&self) -> bool {
+        self.records.is_empty() && self.begun.is_empty() && self.held.is_empty()
+    }
+
     /// Whether a write is in progress.
     pub fn is_writing(&self) -> bool {
         !self.begun.is_empty()

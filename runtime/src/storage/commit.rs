@@ -60,6 +60,8 @@ struct Shared {
 struct Queue {
     requests: Vec<(StoreId, Request)>,
     next_store: u64,
+    /// Whether the thread may be waiting for a request. Waking it takes a system call.
+    is_waiting: bool,
     stopping: bool,
 }
 
@@ -79,6 +81,7 @@ enum Request {
         purpose: Purpose,
     },
     AfterCompactions(Box<dyn FnOnce() + Send>),
+    CloseFiles,
     /// Work on the current snapshot has finished.
     Saved(Result<Written, StorageError>),
     /// The current snapshot does not fit on the disk. Holds its size in bytes.
@@ -169,6 +172,11 @@ impl GroupCommit {
         self.shared.push(SHARED, request);
     }
 
+    /// Closes the files of an idle store. They are reopened on demand.
+    pub fn close_files(&self, store: StoreId) {
+        self.shared.push(store, Request::CloseFiles);
+    }
+
     /// Closes a store after its earlier requests, and calls `closed` once nothing writes to it any
     /// more.
     pub fn remove(&self, store: StoreId, closed: impl FnOnce() + Send + 'static) {
@@ -202,8 +210,13 @@ impl Shared {
     }
 
     fn push(&self, store: StoreId, request: Request) {
-        self.queue().requests.push((store, request));
-        self.filled.notify_one();
+        let mut queue = self.queue();
+        queue.requests.push((store, request));
+        let is_waiting = std::mem::take(&mut queue.is_waiting);
+        drop(queue);
+        if is_waiting {
+            self.filled.notify_one();
+        }
     }
 
     /// Waits for requests. Returns `None` at shutdown, once all snapshots have finished.
@@ -213,6 +226,7 @@ impl Shared {
             if queue.stopping && !is_saving {
                 return None;
             }
+            queue.is_waiting = true;
             queue = self
                 .filled
                 .wait(queue)
@@ -290,6 +304,10 @@ impl<F: FnMut(Completed)> Writer<F> {
                     self.after_compactions.push(done);
                     continue;
                 }
+                Request::CloseFiles => self.store(id, |store| {
+                    store.close_files();
+                    Ok(())
+                }),
                 Request::NoRoom(bytes) => {
                     completed
                         .without_room

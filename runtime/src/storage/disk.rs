@@ -92,6 +92,13 @@ pub trait DiskFile: Send {
         let _ = bytes;
         true
     }
+    /// Tries to write this many zeros after the end of the contents, which later writes replace. A
+    /// sync of such writes is faster, because the length and the blocks of the file stay the same.
+    fn prewrite(&mut self, bytes: usize) {
+        let _ = bytes;
+    }
+    /// Closes the file until it is used again, unless it has unsynced changes.
+    fn close(&mut self) {}
     /// Frees the space of an unlinked file in steps, with a call to `pause` between them. Freeing
     /// many blocks at once would stall all other writes.
     fn free(&mut self, pause: &mut dyn FnMut()) {

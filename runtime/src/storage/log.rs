@@ -4,6 +4,7 @@
 //! - A **segment** `log-N` holds a short header followed by records N, N+1, … When it reaches its
 //!   size limit, a new segment is started. The old segment is synced before the new one is created,
 //!   so only the last segment can have a torn tail.
+//!   A busy log writes zeros ahead of its records, which recovery treats like a torn tail.
 //! - A **snapshot** `snapshot-N` replaces all records below N. It is written to a temporary file,
 //!   synced and renamed, and the folder is synced, before any older file is removed.
 //! - When the log is opened, records that are not marked as durable are rewritten into a segment of
@@ -45,6 +46,13 @@ const SEGMENT_BYTES: usize = 64 << 20;
 /// thousands of logs.
 const BUFFER_BYTES_MAX: usize = 64 << 10;
 
+/// A log starts to write zeros ahead after this many syncs of its segment, so rarely used logs stay small.
+const PREWRITE_AFTER_SYNCS: usize = 32;
+/// It then writes enough for this many syncs like the last, within the range [`PREWRITE_BYTES`].
+const PREWRITE_SYNCS: usize = 64;
+/// Larger writes get no zeros, because writing everything twice would cost more than it saves.
+const PREWRITE_BYTES: std::ops::RangeInclusive<usize> = 32 << 10..=1 << 20;
+
 /// One replica's durable log.
 pub struct Log {
     disk: Box<dyn Disk>,
@@ -55,6 +63,10 @@ pub struct Log {
     segment: u64,
     /// Size of the current segment, in bytes.
     length: usize,
+    /// The offset up to which the current segment has been filled with zeros.
+    prewritten: usize,
+    /// Number of syncs of the current segment.
+    syncs: usize,
     /// The number of the next record.
     next: u64,
     /// Every record up to this number is durable.
@@ -134,6 +146,8 @@ impl Log {
             mark,
             segment,
             length,
+            prewritten: 0,
+            syncs: 0,
             next: found.next,
             durable: found.next - 1,
             pending: Vec::new(),
@@ -164,13 +178,20 @@ impl Log {
         if self.pending.is_empty() {
             return Ok(());
         }
-        let name = record::segment_name(self.segment);
-        let failed = |action, error| StorageError::io(action, self.disk.describe(&name), &error);
+        let path = || self.disk.describe(&record::segment_name(self.segment));
+        let failed = |action, error| StorageError::io(action, path(), &error);
         self.file
             .write(&self.pending)
             .map_err(|error| failed("write", error))?;
-        self.file.sync().map_err(|error| failed("sync", error))?;
         self.length += self.pending.len();
+        self.syncs += 1;
+        let ahead = (self.pending.len() * PREWRITE_SYNCS).max(*PREWRITE_BYTES.start());
+        let is_worthwhile = self.syncs > PREWRITE_AFTER_SYNCS && PREWRITE_BYTES.contains(&ahead);
+        if is_worthwhile && self.length > self.prewritten {
+            self.file.prewrite(ahead);
+            self.prewritten = self.length + ahead;
+        }
+        self.file.sync().map_err(|error| failed("sync", error))?;
         self.pending.clear();
         self.durable = self.next - 1;
         self.pending.shrink_to(BUFFER_BYTES_MAX);
@@ -194,6 +215,7 @@ impl Log {
         }
         let (file, length) = create_segment(self.disk.as_mut(), self.owner, self.next)?;
         (self.file, self.length, self.segment) = (file, length, self.next);
+        (self.prewritten, self.syncs) = (0, 0);
         Ok(())
     }
 
@@ -242,6 +264,12 @@ impl Store for Log {
 
     fn sync(&mut self) -> Result<(), StorageError> {
         self.guarded(Self::write_and_sync)
+    }
+
+    fn close_files(&mut self) {
+        self.pending.shrink_to_fit();
+        self.file.close();
+        self.mark.close();
     }
 
     fn begin_snapshot(&mut self) -> Result<Box<dyn Snapshot>, StorageError> {

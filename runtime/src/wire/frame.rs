@@ -51,10 +51,29 @@ pub fn frame(kind: u8, payload: &[u8]) -> Result<Vec<u8>, WireError> {
 /// # Errors
 /// [`WireError::TooLong`] if the payload exceeds [`FRAME_BYTES_MAX`].
 pub fn frame_with(kind: u8, write: impl FnOnce(&mut super::Writer)) -> Result<Vec<u8>, WireError> {
-    let mut writer = super::Writer::with_capacity(256);
+    let mut bytes = Vec::with_capacity(256);
+    append_frame(&mut bytes, kind, write).map(|()| bytes)
+}
+
+/// Like [`frame_with`], but appends the frame to `frames`.
+///
+/// # Errors
+/// [`WireError::TooLong`] if the payload exceeds [`FRAME_BYTES_MAX`]. Nothing is appended then.
+pub fn append_frame(
+    frames: &mut Vec<u8>,
+    kind: u8,
+    write: impl FnOnce(&mut super::Writer),
+) -> Result<(), WireError> {
+    let start = frames.len();
+    let mut writer = super::Writer::append_to(std::mem::take(frames));
     writer.raw(&[0; HEADER_BYTES]);
     write(&mut writer);
-    let mut bytes = writer.into_bytes();
+    *frames = writer.into_bytes();
+    let frame = frames.get_mut(start..).unwrap_or_default();
+    fill_header(frame, kind).inspect_err(|_| frames.truncate(start))
+}
+
+fn fill_header(bytes: &mut [u8], kind: u8) -> Result<(), WireError> {
     let (header, payload) = bytes
         .split_first_chunk_mut::<HEADER_BYTES>()
         .ok_or(WireError::Truncated)?;
@@ -67,7 +86,7 @@ pub fn frame_with(kind: u8, write: impl FnOnce(&mut super::Writer)) -> Result<Ve
     let sum = checksum(&[&checked, payload]).to_le_bytes();
     header[..CHECKED_BYTES].copy_from_slice(&checked);
     header[CHECKED_BYTES..].copy_from_slice(&sum);
-    Ok(bytes)
+    Ok(())
 }
 
 /// Extracts frames from a stream that arrives in arbitrary chunks.

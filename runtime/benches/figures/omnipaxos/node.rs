@@ -54,6 +54,11 @@ struct Node {
 /// log in memory.
 pub fn main(id: &str, addresses: &str, log: &str) -> Result<(), String> {
     let addresses: Vec<&str> = addresses.split(',').collect();
+    // The benchmark holds the other end of the standard input until it exits.
+    std::thread::spawn(|| {
+        let _ = std::io::stdin().read(&mut [0]);
+        std::process::exit(0);
+    });
     let run = || {
         let id: usize = id.parse()?;
         let listener = TcpListener::bind(addresses[id - 1])?;

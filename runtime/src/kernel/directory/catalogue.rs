@@ -4,6 +4,7 @@
 //! The catalogue also lists the hosts of the cluster (`Members`). For each server whose replicas
 //! have moved to other hosts or are about to move, it has a *move record* (`Moves`).
 
+use super::index::Index;
 use super::members::{Members, Moves};
 use super::{ClusterVersion, Roster};
 use crate::call::directory::Tokens;
@@ -64,6 +65,11 @@ impl Entry {
         self.protocol.kind().quorum() == Quorum::Byzantine
     }
 
+    /// Whether the replicas may become quiet. The hosts rely on the directory's being awake.
+    pub(in crate::kernel) fn may_quiesce(&self) -> bool {
+        self.id != ServerId::DIRECTORY
+    }
+
     /// Returns `hosts`, plus the hosts of members that are about to leave.
     #[must_use]
     pub fn all_hosts(&self) -> Vec<HostId> {
@@ -112,6 +118,13 @@ impl Change {
         servers == 0 && self.members.is_none() && !self.has_later_fields()
     }
 
+    /// Returns the servers that the change concerns, possibly with duplicates.
+    pub(super) fn servers(&self) -> impl Iterator<Item = ServerId> + '_ {
+        let begun = self.begin.iter().map(|entry| entry.id);
+        let moved = self.moves.iter().map(|(id, _)| *id);
+        begun.chain(self.end.iter().copied()).chain(moved)
+    }
+
     /// Whether a field is set that release 0.2.0 does not have.
     fn has_later_fields(&self) -> bool {
         self.roster.is_some() || self.version.is_some() || self.tokens.is_some()
@@ -131,6 +144,7 @@ pub struct Catalogue {
     pub(in crate::kernel) roster: Arc<Roster>,
     pub(in crate::kernel) version: ClusterVersion,
     pub tokens: Arc<Tokens>,
+    pub(in crate::kernel) index: Index,
 }
 
 impl Default for Catalogue {
@@ -144,6 +158,7 @@ impl Default for Catalogue {
             roster: Arc::default(),
             version: ClusterVersion::default(),
             tokens: Arc::default(),
+            index: Index::default(),
         }
     }
 }
@@ -186,11 +201,6 @@ impl Catalogue {
         self.moves.get(&id)
     }
 
-    /// Returns the servers whose replicas have moved or are about to move.
-    pub fn moving(&self) -> impl Iterator<Item = ServerId> + '_ {
-        self.moves.keys().copied()
-    }
-
     #[must_use]
     pub fn members(&self) -> &Members {
         &self.members
@@ -204,10 +214,7 @@ impl Catalogue {
     /// Returns the number of replicas on `host`.
     #[must_use]
     pub fn load(&self, host: HostId) -> usize {
-        self.entries
-            .values()
-            .filter(|entry| entry.hosts.contains(&host))
-            .count()
+        self.index.loads.get(&host).copied().unwrap_or(0)
     }
 
     /// Applies a change and returns its inverse.
@@ -218,6 +225,7 @@ impl Catalogue {
                 if let Some(name) = &entry.name {
                     self.names.remove(&(entry.class.clone(), name.clone()));
                 }
+                self.index.remove(&entry);
                 inverse.begin.push(entry);
             }
         }
@@ -227,7 +235,10 @@ impl Catalogue {
                 self.names
                     .insert((entry.class.clone(), name.clone()), entry.id);
             }
-            self.entries.insert(entry.id, Arc::clone(entry));
+            if let Some(replaced) = self.entries.insert(entry.id, Arc::clone(entry)) {
+                self.index.remove(&replaced);
+            }
+            self.index.add(entry);
             inverse.end.push(entry.id);
         }
         let ended = change.end.iter();
@@ -235,11 +246,9 @@ impl Catalogue {
             ended.filter(|id| !self.entries.contains_key(id) && self.moves.contains_key(id));
         let forgotten: Vec<(ServerId, Option<Moves>)> = ended.map(|id| (*id, None)).collect();
         for (id, moves) in change.moves.iter().chain(&forgotten) {
-            let before = match moves {
-                Some(moves) => self.moves.insert(*id, moves.clone()),
-                None => self.moves.remove(id),
-            };
-            inverse.moves.push((*id, before));
+            inverse
+                .moves
+                .push((*id, self.set_moves(*id, moves.clone())));
         }
         if let Some(members) = &change.members {
             inverse.members = Some(std::mem::replace(&mut self.members, members.clone()));
@@ -254,6 +263,16 @@ impl Catalogue {
             inverse.tokens = Some(std::mem::replace(&mut self.tokens, Arc::clone(tokens)));
         }
         inverse
+    }
+
+    /// Sets or removes the move record of a server, and returns the previous one.
+    fn set_moves(&mut self, id: ServerId, moves: Option<Moves>) -> Option<Moves> {
+        self.index.moving.remove(&id);
+        let Some(moves) = moves else {
+            return self.moves.remove(&id);
+        };
+        self.index.moving.extend(moves.coming.as_ref().map(|_| id));
+        self.moves.insert(id, moves)
     }
 
     /// Undoes a change, given its inverse and the previous value of `next`. The ids that the change
@@ -402,7 +421,9 @@ impl Wire for Catalogue {
         catalogue.next = next;
         if from.remaining() > 0 {
             let moves = from.sequence(10, |from| Ok((from.value()?, from.value()?)))?;
-            catalogue.moves = moves.into_iter().collect();
+            for (id, moves) in moves {
+                catalogue.set_moves(id, Some(moves));
+            }
             catalogue.members = from.value()?;
         }
         if from.remaining() > 0 {

@@ -10,14 +10,14 @@ use super::{Core, Driver};
 use crate::identity::{HostId, JoinState, ServerId};
 use crate::kernel::host::{Effect, Event, Peer, Stored};
 use crate::kernel::replica::BackgroundTask;
-use crate::message::{BETWEEN_KERNELS, Sender, ToPeer};
+use crate::message::{BETWEEN_KERNELS, Offer, ToPeer};
 use crate::protocol::{Bytes, WriteSequence};
 use crate::storage::{
     self, Completed, Folder, GroupCommit, Kept, LOG_PREFIX, StorageError, StoreId,
 };
 use crate::thread;
 use crate::transport::{Connection, Listed, Rights};
-use crate::wire::{Part, Wire, Writer, frame_with};
+use crate::wire::{Part, Wire, frame_with};
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, PoisonError};
@@ -36,9 +36,37 @@ pub(super) fn send_peer(connection: &Connection, message: &[u8]) {
     }
 }
 
-fn send_all(core: &Core, message: &[u8]) {
-    for connection in core.peers.values() {
-        send_peer(connection, message);
+impl Core {
+    fn send_all(&mut self, message: &[u8]) {
+        for to in self.peers.keys() {
+            self.outbox.push(&self.peers, *to, |to| to.raw(message));
+        }
+    }
+
+    /// Queues a replication message for another host.
+    fn send_to_group(
+        &mut self,
+        to: HostId,
+        server: ServerId,
+        message: &[u8],
+        offer: Option<Offer>,
+    ) {
+        let sender = self.host.sender();
+        self.outbox.push(&self.peers, to, |to| {
+            sender.write(to);
+            ToPeer::Group {
+                server,
+                message,
+                offer,
+            }
+            .write(to);
+        });
+    }
+
+    fn take_store(&mut self, server: ServerId) -> Option<StoreId> {
+        let store = self.stores.remove(&server)?;
+        self.store_owners.remove(&store);
+        Some(store)
     }
 }
 
@@ -49,7 +77,6 @@ pub(super) fn log_name(server: ServerId) -> String {
 
 impl Driver {
     pub(super) fn perform(self: &Arc<Self>, core: &mut Core, effects: &mut Vec<Effect>) {
-        let mut last = None;
         let sender = core.host.sender();
         for effect in effects.drain(..) {
             match effect {
@@ -57,17 +84,14 @@ impl Driver {
                     to,
                     server,
                     message,
-                } => {
-                    if let Some(connection) = core.peers.get(&to) {
-                        send_to_group(connection, (sender, server), message, &mut last);
-                    }
-                }
+                    offer,
+                } => core.send_to_group(to, server, &message, offer),
                 Effect::Multicast {
                     to,
                     server,
                     packets,
                 } => self.multicast(core, to, server, &packets),
-                Effect::Heartbeat(message) => send_all(core, &message),
+                Effect::Heartbeat(message) => core.send_all(&message),
                 Effect::ToClient { to, message } => {
                     if let Some(connection) = core.clients.get(&to) {
                         core.replies.send(to, connection, &message);
@@ -95,12 +119,11 @@ impl Driver {
                 Effect::Open(server) => self.open_in_background(core, server),
                 Effect::Remove(server) => self.remove(core, server),
                 Effect::Close(server) => self.close(core, server),
+                Effect::CloseFiles(server) => self.close_files(core, server),
                 Effect::Peers(peers) => self.follow(core, &peers),
                 Effect::Access(listed) => self.list(core, *listed),
                 Effect::Tell { to, message } => {
-                    if let Some(connection) = core.peers.get(&to) {
-                        send_peer(connection, &message);
-                    }
+                    core.outbox.push(&core.peers, to, |to| to.raw(&message))
                 }
                 Effect::Votes { server, again } => self.votes(server, again),
                 Effect::RecordProgram(id) => self.store(move |folder| folder.record_program(id)),
@@ -159,10 +182,9 @@ impl Driver {
         if unserved.is_empty() {
             return;
         }
-        let (message, mut last) = (Bytes::from(packets.concat()), None);
-        let from = (core.host.sender(), server);
-        for connection in unserved.iter().filter_map(|to| core.peers.get(to)) {
-            send_to_group(connection, from, Arc::clone(&message), &mut last);
+        let message = packets.concat();
+        for to in unserved {
+            core.send_to_group(to, server, &message, None);
         }
     }
 
@@ -174,6 +196,8 @@ impl Driver {
 
     /// Applies a new set of hosts.
     fn follow(self: &Arc<Self>, core: &mut Core, peers: &BTreeMap<HostId, Peer>) {
+        core.outbox.flush(&core.peers);
+        core.outbox.clear();
         for (host, connection) in &core.peers {
             if !peers.contains_key(host) {
                 connection.close();
@@ -310,7 +334,9 @@ impl Driver {
                             return;
                         };
                         let store = commit.add(u128::from(server.0), Box::new(log));
-                        self.core().stores.insert(server, store);
+                        let mut core = self.core();
+                        core.stores.insert(server, store);
+                        core.store_owners.insert(store, server);
                         (recovered, kept)
                     }
                     Err(error) => return self.fail(&error.to_string()),
@@ -363,7 +389,7 @@ impl Driver {
     /// host.
     fn close(self: &Arc<Self>, core: &mut Core, server: ServerId) {
         if let Some((commit, store)) = self.store_of(core, server) {
-            core.stores.remove(&server);
+            core.take_store(server);
             core.closing.insert(server);
             let driver = Arc::clone(self);
             commit.remove(store, move || {
@@ -372,8 +398,14 @@ impl Driver {
         }
     }
 
+    fn close_files(&self, core: &Core, server: ServerId) {
+        if let Some((commit, store)) = self.store_of(core, server) {
+            commit.close_files(store);
+        }
+    }
+
     fn remove(self: &Arc<Self>, core: &mut Core, server: ServerId) {
-        let Some(store) = core.stores.remove(&server) else {
+        let Some(store) = core.take_store(server) else {
             return;
         };
         let Some(commit) = self.commit.get() else {
@@ -408,12 +440,14 @@ impl Driver {
             if is_due {
                 core.unmeasured_bytes = 0;
             }
-            let find = |store: StoreId| core.stores.iter().find(|(_, known)| **known == store);
             let durable = completed
                 .durable
                 .iter()
                 .filter_map(|(store, write_sequence)| {
-                    find(*store).map(|(server, _)| (*server, WriteSequence(*write_sequence)))
+                    Some((
+                        *core.store_owners.get(store)?,
+                        WriteSequence(*write_sequence),
+                    ))
                 });
             (durable.collect(), is_due)
         };
@@ -434,33 +468,5 @@ impl Driver {
                 );
             }
         });
-    }
-}
-
-/// The most recently encoded replication message, with its server and frame.
-type Framed = (ServerId, Bytes, Vec<u8>);
-
-/// Sends a replication message to another host. `last` caches the frame, so that a message for
-/// several hosts is encoded only once.
-fn send_to_group(
-    connection: &Connection,
-    (sender, server): (Sender, ServerId),
-    message: Bytes,
-    last: &mut Option<Framed>,
-) {
-    let again = last
-        .as_ref()
-        .is_some_and(|(of, known, _)| *of == server && Arc::ptr_eq(known, &message));
-    if !again {
-        let frame = frame_with(BETWEEN_KERNELS, |to: &mut Writer| {
-            sender.write(to);
-            let message = &message;
-            ToPeer::Group { server, message }.write(to);
-        });
-        *last = frame.ok().map(|frame| (server, message, frame));
-    }
-    if let Some((_, _, frame)) = last {
-        // A full queue drops the message, just as the network might.
-        let _ = connection.send(frame);
     }
 }

@@ -5,11 +5,12 @@
 //! method, so that it can be sent together with the method's reply. If the method hangs, the
 //! delayed reply is sent after the next round, which the heartbeat timer triggers at the latest.
 
+use super::writes::{Batch, send_frames};
 use crate::clock::Time;
 use crate::kernel::replica::ClientId;
 use crate::message::{TO_CLIENT, ToClient};
 use crate::transport::Connection;
-use crate::wire::{Wire, frame_with};
+use crate::wire::{Wire, append_frame, frame_with};
 use std::time::Duration;
 
 /// A reply that has been delayed for this long is not delayed for another method.
@@ -23,23 +24,24 @@ pub(super) struct Replies {
     to: Option<(ClientId, Connection)>,
     frames: Vec<u8>,
     since: Option<Time>,
+    /// The writes that are no longer delayed.
+    pub ready: Batch,
 }
 
 impl Replies {
-    /// Sends or buffers a message for a client. Only small replies are buffered, and the order of
+    /// Queues a message for a client. Only small replies are delayed, and the order of
     /// messages is preserved.
     pub(super) fn send(&mut self, client: ClientId, connection: &Connection, message: &ToClient) {
-        let is_small = matches!(message, ToClient::Reply { reply, .. } if reply.len() < BYTES_MAX);
-        let frame = is_small.then(|| frame_with(TO_CLIENT, |to| message.write(to)));
-        let Some(Ok(frame)) = frame else {
-            self.flush();
-            return send_client(connection, message);
-        };
         if self.client() != Some(client) || self.frames.len() >= BYTES_MAX {
             self.flush();
             self.to = Some((client, connection.clone()));
         }
-        self.frames.extend_from_slice(&frame);
+        if append_frame(&mut self.frames, TO_CLIENT, |to| message.write(to)).is_err() {
+            connection.close();
+        }
+        if !matches!(message, ToClient::Reply { reply, .. } if reply.len() < BYTES_MAX) {
+            self.flush();
+        }
     }
 
     /// Flushes the batch at the end of a round, unless it can wait for the next quick method.
@@ -57,9 +59,8 @@ impl Replies {
 
     fn flush(&mut self) {
         if let Some((_, connection)) = self.to.take() {
-            send_frames(&connection, &self.frames);
+            self.ready.push(connection, &mut self.frames);
         }
-        self.frames.clear();
         self.since = None;
     }
 }
@@ -69,14 +70,6 @@ pub(super) fn send_client(connection: &Connection, message: &ToClient) {
     match frame_with(TO_CLIENT, |to| message.write(to)) {
         Ok(frame) => send_frames(connection, &frame),
         Err(_) => connection.close(),
-    }
-}
-
-fn send_frames(connection: &Connection, frames: &[u8]) {
-    if connection.send(frames).is_err() {
-        // The client would wait forever for the lost frames. Closing makes it retry on a new
-        // connection.
-        connection.close();
     }
 }
 
@@ -144,6 +137,7 @@ mod tests {
             }
             replies.end_round(next.map(ClientId), Time::ZERO + Duration::from_micros(time));
         }
+        replies.ready.perform();
         writes.0.lock().unwrap().clone()
     }
 
@@ -161,7 +155,7 @@ mod tests {
         let own = |bytes, time| (1, bytes, Some(1), time);
         let in_time = [own(1, 0), own(2, 199), own(3, 200), own(4, 399)];
         assert_eq!(writes(&in_time), [[1, 2, 3]]);
-        assert_eq!(writes(&[own(1, 0), own(BYTES_MAX, 0)]), [[1], [BYTES_MAX]]);
+        assert_eq!(writes(&[own(1, 0), own(BYTES_MAX, 0)]), [[1, BYTES_MAX]]);
         assert_eq!(writes(&[own(BYTES_MAX / 2, 0); 3]), [[BYTES_MAX / 2; 2]]);
     }
 }

@@ -354,6 +354,7 @@ fn driver(
         keeper: Arc::new(keeper),
         core: Mutex::new(Core::new(host, carriers)),
         event_queue: EventQueue::default(),
+        writes: Default::default(),
         clock,
         dialer: OnceLock::new(),
         known: Arc::new(Mutex::new(known(peers))),

@@ -304,10 +304,9 @@ impl Host {
             let authority = Arc::new(authority);
             byzantine.authority = Arc::clone(&authority);
             self.has_moved = true;
-            for server in self.replicas.keys().copied().collect::<Vec<_>>() {
-                let input = Input::Authority(Arc::clone(&authority));
-                self.with_replica(server, now, effects, |replica, cx| replica.step(input, cx))?;
-            }
+            self.visit_all(now, effects, |replica, cx| {
+                replica.step(Input::Authority(Arc::clone(&authority)), cx)
+            })?;
         }
         self.follow_configured_hosts(now, effects)
     }

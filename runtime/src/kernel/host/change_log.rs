@@ -11,6 +11,7 @@ use crate::kernel::log::Level;
 use crate::kernel::replica::Replica;
 use crate::protocol::Reason;
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 use std::time::Duration;
 
 /// A write that takes at least this long counts as slow.
@@ -31,6 +32,12 @@ pub(super) struct Observations {
     pub refusals: Refusals,
     pub agreement: Agreement,
     noticed: Noticed,
+}
+
+impl Observations {
+    pub fn forget(&mut self, server: ServerId) {
+        self.noticed.servers.remove(&server);
+    }
 }
 
 /// The most recently logged state.
@@ -102,14 +109,13 @@ impl Disk {
 }
 
 impl Host {
-    /// Logs the changes since the previous call. Called at each heartbeat.
-    pub(super) fn notice(&mut self, now: Time, effects: &mut Vec<Effect>) {
+    /// Logs the changes of the hosts, the disk and these servers. Called at each heartbeat.
+    pub(super) fn notice(&mut self, servers: &[ServerId], now: Time, effects: &mut Vec<Effect>) {
         let mut noticed = std::mem::take(&mut self.seen.noticed);
         let mut lines = self.notice_hosts(&mut noticed);
-        lines.extend(self.notice_leaders(&mut noticed, now));
+        lines.extend(self.notice_leaders(servers, &mut noticed, now));
         let waits = self
-            .replicas
-            .values()
+            .awake_replicas()
             .map(|replica| replica.waits_for_disk(now));
         let disk = noticed.disk.look(waits.max().unwrap_or_default(), now);
         let lines = lines.into_iter();
@@ -143,15 +149,18 @@ impl Host {
         lost.chain(found).collect()
     }
 
-    fn notice_leaders(&self, noticed: &mut Noticed, now: Time) -> Vec<String> {
-        noticed
-            .servers
-            .retain(|server, _| self.replicas.contains_key(server));
+    fn notice_leaders(
+        &self,
+        servers: &[ServerId],
+        noticed: &mut Noticed,
+        now: Time,
+    ) -> Vec<String> {
         let mut led: BTreeMap<(HostId, String), Vec<String>> = BTreeMap::new();
         let mut lines = Vec::new();
-        for (id, replica) in &self.replicas {
-            let known = noticed.servers.entry(*id).or_default();
-            let title = title(replica);
+        let replicas = servers.iter().filter_map(|id| self.replicas.get(id));
+        for replica in replicas.filter(|replica| !replica.is_disturbed()) {
+            let known = noticed.servers.entry(replica.entry.id).or_default();
+            let title = Title(replica);
             let status = replica.protocol_status();
             let Some(leadership) = status.leadership else {
                 lines.extend(self.notice_members(replica, known, now));
@@ -165,7 +174,7 @@ impl Host {
                     self.leader_change_reason(before, stood_for)
                 });
                 let servers = led.entry((leader, why)).or_default();
-                servers.push(title.clone());
+                servers.push(title.to_string());
                 known.leader = Some(leader);
             }
             match known.leaderless.look(leader.is_none(), now) {
@@ -198,7 +207,7 @@ impl Host {
             .policy()
             .describe(&replica.cheap_status(now), &members)?;
         let is_new = std::mem::replace(&mut known.members, text) != known.members;
-        is_new.then(|| format!("{} {}", title(replica), known.members))
+        is_new.then(|| format!("{} {}", Title(replica), known.members))
     }
 
     /// Returns a message suffix that explains why host `before` no longer leads. `stood_for` is the
@@ -218,11 +227,16 @@ impl Host {
     }
 }
 
-fn title(replica: &Replica) -> String {
-    let entry = &replica.entry;
-    match &entry.name {
-        Some(name) => format!("{} ({} \"{name}\")", entry.id, entry.class),
-        None => format!("{} ({})", entry.id, entry.class),
+/// Displays the server of a replica.
+struct Title<'a>(&'a Replica);
+
+impl fmt::Display for Title<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let entry = &self.0.entry;
+        match &entry.name {
+            Some(name) => write!(f, "{} ({} \"{name}\")", entry.id, entry.class),
+            None => write!(f, "{} ({})", entry.id, entry.class),
+        }
     }
 }
 

@@ -1,6 +1,7 @@
 //! Handling of client messages: requests for local replicas, redirects to other hosts, and status
 //! queries.
 
+use super::early::Arrival;
 use super::elsewhere::Asked;
 use super::{Effect, Host};
 use crate::call::Call;
@@ -9,7 +10,7 @@ use crate::identity::{PublicKey, Replication, ServerId};
 use crate::kernel::fatal::Fatal;
 use crate::kernel::metrics::Metrics;
 use crate::kernel::replica::{ClientId, ReadCounts, Replica, TurnCounts};
-use crate::message::{Bookmark, Refusal, ServerRequest, ToClient, ToKernel};
+use crate::message::{Refusal, ServerRequest, ToClient, ToKernel};
 use crate::protocol::Request;
 use crate::status::{HostStatus, ReplicaStatus, ServerStatus, StoreStatus, WriteTimes};
 use crate::transport::Rights;
@@ -92,8 +93,16 @@ impl Host {
                 call,
                 bookmark,
             } => {
-                let call = (call, bookmark.unwrap_or_default());
-                self.take_request(client, (request, acknowledged), call, now, effects)
+                let bookmark = bookmark.unwrap_or_default();
+                let arrival = Arrival {
+                    client,
+                    request,
+                    acknowledged,
+                    call,
+                    bookmark,
+                };
+                let arrival = self.hold_if_early(arrival, now);
+                arrival.map_or(Ok(()), |it| self.take_request(it, now, effects))
             }
             ToKernel::Signed {
                 request: ServerRequest { server, id },
@@ -165,11 +174,15 @@ impl Host {
     }
 
     /// Passes a request to the local replica, or replies that this host cannot accept it.
-    fn take_request(
+    pub(super) fn take_request(
         &mut self,
-        client: ClientId,
-        (request, acknowledged): (ServerRequest, u64),
-        (call, bookmark): (Vec<u8>, Bookmark),
+        Arrival {
+            client,
+            request,
+            acknowledged,
+            call,
+            bookmark,
+        }: Arrival,
         now: Time,
         effects: &mut Vec<Effect>,
     ) -> Result<(), Fatal> {

@@ -87,10 +87,7 @@ impl Host {
         };
         effects.push(Effect::Log(level, line));
         effects.push(Effect::Heartbeat(self.heartbeat()));
-        let servers: Vec<ServerId> = self.replicas.keys().copied().collect();
-        servers
-            .into_iter()
-            .try_for_each(|server| self.with_replica(server, now, effects, Replica::watch_disk))
+        self.visit_all(now, effects, Replica::watch_disk)
     }
 
     /// If `call` must be rejected for lack of space, returns a substitute call whose execution only

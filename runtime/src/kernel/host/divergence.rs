@@ -126,7 +126,7 @@ impl Host {
              vote",
             server.0
         )));
-        if let Some(replica) = self.replicas.remove(&server) {
+        if let Some(replica) = self.remove_replica(server) {
             replica.leave(effects);
             effects.push(Effect::Close(server));
         }

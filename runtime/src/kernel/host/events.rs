@@ -11,7 +11,7 @@ use crate::kernel::fatal::Fatal;
 use crate::kernel::job::{Finished, Job};
 use crate::kernel::log::Level;
 use crate::kernel::replica::{BackgroundTask, ClientId, Done, HashJob, Hashed};
-use crate::message::ToClient;
+use crate::message::{Offer, ToClient};
 use crate::protocol::{Bytes, LogIndex, Step, Ticket, WriteSequence};
 use crate::status::{DiskSpace, HostStatus};
 use crate::transport::{Listed, Rights};
@@ -99,6 +99,7 @@ pub enum Effect {
         to: HostId,
         server: ServerId,
         message: Bytes,
+        offer: Option<Offer>,
     },
     /// Send replication packets to several hosts, over any carrier (IP multicast, UDP or TCP). Each
     /// packet has at most 1,400 bytes and is a valid message, as is any concatenation of packets.
@@ -160,6 +161,8 @@ pub enum Effect {
     Remove(ServerId),
     /// Close a replica's store but keep its contents, because the replica may return to this host.
     Close(ServerId),
+    /// Close the files of a replica that has become quiet. They are reopened for its next write.
+    CloseFiles(ServerId),
     /// Durably record whether the replica may vote with the current contents of its store.
     Votes {
         server: ServerId,

@@ -11,6 +11,7 @@ use crate::clock::Time;
 use crate::identity::{HostId, ServerId};
 use crate::kernel::directory::{Catalogue, Entry};
 use crate::kernel::fatal::Fatal;
+use crate::kernel::replica::Replica;
 use crate::kernel::replication::{ClusterView, directory_voters};
 use crate::protocol::{Input, ReplicaId};
 use crate::wire::Wire;
@@ -19,6 +20,33 @@ use std::time::Duration;
 
 /// Retry interval for placement requests to the directory.
 const TEND_AGAIN: Duration = Duration::from_millis(500);
+/// Maximum number of moves that begin in one interval. Each wakes a server and copies its state.
+const MOVES_MAX: usize = 32;
+
+/// The state of the directory leader's search for replicas that must move.
+#[derive(Debug)]
+pub(super) struct Planning {
+    /// Time of the last request to the directory for a change of placement.
+    requested: Time,
+    /// Time of the last search, if it found nothing and neither the catalogue nor the hosts have changed.
+    searched: Option<Time>,
+    /// The server after which the next search begins.
+    last: ServerId,
+}
+
+impl Planning {
+    pub fn new(now: Time) -> Self {
+        Self {
+            requested: now,
+            searched: None,
+            last: ServerId::DIRECTORY,
+        }
+    }
+
+    pub fn invalidate(&mut self) {
+        self.searched = None;
+    }
+}
 
 impl Host {
     /// Drives the replicas toward their target placement. Called at each heartbeat.
@@ -28,12 +56,17 @@ impl Host {
         effects: &mut Vec<Effect>,
     ) -> Result<(), Fatal> {
         self.change_groups(now, effects)?;
-        if now.since(self.tended) < TEND_AGAIN {
+        if now.since(self.planning.requested) < TEND_AGAIN {
             return Ok(());
         }
-        let calls = self.directory_calls_due(now);
+        let mut calls = self.reports();
+        if self.leads_directory() {
+            calls.extend(self.next_version_call());
+            calls.extend(self.next_moves(now));
+            calls.extend(self.member_calls(now));
+        }
         if !calls.is_empty() {
-            self.tended = now;
+            self.planning.requested = now;
         }
         for call in calls {
             self.ask_directory(call.to_bytes(), now, effects)?;
@@ -46,7 +79,13 @@ impl Host {
         let mut wanted: BTreeMap<ServerId, BTreeSet<ReplicaId>> = BTreeMap::new();
         {
             let shared = self.shared();
-            let moving = shared.committed.moving().chain([ServerId::DIRECTORY]);
+            let moving = shared
+                .committed
+                .index
+                .moving
+                .iter()
+                .copied()
+                .chain([ServerId::DIRECTORY]);
             for id in moving {
                 let Some(replica) = self.replicas.get(&id) else {
                     continue;
@@ -77,33 +116,53 @@ impl Host {
             if !replica_ids.is_empty() {
                 self.servers_changing_members.insert(server);
             }
-            self.with_replica(server, now, effects, |replica, cx| {
+            self.visit(server, now, effects, |replica, cx| {
                 replica.step(Input::Members { replica_ids }, cx)
             })?;
         }
         Ok(())
     }
 
-    /// Returns the reports and requests that this host needs to send to the directory.
-    fn directory_calls_due(&self, now: Time) -> Vec<DirectoryCall> {
-        let mut calls = Vec::new();
-        if self.leads_directory() {
-            calls.extend(self.next_version_call());
+    /// Returns the calls that report the memberships that local replicas have committed.
+    fn reports(&self) -> Vec<DirectoryCall> {
+        let shared = self.shared();
+        let replicas = self.awake_replicas();
+        let moved = replicas.filter(|it| shared.committed.moves(it.entry.id).is_some());
+        let report = |it: &Replica| it.entry.policy().report(&it.entry, &it.protocol_status());
+        moved.filter_map(report).collect()
+    }
+
+    /// Returns the calls that begin the next moves.
+    fn next_moves(&mut self, now: Time) -> Vec<DirectoryCall> {
+        // Unless something changes, only the time for which a host has been silent can call for a move.
+        let are_all_up = self.peers.keys().all(|it| self.membership.is_alive(*it));
+        let is_recent = |at| are_all_up || now.since(at) < TEND_AGAIN;
+        if self.planning.searched.is_some_and(is_recent) {
+            return Vec::new();
         }
+        let moves: Vec<(ServerId, DirectoryCall)> = {
+            let shared = self.shared();
+            let (catalogue, last) = (&shared.committed, self.planning.last);
+            let cluster = self.cluster_view(catalogue, now);
+            let later = catalogue.entries().filter(|entry| entry.id > last);
+            let entries = later.chain(catalogue.entries().take_while(|entry| entry.id <= last));
+            let moves =
+                entries.filter_map(|it| Some((it.id, it.policy().next_move(it, &cluster)?)));
+            moves.take(MOVES_MAX).collect()
+        };
+        match moves.last() {
+            Some((server, _)) => (self.planning.last, self.planning.searched) = (*server, None),
+            None => self.planning.searched = Some(now),
+        }
+        moves.into_iter().map(|(_, call)| call).collect()
+    }
+
+    /// Returns the calls that record new addresses of hosts, and that remove hosts.
+    fn member_calls(&self, now: Time) -> Vec<DirectoryCall> {
+        let mut calls = Vec::new();
         let shared = self.shared();
         let catalogue = &shared.committed;
-        for entry in catalogue.moving().filter_map(|id| catalogue.entry(id)) {
-            if let Some(replica) = self.replicas.get(&entry.id) {
-                calls.extend(entry.policy().report(entry, &replica.protocol_status()));
-            }
-        }
-        if !self.leads_directory() {
-            return calls;
-        }
         let cluster = self.cluster_view(catalogue, now);
-        for entry in catalogue.entries() {
-            calls.extend(entry.policy().next_move(entry, &cluster));
-        }
         for (host, member) in catalogue.members().joined() {
             let peer = self.peers.get(&host).filter(|peer| peer.is_announced);
             if let Some(peer) = peer.filter(|peer| peer.at != member.address) {
@@ -114,10 +173,11 @@ impl Host {
                     key: None,
                 });
             }
-            let is_used = catalogue
-                .entries()
-                .any(|entry| entry.all_hosts().contains(&host));
-            let is_free = || !is_used && !self.may_have_fragments(catalogue, host);
+            let is_used = || {
+                let mut entries = catalogue.entries();
+                catalogue.load(host) > 0 || entries.any(|entry| entry.all_hosts().contains(&host))
+            };
+            let is_free = || !is_used() && !self.may_have_fragments(catalogue, host);
             if member.leaves && is_free() && !self.directory_hosts().contains(&host) {
                 calls.push(DirectoryCall::Left(host));
             }
@@ -128,7 +188,7 @@ impl Host {
                     .check_stores_without(host, &member.name, catalogue.members())
                     .is_ok()
             };
-            if may_go && !member.leaves && !is_used && cluster.is_lost(host) && is_spare() {
+            if may_go && !member.leaves && cluster.is_lost(host) && !is_used() && is_spare() {
                 calls.push(DirectoryCall::Remove(member.name.clone()));
             }
         }

@@ -68,12 +68,9 @@ impl Presence {
             // absence.
             self.seen.values_mut().for_each(|at| *at = *at + stopped);
         }
-        let owners: BTreeSet<u128> = catalogue
-            .entries()
-            .filter_map(|entry| entry.owner)
-            .collect();
-        self.seen.retain(|session, _| owners.contains(session));
-        for session in owners {
+        let owned = &catalogue.index.owned;
+        self.seen.retain(|session, _| owned.contains_key(session));
+        for &session in owned.keys() {
             let seen = self.seen.entry(session).or_insert(now);
             if here.contains(&session) {
                 *seen = now;
@@ -83,10 +80,8 @@ impl Presence {
             let seen = self.seen.get(session);
             seen.is_some_and(|at| now.since(*at) > patience)
         };
-        let orphans = catalogue
-            .entries()
-            .filter(|entry| entry.owner.as_ref().is_some_and(gone));
-        orphans.map(|entry| entry.id).collect()
+        let orphans = owned.iter().filter(|(owner, _)| gone(owner));
+        orphans.flat_map(|(_, servers)| servers).copied().collect()
     }
 
     /// Restarts the timeouts that have expired, so that the request to delete the orphans is not

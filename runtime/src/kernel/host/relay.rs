@@ -18,7 +18,7 @@ impl Host {
         now: Time,
         effects: &mut Vec<Effect>,
     ) -> Result<(), Fatal> {
-        self.with_replica(server, now, effects, |replica, cx| {
+        self.visit(server, now, effects, |replica, cx| {
             let entry = &replica.entry;
             let Some(decision) = entry.policy().decision() else {
                 return Ok(());

@@ -4,14 +4,15 @@ use super::{Effect, Host, Kept, Stored};
 
 use crate::clock::Time;
 use crate::identity::{HostId, Reads, Replication, ServerId};
-use crate::kernel::directory::{Directory, Entry};
+use crate::kernel::directory::{Directory, Entry, PendingMove};
 use crate::kernel::fatal::Fatal;
 use crate::kernel::fatal::unknown_class;
 use crate::kernel::replica::{Class, Replica};
 use crate::kernel::replication::{ProtocolRecord, Start};
 use crate::object::{Arrival, ServerClass, Service, UnknownClassService};
 use crate::protocol::{Recovered, ReplicaId, Settings};
-use std::sync::Arc;
+use std::collections::BTreeSet;
+use std::sync::{Arc, PoisonError};
 
 impl Host {
     /// Whether the server has been deleted, so that its remaining files can be removed.
@@ -24,50 +25,24 @@ impl Host {
     /// entries have changed.
     pub(super) fn reconcile(&mut self, effects: &mut Vec<Effect>) -> Vec<ServerId> {
         let mut changed = Vec::new();
-        let (ended, left, begun) = {
-            let shared = self.shared();
-            if shared.generation == self.generation {
-                return changed;
-            }
-            let catalogue = &shared.committed;
-            let ended: Vec<ServerId> = self
-                .replicas
-                .keys()
-                .copied()
-                .filter(|id| *id != ServerId::DIRECTORY && catalogue.entry(*id).is_none())
-                .collect();
-            let is_here = |entry: &Entry| {
-                let coming = catalogue.coming(entry.id);
-                coming.is_some_and(|coming| coming.hosts.contains(&self.options.me))
-                    || self.has_replica(entry)
-                    || self
-                        .replicas
-                        .get(&entry.id)
-                        .is_some_and(|replica| replica.is_ahead_of(entry))
-            };
-            let begun: Vec<Arc<Entry>> = catalogue
-                .entries()
-                .filter(|entry| !self.replicas.contains_key(&entry.id))
-                .filter(|entry| !self.opening.contains(&entry.id) && is_here(entry))
-                .cloned()
-                .collect();
-            let here = catalogue.entries();
-            let here = here.filter(|entry| self.replicas.contains_key(&entry.id));
-            let (stays, left): (Vec<Arc<Entry>>, Vec<Arc<Entry>>) =
-                here.cloned().partition(|entry| is_here(entry));
-            drop(shared);
-            for entry in stays {
-                if let Some(replica) = self.replicas.get_mut(&entry.id) {
-                    changed.extend((!Arc::ptr_eq(&replica.entry, &entry)).then_some(entry.id));
+        let (mut ended, mut left, mut begun) = (Vec::new(), Vec::new(), Vec::new());
+        for (server, entry) in self.changed_entries() {
+            let is_here = entry.as_ref().is_some_and(|entry| self.belongs_here(entry));
+            match (self.replicas.get_mut(&server), entry) {
+                (Some(_), None) => ended.push(server),
+                (Some(_), Some(entry)) if !is_here => left.push(entry),
+                (Some(replica), Some(entry)) => {
+                    changed.extend((!Arc::ptr_eq(&replica.entry, &entry)).then_some(server));
                     replica.entry = entry;
                 }
+                (None, Some(entry)) if is_here && !self.opening.contains(&server) => {
+                    begun.push(entry)
+                }
+                (None, _) => {}
             }
-            (ended, left, begun)
-        };
-        let generation = self.shared().generation;
-        self.generation = generation;
+        }
         for server in ended {
-            if let Some(replica) = self.replicas.remove(&server) {
+            if let Some(replica) = self.remove_replica(server) {
                 if let Some(byzantine) = &mut self.byzantine {
                     byzantine.tombstones.add(server, replica.sessions_seen());
                 }
@@ -76,7 +51,7 @@ impl Host {
             }
         }
         for entry in left {
-            if let Some(replica) = self.replicas.remove(&entry.id) {
+            if let Some(replica) = self.remove_replica(entry.id) {
                 replica.leave(effects);
                 effects.push(Effect::Close(entry.id));
                 let (server, class) = (entry.id, &entry.class);
@@ -90,6 +65,35 @@ impl Host {
             effects.push(Effect::Open(entry.id));
         }
         changed
+    }
+
+    /// Returns the servers that have changed in the committed catalogue since the last call, with
+    /// their entries.
+    fn changed_entries(&mut self) -> Vec<(ServerId, Option<Arc<Entry>>)> {
+        let mut shared = self.shared.lock().unwrap_or_else(PoisonError::into_inner);
+        if std::mem::replace(&mut self.generation, shared.generation) == shared.generation {
+            return Vec::new();
+        }
+        self.planning.invalidate();
+        let mut servers = shared.changed.replace(BTreeSet::new()).unwrap_or_else(|| {
+            let listed = shared.committed.entries().map(|entry| entry.id);
+            listed.chain(self.replicas.keys().copied()).collect()
+        });
+        servers.remove(&ServerId::DIRECTORY);
+        let with_entry = |server| (server, shared.committed.entry(server).cloned());
+        servers.into_iter().map(with_entry).collect()
+    }
+
+    /// Whether this host has a replica of the server, or is about to receive one.
+    fn belongs_here(&self, entry: &Entry) -> bool {
+        let is_coming = |coming: &PendingMove| coming.hosts.contains(&self.options.me);
+        let replica = self.replicas.get(&entry.id);
+        self.shared()
+            .committed
+            .coming(entry.id)
+            .is_some_and(is_coming)
+            || self.has_replica(entry)
+            || replica.is_some_and(|replica| replica.is_ahead_of(entry))
     }
 
     /// Whether the current incarnation of this host should have a replica of the server.
@@ -166,6 +170,10 @@ impl Host {
                 effects.push(Effect::Remove(server));
                 return Ok(());
             };
+            if !self.belongs_here(&entry) {
+                effects.push(Effect::Close(server));
+                return Ok(());
+            }
             let (service, class) = self.service_of(&entry, &stored)?;
             (entry, service, class)
         };
@@ -219,8 +227,13 @@ impl Host {
             (volatile, is_new),
             self.connector(),
         );
+        // After a restart, the replicas of a host wake in turns.
+        let waits = !is_new && replica.entry.may_quiesce();
         self.replicas.insert(server, replica);
-        self.with_replica(server, now, effects, |replica, cx| {
+        self.visit(server, now, effects, |replica, cx| {
+            if waits {
+                replica.quiesce(cx);
+            }
             replica.begin(outputs, cx)
         })?;
         self.tell_group(server, now, effects)?;

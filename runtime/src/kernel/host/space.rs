@@ -11,7 +11,7 @@ use crate::kernel::log::Level;
 use crate::kernel::replica::{ClientId, Replica};
 use crate::protocol::Footprint;
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// Memory budget for *history*, the past commands that replicas keep in memory. Only the amount by
@@ -31,7 +31,7 @@ const UNWRITTEN_BYTES_MAX: usize = 256 << 20;
 const COMPACTION_DELAY: Duration = Duration::from_millis(200);
 /// A compaction skips replicas that have not taken their snapshot within this time. The timeout
 /// grows by one second for every [`SNAPSHOT_BYTES_PER_SECOND`] bytes of snapshots and logs on the
-/// host.
+/// host, and does not expire while quiet replicas wait for their turn.
 const COMPACTION_TIMEOUT: Duration = Duration::from_secs(20);
 const SNAPSHOT_BYTES_PER_SECOND: usize = 4 << 20;
 
@@ -40,6 +40,9 @@ const SNAPSHOT_BYTES_PER_SECOND: usize = 4 << 20;
 pub(super) struct Space {
     waiting_bytes: usize,
     unwritten_bytes: usize,
+    /// The history of each replica in excess of its snapshot, when it was last visited, and the sum.
+    excesses: BTreeMap<ServerId, usize>,
+    excess_bytes: usize,
     /// Clients that wait for the compaction.
     clients: BTreeSet<ClientId>,
     compaction: Option<Compaction>,
@@ -57,6 +60,15 @@ impl Space {
         self.unwritten_bytes > UNWRITTEN_BYTES_MAX
     }
 
+    pub(super) fn forget(&mut self, server: ServerId) {
+        self.excess_bytes -= self.excesses.remove(&server).unwrap_or(0);
+    }
+
+    fn record(&mut self, server: ServerId, footprint: &Footprint) {
+        self.excess_bytes += excess(footprint);
+        self.excess_bytes -= self.excesses.insert(server, excess(footprint)).unwrap_or(0);
+    }
+
     /// Schedules a compaction of all replicas. A compaction in progress restarts.
     pub(super) fn request_compaction(&mut self, client: ClientId, now: Time) {
         self.clients.insert(client);
@@ -65,9 +77,14 @@ impl Space {
     }
 }
 
+fn excess(footprint: &Footprint) -> usize {
+    footprint
+        .history_bytes
+        .saturating_sub(footprint.state_bytes)
+}
+
 /// Returns the replicas that must release their history, largest first.
 fn over_budget(footprints: &[(ServerId, Footprint)]) -> Vec<ServerId> {
-    let excess = |of: &Footprint| of.history_bytes.saturating_sub(of.state_bytes);
     let mut total: usize = footprints.iter().map(|(_, of)| excess(of)).sum();
     if total <= HISTORY_BYTES_MAX {
         return Vec::new();
@@ -85,22 +102,30 @@ fn over_budget(footprints: &[(ServerId, Footprint)]) -> Vec<ServerId> {
 }
 
 impl Host {
-    /// Enforces the limits of the host, and advances compactions. Called at each heartbeat.
-    pub(super) fn tend_space(&mut self, now: Time, effects: &mut Vec<Effect>) -> Result<(), Fatal> {
-        let footprints = self.replicas.iter();
-        let footprints: Vec<(ServerId, Footprint)> = footprints
-            .map(|(server, replica)| (*server, replica.footprint()))
-            .collect();
-        self.space.waiting_bytes = footprints.iter().map(|(_, of)| of.waiting_bytes).sum();
+    /// Enforces the limits of the host, and advances compactions. Called at each heartbeat, with at
+    /// least the replicas that are awake.
+    pub(super) fn tend_space(
+        &mut self,
+        servers: &[ServerId],
+        now: Time,
+        effects: &mut Vec<Effect>,
+    ) -> Result<(), Fatal> {
+        self.space.waiting_bytes = 0;
+        for replica in servers.iter().filter_map(|it| self.replicas.get(it)) {
+            let footprint = replica.footprint();
+            self.space.waiting_bytes += footprint.waiting_bytes;
+            self.space.record(replica.entry.id, &footprint);
+        }
         self.watch_disk(effects);
-        for server in over_budget(&footprints) {
-            self.with_replica(server, now, effects, Replica::release_history)?;
+        if self.space.excess_bytes > HISTORY_BYTES_MAX {
+            let footprints = self.replicas.iter().map(|(id, it)| (*id, it.footprint()));
+            for server in over_budget(&Vec::from_iter(footprints)) {
+                self.with_replica(server, now, effects, Replica::release_history)?;
+            }
         }
-        self.advance_compaction(&footprints, now, effects);
-        for (server, _) in footprints {
-            self.with_replica(server, now, effects, Replica::tend_space)?;
-        }
-        Ok(())
+        self.advance_compaction(now, effects)?;
+        let mut servers = servers.iter();
+        servers.try_for_each(|server| self.visit(*server, now, effects, Replica::tend_space))
     }
 
     /// Whether there is memory to queue a request for `server`. If not, the client retries.
@@ -112,7 +137,7 @@ impl Host {
 
     fn watch_disk(&mut self, effects: &mut Vec<Effect>) {
         let was_behind = self.space.is_disk_behind();
-        self.space.unwritten_bytes = self.replicas.values().map(Replica::unwritten_bytes).sum();
+        self.space.unwritten_bytes = self.awake_replicas().map(Replica::unwritten_bytes).sum();
         if self.space.is_disk_behind() && !was_behind {
             let line = format!(
                 "more than {} MiB of writes are waiting for the disk; replication pauses until the \
@@ -123,23 +148,18 @@ impl Host {
         }
     }
 
-    fn advance_compaction(
-        &mut self,
-        footprints: &[(ServerId, Footprint)],
-        now: Time,
-        effects: &mut Vec<Effect>,
-    ) {
+    fn advance_compaction(&mut self, now: Time, effects: &mut Vec<Effect>) -> Result<(), Fatal> {
         match self.space.compaction {
             Some(Compaction::Requested { start }) if now >= start => {
-                let sizes = footprints
-                    .iter()
-                    .map(|(_, of)| of.state_bytes + of.log_bytes);
+                let footprints = self.replicas.values().map(Replica::footprint);
+                let sizes = footprints.map(|of| of.state_bytes + of.log_bytes);
                 let seconds = sizes.sum::<usize>() / SNAPSHOT_BYTES_PER_SECOND;
                 let deadline = now + COMPACTION_TIMEOUT + Duration::from_secs(seconds as u64);
                 self.space.compaction = Some(Compaction::Running { deadline });
-                self.replicas
-                    .values_mut()
-                    .for_each(Replica::begin_compaction);
+                self.visit_all(now, effects, |replica, _| {
+                    replica.begin_compaction();
+                    Ok(())
+                })?;
             }
             Some(Compaction::Running { deadline }) => {
                 let replicas = self.replicas.iter();
@@ -148,7 +168,7 @@ impl Host {
                     .clone()
                     .any(|(_, replica)| replica.can_take_snapshot());
                 let skipped: Vec<ServerId> = pending.map(|(server, _)| *server).collect();
-                if is_over || now >= deadline {
+                if is_over || (now >= deadline && self.schedule.is_calm()) {
                     self.space.compaction = None;
                     for to in std::mem::take(&mut self.space.clients) {
                         let skipped = skipped.clone();
@@ -158,6 +178,7 @@ impl Host {
             }
             Some(Compaction::Requested { .. }) | None => {}
         }
+        Ok(())
     }
 }
 

@@ -7,6 +7,7 @@
 //! nested calls, while the remaining servers work as usual. Hosts that stop at the same time wait
 //! for each other.
 
+use super::schedule::TURNS_MAX;
 use super::{Effect, Host};
 use crate::clock::Time;
 use crate::identity::{HostId, ServerId};
@@ -84,7 +85,7 @@ impl Host {
         });
         let idle: Vec<ServerId> = idle.map(|replica| replica.entry.id).collect();
         idle.into_iter()
-            .try_for_each(|server| self.with_replica(server, now, effects, Replica::hand_over))
+            .try_for_each(|server| self.visit(server, now, effects, Replica::hand_over))
     }
 
     /// Returns the shutdown progress of another host if it is reachable.
@@ -113,10 +114,28 @@ impl Host {
     }
 
     pub(super) fn hand_over(&mut self, now: Time, effects: &mut Vec<Effect>) -> Result<(), Fatal> {
-        let servers: Vec<ServerId> = self.replicas.keys().copied().collect();
-        servers.into_iter().try_for_each(|server| {
-            self.with_replica(server, now, effects, |replica, cx| replica.hand_over(cx))
-        })
+        self.release(|_| true, now, effects)
+    }
+
+    /// Tells the chosen replicas that the host is about to stop, and wakes some of those that are still
+    /// needed. Called repeatedly.
+    fn release(
+        &mut self,
+        is_chosen: fn(&Replica) -> bool,
+        now: Time,
+        effects: &mut Vec<Effect>,
+    ) -> Result<(), Fatal> {
+        self.visit_all(now, effects, |replica, cx| match is_chosen(replica) {
+            true => replica.hand_over(cx),
+            false => Ok(()),
+        })?;
+        let needed = self
+            .replicas
+            .values()
+            .filter(|it| is_chosen(it) && it.is_needed());
+        let next = Vec::from_iter(needed.map(|it| it.entry.id).take(TURNS_MAX));
+        (next.into_iter())
+            .try_for_each(|server| self.with_replica(server, now, effects, |_, _| Ok(())))
     }
 
     /// Whether any server, or the directory, still depends on its replica on this host.
@@ -129,25 +148,18 @@ impl Host {
     /// them has left its group or saved a snapshot from which another version of the program can
     /// continue.
     pub fn rest(&mut self, now: Time, effects: &mut Vec<Effect>) -> bool {
-        let replays = |replica: &&Replica| replica.entry.all_execute();
-        let replicas = self.replicas.values().filter(replays);
-        let servers: Vec<ServerId> = replicas.map(|replica| replica.entry.id).collect();
-        for server in servers {
-            if let Err(why) = self.with_replica(server, now, effects, Replica::hand_over) {
-                effects.push(Effect::Fail(why));
-            }
+        let replays = |replica: &Replica| replica.entry.all_execute();
+        if let Err(why) = self.release(replays, now, effects) {
+            effects.push(Effect::Fail(why));
         }
-        !self
-            .replicas
-            .values()
-            .filter(replays)
-            .any(Replica::is_needed)
+        !(self.replicas.values()).any(|replica| replays(replica) && replica.is_needed())
     }
 
     /// Stops all replicas and their blocked methods. No message is sent, so other hosts see a
     /// crash. No event may be delivered afterwards.
     pub fn end(&mut self) {
         self.stores = None;
+        self.schedule = Default::default();
         for replica in std::mem::take(&mut self.replicas).into_values() {
             replica.end(&mut Vec::new());
         }

@@ -39,8 +39,7 @@ impl Drop for Stores {
 }
 
 fn stores(catalogue: &Catalogue) -> impl Iterator<Item = ServerId> {
-    let stores = catalogue.entries().filter(|it| it.layout().is_some());
-    stores.map(|entry| entry.id)
+    catalogue.index.blob_stores.iter().copied()
 }
 
 impl Host {

@@ -14,19 +14,20 @@ impl Host {
         self.clocks.set_own(system, now);
     }
 
-    /// Corrects the cluster clock, and lets each replica check whether its `now ()` is frozen. Called at
-    /// each heartbeat.
+    /// Corrects the cluster clock, and lets these replicas check their timers and whether their
+    /// `now ()` is frozen. Called at each heartbeat.
     pub(super) fn tend_clocks(
         &mut self,
+        servers: &[ServerId],
         now: Time,
         effects: &mut Vec<Effect>,
     ) -> Result<(), Fatal> {
         self.clocks
             .tick(self.peers.len(), now.since(self.started), now);
         effects.extend(self.clock_note().map(Effect::Note));
-        let servers: Vec<ServerId> = self.replicas.keys().copied().collect();
-        servers.into_iter().try_for_each(|server| {
-            self.with_replica(server, now, effects, |replica, cx| {
+        servers.iter().try_for_each(|server| {
+            self.visit(*server, now, effects, |replica, cx| {
+                replica.follow_clock(cx);
                 replica.watch_time(cx);
                 Ok(())
             })

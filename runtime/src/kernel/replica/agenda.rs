@@ -47,6 +47,8 @@ pub(super) struct Attendant {
     /// The due time for which a tick came too early, and the pause before the next.
     early: Option<(i64, Duration)>,
     next_tick: Option<Time>,
+    /// Whether a timer was due at the last check.
+    is_due: bool,
     next_sweep: Option<Time>,
 }
 
@@ -65,6 +67,11 @@ impl Attendant {
             .chain(self.next_sweep)
             .min()
             .unwrap_or(Time::NEVER)
+    }
+
+    /// Whether no call is waiting and no timer is due.
+    pub fn is_idle(&self) -> bool {
+        self.next_sweep.is_none() && self.callers.is_empty() && !self.is_due
     }
 
     /// Returns the numbers of waiting calls and of timers.
@@ -139,7 +146,7 @@ impl Replica {
             .as_ref()
             .is_none_or(|old| (old.due(), old.ticks()) != (new.due(), new.ticks()))
         {
-            attendant.next_tick = new.due().map(|_| cx.now);
+            (attendant.next_tick, attendant.is_due) = (new.due().map(|_| cx.now), false);
         }
         if new.waiting_count() > 0 {
             attendant.next_sweep.get_or_insert(cx.now + REPEAT);
@@ -260,11 +267,28 @@ impl Replica {
             .next_tick
             .take_if(|at| *at <= cx.now)
             .is_some()
-            && let Some(sequence) = self.due_tick(cx)
         {
-            self.send_to_self((0, sequence), Call::encode(&[], &[&TICK.to_le_bytes()]), cx)?;
+            let sequence = self.due_tick(cx);
+            if self.attendant.is_due {
+                // A replica that does not serve wakes too, in case it has to take over.
+                self.wake_up(cx);
+            }
+            if let Some(sequence) = sequence {
+                self.send_to_self((0, sequence), Call::encode(&[], &[&TICK.to_le_bytes()]), cx)?;
+            }
         }
         Ok(())
+    }
+
+    /// Brings the next check for a due timer forward, if the cluster clock has been corrected.
+    pub(in crate::kernel) fn follow_clock(&mut self, cx: &HostContext<'_>) {
+        let attendant = &mut self.attendant;
+        let due = attendant.agenda.as_ref().and_then(|agenda| agenda.due());
+        if let Some((next, due)) = attendant.next_tick.as_mut().zip(due)
+            && !attendant.is_due
+        {
+            *next = (*next).min(cx.now + Time::from_nanos(due).since(cx.clocks.time(cx.now)));
+        }
     }
 
     /// Returns the sequence number of a tick that must be sent now, and schedules the next check.
@@ -277,9 +301,9 @@ impl Replica {
         );
         let remaining =
             u64::try_from(due.saturating_sub(cx.clocks.time(cx.now).nanos())).unwrap_or(0);
+        attendant.is_due = remaining == 0;
         let pause = match attendant.sent {
-            // The cluster clock can be corrected, so a distant time is checked repeatedly.
-            _ if remaining > 0 => Duration::from_nanos(remaining).min(REPEAT),
+            _ if remaining > 0 => Duration::from_nanos(remaining),
             _ if !attends => {
                 attendant.sent = None;
                 STANDBY

@@ -39,12 +39,19 @@ impl Replica {
         let server = self.entry.id;
         let mut outputs = std::mem::take(&mut self.outputs);
         for output in outputs.drain(..) {
+            let Some(output) = self.quiet.hold(output) else {
+                continue;
+            };
+            if let Output::Committed { .. } = output {
+                self.quiet.state.note_work(cx.now);
+            }
             match output {
                 Output::Send { to, message } => {
                     cx.effects.push(Effect::ToPeer {
                         to: HostId(to.0),
                         server,
                         message,
+                        offer: None,
                     });
                 }
                 Output::Multicast { to, packets } => {

@@ -137,6 +137,7 @@ impl Replica {
         let index = status.committed.0 + status.behind;
         if !self.volatile && index > 0 {
             self.space.compaction = Some(index);
+            self.disturb();
         }
     }
 

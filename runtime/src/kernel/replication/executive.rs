@@ -9,10 +9,10 @@ use super::{
     hosts_of,
 };
 use crate::call::directory::{DirectoryCall, ServerSpec};
-use crate::identity::HostId;
+use crate::identity::{HostId, ServerId};
 use crate::kernel::directory::{Catalogue, Entry, PendingMove};
 use crate::kernel::fatal::Fatal;
-use crate::protocol::executive::{Backup, Config, Configuration, Executive};
+use crate::protocol::executive::{Announce, Backup, Config, Configuration, Executive};
 use crate::protocol::{Output, Protocol, ReplicaId, Status};
 use crate::status::ReplicaStatus;
 use crate::storage::Kept;
@@ -75,7 +75,16 @@ impl Policy for Record {
 
     fn start(&self, start: Start, out: &mut Vec<Output>) -> Result<Box<dyn Protocol>, Fatal> {
         let first = Configuration::new(start.first).ok_or(Fatal::InvalidGroup(start.server))?;
+        // Consecutive servers get different leaders. The directory starts with the first host.
+        let members = first.replica_ids().len() as u64;
+        let first_leader = start.server.0.saturating_sub(1) % members;
         let config = Config {
+            first_leader: usize::try_from(first_leader).unwrap_or(0),
+            // The hosts act on the directory's commits, for example by starting replicas.
+            announce: match start.server {
+                ServerId::DIRECTORY => Announce::Promptly,
+                _ => Announce::Piggybacked,
+            },
             contacts: start.contacts,
             voter: start.kept == Kept::All,
             has_lost_data: start.kept == Kept::Lost,

@@ -38,6 +38,14 @@ impl Bft {
         expiries.recent.get_or_insert((watermark, now));
     }
 
+    /// Whether every eviction so far may be reported.
+    pub(super) fn have_expiries_aged(&self) -> bool {
+        let sessions = self.sessions();
+        let is_same = |table: &Option<Sessions>| table.as_ref() == Some(sessions);
+        self.expiries.aged == sessions.watermark(Caller::Program)
+            && (!self.config.has_terms || self.expiries.tables.iter().all(is_same))
+    }
+
     /// Makes the clients of recently expired sessions ask again later.
     pub(super) fn withhold_recent_expiries(&self, outputs: &mut [Output]) {
         let aged = self.expiries.tables[0].as_ref();

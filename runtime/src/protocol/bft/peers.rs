@@ -200,6 +200,16 @@ impl Bft {
         }
     }
 
+    /// Whether every reachable replica is connected, and reports the same results as this one.
+    pub(super) fn agrees_with_peers(&self) -> bool {
+        let agrees = |id: ReplicaId| {
+            let progress = self.peers.get(&id).and_then(|peer| peer.progress);
+            let differs = progress.is_some_and(|(_, it, _)| self.executor.contradicts(it.executed));
+            !self.is_reachable(id) || (self.is_connected(id) && !differs)
+        };
+        self.others().into_iter().all(agrees)
+    }
+
     /// Asks for a checkpoint if another replica's results differ. The certificate then shows who is
     /// wrong, and gives that replica the right state.
     fn audit(&mut self, out: &mut Vec<Output>) {

@@ -14,6 +14,8 @@ use crate::protocol::{ReplicaId, Settings};
 pub enum Announce {
     /// By including its index in the next proposal or heartbeat.
     Piggybacked,
+    /// Like `Piggybacked`, but with a message of its own if there is no next proposal yet.
+    Promptly,
     /// Immediately, to all replicas and with the full command.
     InFull,
 }
@@ -44,12 +46,15 @@ pub struct Config {
     /// No further command is proposed while the uncommitted proposals total this many bytes or
     /// more, so that the votes for them fit in one message.
     pub window_bytes: usize,
-    /// Maximum time that a batch waits for an execution in progress.
+    /// Maximum time that a batch waits for an execution in progress, or for earlier proposals to
+    /// commit.
     pub batch_delay: Duration,
     /// Time for which a request group with a failed precondition stays open, in case a request
     /// arrives that satisfies the precondition.
     pub group_delay: Duration,
     pub announce: Announce,
+    /// The position in `configuration` of the member that should be the first leader.
+    pub first_leader: usize,
     pub settings: Settings,
 }
 
@@ -68,9 +73,10 @@ impl Config {
             election_max: Duration::from_millis(300),
             window: 8,
             window_bytes: 4 << 20,
-            batch_delay: Duration::from_millis(1),
+            batch_delay: Duration::from_millis(2),
             group_delay: Duration::from_millis(2),
             announce: Announce::Piggybacked,
+            first_leader: 0,
             settings: Settings::default(),
         }
     }

@@ -25,7 +25,7 @@ use super::command::Ballot;
 use super::config::Config;
 use super::configuration::{Configuration, ReplicaSet};
 use super::handover::Handover;
-use super::heartbeat::{Candidacy, Heartbeat};
+use super::heartbeat::{Advice, Candidacy, Heartbeat};
 use super::links::Link;
 use super::pre_vote::PreVote;
 use super::stale_recovery::Answered;
@@ -74,6 +74,8 @@ pub(super) struct Election {
 #[derive(Debug, Clone)]
 struct Peer {
     heard: Option<Time>,
+    /// Whether the host's failure detector has reported the peer as unreachable.
+    is_down: bool,
     hears_me: bool,
     votes: bool,
     stands: Candidacy,
@@ -95,6 +97,7 @@ impl Peer {
     /// The state of a peer from which nothing has been received.
     const UNKNOWN: Peer = Peer {
         heard: None,
+        is_down: false,
         hears_me: false,
         votes: false,
         stands: Candidacy::No,
@@ -315,6 +318,21 @@ impl Election {
         })
     }
 
+    /// Returns the members that the host's failure detector has not reported as unreachable.
+    pub(super) fn reachable(&self) -> ReplicaSet {
+        self.replica_ids(|peer| !peer.is_down)
+    }
+
+    /// Returns the ballot of the leader, if it has been heard within the minimum election timeout.
+    pub(super) fn recent_leader(&self, config: &Config, now: Time) -> Option<Ballot> {
+        let (_, ballot) = self.leader?;
+        (self.leader_age(now)? < config.election_min).then_some(ballot)
+    }
+
+    pub(super) fn forget_echoes(&mut self) {
+        self.peers.iter_mut().for_each(|it| it.link.forget_echo());
+    }
+
     /// Returns the links to all other members.
     pub(super) fn links(&self) -> impl Iterator<Item = (ReplicaId, &Link)> {
         let all = self.configuration.replica_ids().iter().copied();
@@ -345,18 +363,38 @@ impl Executive {
     pub(super) fn start_election_timer(&mut self) {
         let (least, most) = self.election_range();
         let alone = self.configuration().replica_ids() == [self.config.replica_id];
-        let fresh = self.next_ballot == Ballot::ZERO;
-        let first = self.configuration().position(self.config.replica_id) == Some(0);
         let beat = self.config.settings.heartbeat;
-        let delay = match (alone, fresh && first) {
+        let delay = match (alone, self.is_new_group() && self.should_lead_first()) {
             (true, _) => Duration::ZERO,
-            // As far as this replica can tell, there has never been a leader. The first member gets
-            // a shorter timeout than the others, so that a new group does not start with competing
-            // candidates.
+            // One member gets a shorter timeout than the others, so that a new group does not start
+            // with competing candidates.
             (false, true) => self.random.between(beat, beat * 2),
             (false, false) => self.random.between(least, most),
         };
         self.election.election_at = self.now + delay;
+    }
+
+    /// Whether there has never been a ballot, as far as this replica can tell.
+    fn is_new_group(&self) -> bool {
+        self.next_ballot.max(self.election.highest_seen) == Ballot::ZERO
+    }
+
+    fn should_lead_first(&self) -> bool {
+        self.configuration().position(self.config.replica_id) == Some(self.config.first_leader)
+    }
+
+    /// Elects the first leader of a new group without waiting for timers. `is_news` is whether the
+    /// heartbeat of `from` has shown that one of the two replicas had not heard of the other yet.
+    fn hasten_first_election(&mut self, from: ReplicaId, is_news: bool, out: &mut Vec<Output>) {
+        if !is_news || !self.is_new_group() || self.election.pre_vote.is_asking() {
+            return;
+        }
+        let is_ready = self.eligibility() == Eligibility::Can && self.may_lead() == MayServe::Yes;
+        if is_ready && self.should_lead_first() {
+            self.request_pre_votes(out);
+        } else {
+            self.tell(from, Advice::None, out);
+        }
     }
 
     /// Restarts the election timeout after new evidence of a leader.
@@ -423,9 +461,12 @@ impl Executive {
         let me = self.configuration().position(self.config.replica_id);
         let now = self.now;
         let began = self.election.began;
+        let mut is_news = false;
         if let Some(peer) = self.election.peer(from) {
+            let hears_me = me.is_some_and(|me| ReplicaSet(heartbeat.hears).contains(me));
+            is_news = !peer.link.has_echo() || (hears_me && !peer.hears_me);
             peer.link.heard(&heartbeat.timing, began, now);
-            peer.hears_me = me.is_some_and(|me| ReplicaSet(heartbeat.hears).contains(me));
+            peer.hears_me = hears_me;
             peer.stands = heartbeat.stands;
             peer.votes = heartbeat.votes;
             peer.promised = heartbeat.promised;
@@ -453,6 +494,7 @@ impl Executive {
         self.handle_my_next_ballot(heartbeat.promised, heartbeat.alive, out);
         self.handle_success(from, heartbeat.frontier, out);
         self.handle_advice(from, heartbeat, out);
+        self.hasten_first_election(from, is_news, out);
     }
 
     /// Handles a hint from the host's failure detector.
@@ -460,13 +502,12 @@ impl Executive {
         self.retain_learners(replica_ids);
         let leader = self.election.leader.map(|(leader, _)| leader);
         for replica_id in self.config.configuration.replica_ids() {
-            if *replica_id == self.config.replica_id || replica_ids.contains(replica_id) {
-                continue;
-            }
             let Some(peer) = self.election.peer(*replica_id) else {
                 continue;
             };
-            if peer.heard.take().is_none() {
+            peer.is_down =
+                *replica_id != self.config.replica_id && !replica_ids.contains(replica_id);
+            if !peer.is_down || peer.heard.take().is_none() {
                 continue;
             }
             peer.stands = Candidacy::No;

@@ -10,6 +10,9 @@
 //! is *deferred*, and gets a final attempt in the second round. A *step* is the journal entry that
 //! must be committed before a method calls other servers. The *driver* is the kernel or simulator
 //! that performs the protocol's I/O and runs methods.
+//!
+//! A leader without uncommitted proposals proposes each result at once. Otherwise it *gathers* the
+//! results until those proposals commit, so the batches grow with the load.
 
 #[cfg(test)]
 mod tests;
@@ -104,14 +107,14 @@ impl Executor {
         !self.batch.is_empty()
     }
 
-    /// Returns the next deadline: the time at which a batch stops waiting for the execution in
-    /// progress, or at which the deferred requests get their final attempt. `room` is whether the
+    /// Returns the next deadline: the time at which a batch stops waiting, or at which the deferred
+    /// requests get their final attempt. `room` is whether the
     /// window allows another proposal.
     pub(super) fn deadline(&self, config: &Config, room: bool) -> Time {
         match (&self.executing, self.batch.is_empty()) {
             // With a full window no timer is needed, because the next commit resumes the work.
             (_, false) if !room => Time::NEVER,
-            (Some(_), false) => self.batch_began + config.batch_delay,
+            (_, false) => self.batch_began + config.batch_delay,
             (None, _) if self.request_queue.is_first_round_over() => {
                 self.group_began + config.group_delay
             }
@@ -322,6 +325,10 @@ impl Executive {
                 return;
             }
             let room = leader.has_room(&self.config);
+            // A read can run only between two commands, so it ends the batch.
+            let gathers = leader.has_proposals()
+                && !leader.reads.has_arrivals()
+                && self.now < self.executor.batch_began + self.config.batch_delay;
             if !changes && self.executor.unproposed() == 0 && self.resume_open(out) {
                 return;
             }
@@ -335,9 +342,8 @@ impl Executive {
             let executor = &mut self.executor;
             let group_ended = !executor.request_queue.is_in_group();
             let first_round_over = executor.request_queue.is_first_round_over();
-            if !executor.batch.is_empty()
-                && (group_ended || first_round_over || executor.is_batch_full(&self.config))
-            {
+            let is_complete = (group_ended && !gathers) || first_round_over;
+            if executor.has_batch() && (is_complete || executor.is_batch_full(&self.config)) {
                 if !room {
                     return;
                 }

@@ -42,6 +42,13 @@ pub(super) struct Handover {
     asked: Option<Time>,
 }
 
+impl Handover {
+    /// Whether a peer is so much better connected that it may soon be asked to take over.
+    pub(super) fn is_considered(&self) -> bool {
+        self.slow_since.is_some()
+    }
+}
+
 impl Executive {
     /// Returns the round-trip time to a quorum that this replica would have as leader, or `None` if
     /// it may not lead.

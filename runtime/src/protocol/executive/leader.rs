@@ -345,11 +345,17 @@ impl Executive {
     /// Commits, in order, the proposals that have a quorum, then resumes the work that was waiting
     /// for room in the window.
     pub(super) fn commit_chosen(&mut self, out: &mut Vec<Output>) {
+        let commits = self.is_chosen(0);
         while self.is_chosen(0) {
             self.commit_first(out);
         }
         self.send_window(out);
         self.run_waiting(out);
+        let is_last = matches!(&self.role, RoleState::Leading(it) if !it.has_proposals());
+        if commits && is_last && self.config.announce == Announce::Promptly {
+            let frontier = self.log.frontier();
+            self.broadcast(&Message::Success { frontier }, out);
+        }
     }
 
     /// Commits the first proposal, whose precedent is already committed.

@@ -83,6 +83,15 @@ impl Link {
         self.latest.map(|(sent, came)| (sent, now.since(came)))
     }
 
+    pub(super) fn has_echo(&self) -> bool {
+        self.latest.is_some()
+    }
+
+    /// Drops the echo. Its age is wrong after the clock has been stopped.
+    pub(super) fn forget_echo(&mut self) {
+        self.latest = None;
+    }
+
     /// Returns the smoothed round-trip time, or `None` before the first measurement.
     pub(super) fn round_trip(&self) -> Option<Duration> {
         self.answered.map(|_| self.round_trip)

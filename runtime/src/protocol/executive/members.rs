@@ -64,6 +64,11 @@ impl Executive {
         self.config.voter && self.is_member()
     }
 
+    pub(super) fn wants_other_members(&self) -> bool {
+        let wanted = self.members.wanted.as_ref();
+        wanted.is_some_and(|wanted| wanted != self.configuration())
+    }
+
     /// Sets the target membership.
     pub(super) fn handle_members(
         &mut self,

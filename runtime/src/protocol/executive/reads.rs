@@ -107,6 +107,11 @@ impl Reads {
         self.arrived.len() + usize::from(self.executing.is_some()) + self.executed.len()
     }
 
+    /// Whether a read is waiting for execution.
+    pub(super) fn has_arrivals(&self) -> bool {
+        !self.arrived.is_empty()
+    }
+
     pub(super) fn is_executing(&self) -> bool {
         self.executing.is_some()
     }

@@ -97,16 +97,18 @@ impl RequestQueue {
         } = self.waiting.entry(id.session).or_default();
         *acknowledged = request.acknowledged.max(*acknowledged);
         let replaced = requests.insert(id.sequence, request);
-        let kept = requests.split_off(&acknowledged.saturating_add(1));
-        let dropped = std::mem::replace(requests, kept);
+        let mut dropped = Vec::new();
+        while let Some(first) = requests.first_entry().filter(|it| it.key() <= acknowledged) {
+            dropped.push(first.remove());
+        }
         if requests.is_empty() {
             self.waiting.remove(&id.session);
         }
-        let gone = replaced.iter().chain(dropped.values());
+        let gone = replaced.iter().chain(&dropped);
         gone.for_each(|request| self.count_removed(request));
         self.queue.push_back(id.session);
         self.stuck.remove(&id.session);
-        dropped.into_values().map(|request| request.id).collect()
+        dropped.into_iter().map(|request| request.id).collect()
     }
 
     /// Gives a session another slot, because one of its requests may have become runnable.

@@ -149,6 +149,21 @@ impl Epochs {
             .find(|other| other.member.replica_id == replica_id)
     }
 
+    /// Whether all members are present, and no replica can be added or removed at the moment.
+    pub(super) fn is_settled(&self, me: Member) -> bool {
+        let active = &self.group.active;
+        let is_present = |member: &Member| {
+            let other = self.other(member.replica_id);
+            *member == me || other.is_some_and(|it| it.member == *member && !it.stops)
+        };
+        let mut missing = self.wanted.iter().filter(|id| active.place(**id).is_none());
+        let has_surplus = missing.clone().count() == 0 && active.members.len() > self.wanted.len();
+        self.group.next.is_none()
+            && !has_surplus
+            && active.members.iter().all(is_present)
+            && !missing.any(|id| self.is_reachable(*id))
+    }
+
     /// Whether another member appears to have failed or restarted.
     pub(super) fn is_gone(&self, member: Member, now: Time) -> bool {
         match self.other(member.replica_id) {

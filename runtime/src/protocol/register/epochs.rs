@@ -103,7 +103,7 @@ impl Register {
     }
 
     /// Returns the epoch to propose, if one is needed and can become active.
-    fn successor(&self) -> Option<Epoch> {
+    pub(super) fn successor(&self) -> Option<Epoch> {
         let group = &self.config.group;
         let members = match &group.next {
             None => self.members_among(&self.wanted)?,

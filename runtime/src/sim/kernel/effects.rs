@@ -9,11 +9,10 @@ use crate::identity::{HostId, ServerId};
 use crate::kernel::driver::known;
 use crate::kernel::host::{Effect, Peer};
 use crate::kernel::replica::{ClientId, HashJob};
-use crate::message::{ToClient, ToPeer};
+use crate::message::{Offer, ToClient, ToPeer};
 use crate::protocol::WriteSequence;
 use crate::status::HostStatus;
 use crate::storage::log_name;
-use crate::wire::{Wire, Writer};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,12 +27,13 @@ impl SimulatedHost {
                 to,
                 server,
                 message,
-            } => self.send_to_group(&[to], server, &message, inner),
+                offer,
+            } => self.send_to_group(&[to], server, (&message, offer), inner),
             Effect::Multicast {
                 to,
                 server,
                 packets,
-            } => self.send_to_group(&to, server, &packets.concat(), inner),
+            } => self.send_to_group(&to, server, (&packets.concat(), None), inner),
             Effect::Heartbeat(message) => {
                 for to in self.peers.keys().copied().collect::<Vec<_>>() {
                     self.send(to, message.clone(), inner);
@@ -88,6 +88,8 @@ impl SimulatedHost {
             Effect::Tell { to, message } => self.send(to, message, inner),
             Effect::Run(job) => inner.for_kernel(now, place, ForKernel::Run(job)),
             Effect::Close(server) => self.folder.drives.close(server).map_err(Stop::Disk)?,
+            // A simulated disk has no descriptors.
+            Effect::CloseFiles(_) => {}
             Effect::Peers(peers) => self.follow(&peers, inner),
             Effect::RecordProgram(id) => self.folder.programs.push(id),
             Effect::Status { to, status, jobs } => self.answer_status(to, status, jobs, inner),
@@ -167,15 +169,18 @@ impl SimulatedHost {
         &mut self,
         to: &[HostId],
         server: ServerId,
-        message: &[u8],
+        (message, offer): (&[u8], Option<Offer>),
         inner: &mut Inner,
     ) {
         let Some(core) = &self.core else { return };
-        let mut bytes = Writer::new();
-        core.sender().write(&mut bytes);
-        ToPeer::Group { server, message }.write(&mut bytes);
+        let bytes = ToPeer::Group {
+            server,
+            message,
+            offer,
+        }
+        .sent_by(core.sender());
         for to in to {
-            self.send(*to, bytes.as_slice().to_vec(), inner);
+            self.send(*to, bytes.clone(), inner);
         }
     }
 

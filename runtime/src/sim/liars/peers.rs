@@ -68,9 +68,27 @@ impl Liars {
         let mut bytes = Writer::new();
         sender.write(&mut bytes);
         match message {
-            ToPeer::Group { server, message } => {
+            // Claim to be quiet, whether or not the other replicas are ready.
+            ToPeer::Group {
+                server,
+                offer: Some(offer),
+                ..
+            } if forger.random.one_in(2) => {
+                let token = forger.random.one_in(2).then_some(offer.token);
+                ToPeer::Quiet { server, token }.write(&mut bytes);
+            }
+            ToPeer::Group {
+                server,
+                message,
+                offer,
+            } => {
                 let message = &forger.group_message(server, message)?;
-                ToPeer::Group { server, message }.write(&mut bytes);
+                ToPeer::Group {
+                    server,
+                    message,
+                    offer,
+                }
+                .write(&mut bytes);
             }
             other => forger.host_message(other).write(&mut bytes),
         }

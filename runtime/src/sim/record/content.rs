@@ -68,7 +68,13 @@ pub(super) fn short(session: u128) -> String {
 
 /// Describes a message between kernels. Returns `None` for heartbeats.
 pub(in crate::sim) fn of_peer(message: &[u8], names: &Names) -> Option<Content> {
-    let Ok((_, ToPeer::Group { server, message })) = ToPeer::with_sender(message) else {
+    let Ok((
+        _,
+        ToPeer::Group {
+            server, message, ..
+        },
+    )) = ToPeer::with_sender(message)
+    else {
         return None;
     };
     if let Ok(messages) = multicast::Message::all(message) {

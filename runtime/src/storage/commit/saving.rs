@@ -70,7 +70,10 @@ impl Saving {
         let is_free = match request {
             Request::Append { .. } => self.write_sequence.is_none(),
             Request::Snapshot { write_sequence, .. } => write_sequence.is_none(),
-            Request::Saved(_) | Request::NoRoom(_) | Request::AfterCompactions(_) => true,
+            Request::Saved(_)
+            | Request::NoRoom(_)
+            | Request::AfterCompactions(_)
+            | Request::CloseFiles => true,
             Request::Add { .. } | Request::Remove(_) | Request::Share(_) => false,
         };
         !is_free

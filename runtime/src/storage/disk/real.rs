@@ -220,6 +220,19 @@ impl DiskFile for RealFile {
         !is_out_of_space
     }
 
+    fn prewrite(&mut self, bytes: usize) {
+        if let Some(file) = &self.unsynced {
+            // If the disk is full, the next writes extend the file as usual.
+            let _ = file.write_all_at(&vec![0; bytes], self.length);
+        }
+    }
+
+    fn close(&mut self) {
+        if let Some(file) = self.idle.take().and_then(|id| self.descriptors.take(id)) {
+            self.descriptors.close(file);
+        }
+    }
+
     fn free(&mut self, pause: &mut dyn FnMut()) {
         // If the file has already been closed, the operating system has freed its space.
         if let Some(mut file) = self.take_if_open() {

@@ -31,7 +31,8 @@ pub(super) fn read(
     Ok(found.and_then(|(found_owner, durable)| (found_owner == owner).then_some(durable)))
 }
 
-/// Durably creates the mark with the given record number.
+/// Creates the mark with the given record number. It is synced unless the log is empty, in which case
+/// it says no more than a missing mark.
 ///
 /// # Errors
 /// Fails on an I/O error.
@@ -43,8 +44,11 @@ pub(super) fn create(
     let path = disk.describe(NAME);
     let failed = |action, error: io::Error| StorageError::io(action, path.clone(), &error);
     let mut file = disk.create(NAME).map_err(|error| failed("create", error))?;
-    file.write(&record::header(MARK, owner, durable))
+    file.replace(&record::header(MARK, owner, durable))
         .map_err(|error| failed("write", error))?;
+    if durable == 0 {
+        return Ok(file);
+    }
     file.sync().map_err(|error| failed("sync", error))?;
     disk.sync_folder()
         .map_err(|error| failed("sync the folder of", error))?;

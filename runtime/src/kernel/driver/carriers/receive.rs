@@ -85,7 +85,12 @@ impl Driver {
         let messages = batch.packets.iter().map(|(&(host, server), message)| {
             let mut to = Writer::with_capacity(HEAD_BYTES_MAX + message.len());
             Sender { cluster, host }.write(&mut to);
-            ToPeer::Group { server, message }.write(&mut to);
+            ToPeer::Group {
+                server,
+                message,
+                offer: None,
+            }
+            .write(&mut to);
             (host, to.into_bytes())
         });
         let messages: Vec<_> = messages.collect();

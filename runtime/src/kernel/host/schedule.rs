@@ -1,0 +1,152 @@
+//! Indexes of a host's replicas, so that its periodic work does not grow with the number of quiet ones.
+//!
+//! A request or a message wakes a quiet replica at once. News that concerns all replicas, such as
+//! the loss of a host, only *disturbs* them. They then wake in turns, a limited number at a time, so
+//! that thousands of elections cannot delay the servers that clients are calling.
+
+use crate::clock::Time;
+use crate::identity::ServerId;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// Maximum number of replicas that have a turn at the same time.
+pub(super) const TURNS_MAX: usize = 64;
+/// A turn ends when its replica is quiet again, or after this long.
+const TURN: Duration = Duration::from_secs(2);
+
+/// A replica's position in the indexes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::kernel) struct Slot {
+    pub wake: Time,
+    pub activity: Activity,
+}
+
+impl Slot {
+    /// The slot of a replica that is in no index.
+    pub const NONE: Self = Self {
+        wake: Time::NEVER,
+        activity: Activity::Quiet,
+    };
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::kernel) enum Activity {
+    Awake,
+    /// Quiet, and waiting for a turn.
+    Disturbed(Urgency),
+    Quiet,
+}
+
+/// The order in which disturbed replicas get their turns.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(in crate::kernel) enum Urgency {
+    /// A call would have to wait for an election or a membership change.
+    Unavailable,
+    Available,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Schedule {
+    timers: BTreeSet<(Time, ServerId)>,
+    awake: BTreeSet<ServerId>,
+    disturbed: BTreeSet<(Urgency, ServerId)>,
+    /// The end of each turn.
+    turns: BTreeMap<ServerId, Time>,
+}
+
+impl Schedule {
+    /// Moves a replica from one slot to another.
+    pub fn update(&mut self, server: ServerId, from: Slot, to: Slot) {
+        if from.wake != to.wake {
+            self.timers.remove(&(from.wake, server));
+            if to.wake != Time::NEVER {
+                self.timers.insert((to.wake, server));
+            }
+        }
+        if from.activity == to.activity {
+            return;
+        }
+        match from.activity {
+            Activity::Awake => {
+                self.awake.remove(&server);
+                self.turns.remove(&server);
+            }
+            Activity::Disturbed(urgency) => drop(self.disturbed.remove(&(urgency, server))),
+            Activity::Quiet => {}
+        }
+        match to.activity {
+            Activity::Awake => drop(self.awake.insert(server)),
+            Activity::Disturbed(urgency) => drop(self.disturbed.insert((urgency, server))),
+            Activity::Quiet => {}
+        }
+    }
+
+    /// Returns the time of the earliest timer.
+    pub fn wake(&self) -> Time {
+        self.timers.first().map_or(Time::NEVER, |(at, _)| *at)
+    }
+
+    /// Returns the replicas whose timers have expired.
+    pub fn due(&self, now: Time) -> Vec<ServerId> {
+        let due = self.timers.iter().take_while(|(at, _)| *at <= now);
+        due.map(|(_, server)| *server).collect()
+    }
+
+    pub fn awake(&self) -> impl Iterator<Item = ServerId> + Clone + '_ {
+        self.awake.iter().copied()
+    }
+
+    /// Whether no replica is waiting for a turn.
+    pub fn is_calm(&self) -> bool {
+        self.disturbed.is_empty()
+    }
+
+    /// Gives a turn to the next disturbed replica, if there is room. The caller must wake it.
+    pub fn next_turn(&mut self, now: Time) -> Option<ServerId> {
+        let (_, server) = *self.disturbed.first()?;
+        if self.turns.len() >= TURNS_MAX {
+            self.turns.retain(|_, end| *end > now);
+        }
+        (self.turns.len() < TURNS_MAX).then(|| {
+            self.turns.insert(server, now + TURN);
+            server
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn slot(activity: Activity) -> Slot {
+        Slot {
+            activity,
+            ..Slot::NONE
+        }
+    }
+
+    #[test]
+    fn disturbed_replicas_wake_in_turns_with_unavailable_servers_first() {
+        let mut schedule = Schedule::default();
+        let disturbed = |server: ServerId| match server.0 {
+            200 => slot(Activity::Disturbed(Urgency::Unavailable)),
+            _ => slot(Activity::Disturbed(Urgency::Available)),
+        };
+        for server in (1..=200).map(ServerId) {
+            schedule.update(server, Slot::NONE, disturbed(server));
+        }
+        let woken = |schedule: &mut Schedule, now| {
+            let next = || {
+                let server = schedule.next_turn(now)?;
+                schedule.update(server, disturbed(server), slot(Activity::Awake));
+                Some(server.0)
+            };
+            Vec::from_iter(std::iter::from_fn(next))
+        };
+        let first = Vec::from_iter([200].into_iter().chain(1..64));
+        assert_eq!(woken(&mut schedule, Time::ZERO), first);
+        schedule.update(ServerId(7), slot(Activity::Awake), Slot::NONE);
+        assert_eq!(woken(&mut schedule, Time::ZERO), [64]);
+        assert_eq!(woken(&mut schedule, Time::ZERO + TURN).len(), TURNS_MAX);
+    }
+}

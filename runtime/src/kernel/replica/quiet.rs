@@ -1,0 +1,185 @@
+//! A replica's side of [quiescence](super::quiescence): when it is settled, what it sends, and how
+//! it wakes.
+
+use super::quiescence::{Decision, Quiescence};
+use super::{HostContext, Replica};
+use crate::identity::HostId;
+use crate::kernel::fatal::Fatal;
+use crate::kernel::host::Effect;
+use crate::message::{Offer, ToPeer};
+use crate::protocol::{Input, Output, ReplicaId};
+use crate::wire::Writer;
+
+/// Maximum number of outputs that a quiet replica holds. Further ones are lost, as in the network.
+const HELD_MAX: usize = 16;
+
+#[derive(Debug, Default)]
+pub(super) struct Quiet {
+    pub state: Quiescence,
+    /// The messages that the state machine has produced while the replica was quiet.
+    held: Vec<Output>,
+}
+
+impl Quiet {
+    /// Takes an output if it is a message and the replica is quiet. Otherwise returns it.
+    pub fn hold(&mut self, output: Output) -> Option<Output> {
+        let is_message = matches!(
+            output,
+            Output::Send { .. } | Output::Multicast { .. } | Output::Directory(_)
+        );
+        if !is_message || !self.state.is_quiet() {
+            return Some(output);
+        }
+        if self.held.len() < HELD_MAX {
+            self.held.push(output);
+        }
+        None
+    }
+}
+
+impl Replica {
+    pub(in crate::kernel) fn is_quiet(&self) -> bool {
+        self.quiet.state.is_quiet()
+    }
+
+    /// Whether the replica is quiet, but has news that it must wake up for.
+    pub(in crate::kernel) fn is_disturbed(&self) -> bool {
+        self.quiet.state.is_disturbed()
+    }
+
+    /// Makes a quiet replica wake up when its turn comes.
+    pub(in crate::kernel) fn disturb(&mut self) {
+        self.quiet.state.disturb();
+    }
+
+    /// Ends a quiet period, if there is one.
+    pub(in crate::kernel) fn wake_up(&mut self, cx: &mut HostContext<'_>) {
+        if self.quiet.state.wake(cx.now) {
+            self.machine.resume();
+            self.outputs = std::mem::take(&mut self.quiet.held);
+            self.distribute(cx, &mut Default::default());
+        }
+    }
+
+    /// Stops the timers. A replica that is not settled then waits for its turn to wake.
+    pub(in crate::kernel) fn quiesce(&mut self, cx: &mut HostContext<'_>) {
+        self.quiet.state.quiesce(cx.now);
+        self.outputs = Vec::new();
+        self.state.work.shrink_to_fit();
+        if !self.volatile {
+            cx.effects.push(Effect::CloseFiles(self.entry.id));
+        }
+    }
+
+    /// Handles a message of the replication protocol, which may carry an offer.
+    pub(in crate::kernel) fn receive(
+        &mut self,
+        from: HostId,
+        (message, offer): (&[u8], Option<Offer>),
+        cx: &mut HostContext<'_>,
+    ) -> Result<(), Fatal> {
+        let state = &self.quiet.state;
+        if let Some(Offer { token, .. }) = offer
+            && state.is_quiet()
+            && state.agrees_to(token, cx.now)
+        {
+            self.announce_quiet([from], token, cx);
+            return Ok(());
+        }
+        self.wake_up(cx);
+        match offer {
+            Some(_) => self.quiet.state.note_offer(from, offer),
+            None => self.quiet.state.note_dissent(from),
+        }
+        let from = ReplicaId(from.0);
+        self.step(Input::Message { from, message }, cx)
+    }
+
+    /// Handles the news that a peer is quiet with this token or, with `None`, has no replica.
+    pub(in crate::kernel) fn peer_is_quiet(
+        &mut self,
+        from: HostId,
+        token: Option<u64>,
+        cx: &mut HostContext<'_>,
+    ) {
+        let Some(token) = token else {
+            return self.quiet.state.note_offer(from, None);
+        };
+        let agrees = !self.is_quiet() && self.quiet.state.agrees_to(token, cx.now);
+        if agrees && self.token() == Some(token) {
+            self.quiesce(cx);
+        }
+    }
+
+    /// Passes a tick to the state machine. If the replica is idle, it attaches an offer to the
+    /// resulting heartbeats, or becomes quiet.
+    pub(super) fn tick_machine(&mut self, cx: &mut HostContext<'_>) -> Result<(), Fatal> {
+        let first = cx.effects.len();
+        // No further tick is due unless the state machine requests one.
+        self.wake = crate::clock::Time::NEVER;
+        self.step(Input::Tick, cx)?;
+        let mut others = self.entry.all_hosts();
+        others.retain(|host| *host != cx.me);
+        let mut peers = others.clone();
+        peers.retain(|host| cx.detector.is_alive(*host));
+        let token = self.token();
+        match self.quiet.state.tick(token, &peers, cx.now) {
+            Decision::StayAwake => {}
+            Decision::Offer(own) => {
+                for effect in cx.effects.iter_mut().skip(first) {
+                    if let Effect::ToPeer { offer, .. } = effect {
+                        *offer = Some(own);
+                    }
+                }
+            }
+            Decision::Quiesce { token } => {
+                let is_heartbeat = |effect: &mut Effect| matches!(effect, Effect::ToPeer { .. });
+                cx.effects.extract_if(first.., is_heartbeat).for_each(drop);
+                self.announce_quiet(others, token, cx);
+                self.quiesce(cx);
+            }
+        }
+        Ok(())
+    }
+
+    fn announce_quiet(
+        &self,
+        hosts: impl IntoIterator<Item = HostId>,
+        token: u64,
+        cx: &mut HostContext<'_>,
+    ) {
+        let (server, token) = (self.entry.id, Some(token));
+        let message = ToPeer::Quiet { server, token }.sent_by(cx.sender);
+        for to in hosts {
+            let message = message.clone();
+            cx.effects.push(Effect::Tell { to, message });
+        }
+    }
+
+    /// Returns the replica's token if it is settled.
+    fn token(&self) -> Option<u64> {
+        let is_idle = self.entry.may_quiesce()
+            && self.requests.is_empty()
+            && self.attendant.is_idle()
+            && self.state.service.is_some()
+            && self.state.work.is_empty()
+            && self.unwritten_bytes() == 0
+            && !self.is_compacting();
+        let round = is_idle.then(|| self.machine.settled_round())??;
+        let status = self.machine.status();
+        let is_level = status.waiting == 0
+            && status.behind == 0
+            && !status.has_work
+            && status.voted == status.committed
+            && self.entry.policy().report(&self.entry, &status).is_none();
+        let leader = status.leadership.and_then(|it| it.leader);
+        let mut token = Writer::new();
+        token.u64(round);
+        token.u64(status.committed.0);
+        token.option(leader, |to, leader| to.u16(leader.0));
+        token.sequence(status.replica_ids, |to, member| to.u16(member.0));
+        let hash = blake3::hash(token.as_slice());
+        let first = hash.as_bytes().first_chunk().filter(|_| is_level);
+        first.copied().map(u64::from_le_bytes)
+    }
+}
