@@ -6,6 +6,7 @@
 //! `commands` holds the operator commands (`BIN kernel ...`).
 
 pub mod backup;
+mod balance;
 pub mod bootstrap;
 pub mod caretaker;
 mod clocks;

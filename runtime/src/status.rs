@@ -81,6 +81,8 @@ pub struct ReplicaStatus {
     /// so if it has returned a time that is ahead of the system clock, it waits for the clock to
     /// catch up.
     pub stands_still_until: Option<String>,
+    /// Whether the replica has stopped its heartbeats, because its server is idle.
+    pub is_quiet: bool,
     /// The number of calls that wait for their `when` condition.
     pub waiting_calls: u64,
     /// The number of timers that are set.

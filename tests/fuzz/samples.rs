@@ -17,7 +17,9 @@ use cmsl_runtime::call::{Call, method, read_only};
 use cmsl_runtime::client::{Model, ServerSpec};
 use cmsl_runtime::clock::Time;
 use cmsl_runtime::identity::{HostId, HostInfo, JoinState, PublicKey, Reads, ServerId};
-use cmsl_runtime::kernel::directory::{Catalogue, Change, Entry, Members, Moves, PendingMove};
+use cmsl_runtime::kernel::directory::{
+    Affinity, Array, Catalogue, Change, Entry, Members, Moves, PendingMove,
+};
 use cmsl_runtime::kernel::replication::ProtocolRecord;
 use cmsl_runtime::message::{
     BackupPiece, Bookmark, ClockReport, Digest, Receipt, Refusal, ServerRequest, StateMark,
@@ -246,6 +248,7 @@ fn peers() -> Vec<Vec<u8>> {
         }),
         at: Some("a.example:4000".to_owned()),
         versions: Default::default(),
+        leads: 12,
     });
     let state = encoded(ToPeer::State(Box::new(StateMark {
         server: ServerId(3),
@@ -261,9 +264,26 @@ fn peers() -> Vec<Vec<u8>> {
         encoded(ToPeer::Group {
             server: ServerId(3),
             message: &message.to_bytes(),
+            offer: None,
         })
     });
-    [heartbeat, state].into_iter().chain(messages).collect()
+    let (server, token) = (ServerId(3), 1 << 60);
+    let offer = encoded(ToPeer::Group {
+        server,
+        message: &[],
+        offer: Some(cmsl_runtime::message::Offer {
+            token,
+            is_unanimous: true,
+        }),
+    });
+    let quiet = encoded(ToPeer::Quiet {
+        server,
+        token: Some(token),
+    });
+    [heartbeat, state, offer, quiet]
+        .into_iter()
+        .chain(messages)
+        .collect()
 }
 
 fn request() -> ServerRequest {
@@ -407,6 +427,14 @@ fn entry(id: u64) -> Arc<Entry> {
             &[(HostId(0), 5), (HostId(1), 6), (HostId(2), 7)],
         ),
         reads: Reads::Latest,
+        affinity: id.is_multiple_of(2).then(|| Affinity {
+            preferred: vec![HostId(2)],
+            array: Some(Array {
+                first: ServerId(id),
+                count: 2,
+                is_disjoint: true,
+            }),
+        }),
     })
 }
 
@@ -430,6 +458,7 @@ fn spec() -> ServerSpec {
 
 fn directory() -> Vec<Vec<u8>> {
     let calls = [
+        DirectoryCall::AllowMoves(vec![ServerId(3)]),
         DirectoryCall::Create {
             spec: spec(),
             patient: true,

@@ -131,6 +131,8 @@ pub enum DirectoryCall {
         /// The number of replicas, if the operator has given one.
         replicas: Option<u32>,
     },
+    /// Lets those of these servers move for balance that an earlier release has created.
+    AllowMoves(Vec<ServerId>),
     /// Lists the keys of hosts and clients.
     Keys,
     /// Like `Admit`, for a client that may only read.
@@ -215,6 +217,7 @@ impl DirectoryCall {
             | Self::Regroup(..)
             | Self::Place(..)
             | Self::SetTolerance { .. }
+            | Self::AllowMoves(_)
             | Self::Token(_)
             | Self::Finalize(_)
             | Self::Activate(_) => {}
@@ -250,6 +253,8 @@ pub enum DirectoryReply {
     Done,
     /// The number of replicas that the server is to have.
     Replicas(u16),
+    /// The servers that `AllowMoves` has changed.
+    Movable(Vec<ServerId>),
     Keys(Vec<ListedKey>),
     Tokens(std::sync::Arc<Tokens>),
 }
@@ -380,6 +385,10 @@ impl Wire for DirectoryCall {
                 (*server, *tolerance).write(to);
                 replicas.write(to);
             }
+            Self::AllowMoves(servers) => {
+                to.u8(22);
+                servers.write(to);
+            }
             Self::Finalize(version) => (19_u8, *version).write(to),
             Self::Activate(version) => (20_u8, *version).write(to),
             Self::Token(call) => {
@@ -446,6 +455,7 @@ impl Wire for DirectoryCall {
             19 => Ok(Self::Finalize(from.u16()?)),
             20 => Ok(Self::Activate(from.u16()?)),
             21 => Ok(Self::Token(from.value()?)),
+            22 => Ok(Self::AllowMoves(from.value()?)),
             _ => Err(WireError::BadTag("directory call")),
         }
     }
@@ -478,6 +488,10 @@ impl Wire for DirectoryReply {
                 host.write(to);
             }
             Self::Done => to.u8(7),
+            Self::Movable(servers) => {
+                to.u8(11);
+                servers.write(to);
+            }
             Self::Replicas(count) => (8_u8, *count).write(to),
             Self::Keys(keys) => {
                 to.u8(9);
@@ -502,6 +516,7 @@ impl Wire for DirectoryReply {
             8 => Ok(Self::Replicas(from.u16()?)),
             9 => Ok(Self::Keys(from.value()?)),
             10 => Ok(Self::Tokens(from.value()?)),
+            11 => Ok(Self::Movable(from.value()?)),
             _ => Err(WireError::BadTag("directory reply")),
         }
     }

@@ -466,6 +466,7 @@ fn unexpected(reply: &DirectoryReply) -> CallError {
         | DirectoryReply::Deleted
         | DirectoryReply::Invited(_)
         | DirectoryReply::Done
+        | DirectoryReply::Movable(_)
         | DirectoryReply::Replicas(_)
         | DirectoryReply::Keys(_)
         | DirectoryReply::Tokens(_)

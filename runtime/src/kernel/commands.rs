@@ -14,6 +14,7 @@ mod finalize;
 mod hosts;
 mod keys;
 mod operator;
+mod rebalance;
 mod request_ids;
 mod running;
 mod syntax;
@@ -35,6 +36,7 @@ pub(super) use hosts::{addresses, replace_after, shared_key};
 use hosts::{first_host, join, run};
 pub use keys::{ClientKey, admit, list as list_keys, rotate};
 pub use operator::{Operator, keygen, renew};
+pub use rebalance::rebalance;
 pub use request_ids::set_request_ids;
 use running::contact;
 pub(crate) use running::register;
@@ -123,6 +125,8 @@ pub enum Command {
     Delete(String, Box<Contact>, Confirmation),
     /// Change the tolerance of a server.
     Tolerance(Tolerance, Box<Contact>),
+    /// Let these servers of earlier releases move for balance, or all if there are none.
+    Rebalance(Vec<String>, Box<Contact>),
     /// Set the budget for request ids of the server with this name, class or id, in MiB.
     RequestIds(String, u64, Box<Contact>),
     /// List or change the tokens of the HTTP gateway.
@@ -265,6 +269,10 @@ fn convert(program: &str, matches: &ArgMatches) -> Result<Command, String> {
             Command::Delete(server, cluster(matches)?, confirmation(matches))
         }
         "tolerance" => Command::Tolerance(tolerance_options(matches)?, cluster(matches)?),
+        "rebalance" => {
+            let servers = matches.get_many("SERVER").into_iter().flatten();
+            Command::Rebalance(servers.cloned().collect(), cluster(matches)?)
+        }
         "request-ids" => {
             let (text, most) = (positional(matches, "MIB")?, crate::call::REQUEST_ID_MIB_MAX);
             let mebibytes = text.parse().ok().filter(|it| (1..=most).contains(it));

@@ -9,6 +9,7 @@
 //! The error messages in a `DirectoryReply` are stored in the log and among the replies kept for
 //! retries, so their wording is part of the replicated state.
 
+mod affinity;
 mod byzantine;
 mod catalogue;
 mod index;
@@ -19,6 +20,7 @@ mod tokens;
 mod tolerance;
 mod version;
 
+pub use affinity::{Affinity, Array};
 pub use byzantine::Roster;
 pub(super) use byzantine::privilege;
 pub use catalogue::{Catalogue, Change, Entry};
@@ -196,6 +198,7 @@ impl Directory {
                 replicas,
             } => (self.set_tolerance(*server, *tolerance, *replicas))
                 .unwrap_or_else(|reply| (reply, nothing)),
+            DirectoryCall::AllowMoves(servers) => self.allow_moves(servers),
             DirectoryCall::Keys => (DirectoryReply::Keys(self.keys()), nothing),
             DirectoryCall::AdmitReader(name, key) => {
                 self.change_members(self.admit_reader(name, *key))
@@ -261,7 +264,9 @@ impl Directory {
             exhausted(spec, few)
         })?;
         let numbered = sets.into_iter().zip(self.live.next()..);
-        let begin = numbered.map(|(set, id)| entry(ServerId(id), spec, owner, set, &hosts));
+        let affinity = Some(Affinity::of(spec, ServerId(self.live.next())));
+        let begin = numbered
+            .map(|(set, id)| entry(ServerId(id), spec, (owner, affinity.clone()), set, &hosts));
         Ok(Change {
             begin: begin.collect(),
             ..Change::default()
@@ -342,7 +347,7 @@ impl Directory {
 fn entry(
     id: ServerId,
     spec: &ServerSpec,
-    owner: Option<u128>,
+    (owner, affinity): (Option<u128>, Option<Affinity>),
     set: Vec<HostId>,
     hosts: &[HostIncarnation],
 ) -> Arc<Entry> {
@@ -363,6 +368,7 @@ fn entry(
         hosts: set,
         protocol: ProtocolRecord::first(spec, &placed),
         reads: spec.reads,
+        affinity,
     })
 }
 

@@ -7,6 +7,7 @@
 //! "The directory" is the replicated list of servers and their hosts, and its state is the
 //! *catalogue*. The core acts only on the committed catalogue.
 
+mod balancing;
 mod byzantine;
 mod change_log;
 mod clients;
@@ -48,6 +49,7 @@ use crate::object::ServerClass;
 use crate::protocol::{Input, ReplicaId};
 use crate::random::Random;
 use crate::transport::{Listed, Rights};
+pub use balancing::BALANCE_AFTER;
 use byzantine::Byzantine;
 pub use byzantine::{ByzantineOptions, build_of};
 use change_log::Observations;
@@ -107,6 +109,9 @@ pub struct HostOptions {
     pub orphan_after: Duration,
     /// The replicas of a host move to other hosts after it has been unreachable for this long.
     pub replace_after: Duration,
+    /// Leaders and replicas move for balance once the cluster has been calm for this long. `None` turns
+    /// that off.
+    pub balance_after: Option<Duration>,
     /// If set, all other hosts are removed from the cluster once they are lost and have no replicas.
     pub permanent_hosts: Option<Vec<String>>,
     /// This host's key. Methods that run here use it to call other servers.
@@ -129,6 +134,7 @@ pub struct Host {
     /// cancelled when it no longer applies.
     servers_changing_members: BTreeSet<ServerId>,
     planning: moves::Planning,
+    balancing: balancing::Balancing,
     membership: FailureDetector,
     shared: Arc<Mutex<Shared>>,
     generation: u64,
@@ -208,6 +214,7 @@ impl Host {
             peers,
             servers_changing_members: BTreeSet::new(),
             planning: moves::Planning::new(now),
+            balancing: balancing::Balancing::default(),
             membership,
             shared: Arc::default(),
             generation: 0,
@@ -437,7 +444,9 @@ impl Host {
                 short_disk,
                 at,
                 versions,
+                leads,
             } => {
+                self.balancing.heard(from, leads);
                 self.upgrade.peers.insert(from, versions);
                 self.stopping.heard(from, stop);
                 self.disks.heard(from, short_disk);
@@ -502,6 +511,7 @@ impl Host {
             self.notice(&attended, now, effects);
             self.tend_clocks(&attended, now, effects)?;
             self.tend_space(&attended, now, effects)?;
+            self.tend_leaders(&attended, now, effects)?;
             self.tend_stores(now, effects);
         }
         if changed {
@@ -519,6 +529,7 @@ impl Host {
         self.forget_announced_addresses();
         self.publish_hosts();
         self.planning.invalidate();
+        self.balancing.interrupt();
         let directory = Arc::new(self.directory_here());
         if let Some(replica) = self.replicas.get_mut(&ServerId::DIRECTORY) {
             replica.entry = directory;

@@ -96,7 +96,7 @@ type Gauge = (
     fn(&ListedReplica) -> Option<u64>,
 );
 
-const GAUGES: [Gauge; 14] = [
+const GAUGES: [Gauge; 15] = [
     (
         "cmsl_commands_total",
         "counter",
@@ -141,6 +141,12 @@ const GAUGES: [Gauge; 14] = [
             let running = listed.replica.running.as_ref();
             Some(running.map_or(0, |running| running.age.as_secs()))
         },
+    ),
+    (
+        "cmsl_replica_quiet",
+        "gauge",
+        "1 if the replica has stopped its heartbeats because the server is idle.",
+        |listed| Some(listed.replica.is_quiet.into()),
     ),
     (
         "cmsl_waiting_calls",

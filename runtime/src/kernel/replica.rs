@@ -385,6 +385,11 @@ impl Replica {
         self.machine.sessions_seen()
     }
 
+    /// See [`Protocol::successors`].
+    pub(super) fn successors(&self) -> Vec<protocol::ReplicaId> {
+        self.machine.successors()
+    }
+
     pub(super) fn protocol_status(&self) -> protocol::Status {
         self.machine.status()
     }

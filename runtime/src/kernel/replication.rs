@@ -23,11 +23,12 @@ use crate::clock::Time;
 use crate::identity::{Configuration, HostId, Replication, ServerId, Signer};
 use crate::object::{Arrival, ServerClass, Service};
 use crate::protocol::{
-    Authority, Output, Protocol, Recovered, ReplicaId, Request, Settings, Status,
+    Authority, Output, Protocol, REPLICAS_MAX, Recovered, ReplicaId, Request, Settings, Status,
 };
 use crate::status::{DiskSpace, ReplicaStatus, ServerView};
 use crate::storage::Kept;
 use crate::wire::{Part, Reader, WireError, Writer};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -184,6 +185,12 @@ pub(super) trait Policy {
     /// removes replicas, if that is needed and possible.
     fn next_move(&self, entry: &Entry, cluster: &ClusterView<'_>) -> Option<DirectoryCall>;
 
+    /// Returns the call that moves a replica from one host to another, unless the protocol cannot.
+    fn relocation(&self, entry: &Entry, hosts: (HostId, HostId)) -> Option<DirectoryCall>;
+
+    /// Returns the hosts that are receiving or giving up a replica.
+    fn moving_hosts(&self, entry: &Entry, catalogue: &Catalogue) -> Vec<HostId>;
+
     /// Returns the membership that the local replica should establish for a pending move.
     fn target(&self, entry: &Entry, catalogue: &Catalogue, status: &Status) -> Option<Vec<HostId>>;
 
@@ -330,8 +337,30 @@ impl ClusterView<'_> {
         Some(DirectoryCall::Place(entry.id, hosts))
     }
 
+    /// Whether a server cannot leave its hosts, because it holds `extern` objects or its class is unknown.
+    pub(super) fn is_bound(&self, entry: &Entry) -> bool {
+        let class = self.classes.iter().find(|it| it.is_called(&entry.class));
+        class.is_none_or(|class| class.unreplicable)
+    }
+
+    /// Ranks a host for a new replica of a server, best first: by the server's affinity, then by load.
+    fn rank(&self, entry: &Entry, host: HostId) -> impl Ord + use<> {
+        let preference = entry.preferred().iter().position(|it| *it == host);
+        let array = entry.array().map(|array| {
+            // The hosts of a longer array repeat.
+            let mut elements = self.catalogue.elements(array).take(REPLICAS_MAX);
+            let is_there = |it: &Arc<Entry>| {
+                let coming = self.catalogue.coming(it.id);
+                it.hosts.contains(&host) || coming.is_some_and(|it| it.hosts.contains(&host))
+            };
+            elements.any(is_there) == array.is_disjoint
+        });
+        let preference = preference.unwrap_or(usize::MAX);
+        (array, preference, self.catalogue.load(host), host)
+    }
+
     /// Whether `host` belongs to the cluster and is not leaving.
-    fn stays(&self, host: HostId) -> bool {
+    pub(super) fn stays(&self, host: HostId) -> bool {
         let member = self.catalogue.members().get(host);
         self.hosts.contains(&host) && !member.is_some_and(|member| member.leaves)
     }
@@ -353,6 +382,19 @@ impl Disks<'_> {
     fn blocking_majority_of(&self, hosts: &[HostId]) -> Option<ShortDisk> {
         (self.short_among)(hosts, hosts.len() / 2 + 1)
     }
+}
+
+/// Implements [`Policy::relocation`] for a protocol whose membership the directory decides.
+fn place_instead(entry: &Entry, (from, to): (HostId, HostId)) -> DirectoryCall {
+    let others = entry.hosts.iter().copied().filter(|host| *host != from);
+    DirectoryCall::Place(entry.id, others.chain([to]).collect())
+}
+
+/// Returns the hosts that are in only one of the entry's target membership and `members`.
+fn differing_hosts(entry: &Entry, members: impl IntoIterator<Item = ReplicaId>) -> Vec<HostId> {
+    let members = BTreeSet::from_iter(hosts_of(members));
+    let target = BTreeSet::from_iter(entry.hosts.iter().copied());
+    target.symmetric_difference(&members).copied().collect()
 }
 
 fn hosts_of(replica_ids: impl IntoIterator<Item = ReplicaId>) -> Vec<HostId> {

@@ -136,6 +136,10 @@ fn kernel(program: &'static Program, arguments: &[String]) -> i32 {
             let summary = commands::set_tolerance(&cluster, &wanted);
             finish("kernel tolerance", summary.map(line))
         }
+        Command::Rebalance(servers, cluster) => {
+            let summary = commands::rebalance(&cluster, &servers);
+            finish("kernel rebalance", summary.map(line))
+        }
         Command::RequestIds(server, mebibytes, cluster) => {
             let summary = commands::set_request_ids(&cluster, &server, mebibytes);
             finish("kernel request-ids", summary.map(line))

@@ -492,6 +492,7 @@ impl Protocol for Bft {
             | Input::LocalRead { .. }
             | Input::Members { .. }
             | Input::Directory(_)
+            | Input::HandOverTo(_)
             | Input::Contradicted(_) => {}
         }
         self.end_step(out);

@@ -418,7 +418,8 @@ impl Executive {
     /// Requests a tick at the next deadline, if the deadline has changed or the previous request
     /// has been consumed by a tick.
     fn set_wake(&mut self, ticked: bool, out: &mut Vec<Output>) {
-        let waits = self.is_about_to_change() && !self.executor.has_batch();
+        let is_held = self.is_about_to_change() || self.election.handover.is_transferring();
+        let waits = is_held && !self.executor.has_batch();
         let execution = match &self.role {
             // Work that is blocked by a read resumes when the read finishes, so it needs no timer.
             RoleState::Leading(leader) if !waits && !leader.reads.is_executing() => {
@@ -504,6 +505,10 @@ impl Protocol for Executive {
         self.round_if_settled()
     }
 
+    fn successors(&self) -> Vec<ReplicaId> {
+        self.suitable_successors()
+    }
+
     fn resume(&mut self) {
         self.election.forget_echoes();
     }
@@ -540,6 +545,7 @@ impl Protocol for Executive {
             Input::Tick => self.handle_tick(out),
             Input::Reachable { replica_ids } => self.handle_reachable(&replica_ids),
             Input::MayServe(may_lead) => self.may_lead = may_lead,
+            Input::HandOverTo(successor) => self.begin_transfer(successor),
             Input::Members { replica_ids } => self.handle_members(replica_ids, out),
             // These inputs do not apply: membership is decided by this protocol's own commands, and
             // only the leader executes methods.
@@ -551,6 +557,7 @@ impl Protocol for Executive {
             | Input::Contradicted(_) => {}
         }
         self.step_down_if_required(out);
+        self.continue_transfer(out);
         self.run_local_read(out);
         self.continue_compaction();
         self.end_step(ticked, out);

@@ -53,6 +53,12 @@ pub trait Protocol: Any + Send {
         None
     }
 
+    /// Returns the replicas that could lead as well as this one, if it is the leader. Only a protocol
+    /// that handles [`Input::HandOverTo`] has any.
+    fn successors(&self) -> Vec<ReplicaId> {
+        Vec::new()
+    }
+
     /// Announces that the clock, which the driver had stopped, runs again.
     fn resume(&mut self) {}
 

@@ -386,7 +386,7 @@ impl Protocol for Logical {
                 self.is_outdated = may_serve == MayServe::No;
                 self.send_heartbeat(out);
             }
-            Input::Signed { .. } | Input::Authority(_) => {}
+            Input::Signed { .. } | Input::Authority(_) | Input::HandOverTo(_) => {}
             Input::Clock { offset, skew } => {
                 self.ageing.offset = offset;
                 self.ageing.skew = skew * u32::from(self.config.is_timed);

@@ -240,6 +240,7 @@ impl Protocol for Register {
             | Input::Authority(_)
             | Input::Clock { .. }
             | Input::Abandon(_)
+            | Input::HandOverTo(_)
             | Input::Contradicted(_) => {}
         }
         self.end_step(out);

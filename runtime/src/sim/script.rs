@@ -25,6 +25,8 @@ pub struct Settings {
     pub machines: u16,
     /// The value of `--replace-after` on all hosts.
     pub replace_after: Duration,
+    /// The value of `CMSL_BALANCE_SECONDS` on all hosts.
+    pub balance_after: Duration,
     /// The number of sessions that a server keeps, if it differs from the default.
     pub sessions: Option<usize>,
     /// The size of the replies that a server keeps, if it differs from the default.
@@ -104,6 +106,7 @@ impl Simulation {
         let simulation = Self::without_cluster(program, &options, |_| {}, None);
         let mut inner = simulation.shared.inner();
         (inner.replace_after, inner.log) = (settings.replace_after, Some(Vec::new()));
+        inner.balance_after = settings.balance_after;
         let starter = Arc::clone(&inner.starter);
         inner.starter = Arc::new(move |record, mut start, out| {
             let sessions = &mut start.settings.sessions;

@@ -74,6 +74,8 @@ pub(super) struct Inner {
     pub slept: Duration,
     /// The value of `--replace-after` on all hosts.
     pub replace_after: Duration,
+    /// The value of `CMSL_BALANCE_SECONDS` on all hosts.
+    pub balance_after: Duration,
     /// The lines that the kernels have logged, or `None` if they are not kept.
     pub log: Option<Vec<LogLine>>,
     /// `None` unless the cluster is Byzantine.
@@ -213,6 +215,7 @@ impl Shared {
                 inline: None,
                 slept: Duration::ZERO,
                 replace_after: Duration::MAX,
+                balance_after: crate::kernel::host::BALANCE_AFTER,
                 log: None,
                 key_files: None,
                 liars: Liars::new(seed),

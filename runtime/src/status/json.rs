@@ -151,6 +151,7 @@ impl ClusterStatus {
             ("running", replica.running.as_ref().map(running_json).into()),
             ("interrupted", interrupted.into()),
             ("stands_still_until", frozen_until.into()),
+            ("quiet", replica.is_quiet.into()),
             ("waiting_calls", replica.waiting_calls.into()),
             ("timers", replica.timers.into()),
             ("unreadable", unreadable.into()),

@@ -453,6 +453,7 @@ mod tests {
                 waiting: 2 * u64::from(me.0),
                 interrupted: None,
                 stands_still_until: None,
+                is_quiet: false,
                 waiting_calls: 0,
                 request_ids: Default::default(),
                 timers: 0,

@@ -140,6 +140,7 @@ impl Wire for ReplicaStatus {
         self.interrupted.write(to);
         self.stands_still_until.write(to);
         self.unreadable.write(to);
+        to.bool(self.is_quiet);
         to.varint(self.waiting_calls);
         to.varint(self.timers);
         let ids = self.request_ids;
@@ -171,6 +172,7 @@ impl Wire for ReplicaStatus {
             interrupted: from.value()?,
             stands_still_until: from.value()?,
             unreadable: from.value()?,
+            is_quiet: from.bool()?,
             waiting_calls: from.varint()?,
             timers: from.varint()?,
             request_ids: super::RequestIds {

@@ -82,6 +82,7 @@ pub fn run_blobs(seed: u64) -> Result<BlobRun, String> {
         seed,
         // The last machine runs the audit.
         machines: hosts + CLIENT_MACHINES + 1,
+        balance_after: Duration::from_secs(2),
         replace_after: Duration::from_secs([3, 600][pick(2)]),
         sessions: None,
         reply_bytes: None,

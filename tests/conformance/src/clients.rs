@@ -87,6 +87,8 @@ pub(crate) struct Board {
     pub requests: BTreeMap<u64, VecDeque<Request>>,
     /// For each client that gave up a request, its attempts.
     pub given_up: BTreeMap<u64, Vec<Operation>>,
+    /// Whether the clients make no calls but those that the operator requests.
+    pub is_paused: bool,
     /// Whether the clients exit after their requests.
     pub is_over: bool,
     /// The exit status of a client that has failed.

@@ -5,6 +5,7 @@ mod byzantine;
 mod clocks;
 mod folders;
 mod hosts;
+mod idle;
 mod load;
 mod upgrades;
 
@@ -74,6 +75,7 @@ const COMMON: &[Episode] = &[
         |it| it.settings.sessions.is_some(),
         load::crowd,
     ),
+    episode("idle servers", always, idle::idle_servers),
     episode("one wrong clock", always, clocks::one_wrong),
     episode("all clocks ahead", always, clocks::all_ahead),
 ];
@@ -101,6 +103,11 @@ const ORDINARY: &[Episode] = &[
         "host added",
         |it| it.members.len() < MACHINES.into(),
         hosts::add,
+    ),
+    episode(
+        "hosts balanced",
+        |it| it.members.len() < MACHINES.into(),
+        hosts::balance,
     ),
     episode("host removed", has_a_host_to_spare, hosts::remove),
     episode("host replaced", always, hosts::replace),
@@ -146,6 +153,13 @@ pub(crate) fn play(operator: &mut Operator, only: Option<&str>) -> Step {
         let possible: Vec<&Episode> = episodes(&operator.protocol)
             .filter(|it| (it.is_possible)(operator) && only.is_none_or(|name| name == it.name))
             .collect();
+        if only.is_some_and(|name| episodes(&operator.protocol).all(|it| it.name != name)) {
+            return Err("the protocol has no episode of this name".to_owned().into());
+        }
+        // If only one episode is wanted, its earlier repetitions may have made it impossible.
+        if possible.is_empty() {
+            break;
+        }
         let episode = possible[operator.random.below(possible.len() as u64) as usize];
         operator.note(format!("EPISODE: {}", episode.name));
         (episode.play)(operator)?;
@@ -165,7 +179,9 @@ fn start_clients(operator: &mut Operator) {
     operator.cluster.spawn(OFFICE, move || {
         while !clients.board().is_over {
             clocks::set_any(&cluster, KIOSK, &mut random);
-            clients.start(&cluster, KIOSK, Habit::Visit(2), Vec::new());
+            if !clients.board().is_paused {
+                clients.start(&cluster, KIOSK, Habit::Visit(2), Vec::new());
+            }
             world::sleep(random.between(SECOND / 2, SECOND * 3));
         }
     });

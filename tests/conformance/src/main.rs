@@ -1,20 +1,22 @@
 //! Runs the conformance suite for a range of seeds, and prints what the runs exercised.
 
-use cmsl_conformance::{Coverage, PROTOCOLS, Protocol, run, run_blobs};
+use cmsl_conformance::{Coverage, PROTOCOLS, Protocol, run, run_blobs, run_episode};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::process::ExitCode;
 use std::time::Duration;
 
-const USAGE: &str = "usage: conformance SEEDS [PROTOCOL | blobs]
+const USAGE: &str = "usage: conformance SEEDS [PROTOCOL [EPISODE] | blobs]
 
 Runs the suite for one protocol, or for all, and stops at the first failure.
+With the name of an episode, such as \"idle servers\", plays only that one.
 With `blobs`, runs the suite for blob stores.
 SEEDS is a count such as 100, which starts at seed 0, or a range such as 100..200.
 The range of a single seed, such as 17..18, also prints the logs of all hosts.";
 
 fn main() -> ExitCode {
-    let words: Vec<String> = std::env::args().skip(1).collect();
+    let mut words: Vec<String> = std::env::args().skip(1).collect();
+    let episode = (words.len() == 3).then(|| &*words.remove(2).leak());
     let Some((seeds, protocols)) = parse(&words) else {
         eprintln!("{USAGE}");
         return ExitCode::from(2);
@@ -23,7 +25,7 @@ fn main() -> ExitCode {
         [] => search_blobs(seeds),
         _ => protocols
             .into_iter()
-            .try_for_each(|it| search(it, seeds.clone())),
+            .try_for_each(|it| search(it, seeds.clone(), episode)),
     };
     match searched {
         Ok(()) => ExitCode::SUCCESS,
@@ -47,11 +49,16 @@ fn parse(words: &[String]) -> Option<(Range<u64>, Vec<Protocol>)> {
     (!seeds.is_empty()).then_some((seeds, protocols))
 }
 
-fn search(protocol: Protocol, seeds: Range<u64>) -> Result<(), String> {
+fn search(
+    protocol: Protocol,
+    seeds: Range<u64>,
+    episode: Option<&'static str>,
+) -> Result<(), String> {
     let (mut coverage, mut lasted) = (Coverage::default(), Duration::ZERO);
     let count = seeds.end - seeds.start;
     for seed in seeds {
-        let run = run(protocol, seed)?;
+        let run =
+            episode.map_or_else(|| run(protocol, seed), |it| run_episode(protocol, seed, it))?;
         if count == 1 {
             println!("{}", run.log);
         }

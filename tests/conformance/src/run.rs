@@ -100,7 +100,7 @@ pub fn run_with(
     })
 }
 
-/// Chooses the limits of a run. Small limits make servers evict sessions and move replicas.
+/// Chooses the limits of a run. Small limits make servers evict sessions and move replicas and leaders.
 fn settings(seed: u64, machines: u16) -> Settings {
     let mut random = Random::new(!seed);
     Settings {
@@ -113,6 +113,7 @@ fn settings(seed: u64, machines: u16) -> Settings {
         },
         sessions: (!random.one_in(3)).then(|| 6 + random.below(3) as usize),
         reply_bytes: random.one_in(4).then_some(200),
+        balance_after: SECOND * if random.one_in(2) { 1 } else { 10 },
         at_most: AT_MOST,
     }
 }

@@ -117,6 +117,29 @@ fn replicas_are_added_removed_and_recovered_under_every_protocol() {
     }
 }
 
+#[test]
+#[ignore = "takes long"]
+fn idle_servers_become_quiet_and_wake_under_every_protocol() {
+    assert_episode_conforms("idle servers", |_| true);
+}
+
+#[test]
+#[ignore = "takes long"]
+fn hosts_are_balanced_under_every_protocol() {
+    assert_episode_conforms("hosts balanced", |it| !it.is_byzantine());
+}
+
+fn assert_episode_conforms(episode: &'static str, applies: fn(&Protocol) -> bool) {
+    for protocol in PROTOCOLS.into_iter().filter(applies) {
+        for seed in 0..5 {
+            let run = run_episode(protocol, seed, episode).expect("threads can be started");
+            if let Some(failure) = run.failure {
+                panic!("{failure}");
+            }
+        }
+    }
+}
+
 fn assert_blobs_conform(seeds: Range<u64>) {
     for seed in seeds {
         if let Some(failure) = run_blobs(seed).expect("threads can be started").failure {

@@ -91,6 +91,7 @@ pub(super) fn status() -> HostStatus {
             hears: vec![HostId(1)],
             has_quorum: true,
             waiting: 9,
+            is_quiet: true,
             waiting_calls: 11,
             request_ids: cmsl_runtime::status::RequestIds {
                 count: 13,

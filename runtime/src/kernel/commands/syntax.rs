@@ -74,7 +74,8 @@ pub(super) fn kernel() -> Command {
         .arg(with_parent())
         .subcommands([init(), run(), invite(), join(), remove(), status()])
         .subcommands([backup(), verify(), restore(), delete(), probe()])
-        .subcommands([tolerance(), request_ids(), keys(), rotate(), finalize()])
+        .subcommands([tolerance(), rebalance(), request_ids()])
+        .subcommands([keys(), rotate(), finalize()])
         .subcommand(super::tokens::subcommand())
         .subcommand(super::blob::subcommand())
         .subcommands(maintenance())
@@ -319,6 +320,18 @@ fn tolerance() -> Command {
         tolerance.help("The new tolerance"),
         option("replicas", "N", replicas),
     ])
+}
+
+fn rebalance() -> Command {
+    let about = "Let the servers of earlier releases move to hosts with fewer replicas";
+    let form = "BIN kernel rebalance [SERVER]... (--data FOLDER | --cluster CLUSTER)";
+    let help = "The name, class or number of a server. By default, all servers";
+    cluster_command("rebalance", about, form)
+        .arg(Arg::new("SERVER").num_args(1..).help(help))
+        .after_help(
+            "Servers created by this release move without this command. Earlier releases did not\n\
+             record `hosts (…)` and `disjoint`, so their servers may end up on any host.",
+        )
 }
 
 fn request_ids() -> Command {

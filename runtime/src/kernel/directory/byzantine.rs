@@ -85,6 +85,9 @@ impl Directory {
                 return Some((DirectoryReply::Keys(keys), Change::default()));
             }
             DirectoryCall::Token(_) => invalid(crate::kernel::gateway::NOT_BYZANTINE),
+            DirectoryCall::AllowMoves(_) => {
+                invalid("in a Byzantine cluster, every server runs on all hosts")
+            }
             DirectoryCall::SetTolerance { .. } => invalid(
                 "in a Byzantine cluster, every server runs on all hosts and tolerates as many faults as the cluster",
             ),
@@ -167,7 +170,13 @@ impl Directory {
                 Arc::new(Entry {
                     hosts: configuration.hosts.iter().map(|host| host.id).collect(),
                     protocol: ProtocolRecord::byzantine(spec.protocol, configuration.epoch),
-                    ..Arc::unwrap_or_clone(super::entry(ServerId(id), spec, owner, Vec::new(), &[]))
+                    ..Arc::unwrap_or_clone(super::entry(
+                        ServerId(id),
+                        spec,
+                        (owner, None),
+                        Vec::new(),
+                        &[],
+                    ))
                 })
             };
             return Ok(ids.map(entry).collect());

@@ -6,7 +6,7 @@
 
 use super::index::Index;
 use super::members::{Members, Moves};
-use super::{ClusterVersion, Roster};
+use super::{Affinity, ClusterVersion, Roster};
 use crate::call::directory::Tokens;
 use crate::identity::{HostId, Reads, Replication, ServerId};
 use crate::kernel::replication::{Policy, Properties, ProtocolRecord};
@@ -37,11 +37,15 @@ pub struct Entry {
     pub hosts: Vec<HostId>,
     pub protocol: ProtocolRecord,
     pub reads: Reads,
+    /// `None` if the server must not move for balance, because an earlier release has created it.
+    pub affinity: Option<Affinity>,
 }
 
 /// Set in the flags byte of an encoded [`Entry`] if `durable` is true. The next four bits hold
 /// the protocol.
 const DURABLE: u8 = 1;
+/// Set in the flags byte if an affinity follows the entry.
+const HAS_AFFINITY: u8 = 1 << 6;
 /// Set in the flags byte for `reads any`.
 const READS_ANY: u8 = 1 << 7;
 
@@ -211,6 +215,11 @@ impl Catalogue {
         self.entries.values()
     }
 
+    /// Returns the running servers whose ids are at least `first`, in order.
+    pub fn entries_from(&self, first: ServerId) -> impl Iterator<Item = &Arc<Entry>> {
+        self.entries.range(first..).map(|(_, entry)| entry)
+    }
+
     /// Returns the number of replicas on `host`.
     #[must_use]
     pub fn load(&self, host: HostId) -> usize {
@@ -294,9 +303,11 @@ impl Wire for Entry {
         to.u32(self.tolerance);
         to.i32(self.priority);
         let flags = (u8::from(self.durable) * DURABLE) | self.reads.flag(READS_ANY);
+        let flags = flags | (u8::from(self.affinity.is_some()) * HAS_AFFINITY);
         to.u8(flags | (self.protocol.kind().tag() << 1));
         self.hosts.write(to);
         self.policy().write(to);
+        self.affinity.iter().for_each(|affinity| affinity.write(to));
     }
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
         let id: ServerId = from.value()?;
@@ -320,10 +331,13 @@ impl Wire for Entry {
             },
             hosts: from.value()?,
             reads: Reads::from_flag(flags & READS_ANY),
-            protocol: match Replication::from_tag((flags & !READS_ANY) >> 1) {
+            protocol: match Replication::from_tag((flags & !(READS_ANY | HAS_AFFINITY)) >> 1) {
                 Some(kind) => ProtocolRecord::read(kind, from)?,
                 None => return Err(WireError::BadValue("a server's flags")),
             },
+            affinity: (flags & HAS_AFFINITY != 0)
+                .then(|| from.value())
+                .transpose()?,
         })
     }
 }

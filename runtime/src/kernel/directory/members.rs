@@ -430,6 +430,11 @@ impl Catalogue {
             change.begin.push(Arc::new(Entry {
                 hosts: vec![host],
                 protocol: entry.policy().alone(host),
+                // The ids of the preferred hosts mean nothing in the new cluster.
+                affinity: entry.affinity.as_ref().map(|it| super::Affinity {
+                    preferred: Vec::new(),
+                    array: it.array,
+                }),
                 ..Entry::clone(entry)
             }));
         }
@@ -563,6 +568,7 @@ mod tests {
                 hosts: hosts.iter().copied().map(HostId).collect(),
                 protocol: Default::default(),
                 reads: crate::identity::Reads::Latest,
+                affinity: None,
             })
         };
         let mut before = Catalogue::default();

@@ -17,7 +17,7 @@ use super::{BLOCKING_THREADS_MAX, Core, Driver};
 use crate::clock::Time;
 use crate::contact::address;
 use crate::identity::{HostId, JoinState, ServerId, VERSION_MIN};
-use crate::kernel::host::{FINALIZE_AFTER, Host, HostOptions, Peer};
+use crate::kernel::host::{BALANCE_AFTER, FINALIZE_AFTER, Host, HostOptions, Peer};
 use crate::kernel::log::Level;
 use crate::kernel::options::KernelOptions;
 use crate::kernel::replication::ProtocolRecord;
@@ -286,6 +286,7 @@ pub(crate) fn host_options(
         join_state,
         version: VERSION_MIN,
         finalize_after: Some(FINALIZE_AFTER),
+        balance_after: Some(BALANCE_AFTER),
         new_cluster,
         incarnation: random | 1,
         orphan_after: ORPHAN_AFTER,
@@ -317,7 +318,8 @@ fn host(
             programs: programs(folder)?,
             orphan_after: orphan_after(),
             version: folder.map_or(VERSION_MIN, Folder::version),
-            finalize_after: finalize_after()?,
+            finalize_after: delay("CMSL_FINALIZE_SECONDS", FINALIZE_AFTER)?,
+            balance_after: delay("CMSL_BALANCE_SECONDS", BALANCE_AFTER)?,
             receive_packets: crate::transport::udp::receive_packets(),
             ..host_options(program, &options, join_state, random)
         },
@@ -468,16 +470,16 @@ fn orphan_after() -> Duration {
         .unwrap_or(ORPHAN_AFTER)
 }
 
-/// Returns `CMSL_FINALIZE_SECONDS`, or the default.
-fn finalize_after() -> Result<Option<Duration>, StartError> {
-    let text = std::env::var("CMSL_FINALIZE_SECONDS").unwrap_or_default();
+/// Reads an environment variable that holds a number of seconds, or `never`.
+fn delay(variable: &str, default: Duration) -> Result<Option<Duration>, StartError> {
+    let text = std::env::var(variable).unwrap_or_default();
     let seconds = |text: &str| Duration::try_from_secs_f64(text.parse().ok()?).ok();
     match text.trim() {
-        "" => Ok(Some(FINALIZE_AFTER)),
+        "" => Ok(Some(default)),
         never if never.eq_ignore_ascii_case("never") => Ok(None),
         text => seconds(text).map(Some).ok_or_else(|| {
             StartError::Setting(format!(
-                "CMSL_FINALIZE_SECONDS={text}: not a number of seconds, or `never`"
+                "{variable}={text}: not a number of seconds, or `never`"
             ))
         }),
     }

@@ -217,7 +217,9 @@ impl Host {
         match stood_for {
             _ if !self.membership.is_alive(before) => format!(", because {name} is unreachable"),
             Some(Reason::Handover) => {
-                format!(", because {name} handed over (it is stopping or has slow links)")
+                format!(
+                    ", because {name} handed over (it is stopping, has slow links or leads too many servers)"
+                )
             }
             Some(Reason::Silence) => format!(", because the leader {name} timed out"),
             Some(Reason::LeaderGone | Reason::HigherBallot | Reason::NewGroup) | None => {

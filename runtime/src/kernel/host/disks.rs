@@ -33,6 +33,11 @@ impl Disks {
         self.own
     }
 
+    /// Whether another host has reported that it is short.
+    pub(super) fn is_short(&self, host: HostId) -> bool {
+        self.others.contains_key(&host)
+    }
+
     /// Whether a write on this host is waiting for free space.
     pub(super) fn is_full(&self) -> bool {
         self.own.is_some_and(|disk| disk.is_full)

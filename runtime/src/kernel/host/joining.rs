@@ -160,6 +160,7 @@ impl Host {
             short_disk: self.disks.own(),
             at: self.announced_address(),
             versions: self.versions(),
+            leads: self.balancing.leads(),
         }
         .write(&mut bytes);
         bytes.into_bytes()

@@ -2,13 +2,15 @@
 //!
 //! The host that leads the directory moves replicas off hosts that were replaced, have been
 //! unreachable for a long time, or are leaving. It moves one replica per server at a time. It also
-//! adds replicas to servers that have too few, and removes surplus ones. The policy of the server's protocol chooses the
-//! hosts, and determines how the replicas learn of the move.
+//! adds replicas to servers that have too few, and removes surplus ones. If there is nothing of that
+//! kind to do, it balances the hosts. The policy of the server's protocol chooses the hosts, and
+//! determines how the replicas learn of the move.
 
 use super::{Effect, Host};
 use crate::call::directory::DirectoryCall;
 use crate::clock::Time;
 use crate::identity::{HostId, ServerId};
+use crate::kernel::balance;
 use crate::kernel::directory::{Catalogue, Entry};
 use crate::kernel::fatal::Fatal;
 use crate::kernel::replica::Replica;
@@ -30,6 +32,11 @@ pub(super) struct Planning {
     requested: Time,
     /// Time of the last search, if it found nothing and neither the catalogue nor the hosts have changed.
     searched: Option<Time>,
+    /// Whether the hosts have been found to be as balanced as they can be, since the last change.
+    balanced: bool,
+    /// Time of the last report of a move, or request for a balancing one, unless the catalogue has changed
+    /// since.
+    awaited: Option<Time>,
     /// The server after which the next search begins.
     last: ServerId,
 }
@@ -39,12 +46,14 @@ impl Planning {
         Self {
             requested: now,
             searched: None,
+            balanced: false,
+            awaited: None,
             last: ServerId::DIRECTORY,
         }
     }
 
     pub fn invalidate(&mut self) {
-        self.searched = None;
+        (self.searched, self.balanced, self.awaited) = (None, false, None);
     }
 }
 
@@ -56,17 +65,26 @@ impl Host {
         effects: &mut Vec<Effect>,
     ) -> Result<(), Fatal> {
         self.change_groups(now, effects)?;
-        if now.since(self.planning.requested) < TEND_AGAIN {
-            return Ok(());
-        }
-        let mut calls = self.reports();
-        if self.leads_directory() {
+        let (mut calls, leads) = (Vec::new(), self.leads_directory());
+        if leads && now.since(self.planning.requested) >= TEND_AGAIN {
             calls.extend(self.next_version_call());
             calls.extend(self.next_moves(now));
             calls.extend(self.member_calls(now));
+            if !calls.is_empty() {
+                self.planning.requested = now;
+            }
         }
-        if !calls.is_empty() {
-            self.planning.requested = now;
+        if self
+            .planning
+            .awaited
+            .is_none_or(|at| now.since(at) >= TEND_AGAIN)
+        {
+            let mut steps = self.reports();
+            if leads {
+                steps.extend(self.balancing_moves(now));
+            }
+            self.planning.awaited = (!steps.is_empty()).then_some(now);
+            calls.extend(steps);
         }
         for call in calls {
             self.ask_directory(call.to_bytes(), now, effects)?;
@@ -155,6 +173,16 @@ impl Host {
             None => self.planning.searched = Some(now),
         }
         moves.into_iter().map(|(_, call)| call).collect()
+    }
+
+    fn balancing_moves(&mut self, now: Time) -> Vec<DirectoryCall> {
+        let needs_no_other = self.planning.searched.is_some();
+        if self.planning.balanced || !needs_no_other || !self.may_balance(now) {
+            return Vec::new();
+        }
+        let calls = balance::next_moves(&self.cluster_view(&self.shared().committed, now));
+        self.planning.balanced = calls.is_empty();
+        calls
     }
 
     /// Returns the calls that record new addresses of hosts, and that remove hosts.

@@ -175,6 +175,7 @@ mod tests {
                 hosts: Vec::new(),
                 protocol: Default::default(),
                 reads: crate::identity::Reads::Latest,
+                affinity: None,
             })
         });
         let mut catalogue = Catalogue::default();

@@ -7,6 +7,7 @@ use crate::identity::{HostId, Reads, Replication, ServerId};
 use crate::kernel::directory::{Directory, Entry, PendingMove};
 use crate::kernel::fatal::Fatal;
 use crate::kernel::fatal::unknown_class;
+use crate::kernel::log::Level;
 use crate::kernel::replica::{Class, Replica};
 use crate::kernel::replication::{ProtocolRecord, Start};
 use crate::object::{Arrival, ServerClass, Service, UnknownClassService};
@@ -55,9 +56,12 @@ impl Host {
                 replica.leave(effects);
                 effects.push(Effect::Close(entry.id));
                 let (server, class) = (entry.id, &entry.class);
-                effects.push(Effect::Note(format!(
-                    "{server} ({class}): the replica on this host has moved to another host"
-                )));
+                effects.push(Effect::Log(
+                    Level::Info,
+                    format!(
+                        "{server} ({class}): the replica on this host has moved to another host"
+                    ),
+                ));
             }
         }
         for entry in begun {
@@ -302,6 +306,7 @@ impl Host {
             hosts,
             protocol,
             reads: Reads::Latest,
+            affinity: None,
         }
     }
 

@@ -89,7 +89,7 @@ impl Host {
     }
 
     /// Returns the shutdown progress of another host if it is reachable.
-    fn stop_of(&self, host: HostId) -> Option<Stop> {
+    pub(super) fn stop_of(&self, host: HostId) -> Option<Stop> {
         let stop = self.stopping.others.get(&host).copied();
         stop.filter(|_| self.membership.is_alive(host))
     }

@@ -86,6 +86,7 @@ impl Host {
         self.schedule.update(server, replica.slot, Slot::NONE);
         self.space.forget(server);
         self.seen.forget(server);
+        self.balancing.forget(server);
         Some(replica)
     }
 

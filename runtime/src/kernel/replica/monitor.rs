@@ -110,6 +110,7 @@ impl Replica {
                 .interrupted()
                 .filter(|_| self.versions.waits_after() == Some(self.state.committed))
                 .cloned(),
+            is_quiet: self.is_quiet(),
             waiting_calls: self.attendant.counts().0,
             timers: self.attendant.counts().1,
             request_ids: self.window.status(now),

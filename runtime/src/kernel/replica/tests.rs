@@ -151,6 +151,7 @@ impl Bench {
             hosts: vec![HostId(0)],
             protocol: ProtocolRecord::default(),
             reads: crate::identity::Reads::Latest,
+            affinity: None,
         };
         let scripted = Scripted::default();
         let (machine, service) = (Box::new(scripted.clone()), Box::new(scripted.clone()));
@@ -190,6 +191,11 @@ impl Bench {
     fn with<T>(&mut self, operation: impl FnOnce(&mut Replica, &mut HostContext<'_>) -> T) -> T {
         let mut cx = HostContext {
             me: HostId(0),
+            sender: Sender {
+                cluster: 1,
+                host: HostId(0),
+            },
+            detector: &FailureDetector::new(HostId(0), [], Default::default(), Time::ZERO),
             now: Time::ZERO,
             seeds: &mut Random::new(1),
             effects: &mut self.effects,
@@ -207,7 +213,7 @@ impl Bench {
 
     fn emit(&mut self, outputs: impl Into<Vec<Output>>) -> Result<(), Fatal> {
         self.scripted.script().outputs = outputs.into();
-        self.with(Replica::tick)
+        self.with(Replica::tick_machine)
     }
 
     fn request(&mut self, client: u64) {

@@ -157,6 +157,14 @@ impl Policy for Record {
         None
     }
 
+    fn relocation(&self, _: &Entry, _: (HostId, HostId)) -> Option<DirectoryCall> {
+        None
+    }
+
+    fn moving_hosts(&self, _: &Entry, _: &Catalogue) -> Vec<HostId> {
+        Vec::new()
+    }
+
     fn target(&self, _: &Entry, _: &Catalogue, _: &Status) -> Option<Vec<HostId>> {
         None
     }

@@ -160,10 +160,7 @@ impl Policy for Record {
         if wanted == 0 {
             return None;
         }
-        let mut classes = cluster.classes.iter();
-        let class = classes.find(|class| class.is_called(&entry.class));
-        let is_bound = !entry.durable || class.is_none_or(|class| class.unreplicable);
-        if is_bound {
+        if !entry.durable || cluster.is_bound(entry) {
             return None;
         }
         let is_reachable = |host: &&HostId| cluster.is_reachable(**host);
@@ -174,7 +171,7 @@ impl Policy for Record {
         let spares = cluster.hosts.iter().filter(is_reachable);
         let spares = spares.filter(|host| !is_gone(host) && !entry.hosts.contains(host));
         let mut hosts: Vec<HostId> = spares.copied().collect();
-        hosts.sort_by_key(|host| (catalogue.load(*host), *host));
+        hosts.sort_by_cached_key(|host| cluster.rank(entry, *host));
         if instead_of.is_none() && hosts.len() < wanted {
             // There are too few hosts to add all missing replicas, so keep the total odd. An even
             // total, such as 4, tolerates no more failures than 3, but has more hosts that can
@@ -190,6 +187,21 @@ impl Policy for Record {
             hosts,
             instead_of,
         })
+    }
+
+    fn relocation(&self, entry: &Entry, (from, to): (HostId, HostId)) -> Option<DirectoryCall> {
+        entry.durable.then(|| DirectoryCall::Move {
+            server: entry.id,
+            hosts: vec![to],
+            instead_of: Some(from),
+        })
+    }
+
+    fn moving_hosts(&self, entry: &Entry, catalogue: &Catalogue) -> Vec<HostId> {
+        let coming = catalogue.coming(entry.id).into_iter();
+        coming
+            .flat_map(|it| it.hosts.iter().copied().chain(it.instead_of))
+            .collect()
     }
 
     fn target(&self, entry: &Entry, catalogue: &Catalogue, status: &Status) -> Option<Vec<HostId>> {

@@ -201,8 +201,21 @@ impl Policy for Record {
         let spares = cluster.hosts.iter().copied().filter(|&host| {
             cluster.stays(host) && cluster.is_reachable(host) && !entry.hosts.contains(&host)
         });
-        hosts.push(spares.min_by_key(|host| (!members.contains(host), catalogue.load(*host)))?);
+        hosts
+            .push(spares.min_by_key(|host| (!members.contains(host), cluster.rank(entry, *host)))?);
         Some(DirectoryCall::Place(entry.id, hosts))
+    }
+
+    fn relocation(&self, entry: &Entry, hosts: (HostId, HostId)) -> Option<DirectoryCall> {
+        (!self.group.is_lost()).then(|| super::place_instead(entry, hosts))
+    }
+
+    fn moving_hosts(&self, entry: &Entry, _: &Catalogue) -> Vec<HostId> {
+        // A server whose state is lost never completes a move, and must not hold up its hosts.
+        match self.group.is_lost() {
+            true => Vec::new(),
+            false => super::differing_hosts(entry, self.group.active.replica_ids()),
+        }
     }
 
     fn target(&self, _: &Entry, _: &Catalogue, _: &Status) -> Option<Vec<HostId>> {

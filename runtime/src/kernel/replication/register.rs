@@ -148,8 +148,11 @@ impl Policy for Record {
             !is_gone(host) && cluster.is_reachable(*host) && !entry.hosts.contains(host)
         };
         let mut spares: Vec<HostId> = cluster.hosts.iter().copied().filter(is_spare).collect();
-        spares.sort_by_key(|host| (catalogue.load(*host), *host));
         let (mut hosts, wanted) = (entry.hosts.clone(), usize::from(catalogue.replicas(entry)));
+        if hosts.len() == wanted && !hosts.iter().any(is_gone) {
+            return None;
+        }
+        spares.sort_by_cached_key(|host| cluster.rank(entry, *host));
         if let Some(gone) = hosts.iter_mut().find(|host| is_gone(host)) {
             *gone = *spares.first()?;
         } else {
@@ -161,6 +164,14 @@ impl Policy for Record {
             }
         }
         (hosts != entry.hosts).then_some(DirectoryCall::Place(entry.id, hosts))
+    }
+
+    fn relocation(&self, entry: &Entry, hosts: (HostId, HostId)) -> Option<DirectoryCall> {
+        Some(super::place_instead(entry, hosts))
+    }
+
+    fn moving_hosts(&self, entry: &Entry, _: &Catalogue) -> Vec<HostId> {
+        super::differing_hosts(entry, self.0.active.replica_ids())
     }
 
     fn target(&self, _: &Entry, _: &Catalogue, _: &Status) -> Option<Vec<HostId>> {

@@ -41,6 +41,7 @@ fn entry(protocol: Replication, durable: bool) -> Entry {
         hosts: hosts.to_vec(),
         protocol: ProtocolRecord::first(&spec, &hosts.map(|host| (host, 7))),
         reads: crate::identity::Reads::Latest,
+        affinity: None,
     }
 }
 

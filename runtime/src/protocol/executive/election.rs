@@ -588,15 +588,20 @@ impl Executive {
         self.may_lead() == MayServe::Yes || (self.may_lead() == MayServe::NotYet && is_needed)
     }
 
-    /// Makes a leader that may no longer lead step down as soon as it can.
-    pub(super) fn step_down_if_required(&mut self, out: &mut Vec<Output>) {
+    /// Whether this replica is the leader, and everything that it has begun is committed.
+    pub(super) fn has_finished_work(&self) -> bool {
         let RoleState::Leading(leader) = &self.role else {
-            return;
+            return false;
         };
         let is_busy = leader.has_proposals()
             || leader.reads.is_executing()
             || leader.journal.open().is_some();
-        let is_done = !is_busy && self.executor.unproposed() == 0;
+        !is_busy && self.executor.unproposed() == 0
+    }
+
+    /// Makes a leader that may no longer lead step down as soon as it can.
+    pub(super) fn step_down_if_required(&mut self, out: &mut Vec<Output>) {
+        let is_done = self.has_finished_work();
         let gives_way = match self.may_lead() {
             MayServe::Yes => false,
             MayServe::NotAgain | MayServe::NotYet => is_done,

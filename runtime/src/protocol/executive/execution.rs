@@ -332,7 +332,9 @@ impl Executive {
             if !changes && self.executor.unproposed() == 0 && self.resume_open(out) {
                 return;
             }
-            if changes || self.may_lead() != MayServe::Yes {
+            let gives_way =
+                self.may_lead() != MayServe::Yes || self.election.handover.is_transferring();
+            if changes || gives_way {
                 // Finished executions are still proposed, but no new execution starts.
                 if room && !self.executor.batch.is_empty() {
                     self.propose_batch(out);

@@ -1,4 +1,5 @@
-//! Leadership transfer, for a leader whose links are slow or whose host is about to stop.
+//! Leadership transfer, for a leader whose links are slow, or whose host is about to stop or leads
+//! too many servers.
 //!
 //! Each replica reports its round-trip time to a quorum. If the leader's round-trip time is at
 //! least `ROUND_TRIP_MIN`, and stays many times longer than a peer's for `SLOW_PERIOD`, the leader
@@ -31,6 +32,10 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(60);
 /// Time for which a former leader keeps reporting the round-trip time that it had as leader.
 const PENALTY_PERIOD: Duration = Duration::from_secs(600);
 
+/// A leader hands over for balance only to a peer whose round-trip time is at most twice its own, or
+/// at most this long.
+const ROUND_TRIP_NEGLIGIBLE: Duration = Duration::from_millis(5);
+
 /// The state of current and past handovers.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Handover {
@@ -40,12 +45,25 @@ pub(super) struct Handover {
     last_handover: Option<(Time, Duration)>,
     /// The time at which this leader asked a peer to take over because its host is stopping.
     asked: Option<Time>,
+    transfer: Option<Transfer>,
+}
+
+/// A handover for balance. The leader starts no execution meanwhile.
+#[derive(Debug, Clone, Copy)]
+struct Transfer {
+    /// `None` once the successor has been asked.
+    successor: Option<ReplicaId>,
+    until: Time,
 }
 
 impl Handover {
     /// Whether a peer is so much better connected that it may soon be asked to take over.
     pub(super) fn is_considered(&self) -> bool {
         self.slow_since.is_some()
+    }
+
+    pub(super) fn is_transferring(&self) -> bool {
+        self.transfer.is_some()
     }
 }
 
@@ -111,16 +129,55 @@ impl Executive {
     /// Returns the shortest round-trip time to a quorum among the peers that may lead, and the peer
     /// that has it.
     fn best_connected(&self) -> Option<(Duration, ReplicaId)> {
+        self.possible_leaders().min()
+    }
+
+    /// Returns the connected peers that may lead, each after its round-trip time to a quorum.
+    fn possible_leaders(&self) -> impl Iterator<Item = (Duration, ReplicaId)> {
         let connected = self.election.connected(&self.config, self.now);
         let replica_ids = self.configuration().replica_ids().iter().enumerate();
-        let others = replica_ids.filter(|(position, replica_id)| {
+        let others = replica_ids.filter(move |(position, replica_id)| {
             **replica_id != self.config.replica_id && connected.contains(*position)
         });
-        let round_trips = others.filter_map(|(_, replica_id)| {
+        others.filter_map(|(_, replica_id)| {
             let link = self.election.link(*replica_id)?;
             Some((link.quorum?, *replica_id))
-        });
-        round_trips.min()
+        })
+    }
+
+    /// Returns the peers whose links are about as fast as those of this leader, or faster.
+    pub(super) fn suitable_successors(&self) -> Vec<ReplicaId> {
+        let leads = matches!(self.role, RoleState::Leading(_)) && !self.wants_other_members();
+        let own = self.quorum_round_trip().filter(|_| leads);
+        let limit = own.map(|own| (own * 2).max(ROUND_TRIP_NEGLIGIBLE));
+        let suitable = self.possible_leaders().filter(|(it, _)| Some(*it) <= limit);
+        suitable.map(|(_, replica_id)| replica_id).collect()
+    }
+
+    pub(super) fn begin_transfer(&mut self, successor: ReplicaId) {
+        if self.suitable_successors().contains(&successor) {
+            self.election.handover.transfer = Some(Transfer {
+                successor: Some(successor),
+                until: self.now + self.election_range().0,
+            });
+        }
+    }
+
+    /// Asks the successor once the work in progress is committed, or gives the transfer up.
+    pub(super) fn continue_transfer(&mut self, out: &mut Vec<Output>) {
+        let Some(Transfer { successor, until }) = self.election.handover.transfer else {
+            return;
+        };
+        if self.now >= until || !matches!(self.role, RoleState::Leading(_)) {
+            self.election.handover.transfer = None;
+            self.run_waiting(out);
+        } else if let Some(successor) = successor.filter(|_| self.has_finished_work()) {
+            self.election.handover.transfer = Some(Transfer {
+                successor: None,
+                until: self.now + self.election_range().0,
+            });
+            self.tell(successor, Advice::Lead, out);
+        }
     }
 
     /// Handles the leader's request to take over.

@@ -16,14 +16,12 @@ impl Executive {
         }
         match &self.role {
             RoleState::Leading(leader) => {
-                let is_idle = !leader.has_proposals()
-                    && leader.journal.open().is_none()
-                    && self.executor.unproposed() == 0;
                 let stays = self.eligibility() == Eligibility::Can
                     && self.may_lead == MayServe::Yes
                     && !self.election.handover.is_considered()
+                    && !self.election.handover.is_transferring()
                     && !self.wants_other_members();
-                (is_idle && stays).then_some(leader.ballot().round)
+                (stays && self.has_finished_work()).then_some(leader.ballot().round)
             }
             RoleState::Following if self.election.pre_vote.is_asking() => None,
             RoleState::Following => {

@@ -97,6 +97,9 @@ pub enum Input<'a> {
     Contradicted(Ticket),
     /// Sets whether this replica may serve requests. Initially it may.
     MayServe(MayServe),
+    /// Asks the leader to let one of its [successors](Protocol::successors) take over, once its work in
+    /// progress is committed. If that takes too long, it goes on leading.
+    HandOverTo(ReplicaId),
     /// Sets the target membership of the group. The protocol makes the change once the new
     /// replicas have caught up.
     Members { replica_ids: BTreeSet<ReplicaId> },

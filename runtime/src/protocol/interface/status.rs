@@ -82,8 +82,8 @@ pub enum Reason {
     /// The replica was leader or candidate, and a peer had promised a higher ballot whose owner is
     /// no longer active.
     HigherBallot,
-    /// The leader asked the replica to take over, because the leader's links are slow or its host
-    /// is stopping.
+    /// The leader asked the replica to take over, because the leader's links are slow, or its host
+    /// is stopping or leads too many servers.
     Handover,
     /// The replica was leader, and the membership changed.
     NewGroup,

@@ -48,6 +48,7 @@ impl SimulatedHost {
         let core = HostOptions {
             programs: self.folder.programs.clone(),
             starter: Arc::clone(&inner.starter),
+            balance_after: Some(inner.balance_after),
             ..standard
         };
         self.incarnation += 1;

@@ -89,6 +89,10 @@ impl Process {
     /// Begins the next call, and returns its description for `main`. Returns `None` to exit.
     pub(crate) fn next_call(&mut self) -> Option<Vec<String>> {
         let clients = self.clients.clone();
+        let is_paused = || clients.board().is_paused;
+        while is_paused() && !clients.is_busy(self.number) {
+            cmsl_runtime::world::sleep(Duration::from_millis(200));
+        }
         let mut board = clients.board();
         board.last_id += 1;
         let id = i64::from(board.last_id);

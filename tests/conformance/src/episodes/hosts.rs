@@ -1,8 +1,8 @@
 //! Episodes that change the set of hosts, or of the replicas of a server.
 
-use crate::clients::{GATE, JOURNAL};
-use crate::operator::{MACHINES, Operator, SECOND, Step};
-use cmsl_runtime::identity::HostId;
+use crate::clients::{GATE, JOURNAL, Request};
+use crate::operator::{MACHINES, Operator, SECOND, Step, Storage};
+use cmsl_runtime::identity::{HostId, ServerId};
 use cmsl_runtime::kernel::commands::{CommandError, Tolerance, set_tolerance};
 use cmsl_runtime::sim::{Cluster, Invitation};
 use cmsl_runtime::status::Availability;
@@ -38,6 +38,74 @@ pub(super) fn add(operator: &mut Operator) -> Step {
     let free = free.find(|machine| !operator.members.contains(machine));
     free.map_or(Ok(()), |machine| operator.invite(machine, Invitation::Add))?;
     operator.pause(SECOND * 2);
+    Ok(())
+}
+
+/// A host joins a cluster with several servers that have no preferred hosts. It must get its share of
+/// their replicas and leaders, while the clients call them.
+pub(super) fn balance(operator: &mut Operator) -> Step {
+    let names: Vec<String> = (0..8).map(|_| operator.new_name("free")).collect();
+    for name in &names {
+        operator.create_on(Vec::new(), ("journal", name), Storage::Durable)?;
+    }
+    let usual = operator.clients.board().durable.clone();
+    operator
+        .clients
+        .board()
+        .durable
+        .extend(names.iter().cloned());
+    add(operator)?;
+    // Faults now strike while replicas and leaders move.
+    operator.calm()?;
+    cmsl_runtime::world::sleep(operator.settings.balance_after);
+    operator.maybe_start_noise();
+    operator.pause(SECOND * 2);
+    operator.calm()?;
+    operator.insist("the hosts are not balanced", || {
+        is_balanced(operator, &names)
+    })?;
+    let listing = names.iter().cloned().map(Request::Contents).collect();
+    operator.clients.board().durable = usual;
+    operator.await_client(operator.visit(listing), "a new client")?;
+    names
+        .iter()
+        .try_for_each(|it| operator.delete("journal", it))
+}
+
+/// Checks that none of the named servers could reduce a difference between two hosts by moving a
+/// replica or its leader.
+fn is_balanced(operator: &Operator, names: &[String]) -> Result<(), String> {
+    let status = operator.cluster.status();
+    let servers = || {
+        status
+            .servers
+            .iter()
+            .filter(|it| it.about.server != ServerId::DIRECTORY)
+    };
+    let replicas = |host| {
+        servers()
+            .filter(|it| it.about.hosts.contains(&host))
+            .count()
+    };
+    let leaders = |host| servers().filter(|it| it.leader == Some(host)).count();
+    for view in servers().filter(|it| it.about.name.as_ref().is_some_and(|it| names.contains(it))) {
+        let (title, hosts) = (view.title(), &view.about.hosts);
+        let others = status
+            .hosts
+            .iter()
+            .map(|it| it.id)
+            .filter(|it| !hosts.contains(it));
+        let fullest = hosts.iter().copied().map(replicas).max().unwrap_or(0);
+        if others.map(replicas).any(|count| count + 1 < fullest) {
+            return Err(format!("{title} could move a replica"));
+        }
+        if hosts
+            .iter()
+            .any(|it| leaders(*it) + 1 < view.leader.map_or(0, leaders))
+        {
+            return Err(format!("{title} could have another leader"));
+        }
+    }
     Ok(())
 }
 

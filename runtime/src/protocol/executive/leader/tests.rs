@@ -123,17 +123,20 @@ fn leader_writes_each_command_only_once() {
 /// A commit is announced in full or piggybacked on a later message, depending on the configuration.
 #[test]
 fn commit_is_announced_as_configured() {
-    for announce in [Announce::Piggybacked, Announce::InFull] {
+    for announce in [Announce::Piggybacked, Announce::Promptly, Announce::InFull] {
         let mut bench = proposing();
         bench.replica.config.announce = announce;
         let ballot = bench.ballot();
         let command = Arc::clone(&leader(&bench).proposals[0].command);
         let id = command.id;
         let out = bench.deliver(1, &Message::Voted { ballot, id });
-        let told = messages(out, |message| matches!(message, Message::Commands { .. }));
+        let told = messages(out, |message| match announce {
+            Announce::Promptly => matches!(message, Message::Success { .. }),
+            _ => matches!(message, Message::Commands { .. }),
+        });
         let expected = match announce {
             Announce::Piggybacked => 0,
-            Announce::InFull => 2,
+            Announce::Promptly | Announce::InFull => 2,
         };
         assert_eq!(told.len(), expected);
     }
