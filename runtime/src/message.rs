@@ -359,8 +359,8 @@ pub enum ToPeer<'a> {
         /// The sender's address, if the host announces its own address.
         at: Option<String>,
         versions: Versions,
-        /// Number of servers that the sender leads.
-        leads: u32,
+        /// Number of servers that the sender leads, or `None` if it takes no part in balancing.
+        leads: Option<u32>,
     },
     /// Another process with the receiver's host name is already connected. The connection is
     /// closed.
@@ -435,7 +435,7 @@ impl<'a> ToPeer<'a> {
                 short_disk.write(to);
                 at.write(to);
                 versions.write(to);
-                to.u32(leads);
+                to.option(leads, Writer::u32);
             }
             Self::Configuration(signed) => {
                 to.u8(6);
@@ -508,7 +508,7 @@ impl<'a> ToPeer<'a> {
                 short_disk: from.value()?,
                 at: from.value()?,
                 versions: from.value()?,
-                leads: from.u32()?,
+                leads: from.option(Reader::u32)?,
             },
             6 => Self::Configuration(from.value()?),
             2 => Self::NameTaken,

@@ -32,6 +32,7 @@ mod releases;
 mod rollback;
 mod rotation;
 mod rude;
+mod scale;
 mod secret;
 mod seeing;
 mod servers;

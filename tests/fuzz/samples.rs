@@ -248,7 +248,7 @@ fn peers() -> Vec<Vec<u8>> {
         }),
         at: Some("a.example:4000".to_owned()),
         versions: Default::default(),
-        leads: 12,
+        leads: Some(12),
     });
     let state = encoded(ToPeer::State(Box::new(StateMark {
         server: ServerId(3),

@@ -119,6 +119,33 @@ fn a_conversion_that_is_interrupted_loses_nothing() {
     }
 }
 
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn servers_of_a_release_need_permission_to_move_for_balance() {
+    for release in releases() {
+        let mut hosts = Hosts::new(3);
+        copy_folder(&release.join("stopped"), hosts.folder.path());
+        hosts.start_all(&PROGRAM);
+        hosts.wait_for_log("leads server 0");
+        let rebalance = |servers: &[&str]| {
+            let mut command = Command::new(&*PROGRAM);
+            command.args(["kernel", "rebalance"]).args(servers);
+            command.args(["--cluster", &hosts.address_list()]);
+            run(command)
+        };
+        let one = until("the directory", || {
+            Some(rebalance(&["cabinet"]).stdout).filter(|it| !it.is_empty())
+        });
+        assert!(one.starts_with("1 server of an earlier release"), "{one}");
+        let rest = rebalance(&[]).expect_status(0).stdout;
+        assert!(rest.contains(" servers of earlier releases may"), "{rest}");
+        let none = rebalance(&[]).expect_status(0).stdout;
+        assert!(none.starts_with("No server needed permission"), "{none}");
+        hosts.kill_all();
+        read(&hosts.folder, &PROGRAM, &release, "stopped", "0");
+    }
+}
+
 /// Reverses each block of adjacent attribute declarations in the source code.
 fn reversed(text: &str) -> String {
     let is_attribute =

@@ -14,7 +14,7 @@ mod tests;
 
 #[cfg(doc)]
 use super::directory::Affinity;
-use super::directory::{Array, Catalogue, Entry};
+use super::directory::{Catalogue, Entry};
 use super::replication::ClusterView;
 use crate::call::directory::DirectoryCall;
 use crate::identity::{HostId, ServerId};
@@ -85,11 +85,10 @@ impl<'a> Planner<'a> {
     fn restore_affinities(&mut self) -> bool {
         let mut is_split = false;
         for entry in self.movable.clone() {
-            let home = match entry.array() {
-                None => entry.preferred(),
-                Some(array) => shared_hosts(self.cluster.catalogue, array, entry),
-            };
-            let from = entry.hosts.iter().rev().find(|host| !home.contains(host));
+            let home = home_of(self.cluster.catalogue, entry);
+            let is_away =
+                |host: &&HostId| !home.contains(host) && !entry.preferred().contains(host);
+            let from = entry.hosts.iter().rev().find(is_away);
             let is_free =
                 |host: &&HostId| self.cluster.stays(**host) && !entry.hosts.contains(host);
             if let Some((from, to)) = from.zip(home.iter().find(is_free)) {
@@ -139,10 +138,16 @@ impl<'a> Planner<'a> {
     }
 }
 
-/// Returns the hosts that a server shares with its array: those of the first server. Returns none if
-/// the array is `disjoint`, or the first server has another number of replicas.
-fn shared_hosts<'a>(catalogue: &'a Catalogue, array: Array, entry: &Entry) -> &'a [HostId] {
+/// Returns the hosts that a server should have. A server of an array should have those of the first
+/// server, unless the array is `disjoint` or the first has another number of replicas.
+fn home_of<'a>(catalogue: &'a Catalogue, entry: &'a Entry) -> &'a [HostId] {
+    let Some(array) = entry.array() else {
+        return entry.preferred();
+    };
     let first = catalogue.elements(array).next();
-    let first = first.filter(|first| !array.is_disjoint && first.hosts.len() == entry.hosts.len());
-    first.map_or(&[], |first| &first.hosts)
+    match first.filter(|_| !array.is_disjoint) {
+        Some(first) if first.id == entry.id => entry.preferred(),
+        Some(first) if first.hosts.len() == entry.hosts.len() => &first.hosts,
+        _ => &[],
+    }
 }

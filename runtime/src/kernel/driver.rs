@@ -193,7 +193,7 @@ impl Driver {
     }
 
     /// Runs one round: handles events and performs their effects under the lock. Returns the next
-    /// quick method to run. The caller must then flush `writes`.
+    /// quick method to run. The caller must then call `flush_writes`.
     fn handle(
         self: &Arc<Self>,
         events: impl FnOnce(&mut Host, Time, &mut Vec<Effect>),
@@ -244,7 +244,7 @@ impl Driver {
             drop(core);
             let ready = self.handle(|host, now, effects| host.handle(Event::Tick, now, effects));
             self.run_in_background(ready);
-            self.writes.flush();
+            self.flush_writes();
             if self.worker_runs_methods.load(Ordering::Relaxed) {
                 // The worker that runs a method may be the one that was polling the network for all
                 // tasks. Spawning a task wakes another worker, which takes over the polling.

@@ -170,6 +170,8 @@ pub struct Host {
     clocks: Clocks,
     /// Whether the log has said that the system clock is far from the cluster clock.
     has_wrong_clock: bool,
+    /// The lowest offset of the cluster clock since all replicas last checked their timers.
+    followed_offset: i64,
     record: Record,
     stopping: Stopping,
     space: Space,
@@ -239,6 +241,7 @@ impl Host {
             program,
             clocks,
             has_wrong_clock: false,
+            followed_offset: i64::MAX,
             stopping: Stopping::default(),
             space: Space::default(),
             disks: Disks::default(),

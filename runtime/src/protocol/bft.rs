@@ -539,6 +539,7 @@ impl Protocol for Bft {
             needs_other_build: self.config.build != self.configuration.build,
             waiting: self.pool.size().0 + self.executor.backlog.0 + self.rounds.size().0,
             has_work: self.has_work(),
+            changes_members: false,
             garbage: self.garbage,
             audit: Some(Audit {
                 epoch: if self.has_state() {

@@ -608,6 +608,7 @@ impl Protocol for Executive {
             replica_ids: replica_ids.to_vec(),
             waiting: self.executor.waiting() + reads + self.local_reads.len(),
             has_work: false,
+            changes_members: matches!(&self.role, RoleState::Leading(it) if it.proposes_members()),
             needs_other_build: false,
             garbage: self.garbage,
             audit: None,

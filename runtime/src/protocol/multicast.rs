@@ -449,6 +449,7 @@ impl Protocol for Logical {
             needs_other_build: !self.can_execute() || self.epochs.others().any(runs_another),
             waiting: self.executor.waiting.len(),
             has_work: false,
+            changes_members: false,
             garbage: self.garbage,
             audit: None,
         }

@@ -273,6 +273,7 @@ impl Protocol for Register {
             needs_other_build: false,
             waiting: self.queries.len(),
             has_work: false,
+            changes_members: false,
             garbage: self.garbage,
             audit: None,
         }

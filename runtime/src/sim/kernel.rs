@@ -187,6 +187,10 @@ impl SimulatedHost {
                 inner.record.writes(*server, records);
             }
         }
+        // A client calls the constructor before any replica has started.
+        if let Some((server, class)) = core.newest_server() {
+            inner.record.names.learn(server, &class);
+        }
         inner.record.look(self.machine, now, &replicas);
     }
 

@@ -29,12 +29,12 @@ struct Record {
     durable: u64,
 }
 
-/// Parses the records of an intact log.
+/// Parses the records of an intact log. Zeros may follow them.
 fn records(bytes: &[u8]) -> Vec<Record> {
     let u64_at = |at: usize| u64::from_le_bytes(bytes[at..at + 8].try_into().unwrap());
     let mut records = Vec::new();
     let mut from = SEGMENT_HEADER;
-    while from < bytes.len() {
+    while bytes[from..].iter().any(|byte| *byte != 0) {
         let payload = u32::from_le_bytes(bytes[from + 4..from + 8].try_into().unwrap());
         let to = from + RECORD_HEADER + (payload as usize).next_multiple_of(8);
         records.push(Record {
@@ -45,8 +45,12 @@ fn records(bytes: &[u8]) -> Vec<Record> {
         });
         from = to;
     }
-    assert_eq!(from, bytes.len(), "the log ends within a record");
     records
+}
+
+/// Returns the offset at which the last record ends.
+fn end_of_records(bytes: &[u8]) -> usize {
+    records(bytes).last().map_or(SEGMENT_HEADER, |last| last.to)
 }
 
 /// Returns the sorted entries of a folder whose names start with `begin`. A missing folder has
@@ -92,7 +96,7 @@ pub fn cut(rounds: u32) -> CampaignResults {
         let bytes = fs::read(&log).unwrap();
         let records = records(&bytes);
         let first = records[records.len().saturating_sub(CUT_IN_LAST)].from;
-        let length = first + pick(round, bytes.len() - first);
+        let length = first + pick(round, end_of_records(&bytes) - first);
         let file = File::options().write(true).open(&log).unwrap();
         file.set_len(length as u64).unwrap();
         // Pretend that the records were never synced: remove the evidence in the mark file and in
@@ -104,7 +108,7 @@ pub fn cut(rounds: u32) -> CampaignResults {
             file.set_len(SEGMENT_HEADER as u64).unwrap();
             fs::remove_file(shared.join(MARK)).unwrap();
         }
-        reached.effective.0 += (bytes.len() - length) as u64;
+        reached.effective.0 += (end_of_records(&bytes) - length) as u64;
         reached.away.push(scene.time_to_answer());
         let said = scene.cluster.log(host);
         scene.cluster.restart(host);
@@ -129,7 +133,7 @@ pub fn changed(rounds: u32) -> CampaignResults {
         let log = take_down(&mut scene, round);
         scene.load(LIGHT);
         let good = fs::read(&log).unwrap();
-        let at = pick(round, good.len());
+        let at = pick(round, end_of_records(&good));
         let mut bad = good.clone();
         bad[at] ^= 1 << (round % 8);
         fs::write(&log, &bad).unwrap();

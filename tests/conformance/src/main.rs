@@ -16,7 +16,7 @@ The range of a single seed, such as 17..18, also prints the logs of all hosts.";
 
 fn main() -> ExitCode {
     let mut words: Vec<String> = std::env::args().skip(1).collect();
-    let episode = (words.len() == 3).then(|| &*words.remove(2).leak());
+    let episode = (words.len() > 2).then(|| &*words.split_off(2).join(" ").leak());
     let Some((seeds, protocols)) = parse(&words) else {
         eprintln!("{USAGE}");
         return ExitCode::from(2);

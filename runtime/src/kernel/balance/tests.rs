@@ -1,8 +1,10 @@
+//! Tests that the planned moves end in an even placement that respects every affinity.
+
 use super::*;
 use crate::call::directory::ServerSpec;
 use crate::clock::Time;
 use crate::identity::{Reads, Replication};
-use crate::kernel::directory::{Affinity, Change};
+use crate::kernel::directory::{Affinity, Array, Change};
 use crate::kernel::membership::{FailureDetector, ProgramId};
 use crate::kernel::replication::ProtocolRecord;
 use crate::object::ServerClass;
@@ -199,6 +201,15 @@ fn array_moves_as_a_whole_or_not_at_all() {
     };
     let placement = balanced([array(&[0, 1, 2], 5, false), vec![legacy]].concat(), 4);
     assert_eq!(placement[..5], [[1, 2, 3]; 5]);
+}
+
+#[test]
+fn array_returns_to_its_preferred_host() {
+    let mut servers = array(&[0, 1, 2], 3, false);
+    for affinity in servers.iter_mut().filter_map(|it| it.affinity.as_mut()) {
+        affinity.preferred = ids(&[3]);
+    }
+    assert_eq!(balanced(servers, 4), [[0, 1, 3]; 3]);
 }
 
 #[test]

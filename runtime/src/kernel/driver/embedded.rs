@@ -137,7 +137,7 @@ pub(super) fn shut_down(driver: &Arc<Driver>, departure: Departure) {
         let mut may_stop = true;
         let ready =
             driver.handle(|host, now, effects| may_stop = shutdown.advance(host, now, effects));
-        driver.writes.flush();
+        driver.flush_writes();
         ready
             .into_iter()
             .for_each(|job| driver.schedule_by_priority(job));

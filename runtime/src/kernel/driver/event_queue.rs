@@ -187,10 +187,10 @@ impl Driver {
                 ready
                     .drain(..)
                     .for_each(|job| self.schedule_by_priority(job));
-                self.writes.flush();
+                self.flush_writes();
             }
         }
-        self.writes.flush();
+        self.flush_writes();
         ready
     }
 }

@@ -4,11 +4,14 @@
 //! must delay neither the next proposal nor the threads that wait for the core. One thread at a
 //! time performs the writes, in the order in which the rounds have queued them.
 
+use super::Driver;
 use crate::transport::Connection;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// Maximum capacity that an empty batch keeps, in bytes.
 const KEPT_BYTES_MAX: usize = 64 << 10;
+/// Maximum number of batches that a thread performs before it returns to its own work.
+const BATCHES_MAX: usize = 2;
 
 /// Consecutive writes.
 #[derive(Default)]
@@ -70,10 +73,15 @@ impl Writes {
         }
     }
 
-    /// Performs the queued writes, unless another thread is doing that.
-    pub(super) fn flush(&self) {
+    /// Performs up to `BATCHES_MAX` batches of queued writes, unless another thread is doing that.
+    /// Returns whether the caller must arrange for another call.
+    fn flush(&self) -> bool {
         let mut state = self.state();
-        while !state.is_writing && !state.queued.writes.is_empty() {
+        let is_waiting = |state: &State| !state.is_writing && !state.queued.writes.is_empty();
+        for _ in 0..BATCHES_MAX {
+            if !is_waiting(&state) {
+                break;
+            }
             let spare = std::mem::take(&mut state.spare);
             let mut batch = std::mem::replace(&mut state.queued, spare);
             state.is_writing = true;
@@ -81,6 +89,18 @@ impl Writes {
             batch.perform();
             state = self.state();
             (state.spare, state.is_writing) = (batch, false);
+        }
+        is_waiting(&state)
+    }
+}
+
+impl Driver {
+    /// Performs the queued writes. If other threads keep adding to them, it continues in the background,
+    /// because the calling thread may be the one that sends heartbeats or syncs the logs.
+    pub(super) fn flush_writes(self: &Arc<Self>) {
+        if self.writes.flush() {
+            let driver = Arc::clone(self);
+            self.in_background(move || while driver.writes.flush() {});
         }
     }
 }

@@ -28,7 +28,7 @@ pub(super) struct Balancing {
     calm_since: Option<Time>,
     /// The servers that this host leads, without the directory.
     led: BTreeSet<ServerId>,
-    /// The number of servers that each other host leads.
+    /// The number of servers that each other host leads, if it takes part in balancing.
     others: BTreeMap<HostId, u32>,
     next_round: Time,
     /// The server that was handed over last. The next round continues after it.
@@ -40,8 +40,11 @@ impl Balancing {
         u32::try_from(self.led.len()).unwrap_or(u32::MAX)
     }
 
-    pub fn heard(&mut self, host: HostId, leads: u32) {
-        self.others.insert(host, leads);
+    pub fn heard(&mut self, host: HostId, leads: Option<u32>) {
+        match leads {
+            Some(leads) => self.others.insert(host, leads),
+            None => self.others.remove(&host),
+        };
     }
 
     pub fn forget(&mut self, server: ServerId) {
@@ -61,15 +64,22 @@ impl Host {
         wait.is_some_and(|(since, wait)| now.since(since) >= wait)
     }
 
-    /// Whether all hosts are up, are staying, run the same program, and have disk space.
+    /// A host without a data folder takes no part, because a replica that moved there would not be durable.
+    pub(super) fn takes_part_in_balancing(&self) -> bool {
+        self.options.balance_after.is_some() && !self.options.volatile
+    }
+
+    /// Whether all hosts take part, are up, are staying, run the same program, and have disk space.
     fn is_calm(&self) -> bool {
         let me = self.options.me;
         let is_well = |host: &HostId| {
-            self.stop_of(*host) == Some(Stop::Running)
+            self.balancing.others.contains_key(host)
+                && self.stop_of(*host) == Some(Stop::Running)
                 && self.membership.share(&[*host]) == ProgramMajority::Majority
                 && !self.disks.is_short(*host)
         };
-        self.stopping.own == Stop::Running
+        self.takes_part_in_balancing()
+            && self.stopping.own == Stop::Running
             && self.disks.own().is_none()
             && self.peers.keys().filter(|it| **it != me).all(is_well)
             && self.host_ids().count() == self.peers.len()

@@ -160,7 +160,9 @@ impl Host {
             short_disk: self.disks.own(),
             at: self.announced_address(),
             versions: self.versions(),
-            leads: self.balancing.leads(),
+            leads: self
+                .takes_part_in_balancing()
+                .then(|| self.balancing.leads()),
         }
         .write(&mut bytes);
         bytes.into_bytes()

@@ -88,6 +88,14 @@ impl Host {
         servers.into_iter().map(with_entry).collect()
     }
 
+    /// Returns the id and class of the server that was created last, among those that exist.
+    #[must_use]
+    pub fn newest_server(&self) -> Option<(ServerId, String)> {
+        let shared = self.shared();
+        let newest = shared.committed.entries().last()?;
+        Some((newest.id, newest.class.clone()))
+    }
+
     /// Whether this host has a replica of the server, or is about to receive one.
     fn belongs_here(&self, entry: &Entry) -> bool {
         let is_coming = |coming: &PendingMove| coming.hosts.contains(&self.options.me);

@@ -8,6 +8,9 @@ use crate::kernel::fatal::Fatal;
 /// A system clock that is this far from the cluster clock is logged, in nanoseconds.
 const LOGGED_MIN: u64 = 250_000_000;
 
+/// Once corrections have advanced the cluster clock by this much, all replicas check their timers.
+const ADVANCE_MAX_NANOS: i64 = 10_000_000;
+
 impl Host {
     /// Sets the host's system time. If this is never called, the `now` of events is used instead.
     pub fn set_system_time(&mut self, system: Time, now: Time) {
@@ -25,6 +28,15 @@ impl Host {
         self.clocks
             .tick(self.peers.len(), now.since(self.started), now);
         effects.extend(self.clock_note().map(Effect::Note));
+        let offset = self.clocks.offset();
+        self.followed_offset = self.followed_offset.min(offset);
+        if offset.saturating_sub(self.followed_offset) > ADVANCE_MAX_NANOS {
+            self.followed_offset = offset;
+            self.visit_all(now, effects, |replica, cx| {
+                replica.follow_clock(cx);
+                Ok(())
+            })?;
+        }
         servers.iter().try_for_each(|server| {
             self.visit(*server, now, effects, |replica, cx| {
                 replica.follow_clock(cx);

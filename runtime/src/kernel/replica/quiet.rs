@@ -118,11 +118,10 @@ impl Replica {
         // No further tick is due unless the state machine requests one.
         self.wake = crate::clock::Time::NEVER;
         self.step(Input::Tick, cx)?;
-        let mut others = self.entry.all_hosts();
-        others.retain(|host| *host != cx.me);
+        let token = self.token();
+        let others = token.map(|_| self.other_hosts(cx.me)).unwrap_or_default();
         let mut peers = others.clone();
         peers.retain(|host| cx.detector.is_alive(*host));
-        let token = self.token();
         match self.quiet.state.tick(token, &peers, cx.now) {
             Decision::StayAwake => {}
             Decision::Offer(own) => {
@@ -140,6 +139,17 @@ impl Replica {
             }
         }
         Ok(())
+    }
+
+    /// Returns the other hosts of the server, according to the directory or to the replica's log.
+    fn other_hosts(&self, me: HostId) -> Vec<HostId> {
+        let mut hosts = self.entry.all_hosts();
+        let members = self.machine.status().replica_ids;
+        hosts.extend(members.iter().map(|it| HostId(it.0)));
+        hosts.sort_unstable();
+        hosts.dedup();
+        hosts.retain(|host| *host != me);
+        hosts
     }
 
     fn announce_quiet(
@@ -170,7 +180,6 @@ impl Replica {
         let is_level = status.waiting == 0
             && status.behind == 0
             && !status.has_work
-            && status.voted == status.committed
             && self.entry.policy().report(&self.entry, &status).is_none();
         let leader = status.leadership.and_then(|it| it.leader);
         let mut token = Writer::new();

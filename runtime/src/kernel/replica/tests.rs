@@ -76,6 +76,7 @@ impl Protocol for Scripted {
             needs_other_build: false,
             waiting: 0,
             has_work: false,
+            changes_members: false,
             garbage: 0,
         }
     }

@@ -213,7 +213,8 @@ impl Policy for Record {
         let (server, hosts) = (entry.id, hosts_of(status.replica_ids.iter().copied()));
         let mut known = entry.hosts.clone();
         known.sort_unstable();
-        (status.serves && known != hosts).then_some(DirectoryCall::Moved { server, hosts })
+        let is_current = status.serves && !status.changes_members;
+        (is_current && known != hosts).then_some(DirectoryCall::Moved { server, hosts })
     }
 
     fn decision(&self) -> Option<Vec<u8>> {

@@ -123,6 +123,13 @@ impl Executive {
                 for replica_id in self.learners() {
                     self.tell(replica_id, Advice::None, out);
                 }
+            } else if self.lost_recovery.is_none() && self.leader_hint().is_none() {
+                // A replica that returns to a host with old data may know none of today's members.
+                let mut others = self.known_peers();
+                others.retain(|it| self.configuration().position(*it).is_none());
+                for replica_id in others {
+                    self.tell(replica_id, Advice::None, out);
+                }
             }
         } else if self.lost_recovery.is_none() {
             for replica_id in self.known_peers() {

@@ -89,6 +89,10 @@ impl Leader {
         !self.proposals.is_empty()
     }
 
+    pub(super) fn proposes_members(&self) -> bool {
+        (self.proposals.iter()).any(|it| it.command.members().is_some())
+    }
+
     /// Returns the index of the last command of the leader state.
     pub(super) fn tail_index(&self) -> LogIndex {
         self.tail.log_index

@@ -112,6 +112,7 @@ fn leader_resends_proposals_to_replicas_that_have_not_voted() {
     bench.now = bench.now + Duration::from_millis(10);
     let proposes = |message: &Message| matches!(message, Message::BeginBallot { .. });
     let mut proposed = Vec::new();
+    bench.replica.config.settings.batch_max = 1;
     for sequence in 1..=2 {
         let asked = bench.ask(id(sequence));
         let out = bench.executed(&asked, "change", Verdict::Completed);

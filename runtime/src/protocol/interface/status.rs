@@ -26,6 +26,9 @@ pub struct Status {
     pub behind: u64,
     /// The membership according to the committed commands.
     pub replica_ids: Vec<ReplicaId>,
+    /// Whether this replica is a leader that has proposed another membership. An earlier leader may
+    /// have committed that already, so `replica_ids` can be out of date.
+    pub changes_members: bool,
     /// The replicas with which this replica has two-way contact, including itself.
     pub connected: Vec<ReplicaId>,
     /// Whether `connected` is a quorum.

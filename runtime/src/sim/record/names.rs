@@ -20,7 +20,7 @@ impl Names {
     }
 
     /// Records a server's class.
-    pub(super) fn learn(&mut self, server: ServerId, class: &str) {
+    pub(in crate::sim) fn learn(&mut self, server: ServerId, class: &str) {
         self.servers
             .entry(server)
             .or_insert_with(|| class.to_owned());

@@ -300,6 +300,27 @@ mod tests {
     }
 
     #[test]
+    fn busy_log_writes_zeros_ahead_and_recovers_without_them() {
+        let folder = tempfile::tempdir().unwrap();
+        let disk = || Box::new(RealDisk::new(folder.path().to_owned()));
+        let segment = folder.path().join("log-0000000000000001");
+        for count in [0, 100, 200] {
+            let (mut log, found) = Log::open(disk(), OWNER).unwrap();
+            assert_eq!(found.records.concat(), b"record".repeat(count));
+            let mut lengths = std::collections::BTreeSet::new();
+            for number in 0..100 {
+                log.append(b"record").unwrap();
+                log.sync().unwrap();
+                if number % 10 == 0 {
+                    log.close_files();
+                }
+                lengths.extend((number >= 50).then(|| fs::metadata(&segment).unwrap().len()));
+            }
+            assert_eq!(lengths.len(), 1, "the file grows with each sync");
+        }
+    }
+
+    #[test]
     fn file_replaced_while_closed_is_not_written() {
         let folder = tempfile::tempdir().unwrap();
         let mut disk = closing(&folder);

@@ -300,7 +300,33 @@ fn batch_is_closed_at_count_or_size_limit() {
             asked = bench.executed(&asked, "change", Verdict::Completed);
             commands.extend(proposed(&asked));
         }
+        commands.extend(proposed(&first_is_voted(&mut bench)));
         assert_eq!(commands, expected);
+    }
+}
+
+fn first_is_voted(bench: &mut Harness) -> Vec<Output> {
+    let (ballot, log_index) = (bench.ballot(), LogIndex(1));
+    let id = CommandId { ballot, log_index };
+    bench.deliver(1, &Message::Voted { ballot, id })
+}
+
+#[test]
+fn results_are_gathered_until_the_previous_proposal_commits_or_is_late() {
+    for is_late in [false, true] {
+        let mut bench = Harness::leading();
+        let commands = (1..=4).flat_map(|sequence| {
+            let asked = bench.ask(id(sequence));
+            proposed(&bench.executed(&asked, "change", Verdict::Completed))
+        });
+        assert_eq!(Vec::from_iter(commands), [[1]]);
+        let out = if is_late {
+            bench.now = bench.now + bench.replica.config.batch_delay;
+            bench.step(Input::Tick)
+        } else {
+            first_is_voted(&mut bench)
+        };
+        assert_eq!(proposed(&out), [[2, 3, 4]]);
     }
 }
 
@@ -309,6 +335,7 @@ fn batch_is_closed_at_count_or_size_limit() {
 fn full_window_blocks_execution() {
     for by_bytes in [false, true] {
         let mut bench = Harness::leading();
+        bench.replica.config.settings.batch_max = 1;
         if by_bytes {
             // A command counts as 64 bytes plus its execution.
             bench.replica.config.window_bytes = 2 * (64 + 64 + 12);
@@ -321,14 +348,7 @@ fn full_window_blocks_execution() {
             assert_eq!(proposed(&out), [[sequence]]);
         }
         assert_eq!(bench.ask(id(3)), []);
-        let first = Message::Voted {
-            ballot: bench.ballot(),
-            id: CommandId {
-                ballot: bench.ballot(),
-                log_index: LogIndex(1),
-            },
-        };
-        assert_eq!(executes(&bench.deliver(1, &first)), [3]);
+        assert_eq!(executes(&first_is_voted(&mut bench)), [3]);
     }
 }
 

@@ -1,10 +1,10 @@
 //! Tests of leadership transfer.
 
 use super::*;
-use crate::protocol::Input;
 use crate::protocol::executive::Role;
-use crate::protocol::executive::bench::{Harness, receivers};
+use crate::protocol::executive::bench::{Harness, executes, id, proposals, receivers};
 use crate::protocol::executive::{Advice, Candidacy, Message};
+use crate::protocol::{Input, Verdict};
 
 const fn ms(milliseconds: u64) -> Duration {
     Duration::from_millis(milliseconds)
@@ -59,6 +59,38 @@ fn slightly_slower_leader_does_not_hand_over() {
     for (own, other) in [(ms(80), ms(20)), (ms(5), Duration::from_micros(100))] {
         assert_eq!(successors(&mut Harness::leading(), own, other), []);
     }
+}
+
+#[test]
+fn transfer_waits_for_the_commit_and_is_given_up_if_the_successor_does_not_lead() {
+    let mut bench = Harness::leading();
+    successors(&mut bench, ms(1), ms(1));
+    let asked = bench.ask(id(1));
+    let proposed = bench.executed(&asked, "change", Verdict::Completed);
+    let out = bench.step(Input::HandOverTo(ReplicaId(2)));
+    assert_eq!(receivers(&out, asks_to_lead), [0; 0]);
+    assert_eq!(executes(&bench.ask(id(2))), []);
+    let (ballot, command) = (bench.ballot(), proposals(&proposed)[0].id);
+    let out = bench.deliver(
+        1,
+        &Message::Voted {
+            ballot,
+            id: command,
+        },
+    );
+    assert_eq!(
+        (receivers(&out, asks_to_lead), executes(&out)),
+        (vec![2], vec![])
+    );
+    bench.now = bench.now + bench.replica.election_range().0;
+    assert_eq!(executes(&bench.deliver(1, &bench.heartbeat())), [id(2)]);
+}
+
+#[test]
+fn distant_peer_is_no_successor() {
+    let mut bench = Harness::leading();
+    successors(&mut bench, ms(1), ms(4));
+    assert_eq!(bench.replica.suitable_successors(), [ReplicaId(2)]);
 }
 
 #[test]

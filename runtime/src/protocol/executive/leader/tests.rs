@@ -7,6 +7,7 @@ use crate::protocol::executive::bench::{Harness, id, messages};
 /// Returns a leader with one committed command and three proposals.
 fn proposing() -> Harness {
     let mut bench = Harness::leading();
+    bench.replica.config.settings.batch_max = 1;
     for sequence in 1..=4 {
         let asked = bench.ask(id(sequence));
         bench.executed(&asked, "change", Verdict::Completed);
@@ -127,16 +128,17 @@ fn commit_is_announced_as_configured() {
         let mut bench = proposing();
         bench.replica.config.announce = announce;
         let ballot = bench.ballot();
-        let command = Arc::clone(&leader(&bench).proposals[0].command);
-        let id = command.id;
-        let out = bench.deliver(1, &Message::Voted { ballot, id });
+        let ids = Vec::from_iter(leader(&bench).proposals.iter().map(|it| it.command.id));
+        let votes = ids.into_iter().map(|id| Message::Voted { ballot, id });
+        let out = votes.flat_map(|vote| bench.deliver(1, &vote)).collect();
         let told = messages(out, |message| match announce {
             Announce::Promptly => matches!(message, Message::Success { .. }),
             _ => matches!(message, Message::Commands { .. }),
         });
         let expected = match announce {
             Announce::Piggybacked => 0,
-            Announce::Promptly | Announce::InFull => 2,
+            Announce::Promptly => 2,
+            Announce::InFull => 6,
         };
         assert_eq!(told.len(), expected);
     }

@@ -67,7 +67,9 @@ fn caught_up_replica_joins_and_leader_keeps_its_ballot() {
         bench.step(Input::Tick)
     };
     assert_eq!(changes(&proposed), [group(&[0, 1, 3])]);
+    assert!(bench.replica.status().changes_members);
     let told = voted(&mut bench, 1, &proposed);
+    assert!(!bench.replica.status().changes_members);
     assert_eq!(bench.replica.configuration(), &group(&[0, 1, 3]));
     assert_eq!(role(&bench), Role::Leading);
     // The removed replica is notified too.
@@ -85,6 +87,18 @@ fn leader_without_quorum_of_new_members_starts_new_ballot() {
     assert_eq!(changes(&proposed), [group(&[0, 3, 4])]);
     voted(&mut bench, 1, &proposed);
     assert_eq!(role(&bench), Role::Trying);
+}
+
+#[test]
+fn member_without_a_leader_also_turns_to_its_contacts() {
+    let beats = |mut bench: Harness| {
+        bench.replica.config.contacts = [1, 7].map(ReplicaId).into();
+        bench.now = bench.now + Duration::from_millis(50);
+        let out = bench.step(Input::Tick);
+        receivers(&out, |message| matches!(message, Message::Heartbeat(_)))
+    };
+    assert!(beats(Harness::new(3)).contains(&7));
+    assert_eq!(beats(Harness::leading()), [1, 2]);
 }
 
 #[test]

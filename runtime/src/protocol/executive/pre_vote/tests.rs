@@ -47,6 +47,7 @@ fn leader_and_candidate_refuse_pre_vote() {
 #[test]
 fn pre_vote_is_granted_to_one_replica_at_a_time() {
     let mut bench = Harness::new(3);
+    bench.replica.config.first_leader = 2;
     pass(&mut bench, 1_000);
     assert!(pre_votes(&mut bench, 2));
     assert!(!pre_votes(&mut bench, 1));
@@ -54,6 +55,21 @@ fn pre_vote_is_granted_to_one_replica_at_a_time() {
     assert!(pre_votes(&mut bench, 2));
     pass(&mut bench, 150);
     assert!(pre_votes(&mut bench, 1));
+}
+
+#[test]
+fn first_leader_of_a_new_group_asks_as_soon_as_it_hears_a_quorum() {
+    for first_leader in 0..3 {
+        let mut bench = Harness::new(3);
+        bench.replica.config.first_leader = first_leader;
+        let mut heartbeat = bench.beat();
+        heartbeat.advice = Advice::None;
+        bench.deliver(1, &Message::Heartbeat(heartbeat));
+        assert_eq!(
+            bench.replica.election.pre_vote.is_asking(),
+            first_leader == 0
+        );
+    }
 }
 
 /// A replica that has no leader and is granted no pre-vote promises nothing and writes nothing.
