@@ -103,7 +103,7 @@ fn draw(
     if curves.len() > 1 {
         chart
             .configure_series_labels()
-            .position(SeriesLabelPosition::MiddleRight)
+            .position(SeriesLabelPosition::UpperMiddle)
             .background_style(WHITE)
             .label_font(font)
             .draw()?;
