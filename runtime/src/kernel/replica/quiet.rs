@@ -7,7 +7,7 @@ use crate::identity::HostId;
 use crate::kernel::fatal::Fatal;
 use crate::kernel::host::Effect;
 use crate::message::{Offer, ToPeer};
-use crate::protocol::{Input, Output, ReplicaId};
+use crate::protocol::{Input, Output, ReplicaId, Status};
 use crate::wire::Writer;
 
 /// Maximum number of outputs that a quiet replica holds. Further ones are lost, as in the network.
@@ -177,18 +177,23 @@ impl Replica {
             && !self.is_compacting();
         let round = is_idle.then(|| self.machine.settled_round())??;
         let status = self.machine.status();
-        let is_level = status.waiting == 0
-            && status.behind == 0
-            && !status.has_work
-            && self.entry.policy().report(&self.entry, &status).is_none();
-        let leader = status.leadership.and_then(|it| it.leader);
-        let mut token = Writer::new();
-        token.u64(round);
-        token.u64(status.committed.0);
-        token.option(leader, |to, leader| to.u16(leader.0));
-        token.sequence(status.replica_ids, |to, member| to.u16(member.0));
-        let hash = blake3::hash(token.as_slice());
-        let first = hash.as_bytes().first_chunk().filter(|_| is_level);
-        first.copied().map(u64::from_le_bytes)
+        let has_news = self.entry.policy().report(&self.entry, &status).is_some();
+        token_of(round, status).filter(|_| !has_news)
     }
+}
+
+/// Returns the token of a settled state machine, unless it has work or is behind.
+pub(super) fn token_of(round: u64, status: Status) -> Option<u64> {
+    if status.waiting > 0 || status.behind > 0 || status.has_work {
+        return None;
+    }
+    let leader = status.leadership.and_then(|it| it.leader);
+    let mut token = Writer::new();
+    token.u64(round);
+    token.u64(status.committed.0);
+    token.option(leader, |to, leader| to.u16(leader.0));
+    token.sequence(status.replica_ids, |to, member| to.u16(member.0));
+    let hash = blake3::hash(token.as_slice());
+    let first = hash.as_bytes().first_chunk();
+    first.copied().map(u64::from_le_bytes)
 }

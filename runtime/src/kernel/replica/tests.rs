@@ -418,3 +418,24 @@ fn voted_state_has_no_hash_in_the_middle_of_an_entry() {
     bench.emit([Output::Committed { log_index }]).unwrap();
     assert!(bench.replica.state_hash().is_some());
 }
+
+#[test]
+fn replica_that_lags_or_has_work_does_not_offer_the_same_token() {
+    let level = Scripted::default().status();
+    let token = quiet::token_of(1, level.clone());
+    assert!(token.is_some());
+    assert_ne!(quiet::token_of(2, level.clone()), token);
+    let changes: [fn(&mut Status); 6] = [
+        |it| it.committed = LogIndex(1),
+        |it| it.behind = 1,
+        |it| it.waiting = 1,
+        |it| it.has_work = true,
+        |it| it.replica_ids.push(ReplicaId(1)),
+        |it| it.leadership.as_mut().unwrap().leader = Some(ReplicaId(1)),
+    ];
+    for change in changes {
+        let mut status = level.clone();
+        change(&mut status);
+        assert_ne!(quiet::token_of(1, status.clone()), token, "{status:?}");
+    }
+}
