@@ -19,7 +19,9 @@ mod events;
 mod joining;
 mod members;
 mod moves;
+mod options;
 mod orphans;
+mod peer_messages;
 mod programs;
 mod refused;
 mod relay;
@@ -41,10 +43,8 @@ use super::directory::{HostIncarnation, Shared};
 use super::fatal::Fatal;
 use super::membership::{FailureDetector, ProgramId};
 use super::replica::{ClientId, Done, ForHost, Replica};
-use super::replication::Starter;
 use crate::clock::Time;
-use crate::identity::{HostId, JoinState, Secret, ServerId};
-use crate::message::ToPeer;
+use crate::identity::{HostId, ServerId};
 use crate::object::ServerClass;
 use crate::protocol::{Input, ReplicaId};
 use crate::random::Random;
@@ -58,6 +58,7 @@ use disks::Disks;
 pub use events::{Effect, Event};
 use joining::Logged;
 pub use members::{Peer, Stranger};
+pub use options::HostOptions;
 use orphans::Presence;
 use programs::Record;
 use schedule::Schedule;
@@ -72,59 +73,6 @@ pub use crate::storage::{Kept, Recovered as Stored};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-
-/// Startup configuration of a host.
-pub struct HostOptions {
-    pub me: HostId,
-    /// All hosts known before the directory has been read.
-    pub peers: BTreeMap<HostId, Peer>,
-    /// Number of hosts that bootstrapped the cluster. Their ids count up from 0.
-    pub initial_hosts: u16,
-    /// The server classes that this host can run.
-    pub classes: &'static [ServerClass],
-    /// Fingerprint of the program that defines `classes`.
-    pub fingerprint: &'static str,
-    /// The classes of the program that wrote this host's data under release 0.1.0.
-    pub first_classes: Vec<String>,
-    /// Whether the operator has declared the source code unchanged since release 0.2.0 ran it.
-    pub assumes_unchanged: bool,
-    /// The ids of the program versions that have run on this host's data folder. See `code_of`.
-    pub programs: Vec<u64>,
-    /// Whether all state is kept in memory only.
-    pub volatile: bool,
-    /// The join state stored in the data folder.
-    pub join_state: JoinState,
-    /// The finalized cluster version stored in the data folder.
-    pub version: u16,
-    /// The running time after which this host lets a later cluster version be finalized. `None` leaves
-    /// that to the operator.
-    pub finalize_after: Option<Duration>,
-    /// The cluster id to use if this host bootstraps a cluster.
-    pub new_cluster: u128,
-    /// Random value chosen at each start. It identifies this run of the host and seeds its
-    /// randomness.
-    pub incarnation: u64,
-    /// An unnamed server is deleted after the client program that created it has been disconnected
-    /// for this long.
-    pub orphan_after: Duration,
-    /// The replicas of a host move to other hosts after it has been unreachable for this long.
-    pub replace_after: Duration,
-    /// Leaders and replicas move for balance once the cluster has been calm for this long. `None` turns
-    /// that off.
-    pub balance_after: Option<Duration>,
-    /// If set, all other hosts are removed from the cluster once they are lost and have no replicas.
-    pub permanent_hosts: Option<Vec<String>>,
-    /// This host's key. Methods that run here use it to call other servers.
-    pub key: Option<Secret>,
-    /// Whether every call is logged.
-    pub logs_calls: bool,
-    /// Capacity of the UDP receive buffer, in packets.
-    pub receive_packets: usize,
-    /// Starts the state machines of the replicas.
-    pub starter: Starter,
-    /// `None` unless the cluster is Byzantine.
-    pub byzantine: Option<ByzantineOptions>,
-}
 
 /// The core of a kernel. See the module documentation.
 pub struct Host {
@@ -393,110 +341,6 @@ impl Host {
     #[must_use]
     pub fn wake(&self) -> Time {
         self.schedule.wake().min(self.membership.due())
-    }
-
-    fn on_peer_message(
-        &mut self,
-        from: HostId,
-        message: &[u8],
-        now: Time,
-        effects: &mut Vec<Effect>,
-    ) -> Result<(), Fatal> {
-        let known = ToPeer::with_sender(message).ok();
-        let known = known.filter(|(sender, _)| sender.host == from);
-        let Some((sender, message)) = known else {
-            effects.push(Effect::DropPeer(from));
-            return Ok(());
-        };
-        if !self.peers.contains_key(&from) {
-            return Ok(());
-        }
-        // Only a sender with this cluster's id can hold replicas of its servers. Any other sender
-        // counts as unreachable, and its replication messages are ignored.
-        let belongs = sender.cluster != 0 && sender.cluster == self.cluster();
-        let mut changed = belongs && self.membership.heard(from, now);
-        let is_byzantine = self.byzantine.is_some();
-        match message {
-            ToPeer::Configuration(signed) => self.heard_configuration(signed, now, effects)?,
-            // In a Byzantine cluster, one host's word removes nobody and proves no divergence.
-            ToPeer::NameTaken | ToPeer::Removed | ToPeer::State(_) if is_byzantine => {}
-            ToPeer::Directory(signed) if is_byzantine => {
-                self.take_proposal(&signed, now, effects)?
-            }
-            ToPeer::NameTaken => self.name_is_taken(from, effects),
-            ToPeer::Removed => self.is_removed(from, effects),
-            ToPeer::Heartbeat { join_state, .. } if !belongs => {
-                self.on_peer_join_state(from, join_state)
-            }
-            ToPeer::Group { .. }
-            | ToPeer::Quiet { .. }
-            | ToPeer::Directory(_)
-            | ToPeer::State(_)
-                if !belongs => {}
-            ToPeer::Group { .. } if self.space.is_disk_behind() => {}
-            ToPeer::Directory(call) => self.ask_directory(call, now, effects)?,
-            ToPeer::State(mark) => self.compare(from, *mark, effects)?,
-            ToPeer::Heartbeat {
-                incarnation,
-                owners,
-                join_state,
-                program: fingerprint,
-                code,
-                clock,
-                stop,
-                short_disk,
-                at,
-                versions,
-                leads,
-            } => {
-                self.balancing.heard(from, leads);
-                self.upgrade.peers.insert(from, versions);
-                self.stopping.heard(from, stop);
-                self.disks.heard(from, short_disk);
-                self.clocks
-                    .heard((from, incarnation), self.options.me, &clock, now);
-                let at = at.filter(|_| !is_byzantine);
-                changed |= at.is_some_and(|at| self.record_peer_address(from, &at, effects));
-                self.on_peer_join_state(from, join_state);
-                self.heard_owners(from, owners, now);
-                let program = ProgramId { fingerprint, code };
-                changed |= self
-                    .membership
-                    .record_incarnation(from, incarnation, program);
-            }
-            ToPeer::Group {
-                server,
-                offer: Some(_),
-                ..
-            } if !self.replicas.contains_key(&server) => {
-                let message = ToPeer::Quiet {
-                    server,
-                    token: None,
-                }
-                .sent_by(self.sender());
-                effects.push(Effect::Tell { to: from, message });
-            }
-            ToPeer::Group {
-                server,
-                message,
-                offer,
-            } => {
-                self.visit(server, now, effects, |replica, cx| {
-                    replica.receive(from, (message, offer), cx)
-                })?;
-            }
-            ToPeer::Quiet { server, token } => {
-                self.visit(server, now, effects, |replica, cx| {
-                    replica.peer_is_quiet(from, token, cx);
-                    Ok(())
-                })?
-            }
-        }
-        if changed {
-            self.hosts_changed(now, effects)
-        } else {
-            Ok(())
-        }
     }
 
     fn tick(&mut self, now: Time, effects: &mut Vec<Effect>) -> Result<(), Fatal> {

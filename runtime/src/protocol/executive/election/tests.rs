@@ -5,8 +5,9 @@
 use super::*;
 use crate::protocol::executive::Role;
 use crate::protocol::executive::bench::{Harness, frontier};
-use crate::protocol::executive::{Advice, Message, Timing};
+use crate::protocol::executive::{Advice, Executive, Heartbeat, Message, Timing};
 use crate::protocol::{Input, Protocol};
+use std::collections::BTreeSet;
 
 /// Returns a heartbeat from replica 1 as leader, or from a peer whose last contact with the leader
 /// was `leader_age` milliseconds ago.
