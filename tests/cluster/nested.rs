@@ -11,6 +11,7 @@ use std::time::Duration;
 
 const RELAY: u64 = method("relay");
 const SCATTER: u64 = method("scatter");
+const COUNT_OF_ANOTHER: u64 = method("count_of_another");
 
 fn caller(replicas: u32) -> ServerSpec {
     ServerSpec {
@@ -64,6 +65,30 @@ fn a_replicated_server_calls_others_and_its_replicas_stay_equal() {
     assert_eq!(relayed(&mut client, server, target, &reply.body).len(), 10);
     cluster.converged(server, 3);
     cluster.converged(target, 3);
+}
+
+#[test]
+fn nested_read_adds_nothing_to_the_log_of_the_called_server() {
+    let cluster = Cluster::start(3);
+    let mut client = cluster.client();
+    let target = client.create(&ledger(3)).unwrap()[0];
+    let server = client.create(&caller(3)).unwrap()[0];
+    call(&mut client, server, RELAY, &relay_arguments(target, 1, 0)).unwrap();
+    let committed = || [target, server].map(|it| cluster.converged(it, 3));
+    let before = committed();
+    for _ in 0..50 {
+        let reply = call(
+            &mut client,
+            server,
+            COUNT_OF_ANOTHER,
+            &target.0.to_le_bytes(),
+        );
+        assert_eq!(u64::from_bytes(&reply.unwrap().body), Ok(2));
+    }
+    let after = committed();
+    // A change of leader on a busy machine adds a few commands.
+    assert!(after[0] - before[0] < 10, "{before:?} {after:?}");
+    assert!(after[1] - before[1] < 60, "{before:?} {after:?}");
 }
 
 /// The caller's leader is killed at different points in the method. Its successor continues with

@@ -62,7 +62,7 @@ fn simulate(folder: &Path, line: &str) -> Outcome {
 }
 
 /// Runs a scenario with these faults.
-fn replay(faults: &str, scenario: &str) -> Outcome {
+pub fn replay(faults: &str, scenario: &str) -> Outcome {
     let folder = tempfile::tempdir().unwrap();
     std::fs::write(folder.path().join("given.faults"), faults).unwrap();
     simulate(
@@ -71,7 +71,7 @@ fn replay(faults: &str, scenario: &str) -> Outcome {
     )
 }
 
-fn summary(folder: &Path, line: &str) -> Value {
+pub fn summary(folder: &Path, line: &str) -> Value {
     let outcome = simulate(folder, &format!("--json --for 200s {line}"));
     let summary: Value = serde_json::from_str(&outcome.stdout).expect(&outcome.stderr);
     assert_eq!(outcome.status, Some(i32::from(summary["failed"] != 0)));
@@ -158,7 +158,7 @@ fn calls_that_fail_after_main_has_ended_excuse_nothing() {
 }
 
 /// Returns the faults that hit these hosts at once, regardless of the tolerance.
-fn outage(hosts: &[u8], fault: &str) -> String {
+pub fn outage(hosts: &[u8], fault: &str) -> String {
     let line = |host| format!("1.000000 s: host{host} {fault} (outage)\n");
     hosts.iter().map(line).collect()
 }

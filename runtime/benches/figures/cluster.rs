@@ -17,6 +17,7 @@ use cmsl_runtime::wire::Wire;
 use crate::load::{Load, Offer};
 use crate::process::{Cpus, Running, free_port, output_of_this};
 use crate::raw::PAYLOAD_BYTES;
+use crate::report::median;
 use crate::service;
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
@@ -249,6 +250,31 @@ impl Cluster {
         self.wait_until_caught_up()
     }
 
+    /// Creates a durable server that reads the cluster's server. Returns the median latency of such a
+    /// nested read, relative to that of a direct one, for each round.
+    pub fn nested_over_direct_reads(
+        &self,
+        rounds: usize,
+        time: Duration,
+    ) -> Result<Vec<f64>, String> {
+        let mut direct = Caller::connect(&self.addresses, self.access()?, 0)?;
+        let mut nested = Caller::connect(&self.addresses, self.access()?, direct.server.0)?;
+        let spec = ServerSpec {
+            class: service::PROXY.to_owned(),
+            args: service::CONSTRUCT.to_le_bytes().to_vec(),
+            replicas: 3,
+            tolerance: 1,
+            durable: true,
+            ..ServerSpec::default()
+        };
+        nested.server = nested.client.create(&spec).map_err(text)?[0];
+        let round = |_| {
+            let nested = nested.median_seconds(service::GET_FROM, time)?;
+            Ok(nested / direct.median_seconds(service::GET, time)?)
+        };
+        (0..rounds).map(round).collect()
+    }
+
     fn start_kernel(&mut self, kernel: usize) -> Result<(), String> {
         let (words, running) = &mut self.kernels[kernel];
         *running = Some(Running::this(Cpus::Both, words)?);
@@ -391,6 +417,16 @@ impl Caller {
             server,
             arguments,
         })
+    }
+
+    fn median_seconds(&mut self, method: u64, time: Duration) -> Result<f64, String> {
+        let (end, mut latencies) = (Instant::now() + time, Vec::new());
+        while Instant::now() < end {
+            let start = Instant::now();
+            self.call(method)?;
+            latencies.push(start.elapsed().as_secs_f64());
+        }
+        Ok(median(&latencies))
     }
 
     fn call(&mut self, method: u64) -> Result<(), String> {

@@ -85,6 +85,8 @@ pub fn reads(options: &Options, folder: &Path, report: &mut Report) -> Result<()
         };
         report.figure(name, of(&reads, what) / of(&changes, what), bar);
     }
+    let rounds = cluster.nested_over_direct_reads(options.rounds, options.load)?;
+    report.spread("nested_read_over_read", &rounds, None);
     Ok(())
 }
 

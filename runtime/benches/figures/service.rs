@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
 use cmsl_runtime::call::{CONTEND, method, read_only};
+use cmsl_runtime::identity::ServerId;
 use cmsl_runtime::object::{BLOB_STORE, Program, ServerClass, Start};
 use cmsl_runtime::object::{
     CellAccess, CellAttributes, Damaged, Environment, Execution, Service, Verdict,
@@ -25,6 +26,11 @@ pub const GET: u64 = read_only(method("get"));
 /// The number of a read-only method that computes for about a millisecond.
 pub const SEARCH: u64 = read_only(method("search"));
 
+/// The number of the method that calls `GET` of the server whose id is the key.
+pub const GET_FROM: u64 = method("get_from");
+
+/// The name of a class whose methods may call other servers.
+pub const PROXY: &str = "proxy";
 /// The name of a class whose replicas grant turns.
 pub const TURNS: &str = "turns";
 
@@ -48,6 +54,11 @@ pub static PROGRAM: Program = Program {
     classes: &[
         STORE,
         BLOB_STORE,
+        ServerClass {
+            name: PROXY,
+            calls_servers: true,
+            ..STORE
+        },
         ServerClass {
             name: TURNS,
             calls: &[("contend", CONTEND)],
@@ -87,7 +98,7 @@ impl Store {
 }
 
 impl Service for Store {
-    fn execute(&mut self, call: &[u8], _environment: &Environment) -> Execution {
+    fn execute(&mut self, call: &[u8], environment: &Environment) -> Execution {
         let parts = call.split_first_chunk();
         let method = parts.map_or(CONSTRUCT, |(method, _)| u64::from_le_bytes(*method));
         let entry = parts.and_then(|(_, arguments)| Entry::from_bytes(arguments).ok());
@@ -109,6 +120,18 @@ impl Service for Store {
             (GET, Some((key, _))) => {
                 let value = self.values.get(&key);
                 execution.reply = value.cloned().unwrap_or_default();
+                self.undo.push_back(None);
+            }
+            (GET_FROM, Some(entry)) => {
+                let connector = environment.connector.as_ref();
+                let reply = connector.expect("the class calls servers").with(|client| {
+                    let ticket = client.invoke(ServerId(entry.0), GET, &entry.to_bytes())?;
+                    client.reply(ticket)
+                });
+                match reply {
+                    Ok(reply) => execution.reply = reply.body.to_vec(),
+                    Err(_) => execution.verdict = Verdict::Raised,
+                }
                 self.undo.push_back(None);
             }
             (SEARCH, _) => {

@@ -199,7 +199,7 @@ impl Client {
             return Err(CallError::Invalid(why));
         }
         if self.nested.is_some() {
-            return self.nested_call(server.0, kind == Kind::Construction, call);
+            return self.nested_call(server.0, kind, call);
         }
         let mut out = Vec::new();
         let now = self.clock.now();

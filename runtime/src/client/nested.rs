@@ -5,7 +5,7 @@
 //! calls are sent, a *step* that holds their sequence numbers and the values recorded so far is
 //! committed to the journal. A replay takes its values from these steps, so it makes the same calls
 //! under the same numbers. Invoked calls are buffered, and sent together when the method waits or
-//! returns.
+//! returns. Calls of read-only methods usually need no step; see `reads`.
 //!
 //! Under `protocol logical`, all replicas execute the method and commit no steps. Each replica
 //! proposes every value that it observes, and all of them use the proposal that is *ordered* first,
@@ -16,6 +16,7 @@
 
 mod numbers;
 mod ordered;
+mod reads;
 mod recorded_value;
 mod replies;
 mod voted;
@@ -29,6 +30,8 @@ use crate::protocol::{Journaled, Step};
 use crate::wire::{Reader, Wire, checksum};
 use numbers::{CallNumber, Numbers};
 use ordered::Ordered;
+pub(super) use reads::Completed;
+use reads::Reads;
 use recorded_value::RecordedValue;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -104,9 +107,10 @@ pub struct Nested {
     fresh_bytes: usize,
     recorded_bytes: usize,
     calls: Vec<Call>,
-    /// Index in `calls` of the first call that has not been sent.
+    /// Index in `calls` of the first call that is still buffered.
     unsent: usize,
     unsent_bytes: usize,
+    reads: Reads,
     gate: Arc<dyn Gate>,
     /// Whether release 0.1.0 began this method. That release encoded calls differently, so a replay
     /// does not compare their digests with those in the journal.
@@ -128,6 +132,8 @@ struct Call {
     /// The call as an exception names it if its outcome is unknown.
     identity: UnknownCall,
     bytes: Vec<u8>,
+    /// Whether the call is a read that is in no step, and that has not been sent under its number.
+    is_direct: bool,
     sent: Option<Ticket>,
     outcome: Option<Result<Reply, CallError>>,
 }
@@ -172,9 +178,9 @@ impl Nested {
                 .map(|recorded_values| recorded_values.len())
                 .sum(),
             calls: Vec::new(),
-
             unsent: 0,
             unsent_bytes: 0,
+            reads: Reads::default(),
             gate,
             is_of_first_release: false,
             ordered: None,
@@ -236,22 +242,22 @@ impl Nested {
     }
 
     /// Numbers a call and buffers it.
-    fn call(
-        &mut self,
-        server: u64,
-        construction: bool,
-        bytes: Vec<u8>,
-    ) -> Result<Ticket, CallError> {
+    fn call(&mut self, server: u64, kind: Kind, bytes: Vec<u8>) -> Result<Ticket, CallError> {
         if self.ordered.is_some() {
             // When all replicas execute the method, no step is committed before a call is sent, so
             // the size limit of the recorded values must be checked here.
             self.check_size()?;
         }
-        let number = if construction {
+        let number = if kind == Kind::Construction {
             None
         } else {
             Some(self.number(server, &bytes)?)
         };
+        let direct = number.filter(|number| kind == Kind::LatestRead && !number.is_shared);
+        if let Some(number) = direct {
+            let predecessor = self.reads.predecessors.entry(server);
+            predecessor.or_insert(number.sequence - 1);
+        }
         if self.replay.is_empty() {
             self.unsent_bytes += bytes.len();
         }
@@ -260,6 +266,7 @@ impl Nested {
             number,
             identity: self.numbers.identity(server, number),
             bytes,
+            is_direct: direct.is_some(),
             sent: None,
             outcome: None,
         });
@@ -343,7 +350,7 @@ impl Nested {
     }
 
     /// Builds a step from the calls and values recorded since the last step. Returns `None` if
-    /// there are no new calls and the values are smaller than `STEP_BYTES`.
+    /// there are no new calls to send and the values are smaller than `STEP_BYTES`.
     fn step(&mut self) -> Result<Option<Step>, CallError> {
         if self.ordered.is_some() {
             return Ok(None);
@@ -351,7 +358,7 @@ impl Nested {
         self.check_size()?;
         let mut calls = self.fresh_calls();
         calls.append(&mut self.numbers.renewals);
-        if calls.is_empty() && self.fresh_bytes < STEP_BYTES {
+        if calls.len() == self.reads.answered.len() && self.fresh_bytes < STEP_BYTES {
             return Ok(None);
         }
         self.fresh_bytes = 0;
@@ -413,6 +420,7 @@ impl Nested {
                 continue;
             }
             let bytes = std::mem::take(&mut call.bytes);
+            call.is_direct = false;
             let (server, number) = (call.server, call.number);
             let number = number.map(|number| self.numbers.numbered(server, number));
             take_outgoing.push(OutgoingCall {
@@ -464,14 +472,14 @@ impl Client {
     pub(super) fn nested_call(
         &mut self,
         server: u64,
-        construction: bool,
+        kind: Kind,
         bytes: Vec<u8>,
     ) -> Result<Ticket, CallError> {
         let nested = unknown(self.nested.as_mut())?;
         if !nested.is_voted {
             nested.renew_expired(&mut self.session);
         }
-        let ticket = nested.call(server, construction, bytes)?;
+        let ticket = nested.call(server, kind, bytes)?;
         let waiting = nested.calls.len() - nested.unsent;
         if nested.replay.is_empty()
             && (waiting > UNSENT_MAX || nested.unsent_bytes > UNSENT_BYTES_MAX)
@@ -495,10 +503,13 @@ impl Client {
         if nested.replay.is_empty() && !nested.is_voted {
             nested.renew_expired(&mut self.session);
         }
-        if let Some(step) = nested.step()?
-            && !nested.gate.commit(step)
-        {
-            return Err(CallError::Stopped);
+        if let Some(step) = nested.step()? {
+            if !nested.gate.commit(step) {
+                return Err(CallError::Stopped);
+            }
+            for (server, id) in std::mem::take(&mut nested.reads).answered {
+                self.session.completed.insert(server, id);
+            }
         }
 
         let (mut out, now) = (Vec::new(), self.clock.now());
@@ -512,8 +523,10 @@ impl Client {
                     .session
                     .invoke(server, Kind::Construction, call.bytes, now, &mut out),
             };
-            if let Some(call) = nested.calls.get_mut(index) {
-                call.sent = Some(sent);
+            let buffered = nested.calls.get_mut(index);
+            let direct = buffered.and_then(|call| call.sent.replace(sent));
+            if let Some((direct, numbered)) = direct.zip(call.number) {
+                self.session.replace_read(direct, server, numbered.session);
             }
         }
         self.send(&out);

@@ -29,6 +29,7 @@ mod turns;
 mod voting;
 mod waits;
 
+use crate::client::nested::Completed;
 use crate::client::{Bookmarks, CallError, Reply, Ticket};
 use crate::clock::Time;
 use crate::identity::{Caller, Configuration, HostId, HostInfo, ServerId, random_bits_of};
@@ -123,6 +124,7 @@ pub(super) struct Session {
     /// For each server that has rejected the session of a nested call as expired: that session, and
     /// the generation that the server accepts.
     pub(super) expired: BTreeMap<ServerId, (u128, u64)>,
+    pub(super) completed: Completed,
 }
 
 struct TicketState {
@@ -158,6 +160,7 @@ impl Session {
             driven: now,
             generation: 0,
             expired: BTreeMap::new(),
+            completed: Completed::default(),
         }
     }
 

@@ -3,7 +3,7 @@
 
 use super::voted::Awaited;
 use super::{RecordedValue, STEP_BYTES, diverged, unknown};
-use crate::client::session::Continuation;
+use crate::client::session::{Continuation, Kind};
 use crate::client::{CallError, Client, Reply, Ticket};
 use std::time::Duration;
 
@@ -18,7 +18,10 @@ impl Client {
         if let Some(known) = unknown(self.nested.as_mut())?.known()? {
             return Ok(known);
         }
-        self.flush_calls()?;
+        self.send_before_waiting(match awaited {
+            Awaited::Reply(ticket) => Some(ticket),
+            Awaited::Any(..) | Awaited::Or(_) => None,
+        })?;
         unknown(self.nested.as_mut())?.begin_to_wait();
         let (since, own) = (self.clock.now(), live(self));
         let nested = unknown(self.nested.as_mut())?;
@@ -48,7 +51,7 @@ impl Client {
             }
         }
         let outcome = loop {
-            let sent = self.nested_call(server, false, next.call);
+            let sent = self.nested_call(server, Kind::Change, next.call);
             let outcome = sent.and_then(|sent| self.recorded_reply(sent));
             match (
                 outcome.as_ref().ok().and_then(Continuation::in_reply),
@@ -73,8 +76,15 @@ impl Client {
         }
         let sent = |client: &mut Self| client.nested.as_mut()?.call_of(ticket)?.1.sent;
         let recorded_value = self.recorded_value(Awaited::Reply(ticket), |client| {
-            let sent = unknown(sent(client))?;
-            match client.session_reply(sent) {
+            let first = unknown(sent(client))?;
+            let mut outcome = client.session_reply(first);
+            let (_, call) = unknown(unknown(client.nested.as_mut())?.call_of(ticket))?;
+            if call.is_direct && outcome.is_err() {
+                client.flush_calls()?;
+                let second = unknown(sent(client))?;
+                outcome = client.session_reply(second);
+            }
+            match outcome {
                 Err(CallError::Stopped) => Err(CallError::Stopped),
                 outcome => Ok(RecordedValue::Replied {
                     call: index,
@@ -91,6 +101,9 @@ impl Client {
         };
         let nested = unknown(self.nested.as_mut())?;
         nested.replied(ticket, &outcome);
+        if outcome.is_ok() {
+            nested.note_completed(ticket, &mut self.session.completed);
+        }
         if nested.fresh_bytes >= STEP_BYTES {
             self.flush_calls()?;
         }

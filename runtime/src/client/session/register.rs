@@ -156,6 +156,11 @@ impl Registers {
 }
 
 impl Session {
+    /// Whether the server is known to use `protocol register`.
+    pub(in crate::client) fn is_register(&self, server: ServerId) -> bool {
+        self.registers.knows(server)
+    }
+
     /// Returns the id of a request. Its session differs from that of the streams and the local reads.
     fn register_request(&self, server: ServerId, sequence: u64) -> ServerRequest {
         let session = self.id ^ 2;
