@@ -28,3 +28,9 @@ fn read_of_an_unavailable_server_has_an_unknown_outcome_after_one_timeout() {
     let outcome = replay(&faults, "failed_read").expect_status(0);
     assert!(!outcome.stdout.contains("stopped"), "{}", outcome.stdout);
 }
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn accepted_read_is_not_executed_again() {
+    let _ = replay("", "accepted_read").expect_status(0);
+}

@@ -18,6 +18,7 @@
 mod answers;
 mod backoff;
 mod coordinator;
+mod direct;
 mod failure;
 mod local_reads;
 mod patience;
@@ -383,6 +384,7 @@ impl Session {
                         Numbering::Own
                         | Numbering::Construction
                         | Numbering::Journal(_)
+                        | Numbering::Direct
                         | Numbering::Waits => failed(*server, given_up, why),
                     };
                     self.answer(given_up.ticket, Err(error));
@@ -563,6 +565,7 @@ fn find(
         Numbering::Own,
         Numbering::Construction,
         Numbering::Waits,
+        Numbering::Direct,
     ];
     let mut keys = all.map(|numbers| StreamKey { server, numbers }).into_iter();
     let has = |stream: &Stream| stream.session == id.session && stream.has(id.sequence);

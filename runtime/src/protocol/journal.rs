@@ -2,7 +2,7 @@
 //! the same sequence number to the same call.
 //!
 //! Before a method calls other servers, it submits a *step*, which lists the calls and the values
-//! recorded so far. All calls of one server use a single session.
+//! recorded so far. All calls of one server use a single session. A read-only call may need no step.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,23 +1,24 @@
 //! Nested calls of read-only methods, which need no step before they are sent.
 //!
 //! A read changes nothing, so it does no harm if a replay repeats it or makes another call instead. It
-//! is numbered and buffered like any nested call, but when the method waits, a copy is sent *directly*:
-//! as a read of the client's own session. If the method takes that reply, the call's number is never
-//! sent, and the called server skips it once a later call acknowledges it. The reply is a recorded
-//! value, so it enters the journal with the next step, if there is one.
+//! is numbered and buffered like any nested call, but when the method waits for its reply, a copy is
+//! sent *directly*: as a read outside the journal's session. If the method takes that reply, the call's
+//! number is never sent, and the called server skips it once a later call acknowledges it. The reply is
+//! a recorded value, so it enters the journal with the next step, if there is one.
 //!
 //! Until then the read stays in the buffer. If the buffer is flushed, the read is sent again under its
-//! number, and the direct copy is ignored. That also happens if the direct copy fails, so the method
-//! gets the same errors as for any nested call.
+//! number, and the direct copy is ignored. That also happens if the direct copy fails or needs a
+//! command, so the method gets the same errors as for any nested call. Waiting for the first of several
+//! calls flushes the buffer, because a call that was reported as complete must not be executed again.
 //!
 //! These rules keep the calls to one server in order:
 //! - Reads are sent directly only if the buffer holds nothing else, and if the server has answered the
 //!   last call that the journal holds for it. An earlier leader may have sent that call.
-//! - Direct replies of one server are taken in order, so no skipped number follows one that is sent.
+//! - A direct reply is taken only after the outcomes of the method's earlier calls to that server.
+//!   Otherwise a later call could not acknowledge the skipped number, and would wait for it forever.
 
 use super::numbers::SERVERS_MAX;
-use super::{Call, Nested, STEP_BYTES};
-use crate::client::session::{Kind, Session};
+use super::{Call, Nested, STEP_BYTES, unknown};
 use crate::client::{CallError, Client, Ticket};
 use crate::identity::{RequestId, ServerId};
 use std::collections::BTreeMap;
@@ -59,34 +60,23 @@ impl Nested {
         calls.filter(|call| call.outcome.is_none())
     }
 
-    /// Whether the method can wait without flushing the buffer. `awaited` is the call whose reply it
-    /// takes, if any.
-    pub(super) fn may_read_directly(&self, awaited: Option<usize>, session: &Session) -> bool {
-        let is_in_order = |call: &Call| {
-            let Some(&sequence) = self.reads.predecessors.get(&call.server) else {
-                return false;
-            };
-            let id = RequestId {
-                sequence,
-                ..call.identity.request.id
-            };
-            session.completed.contains(call.server, id)
-        };
-        // The client runs the algorithm of a register, and orders its calls by their numbers.
+    /// Whether the method can take the reply to the call at index `awaited` without flushing the buffer.
+    pub(super) fn may_read_directly(&self, awaited: usize, completed: &Completed) -> bool {
         let is_direct = |call: &Call| {
-            call.is_direct && is_in_order(call) && !session.is_register(ServerId(call.server))
+            let predecessor = self.reads.predecessors.get(&call.server);
+            let session = call.identity.request.id.session;
+            let predecessor = predecessor.map(|&sequence| RequestId { session, sequence });
+            call.is_direct && predecessor.is_some_and(|id| completed.contains(call.server, id))
         };
-        let overtakes = |index: usize| {
-            let server = self.calls.get(index).map(|call| call.server);
-            let earlier = self.calls.get(self.unsent..index).unwrap_or_default();
-            let mut open = earlier.iter().filter(|call| call.outcome.is_none());
-            open.any(|call| Some(call.server) == server)
+        let is_next = |call: &Call| {
+            let numbered = call.number.map(|it| self.numbers.numbered(call.server, it));
+            numbered.is_some_and(|it| it.sequence == it.acknowledged + 1)
         };
-        self.ordered.is_none()
-            && !self.is_closed()
-            && self.fresh_bytes < STEP_BYTES
+        let awaited = self.calls.get(awaited);
+        awaited.is_some_and(|call| call.is_direct && is_next(call))
             && self.buffered().all(is_direct)
-            && !awaited.is_some_and(overtakes)
+            && self.fresh_bytes < STEP_BYTES
+            && !self.is_closed()
     }
 
     /// Notes that the method has taken a reply that is not an error.
@@ -108,23 +98,20 @@ impl Nested {
 }
 
 impl Client {
-    /// Sends the buffered calls before the method waits. `awaited` is the call whose reply it takes, if
-    /// any.
-    pub(super) fn send_before_waiting(&mut self, awaited: Option<Ticket>) -> Result<(), CallError> {
+    /// Sends the buffered calls before the method waits for the reply to `awaited`.
+    pub(super) fn send_for_reply(&mut self, awaited: Ticket) -> Result<(), CallError> {
         let Some(nested) = self.nested.as_mut() else {
             return Ok(());
         };
-        let awaited = awaited.and_then(|ticket| nested.call_of(ticket));
-        let awaited = awaited.map(|(index, _)| index as usize);
-        if !nested.may_read_directly(awaited, &self.session) {
+        let (index, _) = unknown(nested.call_of(awaited))?;
+        if !nested.may_read_directly(index as usize, &self.session.completed) {
             return self.flush_calls();
         }
         let (mut out, now) = (Vec::new(), self.clock.now());
         let buffered = nested.calls.iter_mut().skip(nested.unsent);
         for call in buffered.filter(|call| call.outcome.is_none() && call.sent.is_none()) {
             let (server, bytes) = (ServerId(call.server), call.bytes.clone());
-            let session = &mut self.session;
-            call.sent = Some(session.invoke(server, Kind::LatestRead, bytes, now, &mut out));
+            call.sent = Some(self.session.read_directly(server, bytes, now, &mut out));
         }
         self.send(&out);
         Ok(())

@@ -18,10 +18,10 @@ impl Client {
         if let Some(known) = unknown(self.nested.as_mut())?.known()? {
             return Ok(known);
         }
-        self.send_before_waiting(match awaited {
-            Awaited::Reply(ticket) => Some(ticket),
-            Awaited::Any(..) | Awaited::Or(_) => None,
-        })?;
+        match awaited {
+            Awaited::Reply(ticket) => self.send_for_reply(ticket)?,
+            Awaited::Any(..) | Awaited::Or(_) => self.flush_calls()?,
+        }
         unknown(self.nested.as_mut())?.begin_to_wait();
         let (since, own) = (self.clock.now(), live(self));
         let nested = unknown(self.nested.as_mut())?;

@@ -248,7 +248,7 @@ fn logical_call_over_journal_limit_is_never_sent() {
 /// Makes a read of a server, and returns whether its reply can be taken without a step.
 fn reads_directly(nested: &mut Nested, server: u64, session: &Session) -> bool {
     nested.call(server, Kind::LatestRead, Vec::new()).unwrap();
-    nested.may_read_directly(Some(nested.calls.len() - 1), session)
+    nested.may_read_directly(nested.calls.len() - 1, &session.completed)
 }
 
 fn take_reply(nested: &mut Nested, call: u32, session: &mut Session) {
@@ -271,7 +271,7 @@ fn reads_need_no_step_and_a_later_change_skips_their_numbers() {
     }
     assert_eq!(nested.step(), Ok(None));
     nested.call(3, Kind::Change, Vec::new()).unwrap();
-    assert!(!nested.may_read_directly(Some(2), &session));
+    assert!(!nested.may_read_directly(2, &session.completed));
     let step = nested.step().unwrap().unwrap();
     assert_eq!(step.calls, [(3, 1), (3, 2), (3, 3)]);
     let outgoing = nested.take_outgoing().into_iter();
@@ -310,7 +310,7 @@ fn direct_replies_of_one_server_are_taken_in_order() {
     assert!(reads_directly(&mut nested, 4, &session));
     assert!(!reads_directly(&mut nested, 3, &session));
     take_reply(&mut nested, 0, &mut session);
-    assert!(nested.may_read_directly(Some(2), &session));
+    assert!(nested.may_read_directly(2, &session.completed));
 }
 
 #[test]
@@ -320,4 +320,17 @@ fn replayed_read_is_sent_under_its_number() {
     let step = first.step().unwrap().unwrap();
     let mut again = begin(Some(told(&[&step])));
     assert!(!reads_directly(&mut again, 3, &session()));
+}
+
+#[test]
+fn read_is_journaled_while_an_earlier_call_has_no_outcome() {
+    let (mut nested, mut session) = (begin(None), session());
+    nested.call(3, Kind::Change, Vec::new()).unwrap();
+    nested.call(3, Kind::Change, Vec::new()).unwrap();
+    nested.step().unwrap();
+    nested.take_outgoing();
+    take_reply(&mut nested, 1, &mut session);
+    assert!(!reads_directly(&mut nested, 3, &session));
+    take_reply(&mut nested, 0, &mut session);
+    assert!(nested.may_read_directly(2, &session.completed));
 }

@@ -41,6 +41,9 @@ impl Session {
                 why: Refusal::NeedsCommand,
             } => {
                 if let Some((key, stream)) = find(&mut self.streams, request) {
+                    if key.numbers == Numbering::Direct {
+                        return self.refuse(request, Refusal::NeedsCommand, now, out);
+                    }
                     stream.served(now);
                     stream.needs_command(request.id.sequence);
                     self.send_held(key, now, out);

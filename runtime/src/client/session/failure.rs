@@ -70,7 +70,7 @@ impl Session {
             Numbering::Journal(session) => {
                 self.expired.insert(key.server, (session, generation));
             }
-            Numbering::Construction | Numbering::Of(_) | Numbering::Waits => {}
+            Numbering::Construction | Numbering::Of(_) | Numbering::Waits | Numbering::Direct => {}
         }
         self.refuse(request, Refusal::Forgotten, now, out);
     }

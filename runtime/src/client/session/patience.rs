@@ -2,7 +2,6 @@
 
 use super::stream::{Numbering, StreamKey};
 use super::{COORDINATORS, Session, failed, name_of};
-use crate::client::Ticket;
 use crate::clock::Time;
 use crate::identity::ServerId;
 use std::time::Duration;
@@ -29,24 +28,6 @@ impl Session {
                 stream.extend_timeouts(pause, now);
             }
         }
-    }
-
-    /// Releases the direct copy of a nested read, which has been sent again in `session`. If that copy
-    /// has failed, the time for which the server was unavailable counts toward the new timeout.
-    pub(in crate::client) fn replace_read(
-        &mut self,
-        direct: Ticket,
-        server: ServerId,
-        session: u128,
-    ) {
-        let key = |numbers| StreamKey { server, numbers };
-        if matches!(self.outcome(direct), Ok(Some((_, Err(_)))))
-            && let Some(alive) = self.streams.get(&key(Numbering::Own)).map(|it| it.alive)
-            && let Some(stream) = self.streams.get_mut(&key(Numbering::Journal(session)))
-        {
-            stream.alive = stream.alive.min(alive);
-        }
-        self.forget(direct);
     }
 
     /// Whether calls are unfinished that advance only while the session is driven.

@@ -156,11 +156,6 @@ impl Registers {
 }
 
 impl Session {
-    /// Whether the server is known to use `protocol register`.
-    pub(in crate::client) fn is_register(&self, server: ServerId) -> bool {
-        self.registers.knows(server)
-    }
-
     /// Returns the id of a request. Its session differs from that of the streams and the local reads.
     fn register_request(&self, server: ServerId, sequence: u64) -> ServerRequest {
         let session = self.id ^ 2;
@@ -181,6 +176,10 @@ impl Session {
         if let Numbering::Of(_) = numbers {
             let why = "a register cannot tell whether a write has taken effect".to_owned();
             return self.answer(ticket, Err(CallError::ServerFailed(why)));
+        }
+        if numbers == Numbering::Direct {
+            let why = "the calls of a register are ordered by their numbers".to_owned();
+            return self.answer(ticket, Err(CallError::Invalid(why)));
         }
         let (call, is_continued) = Continuation::unmarked(call);
         let register = self.registers.servers.entry(server).or_default();

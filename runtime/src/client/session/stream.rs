@@ -51,6 +51,8 @@ pub(super) enum Numbering {
     Journal(u128),
     /// The questions for the outcomes of queued calls. They never reach the server's log.
     Waits,
+    /// The direct copies of nested reads.
+    Direct,
 }
 
 /// The possible senders of a request.
@@ -69,6 +71,7 @@ impl StreamKey {
             Numbering::Own => own,
             // The coordinators use 1 to 4.
             Numbering::Waits => own ^ 5,
+            Numbering::Direct => own ^ 6,
             Numbering::Construction => u128::from(self.server.0),
             Numbering::Of(session) | Numbering::Journal(session) => session,
         }

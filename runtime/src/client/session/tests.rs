@@ -528,3 +528,16 @@ fn calls_of_old_and_new_session_are_both_answered() {
     }
     assert_eq!(answered(&session, &[before, after]), [true, true]);
 }
+
+#[test]
+fn direct_read_fails_instead_of_becoming_a_command() {
+    let (mut session, mut out) = (session(), Vec::new());
+    let ticket = session.read_directly(SERVER, Vec::new(), at(0), &mut out);
+    let Some((_, ToKernel::Request { request, .. })) = out.pop() else {
+        panic!("the read should be sent");
+    };
+    let why = Refusal::NeedsCommand;
+    session.handle(HERE, ToClient::Refused { request, why }, at(1), &mut out);
+    assert_eq!(out, []);
+    assert!(matches!(session.outcome(ticket), Ok(Some((_, Err(_))))));
+}

@@ -5,7 +5,7 @@
 //! take a different path. A method therefore submits a *step* before its calls are sent. The step
 //! lists the calls, their sequence numbers, and every nondeterministic value observed so far
 //! (times, random numbers and replies). It is committed in a command, and only then are the calls
-//! sent.
+//! sent. The client may send a read-only call without a step.
 //!
 //! A request with steps but no final result is *open*. A leader that finds an open request executes
 //! it again *before* anything else. Given the same state and the same recorded values, the method
