@@ -26,8 +26,8 @@ pub struct PlacementRequest<'a> {
     pub replicas: usize,
     /// Preferred hosts, in order of preference.
     pub preferred: &'a [HostId],
-    /// Whether to spread the servers over disjoint sets of hosts, which are reused in turn if there
-    /// are too few. Otherwise all servers use the same hosts.
+    /// Whether to spread the servers over disjoint sets of hosts. If there are too few, the
+    /// replicas go to the reachable hosts in turn. Otherwise all servers use the same hosts.
     pub disjoint: bool,
     /// Whether to use only reachable hosts, because the loss of state on an unreachable host would
     /// go unnoticed.
@@ -82,6 +82,11 @@ pub fn place(
         .map(|set| set.iter().map(|host| host.id).collect())
         .take(if wanted.disjoint { usize::MAX } else { 1 })
         .collect();
+    if wanted.disjoint && sets.len() < wanted.servers && alive >= needed {
+        let mut turns = order.iter().take(alive).map(|host| host.id).cycle();
+        let next_set = |_| turns.by_ref().take(needed).collect();
+        return Ok((0..wanted.servers).map(next_set).collect());
+    }
     Ok(sets
         .iter()
         .cycle()
@@ -157,7 +162,14 @@ mod tests {
             Ok(vec![vec![0, 1], vec![0, 1]])
         );
         let disjoint = placed(3, 2, &[], true, &hosts);
-        assert_eq!(disjoint, Ok(vec![vec![0, 1], vec![2, 3], vec![0, 1]]));
+        assert_eq!(disjoint, Ok(vec![vec![0, 1], vec![2, 3], vec![4, 0]]));
+    }
+
+    #[test]
+    fn disjoint_array_uses_all_reachable_hosts_equally_if_they_are_too_few() {
+        let hosts = hosts(&[true, true, false, true, true]);
+        let sets = [[0, 1, 3], [4, 0, 1], [3, 4, 0], [1, 3, 4]].map(Vec::from);
+        assert_eq!(placed(4, 3, &[], true, &hosts), Ok(sets.into()));
     }
 
     #[test]
