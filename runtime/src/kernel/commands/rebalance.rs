@@ -33,7 +33,9 @@ pub fn rebalance(cluster: &Contact, names: &[String]) -> Result<String, CommandE
     });
     let then = "The cluster moves replicas by itself, one per host at a time.";
     Ok(match count.map_err(CommandError::Call)? {
-        0 => format!("No server needed permission to move. {then}"),
+        0 => format!(
+            "No server needed permission to move; only those of earlier releases do. {then}"
+        ),
         1 => format!("1 server of an earlier release may now move. {then}"),
         count => format!("{count} servers of earlier releases may now move. {then}"),
     })

@@ -9,6 +9,7 @@ use crate::identity::{HostId, ServerId};
 use crate::kernel::counters::Counters;
 use crate::kernel::log::Level;
 use crate::kernel::replica::Replica;
+use crate::message::Stop;
 use crate::protocol::Reason;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -171,7 +172,7 @@ impl Host {
             let is_other = leader.is_some() && known.leader != leader;
             if let Some(leader) = leader.filter(|_| is_other) {
                 let why = known.leader.map_or(String::new(), |before| {
-                    self.leader_change_reason(before, stood_for)
+                    self.leader_change_reason(replica, before, stood_for)
                 });
                 let servers = led.entry((leader, why)).or_default();
                 servers.push(title.to_string());
@@ -212,14 +213,25 @@ impl Host {
 
     /// Returns a message suffix that explains why host `before` no longer leads. `stood_for` is the
     /// reason for the election, which only the new leader knows.
-    fn leader_change_reason(&self, before: HostId, stood_for: Option<Reason>) -> String {
+    fn leader_change_reason(
+        &self,
+        replica: &Replica,
+        before: HostId,
+        stood_for: Option<Reason>,
+    ) -> String {
         let name = self.name_of(before);
         match stood_for {
             _ if !self.membership.is_alive(before) => format!(", because {name} is unreachable"),
+            _ if !replica.group().contains(&before) => {
+                format!(", because the replica on {name} has moved")
+            }
+            Some(Reason::Handover)
+                if self.stop_of(before).is_some_and(|it| it != Stop::Running) =>
+            {
+                format!(", because {name} is stopping")
+            }
             Some(Reason::Handover) => {
-                format!(
-                    ", because {name} handed over (it is stopping, has slow links or leads too many servers)"
-                )
+                format!(", because {name} handed over, for balance or for faster links")
             }
             Some(Reason::Silence) => format!(", because the leader {name} timed out"),
             Some(Reason::LeaderGone | Reason::HigherBallot | Reason::NewGroup) | None => {

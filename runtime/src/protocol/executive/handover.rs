@@ -1,5 +1,5 @@
-//! Leadership transfer, for a leader whose links are slow, or whose host is about to stop or leads
-//! too many servers.
+//! Leadership transfer, for a leader that is removed, whose links are slow, or whose host is about to
+//! stop or leads too many servers.
 //!
 //! Each replica reports its round-trip time to a quorum. If the leader's round-trip time is at
 //! least `ROUND_TRIP_MIN`, and stays many times longer than a peer's for `SLOW_PERIOD`, the leader
@@ -124,6 +124,13 @@ impl Executive {
         self.election.handover.asked = Some(self.now);
         self.tell(replica_id, Advice::Lead, out);
         true
+    }
+
+    /// Asks a peer to take over from this leader, which is no longer a member.
+    pub(super) fn name_successor(&self, out: &mut Vec<Output>) {
+        if let Some((_, replica_id)) = self.best_connected() {
+            self.tell(replica_id, Advice::Lead, out);
+        }
     }
 
     /// Returns the shortest round-trip time to a quorum among the peers that may lead, and the peer

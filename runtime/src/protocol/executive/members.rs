@@ -28,6 +28,7 @@ use std::sync::Arc;
 
 use super::command::{Ballot, Command, Entry};
 use super::configuration::Configuration;
+use super::heartbeat::Advice;
 use super::message::{Frontier, Message};
 use super::{Executive, RoleState};
 use crate::clock::Time;
@@ -118,7 +119,11 @@ impl Executive {
     ) {
         match message {
             Message::Heartbeat(heartbeat) => {
-                self.handle_learner_heartbeat(from, heartbeat.frontier, out)
+                self.handle_learner_heartbeat(from, heartbeat.frontier, out);
+                // The sender may be the leader, which has just been removed.
+                if heartbeat.advice == Advice::Lead {
+                    self.take_over(from, out);
+                }
             }
             Message::NextBallot { first, .. } if first <= self.log.last().log_index => {
                 self.send_committed(from, first, out);
@@ -296,7 +301,7 @@ impl Executive {
     }
 
     /// Continues after the leader has committed a change that was first proposed in ballot
-    /// `proposed_in`. The leader keeps its ballot, starts a new one, or steps down if it was
+    /// `proposed_in`. The leader keeps its ballot, starts a new one, or hands over if it was
     /// removed.
     pub(super) fn lead_changed_group(&mut self, proposed_in: Ballot, out: &mut Vec<Output>) {
         let configuration = self.configuration().clone();
@@ -314,6 +319,7 @@ impl Executive {
             "no proposal follows an uncommitted membership change",
         );
         if !self.is_member() {
+            self.name_successor(out);
             self.step_down(out);
         } else if !goes_on {
             self.campaign(Reason::NewGroup, out);

@@ -3,7 +3,7 @@
 use super::*;
 use crate::protocol::executive::Role;
 use crate::protocol::executive::bench::{Harness, executes, id, proposals, receivers};
-use crate::protocol::executive::{Advice, Candidacy, Message};
+use crate::protocol::executive::{Advice, Candidacy, Configuration, Message};
 use crate::protocol::{Input, Verdict};
 
 const fn ms(milliseconds: u64) -> Duration {
@@ -122,4 +122,36 @@ fn stopping_leader_hands_over_immediately_and_times_out() {
     assert_eq!(bench.replica.role(), Role::Leading);
     successors(&mut bench, ms(1), ms(1));
     assert_eq!(bench.replica.role(), Role::Following);
+}
+
+#[test]
+fn removed_leader_names_its_successor() {
+    let mut bench = Harness::leading();
+    successors(&mut bench, ms(1), ms(1));
+    let replica_ids = [1, 2].map(ReplicaId).into();
+    let proposed = bench.step(Input::Members { replica_ids });
+    let (ballot, id) = (bench.ballot(), proposals(&proposed)[0].id);
+    let out = bench.deliver(1, &Message::Voted { ballot, id });
+    assert_eq!(receivers(&out, asks_to_lead), [2]);
+    assert_eq!(bench.replica.role(), Role::Following);
+}
+
+#[test]
+fn request_of_a_removed_leader_is_accepted() {
+    let mut bench = Harness::new(3);
+    bench.now = bench.now + ms(1_000);
+    let mut word = bench.beat();
+    word.advice = Advice::None;
+    bench.step(Input::Tick);
+    bench.deliver(2, &Message::Heartbeat(word.clone()));
+    let (ballot, first) = (
+        word.promised.above(ReplicaId(1)),
+        crate::protocol::LogIndex(1),
+    );
+    bench.deliver(1, &Message::NextBallot { ballot, first });
+    let remaining = Configuration::new([0, 2].map(ReplicaId).into()).unwrap();
+    bench.replica.recover_configuration(remaining);
+    word.advice = Advice::Lead;
+    bench.deliver(1, &Message::Heartbeat(word));
+    assert_eq!(bench.replica.role(), Role::Trying);
 }
