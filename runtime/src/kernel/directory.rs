@@ -537,6 +537,6 @@ mod tests {
             disjoint: true,
             ..logical(3)
         };
-        assert_eq!(placed(spec, &hosts), Ok(vec![vec![0, 1, 2]; 2]));
+        assert_eq!(placed(spec, &hosts), Ok(vec![vec![0, 1, 2], vec![3, 4, 0]]));
     }
 }
