@@ -5,11 +5,14 @@ use super::kernel::SimulatedHost;
 use crate::identity::{HostId, ServerId};
 use crate::kernel::host::Host;
 use crate::protocol::Quorum;
+use crate::status::ReplicaStatus;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Time that a replica gets to catch up after a fault.
 const CATCHING_UP: Duration = Duration::from_secs(5);
+/// Time that all moves together get at the end of a run.
+const MOVES_MAX: Duration = Duration::from_secs(60);
 
 impl Simulation {
     /// Checks that replicas at the same log index have the same state, across all checks of the
@@ -21,6 +24,9 @@ impl Simulation {
         let liars = self.shared.inner().liars.machines();
         if in_the_end && !liars.is_empty() {
             return self.check_catching_up();
+        }
+        if in_the_end {
+            self.await_moves()?;
         }
         let mut last: BTreeMap<ServerId, (HostId, u64)> = BTreeMap::new();
         let mut correct: Vec<&mut SimulatedHost> = self.hosts.iter_mut().collect();
@@ -74,6 +80,42 @@ impl Simulation {
             }
         }
         Ok(())
+    }
+
+    /// Balancing moves replicas at any time, also long after the last fault. Runs until no replica is
+    /// joining or leaving a server, or until those that are have stopped making progress.
+    fn await_moves(&mut self) -> Result<(), String> {
+        let began = self.shared.inner().now;
+        let (mut before, mut since) = (Vec::new(), began);
+        loop {
+            let mut moving = Vec::new();
+            for status in self
+                .hosts
+                .iter_mut()
+                .filter_map(|it| Some(it.core.as_mut()?.status()))
+            {
+                let is_moving = |replica: &&ReplicaStatus| {
+                    let mut servers = status.servers.iter();
+                    !replica.votes
+                        || servers.any(|it| it.server == replica.server && !it.coming.is_empty())
+                };
+                moving.extend(
+                    status
+                        .replicas
+                        .iter()
+                        .filter(is_moving)
+                        .map(|it| (it.server, it.issued)),
+                );
+            }
+            let now = self.shared.inner().now;
+            if moving.is_empty() || now.since(since) > CATCHING_UP || now.since(began) > MOVES_MAX {
+                return Ok(());
+            }
+            if moving != before {
+                (before, since) = (moving, now);
+            }
+            self.run_until(now + CATCHING_UP / 50, || false)?;
+        }
     }
 
     /// A liar can keep adding entries, so the correct replicas need never be level. Checks instead
