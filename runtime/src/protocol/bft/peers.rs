@@ -175,6 +175,10 @@ impl Bft {
         }
         self.send_claims(out);
         self.watch_transfer(out);
+        // No further write is coming, and a replica with unwritten records cannot become quiet.
+        if self.is_settled() {
+            self.stable.flush_lazy();
+        }
     }
 
     fn retransmit(&mut self, out: &mut Vec<Output>) {
