@@ -5,7 +5,6 @@ use super::kernel::SimulatedHost;
 use crate::identity::{HostId, ServerId};
 use crate::kernel::host::Host;
 use crate::protocol::Quorum;
-use crate::status::ReplicaStatus;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -83,39 +82,50 @@ impl Simulation {
     }
 
     /// Balancing moves replicas at any time, also long after the last fault. Runs until no replica is
-    /// joining or leaving a server, or until those that are have stopped making progress.
+    /// joining or leaving a server and the commits of a move have reached all replicas, or until the
+    /// unsettled replicas have stopped making progress.
     fn await_moves(&mut self) -> Result<(), String> {
         let began = self.shared.inner().now;
         let (mut before, mut since) = (Vec::new(), began);
         loop {
-            let mut moving = Vec::new();
-            for status in self
-                .hosts
-                .iter_mut()
-                .filter_map(|it| Some(it.core.as_mut()?.status()))
-            {
-                let is_moving = |replica: &&ReplicaStatus| {
-                    let mut servers = status.servers.iter();
-                    !replica.votes
-                        || servers.any(|it| it.server == replica.server && !it.coming.is_empty())
-                };
-                moving.extend(
-                    status
-                        .replicas
-                        .iter()
-                        .filter(is_moving)
-                        .map(|it| (it.server, it.issued)),
-                );
-            }
+            let unsettled = self.unsettled_replicas();
             let now = self.shared.inner().now;
-            if moving.is_empty() || now.since(since) > CATCHING_UP || now.since(began) > MOVES_MAX {
+            if unsettled.is_empty()
+                || now.since(since) > CATCHING_UP
+                || now.since(began) > MOVES_MAX
+            {
                 return Ok(());
             }
-            if moving != before {
-                (before, since) = (moving, now);
+            if unsettled != before {
+                (before, since) = (unsettled, now);
             }
             self.run_until(now + CATCHING_UP / 50, || false)?;
         }
+    }
+
+    /// Returns the server and the log index of each replica that is moving, or is behind another.
+    fn unsettled_replicas(&mut self) -> Vec<(ServerId, u64)> {
+        let hosts = self.hosts.iter_mut();
+        let statuses: Vec<_> = hosts
+            .filter_map(|it| Some(it.core.as_mut()?.status()))
+            .collect();
+        let mut highest = BTreeMap::new();
+        for replica in statuses.iter().flat_map(|it| &it.replicas) {
+            let index = highest.entry(replica.server).or_insert(0);
+            *index = replica.issued.max(*index);
+        }
+        let mut unsettled = Vec::new();
+        for status in &statuses {
+            for replica in &status.replicas {
+                let mut servers = status.servers.iter();
+                let is_moving = !replica.votes
+                    || servers.any(|it| it.server == replica.server && !it.coming.is_empty());
+                if is_moving || highest.get(&replica.server) != Some(&replica.issued) {
+                    unsettled.push((replica.server, replica.issued));
+                }
+            }
+        }
+        unsettled
     }
 
     /// A liar can keep adding entries, so the correct replicas need never be level. Checks instead
