@@ -3,19 +3,11 @@
 use cmsl_conformance::{Coverage, PROTOCOLS, Protocol, run, run_blobs, run_episode};
 use std::ops::Range;
 
-/// A run with six or more Byzantine hosts takes several times as long.
-fn needs_many_hosts(protocol: &Protocol) -> bool {
-    protocol.is_byzantine() && protocol.byzantine_hosts_min() > 4
-}
-
-/// Runs the seeds for the selected protocols, and returns the episodes that one of them never met.
-fn assert_conforms(seeds: Range<u64>, is_selected: fn(&Protocol) -> bool) -> Vec<&'static str> {
+/// Runs the seeds for every protocol, and returns the episodes that some protocol never met.
+fn assert_conforms(seeds: Range<u64>) -> Vec<&'static str> {
     let seeds = &seeds;
     std::thread::scope(|scope| {
-        let protocols = PROTOCOLS.into_iter().filter(is_selected);
-        let threads: Vec<_> = protocols
-            .map(|it| scope.spawn(move || assert_one_conforms(it, seeds)))
-            .collect();
+        let threads = PROTOCOLS.map(|it| scope.spawn(move || assert_one_conforms(it, seeds)));
         let missed = threads
             .into_iter()
             .flat_map(|it| it.join().expect("the protocol conforms"));
@@ -25,7 +17,8 @@ fn assert_conforms(seeds: Range<u64>, is_selected: fn(&Protocol) -> bool) -> Vec
 
 fn assert_one_conforms(protocol: Protocol, seeds: &Range<u64>) -> Vec<&'static str> {
     let mut coverage = Coverage::default();
-    let count = if needs_many_hosts(&protocol) {
+    // A run with six or more Byzantine hosts takes several times as long.
+    let count = if protocol.byzantine_hosts_min() > 4 && protocol.is_byzantine() {
         40
     } else {
         usize::MAX
@@ -43,14 +36,14 @@ fn assert_one_conforms(protocol: Protocol, seeds: &Range<u64>) -> Vec<&'static s
 
 #[test]
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
-fn protocols_with_few_hosts_conform() {
-    assert_conforms(0..1, |it| !needs_many_hosts(it));
+fn every_protocol_conforms() {
+    assert_conforms(0..1);
 }
 
 #[test]
 #[ignore = "takes long"]
 fn every_protocol_conforms_in_every_episode() {
-    assert_eq!(assert_conforms(0..200, |_| true), [""; 0]);
+    assert_eq!(assert_conforms(0..200), [""; 0]);
 }
 
 /// A call that reaches only some hosts as the upgrade begins is rare, so this needs many upgrades.
