@@ -6,4 +6,4 @@
 /// The earliest version that this release works with. Older data folders are converted to it.
 pub const VERSION_MIN: u16 = 3;
 /// The latest version that this release supports.
-pub const VERSION_MAX: u16 = 3;
+pub const VERSION_MAX: u16 = 4;
