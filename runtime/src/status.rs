@@ -13,6 +13,7 @@
 //! ```
 
 mod ask;
+mod gather;
 mod json;
 mod merge;
 mod serving;

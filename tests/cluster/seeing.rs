@@ -74,6 +74,24 @@ fn the_status_shows_a_running_method() {
     client.reply(ticket).unwrap();
 }
 
+/// The listener stands for a frozen host: connections succeed, but nothing answers.
+#[test]
+fn status_returns_before_the_handshake_with_a_frozen_host_times_out() {
+    let (mut cluster, _, server) = with_ledger();
+    cluster.kill(2);
+    let _frozen = std::net::TcpListener::bind(cluster.addresses[2]).unwrap();
+    // The other hosts do not dial this second address, so its only connection is that of the query.
+    let frozen = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let addresses = [&cluster.addresses[..], &[frozen.local_addr().unwrap()]].concat();
+    let status = cmsl_runtime::status::ask(&addresses).unwrap();
+    let (mut query, _) = frozen.accept().unwrap();
+    query.set_nonblocking(true).unwrap();
+    let still_open = query.read_to_end(&mut Vec::new()).unwrap_err();
+    assert_eq!(still_open.kind(), std::io::ErrorKind::WouldBlock);
+    let view = status.servers.iter().find(|it| it.about.server == server);
+    assert_eq!(view.unwrap().replicas.len(), 2);
+}
+
 /// The third replica stores a wrong number.
 #[test]
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]

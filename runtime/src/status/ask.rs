@@ -1,5 +1,6 @@
 //! Queries the hosts of a cluster for their status.
 
+use super::gather::{Answer, gather};
 use super::{ClusterStatus, HostStatus};
 use crate::identity::{ConfiguredHost, HostInfo};
 use crate::transport::{
@@ -51,10 +52,7 @@ pub fn ask(addresses: &[SocketAddr]) -> Result<ClusterStatus, NoAnswer> {
 /// If no host answers within a few seconds.
 pub fn ask_with(addresses: &[SocketAddr], access: &Access) -> Result<ClusterStatus, NoAnswer> {
     if access.is_byzantine() {
-        return ask_voted(access, |host| {
-            let talk = BlockingConnection::open_pinned(host, &identity(), access, TIMEOUT);
-            talk.and_then(question).map_err(|why| why.to_string())
-        });
+        return ask_rounds(access, |hosts| ask_pinned(hosts, access));
     }
     let endpoints = access.endpoints(addresses);
     find_key(&endpoints, &identity(), access);
@@ -63,7 +61,7 @@ pub fn ask_with(addresses: &[SocketAddr], access: &Access) -> Result<ClusterStat
     let mut why = "no address was given".to_owned();
     let mut next: BTreeSet<Endpoint> = endpoints.into_iter().collect();
     while !next.is_empty() || reports.is_empty() {
-        for (address, answer) in ask_each(&next, access) {
+        for (address, answer) in next.iter().zip(ask_each(&next, &reports, access)) {
             match answer {
                 // A host may have been queried under two addresses.
                 Ok(report) if reports.iter().all(|known| own(known) != own(&report)) => {
@@ -90,25 +88,23 @@ pub fn ask_with(addresses: &[SocketAddr], access: &Access) -> Result<ClusterStat
     Ok(ClusterStatus::merge(&reports))
 }
 
-/// Returns the status of a Byzantine cluster. `ask` returns the report of a host that has proved
-/// its key. `access` adopts a later configuration that t + 1 hosts report.
-fn ask_voted(
-    access: &Access,
-    ask: impl Fn(&ConfiguredHost) -> Result<HostStatus, String> + Sync,
-) -> Result<ClusterStatus, NoAnswer> {
-    ask_rounds(access, |hosts| {
-        std::thread::scope(|scope| {
-            let asking: Vec<_> = hosts.iter().map(|host| scope.spawn(|| ask(host))).collect();
-            let lost = |_| Err("the query thread panicked".to_owned());
-            asking
-                .into_iter()
-                .map(|it| it.join().unwrap_or_else(lost))
-                .collect()
-        })
-    })
+/// Queries the hosts of a Byzantine cluster, each of which must prove its key.
+fn ask_pinned(hosts: &[ConfiguredHost], access: &Access) -> Vec<Result<HostStatus, String>> {
+    let access = access.clone();
+    let is_host = |host: &ConfiguredHost, listed: &HostInfo| host.id == listed.id;
+    let answers = gather(hosts, &[], is_host, move |host, connected| {
+        let talk = BlockingConnection::open_pinned(host, &identity(), &access, TIMEOUT)?;
+        connected();
+        question(talk)
+    });
+    let answers = answers.into_iter();
+    answers
+        .map(|it| it.map_err(|why| why.to_string()))
+        .collect()
 }
 
-/// Like `ask_voted`, with a function that asks all hosts of a configuration.
+/// Returns the status of a Byzantine cluster. `ask_all` queries the hosts of a configuration. `access`
+/// adopts a later configuration that t + 1 hosts report.
 pub(crate) fn ask_rounds(
     access: &Access,
     ask_all: impl Fn(&[ConfiguredHost]) -> Vec<Result<HostStatus, String>>,
@@ -153,32 +149,24 @@ fn place(host: &HostInfo) -> (&str, String) {
     (&host.name, Endpoint::from(host).to_string())
 }
 
-type Answer = Result<HostStatus, Closed>;
-
-/// Queries all addresses in parallel, so that the timeouts of unreachable hosts overlap.
-fn ask_each<'a>(endpoints: &'a BTreeSet<Endpoint>, access: &Access) -> Vec<(&'a Endpoint, Answer)> {
-    std::thread::scope(|scope| {
-        let start = |endpoint| (endpoint, scope.spawn(move || ask_host(endpoint, access)));
-        let asking: Vec<_> = endpoints.iter().map(start).collect();
-        let lost = || Err(Closed::Network("the query thread panicked".to_owned()));
-        asking
-            .into_iter()
-            .map(|(address, thread)| (address, thread.join().unwrap_or_else(|_| lost())))
-            .collect()
+fn ask_each(
+    endpoints: &BTreeSet<Endpoint>,
+    earlier: &[HostStatus],
+    access: &Access,
+) -> Vec<Answer> {
+    let (endpoints, access) = (Vec::from_iter(endpoints.iter().cloned()), access.clone());
+    let is_host = |endpoint: &Endpoint, host: &HostInfo| {
+        *endpoint == Endpoint::from(host) || endpoint.address() == Some(host.address)
+    };
+    gather(&endpoints, earlier, is_host, move |endpoint, connected| {
+        let talk = BlockingConnection::open(endpoint, &identity(), &access, TIMEOUT)?;
+        connected();
+        question(talk)
     })
 }
 
 fn identity() -> Identity {
     Identity::outside(Role::Status, "status")
-}
-
-fn ask_host(endpoint: &Endpoint, access: &Access) -> Answer {
-    question(BlockingConnection::open(
-        endpoint,
-        &identity(),
-        access,
-        TIMEOUT,
-    )?)
 }
 
 fn question(mut talk: BlockingConnection) -> Answer {

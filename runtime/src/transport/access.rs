@@ -110,16 +110,18 @@ struct Own {
 }
 
 /// A process's credentials, and the peers that it accepts.
-#[derive(Debug, Default)]
+///
+/// Clones share the keys that any of them learns.
+#[derive(Clone, Debug, Default)]
 pub struct Access {
-    own: Mutex<Option<Own>>,
+    own: Arc<Mutex<Option<Own>>>,
     /// Presented to a host that does not list this process's key yet.
     invitation: Option<Secret>,
     listed: Arc<Mutex<Listed>>,
     /// Addresses of hosts that are listed without a key, but refused an unencrypted connection.
-    has_key_now: Mutex<BTreeSet<String>>,
+    has_key_now: Arc<Mutex<BTreeSet<String>>>,
     /// For a client of a Byzantine cluster, the latest configuration that it trusts.
-    configuration: Mutex<Option<SignedConfiguration>>,
+    configuration: Arc<Mutex<Option<SignedConfiguration>>>,
     seeds: Seeds,
     /// The only cluster whose hosts this client accepts, or 0 for any.
     cluster: u128,
@@ -137,11 +139,11 @@ impl Access {
             is_given: false,
         });
         Self {
-            own: Mutex::new(own),
+            own: Arc::new(Mutex::new(own)),
             invitation,
             listed,
-            has_key_now: Mutex::default(),
-            configuration: Mutex::default(),
+            has_key_now: Arc::default(),
+            configuration: Arc::default(),
             seeds: Seeds::default(),
             cluster: 0,
             is_read_only: false,

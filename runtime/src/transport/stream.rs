@@ -292,7 +292,24 @@ pub(super) fn local_socket_name(address: &str) -> io::Result<std::os::unix::net:
 /// this machine.
 #[cfg(target_os = "linux")]
 pub(super) fn connect_local(address: &str) -> io::Result<UnixStream> {
-    UnixStream::connect_addr(&local_socket_name(address)?)
+    use rustix::net::{
+        AddressFamily, SocketAddrUnix, SocketFlags, SocketType, connect, socket_with,
+    };
+    use std::os::linux::net::SocketAddrExt;
+    let name = local_socket_name(address)?;
+    let name = SocketAddrUnix::new_abstract_name(name.as_abstract_name().unwrap_or_default())?;
+    let socket = socket_with(
+        AddressFamily::UNIX,
+        SocketType::STREAM,
+        SocketFlags::CLOEXEC,
+        None,
+    )?;
+    let stream = UnixStream::from(socket);
+    // Without a timeout, `connect` blocks for as long as the backlog of a frozen kernel is full.
+    stream.set_write_timeout(Some(super::handshake::HANDSHAKE_TIMEOUT))?;
+    connect(&stream, &name)?;
+    stream.set_write_timeout(None)?;
+    Ok(stream)
 }
 
 #[cfg(not(target_os = "linux"))]
