@@ -1,13 +1,120 @@
-//! Compares a cluster's throughput before and after an overload. The test has its own target so
-//! that it runs alone: other tests would distort the measurements.
+//! A cluster recovers once an overload has ended. These tests have their own target and take turns,
+//! because other tests would distort the measurements.
 
+use cmsl_harness::{Signal, until, until_within};
+use cmsl_runtime::client::{Client, ServerSpec};
+use cmsl_runtime::identity::{Replication, ServerId};
+use cmsl_runtime::status;
 use cmsl_tests::cluster::campaigns::slowness;
-use std::time::Duration;
+use cmsl_tests::cluster::harness::{APPEND, Cluster, call, ledger};
+use rustix::process::Pid;
+use rustix::thread::{CpuSet, sched_getcpu, sched_setaffinity};
+use std::sync::Mutex;
+use std::sync::mpsc::{RecvTimeoutError, channel};
+use std::time::{Duration, Instant};
+use std::{fs, thread};
+
+static ALONE: Mutex<()> = Mutex::new(());
 
 #[test]
 #[ignore = "takes long"]
 fn throughput_recovers_after_an_overload() {
+    let _alone = ALONE.lock();
     let (lasts, again_within) = (Duration::from_secs(3), Duration::from_secs(30));
     let reached = slowness::overload(1, lasts, again_within);
     eprintln!("{reached}");
+}
+
+/// Runs `work` while three hosts share one core, and are paused for two thirds of the time.
+fn on_a_third_of_a_core(cluster: &Cluster, work: impl FnOnce()) {
+    let mut core = CpuSet::new();
+    core.set(sched_getcpu());
+    for host in 0..3 {
+        for task in fs::read_dir(format!("/proc/{}/task", cluster.pid(host))).unwrap() {
+            let id = task.unwrap().file_name().to_str().unwrap().parse().unwrap();
+            // The thread may have ended.
+            let _ = sched_setaffinity(Pid::from_raw(id), &core);
+        }
+    }
+    thread::scope(|scope| {
+        let (_working, done) = channel::<()>();
+        scope.spawn(move || {
+            while done.recv_timeout(Duration::from_millis(10)) == Err(RecvTimeoutError::Timeout) {
+                (0..3).for_each(|host| cluster.signal(host, Signal::STOP));
+                thread::sleep(Duration::from_millis(20));
+                (0..3).for_each(|host| cluster.signal(host, Signal::CONT));
+            }
+        });
+        work();
+    });
+}
+
+/// Waits until all replicas are quiet. Returns the number of leader changes.
+fn await_quiet(cluster: &Cluster) -> u64 {
+    until("quiet servers", || {
+        thread::sleep(Duration::from_secs(2));
+        let views = status::ask(&cluster.addresses).ok()?.servers.split_off(1);
+        let is_quiet = |view: &status::ServerView| {
+            view.replicas.len() == view.about.hosts.len()
+                && view.replicas.iter().all(|(_, it)| it.is_quiet)
+        };
+        let changes = views.iter().map(|view| view.leader_changes).sum();
+        views.iter().all(is_quiet).then_some(changes)
+    })
+}
+
+/// Calls all servers at once. Returns the number of calls that succeeded.
+fn call_all(client: &mut Client, servers: &[ServerId]) -> usize {
+    let invoke = |server: &ServerId| client.invoke(*server, APPEND, &[0; 8]).unwrap();
+    let tickets: Vec<_> = servers.iter().map(invoke).collect();
+    let replies = tickets.into_iter().map(|ticket| client.reply(ticket));
+    replies.flatten().count()
+}
+
+fn thousand_busy_servers_recover(protocol: Replication) {
+    let _alone = ALONE.lock();
+    let cluster = Cluster::start(3);
+    cluster.wait_until_connected();
+    let (mut client, mut servers) = (cluster.client(), Vec::new());
+    let spec = ServerSpec {
+        count: 25,
+        protocol,
+        ..ledger(3)
+    };
+    while servers.len() < std::env::var("N").map_or(1000, |n| n.parse().unwrap()) {
+        servers.extend(client.create(&spec).unwrap());
+        thread::sleep(Duration::from_millis(400));
+    }
+    let before = await_quiet(&cluster);
+    on_a_third_of_a_core(&cluster, || {
+        let (began, mut calls) = (Instant::now(), 0);
+        while began.elapsed() < Duration::from_secs(10) {
+            calls += call_all(&mut client, &servers);
+        }
+        eprintln!("{protocol:?}: {calls} calls in {:.1?}", began.elapsed());
+        let ended = Instant::now();
+        for server in servers.iter().step_by(servers.len() / 10) {
+            until_within(Duration::from_secs(30), "an answer", || {
+                call(&mut client, *server, APPEND, &[0; 8]).ok()
+            });
+        }
+        eprintln!("ten more calls took {:.1?}", ended.elapsed());
+        let changes = await_quiet(&cluster) - before;
+        eprintln!(
+            "quiet after {:.1?}, {changes} leader changes",
+            ended.elapsed()
+        );
+    });
+}
+
+#[test]
+#[ignore = "takes long"]
+fn thousand_executive_servers_recover_on_a_third_of_a_core() {
+    thousand_busy_servers_recover(Replication::Executive);
+}
+
+#[test]
+#[ignore = "takes long"]
+fn thousand_logical_servers_recover_on_a_third_of_a_core() {
+    thousand_busy_servers_recover(Replication::Logical);
 }

@@ -183,7 +183,26 @@ pub struct Client {
     epochs: BTreeMap<ServerId, blob::OwnEpoch>,
 }
 
+/// The state that a disconnected client leaves to its successor.
+struct Remains {
+    session: Session,
+    epochs: BTreeMap<ServerId, blob::OwnEpoch>,
+}
+
 impl Client {
+    fn disconnect(self) -> Remains {
+        let Self {
+            session, epochs, ..
+        } = self;
+        Remains { session, epochs }
+    }
+
+    /// Continues the work of a disconnected client. Call it before the first request.
+    fn inherit(&mut self, remains: Remains) {
+        self.session.inherit(remains.session);
+        self.epochs = remains.epochs;
+    }
+
     /// Opens a session with the cluster that has kernels at `addresses`. The first host that
     /// responds becomes the program's home host. In an encrypted cluster, one of the hosts must run
     /// on this machine.

@@ -1,9 +1,10 @@
 //! Idle servers become quiet, and leaders and replicas spread over the hosts.
 
-use crate::harness::{Cluster, all, append, ledger};
+use crate::harness::{Cluster, all, append, call, ledger};
 use crate::members::{invite, kernel};
 use cmsl_harness::{Process, free_addresses, until};
-use cmsl_runtime::client::Client;
+use cmsl_runtime::call::method;
+use cmsl_runtime::client::{Client, ServerSpec};
 use cmsl_runtime::identity::{HostId, ServerId};
 use cmsl_runtime::status::{self, ServerView};
 use std::fs;
@@ -69,6 +70,49 @@ fn quiet_servers_hold_no_files_and_recover_without_being_called() {
     for server in servers {
         assert_eq!(all(&mut client, server), [server.0, 0]);
     }
+}
+
+fn open_sockets(cluster: &Cluster) -> usize {
+    let descriptors = |host| fs::read_dir(format!("/proc/{}/fd", cluster.pid(host))).unwrap();
+    let files = (0..3).flat_map(descriptors).flatten();
+    let files = files.filter_map(|it| fs::read_link(it.path()).ok());
+    files
+        .filter(|it| it.to_string_lossy().starts_with("socket:"))
+        .count()
+}
+
+#[test]
+fn quiet_servers_close_their_connections_and_can_call_again() {
+    let cluster = Cluster::start(3);
+    let (mut client, servers) = create_ledgers(&cluster);
+    let before = open_sockets(&cluster);
+    let mut callers = Vec::new();
+    // A single replica in memory has no journal.
+    for (replicas, durable) in [(3, true), (1, false)] {
+        let spec = ServerSpec {
+            class: "caller".to_owned(),
+            count: 4,
+            durable,
+            ..ledger(replicas)
+        };
+        callers.extend(client.create(&spec).unwrap());
+    }
+    for name in ["count_of_another", "scatter"] {
+        for caller in &callers {
+            let reply = call(
+                &mut client,
+                *caller,
+                method(name),
+                &servers[0].0.to_le_bytes(),
+            );
+            assert!(!reply.unwrap().raised);
+        }
+        // The test's own client may have connected to two more hosts.
+        until("closed connections", || {
+            (open_sockets(&cluster) <= before + 2).then_some(())
+        });
+    }
+    assert_eq!(all(&mut client, servers[0])[1..], [7; 8]);
 }
 
 #[test]

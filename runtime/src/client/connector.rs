@@ -5,7 +5,7 @@
 //! journal, so that a new leader can replay it. Its execution is *cancelled* if the server is
 //! stopped or the leader changes.
 
-use super::{Bookmarks, CallError, Client, Nested};
+use super::{Bookmarks, CallError, Client, Nested, Remains};
 use crate::clock::Time;
 use crate::identity::ServerId;
 use crate::once::erasable;
@@ -28,6 +28,8 @@ pub struct Connector {
     shared: Arc<Mutex<Shared>>,
     chain: Arc<[ServerId]>,
     stopped: Arc<AtomicBool>,
+    /// Whether the client should disconnect as soon as all its calls are answered.
+    is_idle: Arc<AtomicBool>,
     /// The journaled method execution that uses this connector, if any.
     nested: Option<Arc<Mutex<Option<Nested>>>>,
 }
@@ -48,9 +50,19 @@ struct Shared {
     access: Arc<Access>,
     bookmarks: Bookmarks,
     client: Option<Client>,
+    /// Set from the time that an idle client disconnects until the next one connects.
+    remains: Option<Box<Remains>>,
     /// Whether a background thread is retrying calls that methods invoked without waiting.
     has_retry_thread: bool,
     keep: Option<Box<dyn Any + Send>>,
+}
+
+impl Shared {
+    fn disconnect(&mut self) {
+        if let Some(client) = self.client.take_if(|client| !client.has_unanswered()) {
+            self.remains = Some(Box::new(client.disconnect()));
+        }
+    }
 }
 
 impl Connector {
@@ -69,6 +81,7 @@ impl Connector {
             access,
             bookmarks: Bookmarks::default(),
             client: None,
+            remains: None,
             has_retry_thread: false,
             keep: None,
         })
@@ -95,6 +108,7 @@ impl Connector {
             access: Arc::default(),
             bookmarks: Bookmarks::default(),
             client: None,
+            remains: None,
             has_retry_thread: false,
             keep: None,
         })
@@ -105,6 +119,7 @@ impl Connector {
             shared: Arc::new(Mutex::new(shared)),
             chain: Arc::new([]),
             stopped: Arc::default(),
+            is_idle: Arc::default(),
             nested: None,
         }
     }
@@ -117,6 +132,7 @@ impl Connector {
             shared: Arc::clone(&self.shared),
             chain: chain.into(),
             stopped: Arc::clone(&self.stopped),
+            is_idle: Arc::clone(&self.is_idle),
             nested: self.nested.clone(),
         }
     }
@@ -240,6 +256,10 @@ impl Connector {
             let client = shared.client.as_mut().filter(|_| !stopped);
             if !client.is_some_and(Client::retry_in_background) {
                 shared.has_retry_thread = false;
+                drop(shared);
+                if self.is_idle.load(Ordering::SeqCst) {
+                    self.disconnect_unless_locked();
+                }
                 return;
             }
             drop(shared);
@@ -269,6 +289,7 @@ impl Connector {
         operation: &mut dyn FnMut(&mut Client) -> Result<(), CallError>,
     ) -> Result<(), CallError> {
         thread::waits();
+        self.is_idle.store(false, Ordering::SeqCst);
         let mut shared = self.lock();
         if self.stopped.load(Ordering::Relaxed) {
             return Err(CallError::Stopped);
@@ -281,7 +302,11 @@ impl Connector {
                     shared.addresses = reached.addresses;
                     shared.keep = Some(reached.keep);
                 }
-                self.connect(&shared)?
+                let mut client = self.connect(&shared)?;
+                if let Some(remains) = shared.remains.take() {
+                    client.inherit(*remains);
+                }
+                client
             }
         };
         client.set_chain(&self.chain);
@@ -316,6 +341,22 @@ impl Connector {
                 }
                 connected => return connected.map(|it| it.sharing(shared.bookmarks.clone())),
             }
+        }
+    }
+
+    /// Closes the connections once all calls are answered. The next operation connects again. Call this
+    /// only between methods. It does not block.
+    pub(crate) fn disconnect(&self) {
+        self.is_idle.store(true, Ordering::SeqCst);
+        self.disconnect_unless_locked();
+    }
+
+    /// The lock may be held by the retry thread, which then calls this again when it ends.
+    fn disconnect_unless_locked(&self) {
+        if let Ok(mut shared) = self.shared.try_lock()
+            && self.is_idle.load(Ordering::SeqCst)
+        {
+            shared.disconnect();
         }
     }
 

@@ -165,6 +165,13 @@ impl Session {
         }
     }
 
+    /// Takes over the outcomes that an earlier session has received, so that its tickets stay valid.
+    pub(super) fn inherit(&mut self, earlier: Session) {
+        (self.tickets, self.next_ticket) = (earlier.tickets, earlier.next_ticket);
+        (self.arrivals, self.completed) = (earlier.arrivals, earlier.completed);
+        (self.deleted, self.expired) = (earlier.deleted, earlier.expired);
+    }
+
     pub(super) fn id(&self) -> u128 {
         self.id
     }

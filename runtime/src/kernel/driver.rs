@@ -63,6 +63,7 @@ use super::host::{Effect, Event, Host};
 use super::job::{Finished, Job};
 use super::keeper::Keeper;
 use super::log::Level;
+use super::membership::HEARTBEAT;
 use super::replica::ClientId;
 use crate::clock::Time;
 use crate::identity::{HostId, Known, ServerId};
@@ -185,6 +186,9 @@ impl Core {
 
 /// Maximum number of threads for blocking methods and other blocking work.
 const BLOCKING_THREADS_MAX: usize = 4096;
+/// On a crowded host, a round of ticks is followed by a pause of this multiple of its duration. That
+/// leaves time for the heartbeats of the other hosts, and for calls.
+const TICK_PAUSE_FACTOR: u32 = 3;
 
 impl Driver {
     fn core(&self) -> MutexGuard<'_, Core> {
@@ -242,13 +246,21 @@ impl Driver {
                 continue;
             }
             drop(core);
-            let ready = self.handle(|host, now, effects| host.handle(Event::Tick, now, effects));
+            let mut crowded_since = None;
+            let ready = self.handle(|host, now, effects| {
+                crowded_since = host.is_crowded().then(Instant::now);
+                host.handle(Event::Tick, now, effects);
+            });
+            let pause = crowded_since.map(|began| began.elapsed() * TICK_PAUSE_FACTOR);
             self.run_in_background(ready);
             self.flush_writes();
             if self.worker_runs_methods.load(Ordering::Relaxed) {
                 // The worker that runs a method may be the one that was polling the network for all
                 // tasks. Spawning a task wakes another worker, which takes over the polling.
                 self.runtime.spawn(std::future::ready(()));
+            }
+            if let Some(pause) = pause {
+                std::thread::sleep(pause.min(HEARTBEAT));
             }
         }
     }

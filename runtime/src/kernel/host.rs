@@ -343,6 +343,11 @@ impl Host {
         self.schedule.wake().min(self.membership.due())
     }
 
+    /// Whether so many replicas are awake that the driver must limit the time that it spends on ticks.
+    pub(super) fn is_crowded(&self) -> bool {
+        self.schedule.is_crowded()
+    }
+
     fn tick(&mut self, now: Time, effects: &mut Vec<Effect>) -> Result<(), Fatal> {
         let (beat, changed) = self.membership.tick(now);
         if beat {
@@ -354,7 +359,7 @@ impl Host {
                 None => self.tend_placement(now, effects)?,
             }
             self.note_waiting(now, effects);
-            let attended = self.next_attended();
+            let attended = self.next_attended(now);
             self.notice(&attended, now, effects);
             self.tend_clocks(&attended, now, effects)?;
             self.tend_space(&attended, now, effects)?;
@@ -363,6 +368,10 @@ impl Host {
         }
         if changed {
             self.hosts_changed(now, effects)?;
+        }
+        if self.is_crowded() {
+            // Every membership change depends on the directory, so it does not queue for its ticks.
+            self.visit(ServerId::DIRECTORY, now, effects, Replica::tick)?;
         }
         for server in self.schedule.due(now) {
             self.visit(server, now, effects, Replica::tick)?;

@@ -90,6 +90,10 @@ pub(super) struct HostContext<'a> {
     pub program: u64,
     /// Whether the operator has declared the source code unchanged since release 0.2.0 ran it.
     pub assumes_unchanged: bool,
+    /// Whether more replicas are awake than one round ticks.
+    pub is_crowded: bool,
+    /// Whether the host is crowded, and late with its ticks.
+    pub is_behind: bool,
     /// Whether this program has run on this host's data before.
     pub has_run: bool,
     /// Whether a write on this host is waiting for free disk space.
@@ -205,6 +209,9 @@ impl Replica {
         let activity = match (self.is_quiet(), self.is_disturbed()) {
             (false, _) => Activity::Awake,
             (true, false) => Activity::Quiet,
+            (true, true) if let Some(due) = self.attendant.due_since() => {
+                Activity::Disturbed(Urgency::Timer(due))
+            }
             (true, true) => {
                 let status = self.machine.status();
                 Activity::Disturbed(
@@ -216,7 +223,12 @@ impl Replica {
             }
         };
         let wake = self.quiet.state.host_time(self.wake);
-        let wake = wake.min(self.attendant.wake());
+        let wake = match activity {
+            Activity::Disturbed(Urgency::Timer(_)) => wake,
+            Activity::Awake | Activity::Disturbed(_) | Activity::Quiet => {
+                wake.min(self.attendant.wake())
+            }
+        };
         Slot { wake, activity }
     }
 
@@ -282,7 +294,7 @@ impl Replica {
     fn step_machine(&mut self, input: Input<'_>, cx: &HostContext<'_>) {
         // Under `reads any`, a change can take its time from a read at a host whose clock is ahead.
         let waits = 1 + u32::from(self.reads_any());
-        let now = self.quiet.state.machine_time(cx.now);
+        let now = self.advance_clock(cx);
         let offset = (cx.clocks.offset()).saturating_add(cx.now.nanos() - now.nanos());
         let clock @ (offset, skew) = (offset, cx.clocks.skew() * waits);
         match input {

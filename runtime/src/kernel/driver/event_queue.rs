@@ -16,6 +16,7 @@ use crate::clock::Time;
 use crate::kernel::host::{Effect, Event, Host};
 use crate::kernel::job::Job;
 use crate::kernel::replica::ClientId;
+use crate::thread;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -25,9 +26,8 @@ const WAITING_MAX: usize = 64;
 /// Batches smaller than [`LARGE_BYTES`] are not counted.
 const WAITING_BYTES_MAX: usize = 16 << 20;
 const LARGE_BYTES: usize = 64 << 10;
-/// The serving thread runs the quick methods that it has collected only when the queue is empty.
-/// After this many rounds it hands them to other threads instead, so that a busy queue cannot delay
-/// them indefinitely.
+/// After this many rounds, a thread leaves the queue to a background thread. It has work of its own:
+/// syncing the logs, reading a connection, or running the quick methods that it has collected.
 const ROUNDS_MAX: usize = 8;
 
 /// A batch of events that is handled in one round.
@@ -171,26 +171,37 @@ impl Driver {
             drop(self.core());
             std::thread::yield_now();
         }
-        let mut ready = Vec::new();
-        ready.extend(self.handle(events));
-        for round in 1.. {
-            let waiting = self.event_queue.next_round();
-            if waiting.is_empty() {
-                break;
-            }
-            ready.extend(self.handle(|host, now, effects| {
-                for events in waiting {
-                    events(host, now, effects);
-                }
-            }));
-            if round >= ROUNDS_MAX {
-                ready
-                    .drain(..)
-                    .for_each(|job| self.schedule_by_priority(job));
-                self.flush_writes();
-            }
+        let mut ready = Vec::from_iter(self.handle(events));
+        if (0..ROUNDS_MAX).all(|_| self.serve_round(&mut ready)) {
+            let driver = Arc::clone(self);
+            // Not a thread of the pool, all of which may be blocked in methods that wait for the core.
+            thread::spawn_or_run("core", move || driver.serve_until_idle());
         }
         self.flush_writes();
         ready
+    }
+
+    /// Handles the queued events. If there are none, stops serving the core and returns false.
+    fn serve_round(self: &Arc<Self>, ready: &mut Vec<Job>) -> bool {
+        let waiting = self.event_queue.next_round();
+        if waiting.is_empty() {
+            return false;
+        }
+        ready.extend(self.handle(|host, now, effects| {
+            for events in waiting {
+                events(host, now, effects);
+            }
+        }));
+        true
+    }
+
+    fn serve_until_idle(self: &Arc<Self>) {
+        let mut ready = Vec::new();
+        while self.serve_round(&mut ready) {
+            ready
+                .drain(..)
+                .for_each(|job| self.schedule_by_priority(job));
+            self.flush_writes();
+        }
     }
 }

@@ -3,9 +3,15 @@
 //! A request or a message wakes a quiet replica at once. News that concerns all replicas, such as
 //! the loss of a host, only *disturbs* them. They then wake in turns, a limited number at a time, so
 //! that thousands of elections cannot delay the servers that clients are calling.
+//!
+//! A host is *crowded* if more replicas are awake than one round ticks. It may then lack the processor
+//! time for their heartbeats, and late heartbeats would cause elections, which take more time still.
+//! So the driver gives ticks only a share of its time, and a replica's clock stands still while its
+//! tick is overdue. Heartbeats and timeouts thus slow down together.
 
 use crate::clock::Time;
 use crate::identity::ServerId;
+use crate::kernel::membership::HEARTBEAT;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -13,6 +19,10 @@ use std::time::Duration;
 pub(super) const TURNS_MAX: usize = 64;
 /// A turn ends when its replica is quiet again, or after this long.
 const TURN: Duration = Duration::from_secs(2);
+/// Replaces [`TURN`] while the host is behind with its ticks.
+const LONG_TURN: Duration = Duration::from_secs(10);
+/// Maximum number of replicas that one round ticks.
+pub(super) const TICKS_MAX: usize = 64;
 
 /// A replica's position in the indexes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,6 +50,8 @@ pub(in crate::kernel) enum Activity {
 /// The order in which disturbed replicas get their turns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::kernel) enum Urgency {
+    /// A timer has been due since this time.
+    Timer(Time),
     /// A call would have to wait for an election or a membership change.
     Unavailable,
     Available,
@@ -50,7 +62,7 @@ pub(super) struct Schedule {
     timers: BTreeSet<(Time, ServerId)>,
     awake: BTreeSet<ServerId>,
     disturbed: BTreeSet<(Urgency, ServerId)>,
-    /// The end of each turn.
+    /// The start of each turn.
     turns: BTreeMap<ServerId, Time>,
 }
 
@@ -86,10 +98,19 @@ impl Schedule {
         self.timers.first().map_or(Time::NEVER, |(at, _)| *at)
     }
 
-    /// Returns the replicas whose timers have expired.
+    pub fn is_crowded(&self) -> bool {
+        self.awake.len() > TICKS_MAX
+    }
+
+    /// Whether the host is crowded, and a tick is more than a heartbeat late.
+    pub fn is_behind(&self, now: Time) -> bool {
+        self.is_crowded() && now.since(self.wake()) > HEARTBEAT
+    }
+
+    /// Returns the replicas that this round ticks: those whose timers have expired first.
     pub fn due(&self, now: Time) -> Vec<ServerId> {
         let due = self.timers.iter().take_while(|(at, _)| *at <= now);
-        due.map(|(_, server)| *server).collect()
+        due.map(|(_, server)| *server).take(TICKS_MAX).collect()
     }
 
     pub fn awake(&self) -> impl Iterator<Item = ServerId> + Clone + '_ {
@@ -105,10 +126,11 @@ impl Schedule {
     pub fn next_turn(&mut self, now: Time) -> Option<ServerId> {
         let (_, server) = *self.disturbed.first()?;
         if self.turns.len() >= TURNS_MAX {
-            self.turns.retain(|_, end| *end > now);
+            let turn = if self.is_behind(now) { LONG_TURN } else { TURN };
+            self.turns.retain(|_, start| now.since(*start) < turn);
         }
         (self.turns.len() < TURNS_MAX).then(|| {
-            self.turns.insert(server, now + TURN);
+            self.turns.insert(server, now);
             server
         })
     }
@@ -123,6 +145,20 @@ mod tests {
             activity,
             ..Slot::NONE
         }
+    }
+
+    #[test]
+    fn crowded_host_ticks_the_most_overdue_replicas_first() {
+        let mut schedule = Schedule::default();
+        let at = |milliseconds| Time::ZERO + Duration::from_millis(milliseconds);
+        for number in 1..=100 {
+            assert_eq!(schedule.is_behind(at(1000)), number > 65);
+            let (wake, activity) = (at(100 - number), Activity::Awake);
+            schedule.update(ServerId(number), Slot::NONE, Slot { wake, activity });
+        }
+        assert!(!schedule.is_behind(at(50)));
+        let expected = Vec::from_iter((37..=100).rev().map(ServerId));
+        assert_eq!(schedule.due(at(1000)), expected);
     }
 
     #[test]

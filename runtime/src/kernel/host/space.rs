@@ -102,19 +102,19 @@ fn over_budget(footprints: &[(ServerId, Footprint)]) -> Vec<ServerId> {
 }
 
 impl Host {
-    /// Enforces the limits of the host, and advances compactions. Called at each heartbeat, with at
-    /// least the replicas that are awake.
+    /// Enforces the limits of the host, and advances compactions. Called at each heartbeat, with the
+    /// replicas that it attends to.
     pub(super) fn tend_space(
         &mut self,
         servers: &[ServerId],
         now: Time,
         effects: &mut Vec<Effect>,
     ) -> Result<(), Fatal> {
-        self.space.waiting_bytes = 0;
+        self.space.waiting_bytes = (self.awake_replicas())
+            .map(|replica| replica.footprint().waiting_bytes)
+            .sum();
         for replica in servers.iter().filter_map(|it| self.replicas.get(it)) {
-            let footprint = replica.footprint();
-            self.space.waiting_bytes += footprint.waiting_bytes;
-            self.space.record(replica.entry.id, &footprint);
+            self.space.record(replica.entry.id, &replica.footprint());
         }
         self.watch_disk(effects);
         if self.space.excess_bytes > HISTORY_BYTES_MAX {

@@ -1,7 +1,7 @@
 //! The ways in which the host runs an operation on a replica. They keep its
 //! [schedule](super::schedule) up to date.
 
-use super::schedule::Slot;
+use super::schedule::{Slot, TICKS_MAX};
 use super::{Effect, Host};
 use crate::clock::Time;
 use crate::identity::ServerId;
@@ -52,6 +52,8 @@ impl Host {
             detector: &self.membership,
             program: self.program,
             assumes_unchanged: self.options.assumes_unchanged,
+            is_crowded: self.schedule.is_crowded(),
+            is_behind: self.schedule.is_behind(now),
             has_run: self.record.has_run(),
             is_disk_full: self.disks.is_full(),
         };
@@ -97,12 +99,17 @@ impl Host {
     }
 
     /// Returns the replicas that this heartbeat attends to: those that are awake, and a few quiet
-    /// ones in rotation.
-    pub(super) fn next_attended(&mut self) -> Vec<ServerId> {
+    /// ones in rotation. A host that is behind attends to all of them in rotation.
+    pub(super) fn next_attended(&mut self, now: Time) -> Vec<ServerId> {
+        // The directory is always awake, and has the lowest id.
+        let (rotated, awake) = match self.schedule.is_behind(now) {
+            true => (TICKS_MAX, 1),
+            false => (ROTATED, usize::MAX),
+        };
         let rotation = self.replicas.range(self.rotated..).chain(&self.replicas);
-        let mut servers = Vec::from_iter(rotation.map(|(id, _)| *id).take(ROTATED + 1));
+        let mut servers = Vec::from_iter(rotation.map(|(id, _)| *id).take(rotated + 1));
         self.rotated = servers.pop().unwrap_or(ServerId::DIRECTORY);
-        servers.extend(self.schedule.awake());
+        servers.extend(self.schedule.awake().take(awake));
         servers.sort_unstable();
         servers.dedup();
         servers

@@ -74,6 +74,12 @@ impl Attendant {
         self.next_sweep.is_none() && self.callers.is_empty() && !self.is_due
     }
 
+    /// Returns the time of the first timer, if it was due at the last check.
+    pub fn due_since(&self) -> Option<Time> {
+        let agenda = self.agenda.as_ref().filter(|_| self.is_due)?;
+        agenda.due().map(Time::from_nanos)
+    }
+
     /// Returns the numbers of waiting calls and of timers.
     pub fn counts(&self) -> (u64, u64) {
         let counts = |it: &Arc<Agenda>| (it.waiting_count() as u64, it.timer_count() as u64);
@@ -269,6 +275,12 @@ impl Replica {
             .is_some()
         {
             let sequence = self.due_tick(cx);
+            if self.attendant.is_due && self.is_quiet() && (cx.is_behind || self.is_disturbed()) {
+                // The timers of thousands of servers can be due at once, as after a restart.
+                (self.attendant.sent, self.attendant.next_tick) = (None, Some(cx.now));
+                self.disturb();
+                return Ok(());
+            }
             if self.attendant.is_due {
                 // A replica that does not serve wakes too, in case it has to take over.
                 self.wake_up(cx);

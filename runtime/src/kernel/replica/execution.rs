@@ -45,6 +45,11 @@ impl Executions {
         }
     }
 
+    /// Closes the connections for nested calls until a method needs them again.
+    pub fn disconnect(&self) {
+        self.connector.disconnect();
+    }
+
     /// Makes the running method finish, wherever it is blocked.
     pub fn stop(&self) {
         self.connector.stop();

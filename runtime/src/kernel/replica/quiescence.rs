@@ -31,8 +31,12 @@ const STABLE_AFTER: Duration = Duration::from_millis(200);
 pub(super) struct Quiescence {
     /// The time since which the replica has been quiet, if it is.
     quiet_since: Option<Time>,
-    /// Total length of the earlier quiet periods.
+    /// Total length of the earlier quiet periods and stalls.
     paused: Duration,
+    /// The time for which the clock has waited for the next tick. It does not postpone that tick.
+    stalled: Duration,
+    /// The latest time that the state machine has been given.
+    latest: Option<Time>,
     /// The current token, and the time since which the replica has had it.
     token: Option<(u64, Time)>,
     last_work: Option<Time>,
@@ -59,8 +63,21 @@ impl Quiescence {
     }
 
     /// Converts the host's time to that of the state machine.
-    pub fn machine_time(&self, now: Time) -> Time {
-        self.quiet_since.unwrap_or(now) - self.paused
+    fn machine_time(&self, now: Time) -> Time {
+        self.quiet_since.unwrap_or(now) - self.paused - self.stalled
+    }
+
+    /// Returns the time of the state machine, whose clock stalls at `limit` but never goes back.
+    pub fn advance(&mut self, now: Time, limit: Time) -> Time {
+        if let Some(latest) = self.latest {
+            self.stalled += self.machine_time(now).since(limit.max(latest));
+        }
+        *self.latest.insert(self.machine_time(now))
+    }
+
+    /// Records that the tick for which the clock may have stalled has come.
+    pub fn end_stall(&mut self) {
+        self.paused += std::mem::take(&mut self.stalled);
     }
 
     /// Converts a deadline of the state machine to the host's time.
@@ -194,6 +211,18 @@ mod tests {
         assert!(is_awake(7, 50) && is_awake(7, 950));
         assert!(is_awake(8, 1000) && is_awake(8, 1150));
         assert!(!is_awake(8, 1200));
+    }
+
+    #[test]
+    fn clock_stalls_at_an_overdue_tick_without_postponing_it() {
+        let mut replica = Quiescence::default();
+        assert_eq!(replica.advance(at(100), at(150)), at(100));
+        assert_eq!(replica.advance(at(900), at(150)), at(150));
+        assert_eq!(replica.advance(at(950), at(120)), at(150));
+        assert_eq!(replica.host_time(at(150)), at(150));
+        replica.end_stall();
+        assert_eq!(replica.host_time(at(200)), at(1000));
+        assert_eq!(replica.advance(at(960), at(200)), at(160));
     }
 
     #[test]

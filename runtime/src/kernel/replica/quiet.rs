@@ -3,6 +3,7 @@
 
 use super::quiescence::{Decision, Quiescence};
 use super::{HostContext, Replica};
+use crate::clock::Time;
 use crate::identity::HostId;
 use crate::kernel::fatal::Fatal;
 use crate::kernel::host::Effect;
@@ -66,6 +67,7 @@ impl Replica {
         self.quiet.state.quiesce(cx.now);
         self.outputs = Vec::new();
         self.state.work.shrink_to_fit();
+        self.executions.disconnect();
         if !self.volatile {
             cx.effects.push(Effect::CloseFiles(self.entry.id));
         }
@@ -111,12 +113,21 @@ impl Replica {
         }
     }
 
+    /// Returns the time of the state machine. On a crowded host, it does not pass an overdue tick.
+    pub(super) fn advance_clock(&mut self, cx: &HostContext<'_>) -> Time {
+        let may_stall = cx.is_crowded && self.entry.may_quiesce();
+        let limit = if may_stall { self.wake } else { Time::NEVER };
+        self.quiet.state.advance(cx.now, limit)
+    }
+
     /// Passes a tick to the state machine. If the replica is idle, it attaches an offer to the
     /// resulting heartbeats, or becomes quiet.
     pub(super) fn tick_machine(&mut self, cx: &mut HostContext<'_>) -> Result<(), Fatal> {
         let first = cx.effects.len();
+        self.advance_clock(cx);
+        self.quiet.state.end_stall();
         // No further tick is due unless the state machine requests one.
-        self.wake = crate::clock::Time::NEVER;
+        self.wake = Time::NEVER;
         self.step(Input::Tick, cx)?;
         let token = self.token();
         let others = token.map(|_| self.other_hosts(cx.me)).unwrap_or_default();

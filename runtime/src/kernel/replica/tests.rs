@@ -206,6 +206,8 @@ impl Bench {
             clocks: &Clocks::default(),
             program: 1,
             assumes_unchanged: false,
+            is_crowded: false,
+            is_behind: false,
             has_run: true,
             is_disk_full: false,
         };
