@@ -157,6 +157,31 @@ impl Unreadable {
     /// include.
     pub const OTHER_BUILD: &str =
         "another program text has executed calls that no snapshot here covers";
+
+    const DAMAGED: &str = "damaged state: ";
+
+    /// Whether the replica is damaged or has stopped, whichever program runs it.
+    #[must_use]
+    pub fn is_damage(&self) -> bool {
+        self.reason.starts_with(Self::DAMAGED)
+    }
+
+    /// Returns the `reason` of a replica that is damaged in this way.
+    #[cfg(feature = "host")]
+    pub(crate) fn damage(why: &str) -> String {
+        format!("{}{}", Self::DAMAGED, why.trim_start_matches(Self::DAMAGED))
+    }
+}
+
+impl ReplicaStatus {
+    /// Returns the reason why the replica is damaged or has stopped, if it is.
+    #[must_use]
+    pub fn damage(&self) -> Option<&str> {
+        self.unreadable
+            .as_ref()?
+            .reason
+            .strip_prefix(Unreadable::DAMAGED)
+    }
 }
 
 /// A method call in progress.

@@ -4,7 +4,7 @@ use rustix::process::setpriority_process;
 use std::any::Any;
 use std::cell::{Cell, RefCell};
 use std::io;
-use std::panic::resume_unwind;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::{Builder, JoinHandle};
 use std::time::Instant;
@@ -48,6 +48,25 @@ impl Drop for PanicGuard {
     }
 }
 
+/// Runs code whose panic must not stop the host. After a panic, the caller must discard everything
+/// that `run` could have changed.
+///
+/// # Errors
+/// Returns a description of the panic.
+pub(crate) fn contain<T>(run: impl FnOnce() -> T) -> Result<T, String> {
+    let was_ours = IS_OURS.replace(false);
+    let result = catch_unwind(AssertUnwindSafe(run));
+    IS_OURS.set(was_ours);
+    result.map_err(|panic| {
+        let text = panic.downcast_ref::<String>().map(String::as_str);
+        let text = text.or_else(|| panic.downcast_ref::<&str>().copied());
+        format!(
+            "internal error: {}",
+            text.unwrap_or("a thread panicked").replace('\n', ";")
+        )
+    })
+}
+
 /// Holds the guard `turn` until the current thread calls `waits` or exits. The kernel's scheduler
 /// gives each running method such a guard, and methods of lower priority may have to wait while it
 /// is held. A method that blocks must not keep them waiting.
@@ -65,7 +84,8 @@ pub fn mark_essential() {
     IS_OURS.set(true);
 }
 
-/// Whether the current thread belongs to the runtime, and not to Rust code behind `extern`.
+/// Whether a panic here must stop the host: the thread belongs to the runtime, not to Rust code behind
+/// `extern`, and is not within `contain`.
 #[must_use]
 pub fn is_ours() -> bool {
     IS_OURS.get()

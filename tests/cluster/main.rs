@@ -9,6 +9,7 @@ mod campaign;
 mod carriers;
 mod clocks;
 mod compiled;
+mod damage;
 mod disks;
 mod faults;
 mod garbage;

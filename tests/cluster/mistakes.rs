@@ -99,9 +99,12 @@ fn a_damaged_log_is_named_and_left_as_it_is() {
     let middle = bytes.len() / 2;
     bytes[middle] ^= 1;
     fs::write(&log, &bytes).unwrap();
-    assert!(!cluster.restart_and_wait(0).success());
+    cluster.restart(0);
+    cluster.wait_for_log("is damaged at byte");
+    let other = client.create(&ledger(1)).unwrap()[0];
+    append(&mut client, other, 1);
     let said = cluster.log(0);
-    assert!(said.contains("is damaged at byte"), "{said}");
+    assert!(said.contains(log.to_str().unwrap()), "{said}");
     assert!(!said.contains("panicked"), "{said}");
     assert_eq!(fs::read(&log).unwrap(), bytes);
 }

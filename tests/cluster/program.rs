@@ -15,6 +15,7 @@ use cmsl_runtime::object::{Program, ServerClass, Start};
 use cmsl_runtime::program::run;
 use cmsl_runtime::wire::{Wire, checksum};
 use std::collections::VecDeque;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 const CONSTRUCT: u64 = method("construct");
@@ -34,6 +35,11 @@ const APPEND_UNNOTICED: u64 = read_only(method("append_unnoticed"));
 /// On a host with this environment variable, replicas store `MISTAKEN + 1` instead of `MISTAKEN`.
 const MISTAKES: &str = "LEDGER_MISTAKES";
 const MISTAKEN: u64 = 1_234_567;
+
+/// Environment variable that names a file. While it contains `STEP fails` or `STEP panics`, that step
+/// goes wrong for the number `POISON`, or for a state that contains it.
+const FAULT: &str = "LEDGER_FAULT";
+const POISON: u64 = 666_666_666;
 
 /// Environment variable that names a file. Serializing a state creates that file, and blocks until
 /// it is removed.
@@ -131,6 +137,7 @@ impl Service for Ledger {
                 if method == APPEND_SLOWLY {
                     std::thread::sleep(Duration::from_millis(number));
                 }
+                let _ = inject("execute", &[number]);
                 let number = as_taken_here(number);
                 self.live.push(number);
                 completed(number.to_bytes(), (self.live.len() as u64).to_bytes())
@@ -177,6 +184,7 @@ impl Service for Ledger {
         self.unsettled.push_back(self.live.len());
         for number in delta.chunks(8) {
             let number = u64::from_bytes(number).map_err(|_| Damaged::new("delta"))?;
+            inject("apply", &[number])?;
             self.live.push(as_taken_here(number));
         }
         Ok(())
@@ -188,6 +196,7 @@ impl Service for Ledger {
     }
 
     fn discard_undo(&mut self) {
+        let _ = inject("commit", &self.live);
         self.unsettled.pop_front().unwrap();
     }
 
@@ -204,6 +213,7 @@ impl Service for Ledger {
                     std::thread::sleep(Duration::from_millis(5));
                 }
             }
+            let _ = inject("snapshot", &settled);
             settled.to_bytes()
         })
     }
@@ -211,7 +221,7 @@ impl Service for Ledger {
     fn restore(&mut self, snapshot: &[u8]) -> Result<(), Damaged> {
         self.live = Vec::from_bytes(snapshot).map_err(|_| Damaged::new("snapshot"))?;
         self.unsettled.clear();
-        Ok(())
+        inject("restore", &self.live)
     }
 
     fn hash(&self) -> [u8; 32] {
@@ -226,7 +236,27 @@ impl Service for Ledger {
             hash: self.hash(),
             ..Digest::default()
         };
-        Some(Box::new(move || digest))
+        let last = self.settled().last().copied();
+        Some(Box::new(move || {
+            let _ = inject("hash", last.as_slice());
+            digest
+        }))
+    }
+}
+
+fn inject(step: &str, numbers: &[u64]) -> Result<(), Damaged> {
+    static FILE: LazyLock<Option<String>> = LazyLock::new(|| std::env::var(FAULT).ok());
+    let file = FILE.as_ref().filter(|_| numbers.contains(&POISON));
+    let Some(faults) = file.and_then(|file| std::fs::read_to_string(file).ok()) else {
+        return Ok(());
+    };
+    assert!(
+        !faults.contains(&format!("{step} panics")),
+        "poison in {step}"
+    );
+    match faults.contains(&format!("{step} fails")) {
+        true => Err(Damaged::new(format_args!("poison in {step}"))),
+        false => Ok(()),
     }
 }
 

@@ -95,7 +95,7 @@ fn status_returns_before_the_handshake_with_a_frozen_host_times_out() {
 /// The third replica stores a wrong number.
 #[test]
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
-fn a_diverged_replica_shuts_down() {
+fn a_diverged_replica_is_repaired() {
     let (mut cluster, mut client, server) = with_ledger();
     cluster.kill(2);
     cluster.set_variable("LEDGER_MISTAKES", "1");
@@ -109,10 +109,8 @@ fn a_diverged_replica_shuts_down() {
         cluster.log(2).contains(&says).then_some(())
     });
     append(&mut client, server, 1);
-    until("two replicas", || {
-        let view = cluster.view(server)?;
-        (view.missing == [HostId(2)] && view.replicas.len() == 2).then_some(())
-    });
+    cluster.wait_for_log("this replica has been repaired");
+    cluster.converged(server, 3);
     // The host of the diverged replica still runs other servers.
     let other = client.create(&ledger(3)).unwrap()[0];
     append(&mut client, other, 1);

@@ -11,8 +11,8 @@
 //! few runs each took less than `job::QUICK`. It runs on the same thread, provided that the host
 //! would keep working if that thread hung. Any other method runs on a separate thread.
 //!
-//! A panic on any of the kernel's threads stops the kernel, because a stopped replica is a fault
-//! that the other replicas tolerate.
+//! A panic in the work of one server stops its replica. Any other panic on the kernel's threads stops
+//! the kernel.
 
 mod announce;
 mod carriers;
@@ -325,7 +325,7 @@ impl Driver {
     fn execute(&self, job: Job) -> (Finished, Duration) {
         let _guard = thread::PanicGuard;
         let start = Instant::now();
-        let finished = crate::output::in_host(|| job.within(self.limits).run());
+        let finished = crate::output::in_host(|| job.within(self.limits).run_contained());
         (finished, start.elapsed())
     }
 

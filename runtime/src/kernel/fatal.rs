@@ -1,6 +1,7 @@
-//! The errors that stop a host.
+//! The errors that stop a replica or a host.
 //!
-//! A cluster tolerates a stopped host, but not one that continues with wrong data.
+//! A cluster tolerates a stopped replica, but not one that continues with wrong data. `host::damage`
+//! decides which errors stop only the replica.
 
 use crate::identity::ServerId;
 use crate::{object, protocol};
@@ -11,13 +12,15 @@ const ROLLBACK_ADVICE: &str = "If a later version of the program stored this dat
                                version instead, or set CMSL_PREVIOUS_PROGRAM=1 to roll back to \
                                this one";
 
-/// The reason why a host cannot continue.
+/// The reason why a replica or a host cannot continue.
 #[derive(Debug)]
 pub enum Fatal {
     /// The replica's log or snapshot contains data that its protocol cannot have written.
     DamagedLog(ServerId, protocol::Damaged),
     /// The server's state or a change to it cannot be decoded.
     DamagedState(ServerId, object::Damaged),
+    /// An assertion has failed during the work of a replica. Holds its message.
+    Panicked(ServerId, String),
     /// The directory lists no hosts for the server, or more than a group can have.
     InvalidGroup(ServerId),
     /// This program has never run on the data folder, and cannot read the server's state.
@@ -37,6 +40,7 @@ impl fmt::Display for Fatal {
         match self {
             Self::DamagedLog(server, why) => write!(f, "{server}: {RECOVERY}: {why}"),
             Self::DamagedState(server, why) => write!(f, "{server}: {why}"),
+            Self::Panicked(server, why) => write!(f, "{server}: {why}"),
             Self::InvalidGroup(server) => {
                 write!(
                     f,

@@ -11,6 +11,7 @@ mod balancing;
 mod byzantine;
 mod change_log;
 mod clients;
+mod damage;
 mod disks;
 mod divergence;
 mod early;
@@ -91,6 +92,7 @@ pub struct Host {
     /// The server at which the next heartbeat continues to visit quiet replicas.
     rotated: ServerId,
     opening: BTreeSet<ServerId>,
+    incidents: damage::Incidents,
     /// Constructor calls that wait for their replicas, each with its deadline.
     early: Vec<(Time, early::Arrival)>,
     /// Tasks that replicas have passed to the host during the current event.
@@ -172,6 +174,7 @@ impl Host {
             schedule: Schedule::default(),
             rotated: ServerId::DIRECTORY,
             opening: BTreeSet::new(),
+            incidents: damage::Incidents::default(),
             early: Vec::new(),
             for_host: Vec::new(),
             clients: BTreeMap::new(),
@@ -312,6 +315,10 @@ impl Host {
                 stored,
                 kept,
             } => self.opened(server, (stored, kept), now, effects),
+            Event::NotOpened { server, why } => {
+                self.not_opened(server, &why, effects);
+                Ok(())
+            }
             Event::Hashed(hashed) => self.hashed(hashed, effects),
             Event::Bootstrapped => {
                 self.bootstrapped(effects);
@@ -359,6 +366,7 @@ impl Host {
                 None => self.tend_placement(now, effects)?,
             }
             self.note_waiting(now, effects);
+            self.tend_damage(now, effects)?;
             let attended = self.next_attended(now);
             self.notice(&attended, now, effects);
             self.tend_clocks(&attended, now, effects)?;

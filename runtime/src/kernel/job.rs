@@ -72,6 +72,8 @@ pub(super) enum Outcome {
     /// Different code started the call, so this execution is discarded and the call stays
     /// unfinished.
     LeftOpen,
+    /// An assertion of the runtime has failed, and the state is gone. The reply holds the message.
+    Panicked,
 }
 
 /// The initial journal state of a repeatable execution.
@@ -142,6 +144,24 @@ impl Job {
                 .gate
                 .post_with(Box::new(move |step| post(server, ticket, step)));
         }
+    }
+
+    /// Like `run`, but a panic stops only the job's replica.
+    pub(super) fn run_contained(self) -> Finished {
+        let (server, incarnation, ticket) = (self.server, self.incarnation.clone(), self.ticket);
+        crate::thread::contain(|| self.run()).unwrap_or_else(|why| Finished {
+            server,
+            incarnation,
+            ticket,
+            method: 0,
+            execution: protocol::Execution {
+                delta: Bytes::default(),
+                reply: why.as_bytes().into(),
+                verdict: protocol::Verdict::Raised,
+            },
+            service: Box::new(object::UnknownClassService(why)),
+            outcome: Outcome::Panicked,
+        })
     }
 
     /// Runs the method to completion.

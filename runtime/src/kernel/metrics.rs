@@ -22,6 +22,8 @@ pub struct Metrics {
     pub hosts: Vec<(String, bool)>,
     /// Number of connected clients.
     pub clients: usize,
+    /// Number of replicas that have been stopped or wait for a repair.
+    pub damaged: usize,
     /// The replicas on this host.
     pub replicas: Vec<ListedReplica>,
 }
@@ -331,6 +333,9 @@ impl Metrics {
         }
         head(&mut text, "cmsl_clients", "gauge", "Connected clients.");
         let _ = writeln!(text, "cmsl_clients {}", self.clients);
+        let help = "Replicas that have been stopped or wait for a repair.";
+        head(&mut text, "cmsl_damaged_replicas", "gauge", help);
+        let _ = writeln!(text, "cmsl_damaged_replicas {}", self.damaged);
         if let Some(bytes) = data_bytes {
             head(
                 &mut text,
@@ -478,11 +483,13 @@ mod tests {
             clock: crate::status::ClockStatus::default(),
             hosts: vec![("h2".to_owned(), false)],
             clients: 2,
+            damaged: 1,
             replicas: vec![listed(3, true), listed(4, false)],
         };
         let text = figures.render(Some(17));
         for expected in [
             "cmsl_host_heard{host=\"h2\"} 0\n",
+            "cmsl_damaged_replicas 1\n",
             "cmsl_data_bytes 17\n",
             "# TYPE cmsl_call_seconds histogram\n",
             "cmsl_call_seconds_bucket{le=\"0.0001\"} 0\n",

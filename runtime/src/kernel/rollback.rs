@@ -211,7 +211,10 @@ fn plan<'a>(
 /// back.
 fn reports(view: &ServerView) -> Vec<&Unreadable> {
     let reports = kept_in_rollback(view).into_iter();
-    reports.filter_map(|it| it.unreadable.as_ref()).collect()
+    reports
+        .filter_map(|it| it.unreadable.as_ref())
+        .filter(|it| !it.is_damage())
+        .collect()
 }
 
 fn title(view: &ServerView) -> String {

@@ -460,6 +460,8 @@ impl Protocol for Bft {
                 self.save_snapshot(Save::Concurrently, out);
             }
             Input::WantSnapshot => self.want_checkpoint(out),
+            Input::Repair if self.checkpoints.wrong_at().is_some() => {}
+            Input::Repair => self.distrust_state(self.checkpoints.stable_index(), out),
             Input::TrimHistory => self.chain.compact(self.checkpoints.stable_index(), 0),
             Input::Tick => {
                 self.wake = Time::NEVER;

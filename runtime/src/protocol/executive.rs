@@ -55,7 +55,7 @@
 //!   `links`: adaptive timeouts. `handover`: leadership transfer. `settled`: when the timers may stop.
 //! - `snapshot`: compaction. `transfer`: snapshot transfer. `recovery`: restart from stable
 //!   storage. `stale_recovery`, `lost_recovery`: restart from stale or empty storage. `members`:
-//!   membership changes.
+//!   membership changes. `repair`: replacement of a damaged state.
 //!
 //! Leases are not implemented. `election` would grant them, and `reads` would use them to skip its
 //! confirmation round.
@@ -97,6 +97,7 @@ mod pre_vote;
 mod reads;
 mod record;
 mod recovery;
+mod repair;
 mod request_queue;
 mod settled;
 mod snapshot;
@@ -131,6 +132,7 @@ use self::log::Log;
 use self::lost_recovery::LostRecovery;
 use self::members::Members;
 use self::reads::Freshness;
+use self::repair::Repair;
 use self::snapshot::Snapshots;
 use self::stale_recovery::StaleRecovery;
 use super::journal::Journal;
@@ -171,6 +173,7 @@ pub struct Executive {
     election: Election,
     catch_up: CatchUp,
     snapshots: Snapshots,
+    repair: Option<Repair>,
     stale_recovery: StaleRecovery,
     lost_recovery: Option<LostRecovery>,
     /// The highest ballot that this replica or any peer had promised when this replica last
@@ -231,6 +234,7 @@ impl Executive {
             election,
             catch_up: CatchUp::default(),
             snapshots: Snapshots::default(),
+            repair: None,
             stale_recovery: StaleRecovery::default(),
             peer_state: Ballot::ZERO,
             members: Members::default(),
@@ -284,7 +288,7 @@ impl Executive {
         replica_ids
     }
 
-    /// Asserts an invariant. A violation terminates the process, because the group tolerates a
+    /// Asserts an invariant. A violation stops the replica, because the group tolerates a
     /// crashed replica but not an incorrect one.
     #[track_caller]
     fn check(&self, holds: bool, invariant: &str) {
@@ -375,6 +379,7 @@ impl Executive {
                 offset,
                 sum,
             } => {
+                self.renew_snapshot(log_index, out);
                 self.send_snapshot(from, (log_index, offset, sum), out);
             }
             Message::StaleRecovery => self.handle_state_request(from),
@@ -413,6 +418,7 @@ impl Executive {
     fn handle_tick(&mut self, out: &mut Vec<Output>) {
         self.tick_execution(out);
         self.tick_election(out);
+        self.tick_repair(out);
     }
 
     /// Requests a tick at the next deadline, if the deadline has changed or the previous request
@@ -541,6 +547,7 @@ impl Protocol for Executive {
             }
             Input::SnapshotSkipped => self.handle_snapshot_skipped(out),
             Input::WantSnapshot => self.handle_want_snapshot(out),
+            Input::Repair => self.begin_repair(),
             Input::TrimHistory => self.log.trim(self.snapshots.offered.log_index(), 0),
             Input::Tick => self.handle_tick(out),
             Input::Reachable { replica_ids } => self.handle_reachable(&replica_ids),

@@ -369,6 +369,8 @@ impl Protocol for Logical {
             } => self.handle_snapshot_taken(number, state, out),
             Input::SnapshotSkipped => self.executor.taking = None,
             Input::WantSnapshot => self.executor.wants_snapshot |= self.executor.taking.is_none(),
+            // `MayServe::No` has already made the replica ask for a snapshot.
+            Input::Repair => {}
             Input::TrimHistory => self.store.compact(self.offered.log_index(), 0),
             Input::Tick => {
                 self.wake = Time::NEVER;

@@ -224,6 +224,8 @@ impl Protocol for Register {
             }
             Input::SnapshotSkipped => self.snapshots.skip(),
             Input::WantSnapshot => self.snapshots.want(),
+            // There is no log to keep, so the host replaces the whole replica.
+            Input::Repair => {}
             Input::TrimHistory => self.snapshots.offered = None,
             Input::Tick if self.now < self.next_beat => {
                 out.push(Output::Wake { at: self.next_beat })

@@ -58,7 +58,15 @@ impl ClusterStatus {
         }
         self.servers.iter().filter(is_here).find_map(|server| {
             if server.availability != Availability::Available {
-                return Some(format!("{} is not available", server.title()));
+                // Waiting would not repair it, and the other servers of the host must stay in service.
+                let is_broken = server.replicas.iter().any(|(_, it)| it.damage().is_some());
+                return (!is_broken).then(|| format!("{} is not available", server.title()));
+            }
+            if server.replica(host).is_some_and(|it| it.damage().is_some()) {
+                return Some(format!(
+                    "its replica of {} has not been repaired yet",
+                    server.title()
+                ));
             }
             // If all replicas execute, an outdated replica waits until the other hosts run the
             // same build. Report it as ready, or the rolling upgrade would never reach those hosts.

@@ -173,6 +173,9 @@ fn availability(status: &ClusterStatus, view: &ServerView) -> String {
         }
         Availability::Unavailable if missing.is_empty() => "unavailable".to_owned(),
         Availability::Unavailable => format!("unavailable without {missing}"),
+        Availability::NoLeader if view.replicas.iter().all(|(_, it)| it.damage().is_some()) => {
+            "unavailable: no replica is healthy".to_owned()
+        }
         Availability::NoLeader if !unreadable(view).is_empty() => {
             "waits for another program".to_owned()
         }
@@ -259,6 +262,10 @@ fn render_server(status: &ClusterStatus, view: &ServerView, width: usize, text: 
         );
     }
     text.push_str(&unreadable(view));
+    for (host, replica) in &view.replicas {
+        let line = |why| format!("    damaged on {}: {why}\n", status.host_name(*host));
+        text.extend(replica.damage().map(line));
+    }
     text.extend(view.store.as_ref().map(super::StoreStatus::to_text));
     if about.protocol.waits_for_skew() {
         text.push_str(&clocks(status));
@@ -321,7 +328,8 @@ fn unreadable(view: &ServerView) -> String {
     let reports = view
         .replicas
         .iter()
-        .filter_map(|(_, it)| it.unreadable.as_ref());
+        .filter_map(|(_, it)| it.unreadable.as_ref())
+        .filter(|it| !it.is_damage());
     let report = reports.max_by_key(|report| report.stored);
     let report = report.filter(|_| view.availability != Availability::Available);
     report.map_or_else(String::new, |report| {
@@ -335,6 +343,7 @@ fn unreadable(view: &ServerView) -> String {
 
 fn role(view: &ServerView, host: HostId, replica: &ReplicaStatus) -> &'static str {
     match view.about.protocol.quorum() {
+        _ if replica.damage().is_some() => "damaged",
         Quorum::Byzantine if replica.outdated => "waits",
         Quorum::Majority | Quorum::Byzantine if view.leader == Some(host) => "leads",
         Quorum::Majority if replica.outdated => "stores",

@@ -10,6 +10,7 @@
 //! | `next-key` | a new private key, until the host's next start |
 //! | `shared` | the [log that the replicas share](super::shared) |
 //! | `server-N` | the log of one replica |
+//! | `damaged` | the files of replicas before their repair |
 //!
 //! Other processes are kept out by an operating system lock, not by the existence of the file, so a
 //! killed kernel leaves no stale lock behind.
@@ -18,6 +19,7 @@
 //! cluster, or has joined one. The *first release* is 0.1.0, whose stored data is still accepted. A
 //! folder converted from that release also has a `classes` file.
 
+mod damaged;
 mod identity_files;
 mod next_key;
 mod removed;
@@ -37,6 +39,7 @@ use super::replicas::{Kept, Replicas};
 use super::{Log, Owner, Recovered, Room, StorageError, log_name};
 use super::{private, shared};
 use crate::identity::{JoinState, Known, VERSION_MIN};
+pub use damaged::SetAside;
 pub use identity_files::{invitation, owner_file, read_invitation};
 use identity_files::{read_owner, stored_format};
 
@@ -370,6 +373,7 @@ impl Folder {
             self.sync().map_err(failed("sync the folder of"))?;
         }
         let owner = Owner { cluster, replica };
+        self.resume_replay(&path, owner)?;
         let (log, recovered) = Log::open(self.disk(path), owner)?;
         self.replicas().after_open(name, kept)?;
         Ok((log, recovered, kept))
@@ -379,8 +383,7 @@ impl Folder {
     /// empties it. Must be called before any replica's log is opened.
     ///
     /// # Errors
-    /// Fails if the shared log or a replica's log is inaccessible, belongs to another owner, or is
-    /// damaged.
+    /// Fails if a log is inaccessible or belongs to another owner, or if the shared log is damaged.
     pub fn open_shared_log(&self, cluster: u128) -> Result<Log, StorageError> {
         let (mut shared, found, kept) = self.open_log(cluster, SHARED, u128::MAX)?;
         if kept == Kept::Lost {
@@ -388,12 +391,17 @@ impl Folder {
             self.votes(SHARED, true)?;
         }
         let shown = self.path.join(SHARED).display().to_string();
-        shared::replay(&mut shared, &shown, &found, |replica| {
+        shared::replay(&mut shared, &shown, &found, |replica, records| {
             let name = log_name(replica);
             let path = self.path.join(&name);
             // Skip a removed replica, even if part of its folder still exists.
-            let is_here = self.replicas().is_known(&name) && path.is_dir();
-            is_here.then_some((self.disk(path), Owner { cluster, replica }))
+            if !self.replicas().is_known(&name) || !path.is_dir() {
+                return Ok(());
+            }
+            match Log::complete(self.disk(path), Owner { cluster, replica }, records) {
+                Err(StorageError::Damaged { .. }) => self.postpone_replay(&name),
+                completed => completed,
+            }
         })?;
         Ok(shared)
     }
@@ -451,6 +459,7 @@ fn is_ours(name: &str) -> bool {
             SHARED,
             CLASSES,
             PROGRAMS,
+            damaged::DAMAGED,
             removed::REMOVED,
             next_key::NEXT_KEY,
             OWNER_FILE,

@@ -33,6 +33,7 @@ mod snapshot;
 #[cfg(test)]
 mod tests;
 
+pub(super) use mark::NAME as MARK;
 pub(super) use snapshot::UNFINISHED as UNFINISHED_SNAPSHOT;
 
 use super::disk::{Disk, DiskFile};

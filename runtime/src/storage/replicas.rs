@@ -175,7 +175,7 @@ impl Replicas {
     }
 
     /// Records that a replica has lost data that it had acknowledged.
-    pub(super) fn lost(&mut self, name: &str) -> Result<(), StorageError> {
+    pub(crate) fn lost(&mut self, name: &str) -> Result<(), StorageError> {
         self.add(name, Line::Lost)
     }
 

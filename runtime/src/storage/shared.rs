@@ -9,8 +9,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::disk::Disk;
-use super::{Log, Owner, Recovered, StorageError, Store};
+use super::{Recovered, StorageError, Store};
 use crate::wire::{Reader, WireError, Writer};
 
 /// Size at which the replica logs are synced and the shared log is emptied.
@@ -96,7 +95,7 @@ impl SharedLog {
 }
 
 /// Replays the records found in the shared log into the replica logs that lack them, and then
-/// empties the shared log. `folder` returns the location of a replica's log, if it still has one.
+/// empties the shared log. `complete` adds the records of one replica to its log.
 ///
 /// # Errors
 /// Fails if the shared log or a replica log is inaccessible or damaged.
@@ -104,7 +103,7 @@ pub(super) fn replay(
     shared: &mut dyn Store,
     shown: &str,
     found: &Recovered,
-    mut folder: impl FnMut(u128) -> Option<(Box<dyn Disk>, Owner)>,
+    mut complete: impl FnMut(u128, &Records) -> Result<(), StorageError>,
 ) -> Result<(), StorageError> {
     if found.records.is_empty() {
         return Ok(());
@@ -112,9 +111,7 @@ pub(super) fn replay(
     let logs = read(&found.records)
         .map_err(|error| StorageError::damaged(shown.to_owned(), 0, error.to_string()))?;
     for (replica, records) in logs {
-        if let Some((disk, owner)) = folder(replica) {
-            Log::complete(disk, owner, &records)?;
-        }
+        complete(replica, &records)?;
     }
     shared.save_snapshot(&[])
 }

@@ -122,12 +122,12 @@ pub fn cut(rounds: u32) -> CampaignResults {
 }
 
 /// F4: flips a bit in a log. If a later record or the mark file shows that the bit was synced, the
-/// host must refuse to start, name the file and leave it unchanged, while the others continue. The
-/// host must start once the bit is restored.
+/// host must name the file and keep it unchanged, while the others continue. It must repair a server's
+/// replica by itself. For any other log, it must refuse to start until the bit is restored.
 #[must_use]
 pub fn changed(rounds: u32) -> CampaignResults {
     let mut scene = Scene::on_loopback(HOSTS);
-    let mut reached = CampaignResults::new("F4 bit flipped in a log", rounds, "refusals to start");
+    let mut reached = CampaignResults::new("F4 bit flipped in a log", rounds, "flips detected");
     for round in 0..rounds {
         let host = round as usize % HOSTS;
         let log = take_down(&mut scene, round);
@@ -139,18 +139,33 @@ pub fn changed(rounds: u32) -> CampaignResults {
         fs::write(&log, &bad).unwrap();
         let mark = fs::read(log.with_file_name(MARK)).unwrap();
         let marked = u64::from_le_bytes(mark[MARKED..MARKED + 8].try_into().unwrap());
-        if is_known_durable(&good, at, marked) {
-            let before = scene.cluster.log(host).len();
+        let folder = log.parent().unwrap();
+        let is_essential = folder.ends_with("server-0") || folder.ends_with("shared");
+        let (is_durable, before) = (
+            is_known_durable(&good, at, marked),
+            scene.cluster.log(host).len(),
+        );
+        let damaged = format!("{} is damaged at byte", log.display());
+        reached.effective.0 += u64::from(is_durable);
+        if is_durable && is_essential {
             assert!(!scene.cluster.restart_and_wait(host).success());
             let said = scene.cluster.log(host);
-            let damaged = format!("{} is damaged at byte", log.display());
             assert!(said[before..].contains(&damaged), "{said}");
             assert!(fs::read(&log).unwrap() == bad, "{log:?} was changed");
-            reached.effective.0 += 1;
             fs::write(&log, &good).unwrap();
         }
         reached.away.push(scene.time_to_answer());
         scene.cluster.restart(host);
+        if is_durable && !is_essential {
+            let said = cmsl_harness::until("a repaired replica", || {
+                let said = scene.cluster.log(host).split_off(before);
+                said.contains("votes again").then_some(said)
+            });
+            assert!(said.contains(&damaged), "{said}");
+            let kept = said.lines().find_map(|it| it.split_once("are kept in "));
+            let kept = Path::new(kept.unwrap().1).join(log.file_name().unwrap());
+            assert!(fs::read(&kept).unwrap() == bad, "{kept:?} was changed");
+        }
         scene.assert_recovered();
         scene.wait_until_caught_up();
     }

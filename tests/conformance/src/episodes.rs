@@ -3,6 +3,7 @@
 
 mod byzantine;
 mod clocks;
+mod damage;
 mod folders;
 mod hosts;
 mod idle;
@@ -76,6 +77,7 @@ const COMMON: &[Episode] = &[
         load::crowd,
     ),
     episode("idle servers", always, idle::idle_servers),
+    episode("replicas broken", always, damage::broken_replicas),
     episode("one wrong clock", always, clocks::one_wrong),
     episode("all clocks ahead", always, clocks::all_ahead),
 ];

@@ -15,7 +15,8 @@ use crate::message::{Refusal, ServerRequest};
 /// The explanation for a server whose hosts run an older version of the program.
 pub(super) const UNREADABLE: &str = "hosts run a program that cannot read the server's state; \
                                      start the program that wrote it, or roll back with `kernel \
-                                     rollback` (on one machine, `cmsl run --rollback`)";
+                                     rollback` (on one machine, `cmsl run --rollback`). If the \
+                                     state is damaged instead, `kernel status` says so";
 
 impl Session {
     /// Handles a server's rejection of a request.

@@ -13,7 +13,7 @@ use crate::kernel::replica::BackgroundTask;
 use crate::message::{BETWEEN_KERNELS, Offer, ToPeer};
 use crate::protocol::{Bytes, WriteSequence};
 use crate::storage::{
-    self, Completed, Folder, GroupCommit, Kept, LOG_PREFIX, StorageError, StoreId,
+    self, Completed, Folder, GroupCommit, Kept, LOG_PREFIX, SetAside, StorageError, StoreId,
 };
 use crate::thread;
 use crate::transport::{Connection, Listed, Rights};
@@ -117,6 +117,7 @@ impl Driver {
                 } => self.compact(core, server, write_sequence, snapshot),
                 Effect::Compacted { to, skipped } => self.answer_compaction(to, skipped),
                 Effect::Open(server) => self.open_in_background(core, server),
+                Effect::Reopen(server, how) => self.reopen(core, server, how),
                 Effect::Remove(server) => self.remove(core, server),
                 Effect::Close(server) => self.close(core, server),
                 Effect::CloseFiles(server) => self.close_files(core, server),
@@ -129,7 +130,7 @@ impl Driver {
                 Effect::RecordProgram(id) => self.store(move |folder| folder.record_program(id)),
                 Effect::StoreJoinState(join_state) => self.store_join_state(join_state),
                 Effect::StoreVersion(version) => self.store_version(sender.cluster, version),
-                Effect::Note(line) => self.note(line),
+                Effect::Note(line) | Effect::Damaged(line) => self.note(line),
                 Effect::Log(level, line) => self.say(level, line),
                 Effect::Hash(job) => self.hash(job),
                 Effect::Status { to, status, jobs } => self.answer_status(to, status, jobs),
@@ -192,6 +193,41 @@ impl Driver {
         let in_memory = core.host.keeps_in_memory(server);
         let driver = Arc::clone(self);
         self.in_background(move || driver.open(server, in_memory));
+    }
+
+    fn reopen(self: &Arc<Self>, core: &Core, server: ServerId, how: SetAside) {
+        let in_memory = core.host.keeps_in_memory(server);
+        let driver = Arc::clone(self);
+        self.in_background(move || {
+            driver.await_closed(server);
+            if let Some(folder) = driver.folder.as_ref().filter(|_| !in_memory) {
+                let space = driver.disk_space();
+                let room = space.map_or(u64::MAX, |it| {
+                    it.free_bytes.saturating_sub(it.reserve_bytes)
+                });
+                match folder.keep_files(&log_name(server), how, room) {
+                    Ok(Some(path)) => driver.note(format_args!(
+                        "{server}: the files of the damaged replica are kept in {}",
+                        path.display()
+                    )),
+                    Ok(None) => {}
+                    Err(why) => return driver.not_opened(server, why),
+                }
+            }
+            driver.open(server, in_memory);
+        });
+    }
+
+    fn not_opened(self: &Arc<Self>, server: ServerId, why: StorageError) {
+        self.dispatch(move |host, now, effects| {
+            host.handle(Event::NotOpened { server, why }, now, effects)
+        });
+    }
+
+    fn await_closed(&self, server: ServerId) {
+        while self.core().closing.contains(&server) && !self.ending.is_over() {
+            std::thread::sleep(CLOSING);
+        }
     }
 
     /// Applies a new set of hosts.
@@ -318,9 +354,7 @@ impl Driver {
 
     /// Opens a replica's store and passes its contents to the core.
     pub(super) fn open(self: &Arc<Self>, server: ServerId, in_memory: bool) {
-        while self.core().closing.contains(&server) && !self.ending.is_over() {
-            std::thread::sleep(CLOSING);
-        }
+        self.await_closed(server);
         let cluster = self.core().host.cluster();
         let (stored, kept) = match &self.folder {
             Some(folder) if !in_memory => {
@@ -338,6 +372,9 @@ impl Driver {
                         core.stores.insert(server, store);
                         core.store_owners.insert(store, server);
                         (recovered, kept)
+                    }
+                    Err(why @ StorageError::Damaged { .. }) if server != ServerId::DIRECTORY => {
+                        return self.not_opened(server, why);
                     }
                     Err(error) => return self.fail(&error.to_string()),
                 }

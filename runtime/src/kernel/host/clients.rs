@@ -302,6 +302,13 @@ impl Host {
                 coming: self.coming(&shared, entry, self.seen.now),
             })
             .collect();
+        let mut replicas = Vec::from_iter(self.stopped_replicas());
+        replicas.extend(
+            self.replicas
+                .values_mut()
+                .map(|it| it.status(self.seen.now)),
+        );
+        replicas.sort_by_key(|it| it.server);
         HostStatus {
             me: self.options.me,
             program: self.options.fingerprint.to_owned(),
@@ -323,11 +330,7 @@ impl Host {
                 .byzantine
                 .as_ref()
                 .map(|it| (it.committed().clone(), it.build)),
-            replicas: self
-                .replicas
-                .values_mut()
-                .map(|replica| replica.status(self.seen.now))
-                .collect(),
+            replicas,
         }
     }
 
@@ -366,6 +369,7 @@ impl Host {
             clock: self.clocks.status(),
             hosts: others.map(|host| (host.name, host.alive)).collect(),
             clients: self.clients.len(),
+            damaged: self.incidents.unrepaired(),
             replicas: self.list_replicas(),
         }
     }

@@ -1,9 +1,10 @@
 //! Detection of replicas whose state has diverged.
 //!
 //! Replicas exchange digests of their state at certain log indexes. A replica that differs from a
-//! majority shuts down before it can become leader and return wrong answers. Only digests from the
+//! majority is stopped before it can become leader and return wrong answers. Only digests from the
 //! same program are compared.
 
+use super::damage::Fault;
 use super::{Effect, Host};
 use crate::identity::{HostId, ServerId};
 use crate::kernel::fatal::Fatal;
@@ -25,6 +26,10 @@ type Marks = BTreeMap<u64, BTreeMap<HostId, StateMark>>;
 pub(super) struct Agreement(BTreeMap<ServerId, Marks>);
 
 impl Agreement {
+    pub fn forget(&mut self, server: ServerId) {
+        self.0.remove(&server);
+    }
+
     /// Records the digest reported by `from`. If more than half of the server's `replicas` agree on
     /// a state that differs from that of `me`, returns a message suffix that names the differing
     /// parts (empty if they are unknown).
@@ -73,6 +78,9 @@ impl Host {
         effects: &mut Vec<Effect>,
     ) -> Result<(), Fatal> {
         let replica = self.replicas.get_mut(&hashed.server);
+        if let Some(why) = hashed.panic.clone().filter(|_| replica.is_some()) {
+            return self.contain(Fatal::Panicked(hashed.server, why), effects);
+        }
         if !replica.is_some_and(|replica| replica.hashed(&hashed)) {
             return Ok(());
         }
@@ -89,7 +97,7 @@ impl Host {
         self.compare(self.options.me, mark, effects)
     }
 
-    /// Compares a reported digest with the others, and shuts the local replica down if it has
+    /// Compares a reported digest with the others, and stops the local replica if it has
     /// diverged.
     pub(super) fn compare(
         &mut self,
@@ -99,7 +107,7 @@ impl Host {
     ) -> Result<(), Fatal> {
         let (server, committed) = (mark.server, mark.committed);
         let Some(replica) = self.replicas.get(&server) else {
-            self.seen.agreement.0.remove(&server);
+            self.seen.agreement.forget(server);
             return Ok(());
         };
         let entry = &replica.entry;
@@ -111,28 +119,16 @@ impl Host {
         let Some(parts) = self.seen.agreement.differs(both, mark, entry.hosts.len()) else {
             return Ok(());
         };
-        let what = format!(
-            "{server} ({}): the state of this replica has diverged from the majority at log index \
-             {committed}{parts}",
-            entry.class
+        let why = format!(
+            "the state of this replica has diverged from the majority at log index {committed}{parts}"
         );
         if server == ServerId::DIRECTORY {
             // The host cannot run without its directory replica, so this error is fatal.
-            return Err(Fatal::DirectoryDiverged(what));
+            return Err(Fatal::DirectoryDiverged(format!(
+                "{server} (directory): {why}"
+            )));
         }
-        effects.push(Effect::Note(format!(
-            "{what}. This replica has shut down; the others continue. Remove the folder \
-             `server-{}` and restart this host: the replica then copies their state, and does not \
-             vote",
-            server.0
-        )));
-        if let Some(replica) = self.remove_replica(server) {
-            replica.leave(effects);
-            effects.push(Effect::Close(server));
-        }
-        // `opening` lists the servers whose stores are being opened. Leaving the server in that set
-        // keeps this process from starting the replica again.
-        self.opening.insert(server);
+        self.stop_replica(server, Fault::Divergence, why, effects);
         Ok(())
     }
 }

@@ -14,6 +14,7 @@ use crate::kernel::replica::{BackgroundTask, ClientId, Done, HashJob, Hashed};
 use crate::message::{Offer, ToClient};
 use crate::protocol::{Bytes, LogIndex, Step, Ticket, WriteSequence};
 use crate::status::{DiskSpace, HostStatus};
+use crate::storage::{SetAside, StorageError};
 use crate::transport::{Listed, Rights};
 use crate::wire::Part;
 use std::collections::BTreeMap;
@@ -82,6 +83,8 @@ pub enum Event<'a> {
         /// Whether `stored` covers everything that the replica has acknowledged.
         kept: Kept,
     },
+    /// A replica's store could not be opened, for a reason that concerns no other replica.
+    NotOpened { server: ServerId, why: StorageError },
     /// The join state of an [`Effect::StoreJoinState`] is durable.
     Bootstrapped,
     /// The write that [`Effect::StoreVersion`] requested is durable.
@@ -157,6 +160,11 @@ pub enum Effect {
     },
     /// Open a replica's store, then deliver [`Event::Opened`].
     Open(ServerId),
+    /// Set the files of a closed store aside, and then continue as for [`Effect::Open`].
+    Reopen(ServerId, SetAside),
+    /// Log that a replica is damaged or has failed an assertion. A simulation fails unless it has
+    /// injected that fault.
+    Damaged(String),
     /// Delete a replica's store.
     Remove(ServerId),
     /// Close a replica's store but keep its contents, because the replica may return to this host.

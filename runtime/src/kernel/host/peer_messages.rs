@@ -28,6 +28,15 @@ impl Host {
         // counts as unreachable, and its replication messages are ignored.
         let belongs = sender.cluster != 0 && sender.cluster == self.cluster();
         let mut changed = belongs && self.membership.heard(from, now);
+        if belongs
+            && let ToPeer::Group {
+                server,
+                message: [_, ..],
+                ..
+            } = message
+        {
+            self.incidents.note_message(server, from);
+        }
         let is_byzantine = self.byzantine.is_some();
         match message {
             ToPeer::Configuration(signed) => self.heard_configuration(signed, now, effects)?,

@@ -42,6 +42,7 @@ impl Host {
                     let call = DirectoryCall::Regroup(server, proposal.to_vec());
                     self.ask_directory(call.to_bytes(), now, effects)?;
                 }
+                ForHost::Damaged(why) => self.note_damage(server, why, effects),
                 ForHost::DirectoryVotes { again } => self.has_directory_recovered = again,
                 ForHost::Wrong(host, log_index) => {
                     let name = self.name_of(host).to_owned();

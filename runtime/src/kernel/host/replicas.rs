@@ -12,6 +12,7 @@ use crate::kernel::replica::{Class, Replica};
 use crate::kernel::replication::{ProtocolRecord, Start};
 use crate::object::{Arrival, ServerClass, Service, UnknownClassService};
 use crate::protocol::{Recovered, ReplicaId, Settings};
+use crate::thread;
 use std::collections::BTreeSet;
 use std::sync::{Arc, PoisonError};
 
@@ -36,6 +37,7 @@ impl Host {
                     changed.extend((!Arc::ptr_eq(&replica.entry, &entry)).then_some(server));
                     replica.entry = entry;
                 }
+                (None, _) if self.incidents.is_stopped(server) => {}
                 (None, Some(entry)) if is_here && !self.opening.contains(&server) => {
                     begun.push(entry)
                 }
@@ -97,7 +99,7 @@ impl Host {
     }
 
     /// Whether this host has a replica of the server, or is about to receive one.
-    fn belongs_here(&self, entry: &Entry) -> bool {
+    pub(super) fn belongs_here(&self, entry: &Entry) -> bool {
         let is_coming = |coming: &PendingMove| coming.hosts.contains(&self.options.me);
         let replica = self.replicas.get(&entry.id);
         self.shared()
@@ -160,7 +162,11 @@ impl Host {
         effects: &mut Vec<Effect>,
     ) -> Result<(), Fatal> {
         self.opening.remove(&server);
-        self.start_replica(server, (stored, kept), now, effects)?;
+        // A replica in memory that was stopped has forgotten its votes.
+        let has_forgotten = self.incidents.has_restarted(server) && self.keeps_in_memory(server);
+        let kept = if has_forgotten { Kept::Lost } else { kept };
+        self.start_replica(server, (stored, kept), now, effects)
+            .or_else(|error| self.contain(error, effects))?;
         if server == ServerId::DIRECTORY {
             self.greet(self.clients.keys(), effects);
         }
@@ -209,7 +215,11 @@ impl Host {
         let start = Start {
             server,
             me: ReplicaId(self.options.me.0),
-            incarnation: self.options.incarnation,
+            // The peers must be able to tell that a replica has restarted, although its host has not.
+            incarnation: match self.incidents.has_restarted(server) {
+                true => self.seeds.bits().max(1),
+                false => self.options.incarnation,
+            },
             first: replica_ids(first),
             contacts: replica_ids(contacts),
             build: super::code_of(self.options.fingerprint, class),
@@ -226,12 +236,14 @@ impl Host {
             credentials: self.byzantine.as_ref().map(|it| it.credentials(&entry)),
         };
         let mut outputs = Vec::new();
-        let machine = (self.options.starter)(&entry.protocol, start, &mut outputs)?;
+        let machine =
+            thread::contain(|| (self.options.starter)(&entry.protocol, start, &mut outputs))
+                .map_err(|why| Fatal::Panicked(server, why))??;
         let first_classes = &self.options.first_classes;
         let class = class.map_or_else(Class::default, |class| {
             Class::of(class, service.as_ref(), first_classes)
         });
-        let replica = Replica::new(
+        let mut replica = Replica::new(
             entry,
             class,
             machine,
@@ -239,6 +251,7 @@ impl Host {
             (volatile, is_new),
             self.connector(),
         );
+        self.incidents.prepare(&mut replica, kept != Kept::Lost);
         // After a restart, the replicas of a host wake in turns.
         let waits = !is_new && replica.entry.may_quiesce();
         self.replicas.insert(server, replica);

@@ -1,5 +1,5 @@
 //! The ways in which the host runs an operation on a replica. They keep its
-//! [schedule](super::schedule) up to date.
+//! [schedule](super::schedule) up to date, and stop a replica whose operation fails.
 
 use super::schedule::{Slot, TICKS_MAX};
 use super::{Effect, Host};
@@ -7,6 +7,7 @@ use crate::clock::Time;
 use crate::identity::ServerId;
 use crate::kernel::fatal::Fatal;
 use crate::kernel::replica::{HostContext, Replica};
+use crate::thread;
 
 /// Number of replicas that each heartbeat visits in addition to those that are awake.
 const ROTATED: usize = 8;
@@ -57,11 +58,16 @@ impl Host {
             has_run: self.record.has_run(),
             is_disk_full: self.disks.is_full(),
         };
-        let result = operation(replica, &mut cx);
-        let slot = replica.current_slot();
-        let before = std::mem::replace(&mut replica.slot, slot);
-        self.schedule.update(server, before, slot);
-        result
+        let result =
+            thread::contain(|| operation(replica, &mut cx).map(|()| replica.current_slot()));
+        match result.unwrap_or_else(|why| Err(Fatal::Panicked(server, why))) {
+            Ok(slot) => {
+                let before = std::mem::replace(&mut replica.slot, slot);
+                self.schedule.update(server, before, slot);
+                Ok(())
+            }
+            Err(error) => self.contain(error, effects),
+        }
     }
 
     /// Visits every replica.

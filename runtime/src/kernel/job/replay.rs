@@ -97,7 +97,9 @@ impl Job {
         } = self.environment;
         let session = match self.outcome {
             Outcome::AssumedUnchanged => u128::from(now.unsigned_abs()) << 64 | u128::from(seed),
-            Outcome::Executed | Outcome::LeftOpen => Caller::Server.session(self.server.0, seed),
+            Outcome::Executed | Outcome::LeftOpen | Outcome::Panicked => {
+                Caller::Server.session(self.server.0, seed)
+            }
         };
         let nested = Nested::begin(journal.told.map(|told| *told), session, journal.gate)?;
         if self.is_voted {

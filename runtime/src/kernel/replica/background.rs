@@ -7,6 +7,7 @@
 //! done, so the server executes nothing in that time.
 
 use super::show::{SerializeState, Shown};
+use super::unreadable::load;
 use super::work::Work;
 use super::{ClientId, HostContext, InternalInput, Replica};
 use crate::identity::ServerId;
@@ -15,6 +16,7 @@ use crate::kernel::host::Effect;
 use crate::kernel::job::Incarnation;
 use crate::object::{Damaged, Frozen, Garbage, Marking, Service, disposal};
 use crate::protocol::{Bytes, LogIndex};
+use crate::thread::contain;
 use crate::wire::Part;
 use std::any::Any;
 use std::collections::VecDeque;
@@ -72,6 +74,7 @@ enum TaskResult {
     Applied(Box<dyn Service>, Result<(), Damaged>),
     Found(Garbage),
     Dropped,
+    Panicked(String),
 }
 
 impl BackgroundTask {
@@ -97,7 +100,17 @@ impl BackgroundTask {
     /// Runs the task. May be called on any thread.
     #[must_use]
     pub fn run(self) -> Done {
-        let what = match self.what {
+        Done {
+            server: self.server,
+            incarnation: self.incarnation,
+            what: contain(|| self.what.run()).unwrap_or_else(TaskResult::Panicked),
+        }
+    }
+}
+
+impl TaskKind {
+    fn run(self) -> TaskResult {
+        match self {
             TaskKind::Write(log_index, frozen) => TaskResult::Written(log_index, frozen()),
             // A `Part` frees a large buffer in steps, which a `Vec` would not.
             TaskKind::Measure(frozen) => TaskResult::Measured(Part::from(frozen()).len()),
@@ -107,7 +120,7 @@ impl BackgroundTask {
                 TaskResult::Read(reading)
             }
             TaskKind::Apply(mut service, delta) => {
-                let result = service.apply(&delta);
+                let result = load(|| service.apply(&delta));
                 TaskResult::Applied(service, result)
             }
             TaskKind::Mark(marking) => TaskResult::Found(marking()),
@@ -122,11 +135,6 @@ impl BackgroundTask {
                 drop(what);
                 TaskResult::Dropped
             }
-        };
-        Done {
-            server: self.server,
-            incarnation: self.incarnation,
-            what,
         }
     }
 }
@@ -151,8 +159,8 @@ impl Reading {
             && let Some(work) = self.work.pop_front()
         {
             match work {
-                Work::Install { state, .. } => self.result = self.service.restore(&state),
-                Work::Apply(delta) => self.result = self.service.apply(&delta),
+                Work::Install { state, .. } => self.result = load(|| self.service.restore(&state)),
+                Work::Apply(delta) => self.result = load(|| self.service.apply(&delta)),
                 Work::Undo => self.service.undo(),
                 Work::DiscardUndo => self.service.discard_undo(),
                 Work::Committed(_) => {}
@@ -204,7 +212,9 @@ impl Replica {
 
     /// Starts looking for garbage in the background, if a collection is due.
     pub(super) fn mark_in_background(&self, service: &mut dyn Service, cx: &mut HostContext<'_>) {
-        if let Some(marking) = service.marking() {
+        if !self.versions.fit.is_unfit()
+            && let Some(marking) = service.marking()
+        {
             self.run_task(TaskKind::Mark(marking), cx);
         }
     }
@@ -311,6 +321,7 @@ impl Replica {
                 self.perform(cx, &mut inner)?;
             }
             TaskResult::Dropped => {}
+            TaskResult::Panicked(why) => return Err(Fatal::Panicked(self.entry.id, why)),
             TaskResult::Applied(service, result) => {
                 self.state.is_applying = false;
                 self.reads(result, cx, &mut inner)?;

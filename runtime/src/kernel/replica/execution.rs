@@ -293,6 +293,10 @@ impl Replica {
         } = finished;
         match finished.outcome {
             Outcome::Executed => {}
+            Outcome::Panicked => {
+                let why = String::from_utf8_lossy(&execution.reply).into_owned();
+                return Err(Fatal::Panicked(self.entry.id, why));
+            }
             Outcome::AssumedUnchanged => self.note_assumption(cx),
             Outcome::LeftOpen if self.entry.all_execute() => {
                 return self.step(Input::Contradicted(ticket), cx);

@@ -30,6 +30,8 @@ pub struct Hashed {
     /// Log index of the last command in the state.
     pub committed: u64,
     pub digest: Digest,
+    /// The message of an assertion that has failed instead.
+    pub panic: Option<String>,
 }
 
 impl HashJob {
@@ -42,10 +44,12 @@ impl HashJob {
     /// Computes the hash, in time proportional to the size of the state.
     #[must_use]
     pub fn run(self) -> Hashed {
+        let digest = crate::thread::contain(self.summary);
         Hashed {
             server: self.server,
             committed: self.committed,
-            digest: (self.summary)(),
+            panic: digest.as_ref().err().cloned(),
+            digest: digest.unwrap_or_default(),
         }
     }
 }
@@ -55,7 +59,7 @@ impl HostStatus {
     pub(crate) fn set_hash(&mut self, hashed: &Hashed) {
         let same = |replica: &&mut ReplicaStatus| replica.server == hashed.server;
         if let Some(replica) = self.replicas.iter_mut().find(same) {
-            replica.state_hash = Some(hashed.digest.hash);
+            replica.state_hash = hashed.panic.is_none().then_some(hashed.digest.hash);
         }
     }
 }
@@ -185,6 +189,7 @@ mod tests {
     #[test]
     fn hash_of_a_replaced_state_is_not_compared() {
         let hashed = Hashed {
+            panic: None,
             server: ServerId(1),
             committed: COMPARED_EVERY,
             digest: Digest::default(),

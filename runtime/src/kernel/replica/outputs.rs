@@ -28,6 +28,8 @@ pub(in crate::kernel) enum ForHost {
     Wrong(HostId, LogIndex),
     /// Report that the local replica has installed the checkpoint at a log index.
     Repaired(LogIndex),
+    /// The replica's state is damaged for this reason, and it waits for a repair.
+    Damaged(String),
 }
 
 impl Replica {

@@ -180,6 +180,7 @@ impl Replica {
     /// Returns the replica's token if it is settled.
     fn token(&self) -> Option<u64> {
         let is_idle = self.entry.may_quiesce()
+            && !self.is_damaged()
             && self.requests.is_empty()
             && self.attendant.is_idle()
             && self.state.service.is_some()

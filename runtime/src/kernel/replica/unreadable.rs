@@ -8,9 +8,12 @@
 //!
 //! A program that has never run on this host's data is more likely a faulty edit than a previous
 //! version. If it cannot read the stored data, the host refuses to start.
+//!
+//! A replica whose state is damaged also votes without leading, until a snapshot of a peer has repaired it.
 
-use super::{ClientId, HostContext, InternalInput, Replica};
+use super::{ClientId, ForHost, HostContext, InternalInput, Replica};
 use crate::call::{Call, ROLL_BACK};
+use crate::identity::ServerId;
 use crate::kernel::fatal::Fatal;
 use crate::kernel::host::Effect;
 use crate::message::{Refusal, ToClient};
@@ -24,6 +27,10 @@ use std::collections::VecDeque;
 pub(super) struct Readability {
     /// The reason why the state is unreadable. While it is set, no commands are applied.
     unfit: Option<String>,
+    /// Whether the reason is damage, and not another version of the program.
+    is_damaged: bool,
+    /// Whether the host has a copy of the replica's files, so that a repair may replace them.
+    has_copy: bool,
     surplus: Option<Surplus>,
     /// The commit index at which an uncommitted change with a surplus was undone. That change may
     /// still commit, so the surplus counts as present until the commit index advances. Otherwise
@@ -62,7 +69,43 @@ impl Readability {
     }
 }
 
+/// Loads a snapshot or a delta. Data that fails an assertion counts as damaged.
+pub(super) fn load(operation: impl FnOnce() -> Result<(), Damaged>) -> Result<(), Damaged> {
+    crate::thread::contain(operation).unwrap_or_else(|why| Err(Damaged::new(why)))
+}
+
 impl Replica {
+    pub(in crate::kernel) fn is_damaged(&self) -> bool {
+        self.versions.fit.is_damaged
+    }
+
+    /// Whether a state is being loaded in the background.
+    pub(in crate::kernel) fn is_reading(&self) -> bool {
+        self.versions.fit.is_reading
+    }
+
+    /// Tells a new replica that its files have been copied. With a `divergence`, the state in them is
+    /// known to be wrong even if it can be read.
+    pub(in crate::kernel) fn allow_repair(&mut self, divergence: Option<&str>) {
+        let fit = &mut self.versions.fit;
+        (fit.has_copy, fit.is_damaged) = (true, divergence.is_some());
+        fit.unfit = divergence.map(Unreadable::damage);
+    }
+
+    /// Stops using a damaged state. Fails if the replica has to be stopped before it is repaired.
+    fn await_repair(&mut self, why: Damaged, cx: &mut HostContext<'_>) -> Result<(), Fatal> {
+        let (server, fit) = (self.entry.id, &mut self.versions.fit);
+        let has_log = self.entry.properties().has_log;
+        if server == ServerId::DIRECTORY || !has_log || !(fit.has_copy || self.volatile) {
+            return Err(Fatal::DamagedState(server, why));
+        }
+        fit.unfit = Some(Unreadable::damage(&why.what));
+        if !std::mem::replace(&mut fit.is_damaged, true) {
+            cx.for_host.push((server, ForHost::Damaged(why.what)));
+        }
+        Ok(())
+    }
+
     /// Handles the result of loading data that another program may have written.
     pub(super) fn reads(
         &mut self,
@@ -72,7 +115,12 @@ impl Replica {
     ) -> Result<(), Fatal> {
         let why = match result {
             Ok(()) => return Ok(()),
-            Err(why) if !why.is_unfit => return Err(Fatal::DamagedState(self.entry.id, why)),
+            Err(why) if !why.is_unfit => {
+                self.await_repair(why, cx)?;
+                self.update_may_serve(inner);
+                return Ok(());
+            }
+            Err(_) if self.is_damaged() => return Ok(()),
             Err(why) => why.what,
         };
         // Refuse to start only if this replica has stored at least one command. Otherwise there is
@@ -96,8 +144,13 @@ impl Replica {
         cx: &mut HostContext<'_>,
         inner: &mut VecDeque<InternalInput>,
     ) -> Result<(), Fatal> {
-        self.versions.fit.undone_at = None;
-        self.versions.fit.unfit.take_if(|_| result.is_ok());
+        let fit = &mut self.versions.fit;
+        fit.undone_at = None;
+        // The replica's own snapshot repairs nothing.
+        if result.is_ok() && !(fit.is_damaged && self.state.is_loading) {
+            fit.unfit = None;
+            fit.has_copy &= !std::mem::take(&mut fit.is_damaged);
+        }
         self.reads(result, cx, inner)
     }
 
@@ -158,12 +211,12 @@ impl Replica {
 
     /// Whether the replica has loaded and applied its stored data.
     pub(in crate::kernel) fn has_read_its_data(&self) -> bool {
-        !self.versions.fit.is_reading && self.versions.reviews_at.is_none()
+        self.is_damaged() || (!self.versions.fit.is_reading && self.versions.reviews_at.is_none())
     }
 
     fn log_unreadable(&self, cx: &mut HostContext<'_>) {
         let (id, class) = (self.entry.id, &self.entry.class);
-        cx.effects.extend(self.versions.fit.reason().map(|why| {
+        cx.effects.extend(self.versions.fit.reason().filter(|_| !self.is_damaged()).map(|why| {
             Effect::Note(format!(
                 "{id} ({class}): another program has changed the state so that this program cannot \
                  read it ({why}). This host still stores the data, but cannot execute calls. Start \

@@ -2,6 +2,7 @@
 //! methods. The operations run in order, one at a time.
 
 use super::execution::{Execute, nothing};
+use super::unreadable::load;
 use super::{HostContext, InternalInput, Replica};
 use crate::kernel::fatal::Fatal;
 use crate::object::{Garbage, Service};
@@ -123,8 +124,8 @@ impl Replica {
                 Work::TakeSnapshot(_) if self.versions.is_outdated() => {
                     inner.push_back(InternalInput::SnapshotSkipped);
                 }
-                Work::Apply(_) | Work::Undo | Work::DiscardUndo if self.versions.fit.is_unfit() => {
-                }
+                Work::Apply(_) | Work::Undo | Work::DiscardUndo | Work::Sweep(_)
+                    if self.versions.fit.is_unfit() => {}
                 Work::Execute(execute) => {
                     // The queue of a busy leader may never be empty while it has the service.
                     self.mark_in_background(service.as_mut(), cx);
@@ -136,7 +137,7 @@ impl Replica {
                     self.apply_in_background(delta, service, cx);
                     continue;
                 }
-                Work::Apply(delta) => self.reads(service.apply(&delta), cx, inner)?,
+                Work::Apply(delta) => self.reads(load(|| service.apply(&delta)), cx, inner)?,
                 Work::Undo => {
                     self.versions.fit.undoes(self.state.committed);
                     self.freeing(|| service.undo(), cx);
@@ -155,7 +156,7 @@ impl Replica {
                     self.compare_if_due(service.as_ref(), cx);
                 }
                 Work::Install { log_index, state } => {
-                    self.restores(service.restore(&state), cx, inner)?;
+                    self.restores(load(|| service.restore(&state)), cx, inner)?;
                     self.state.committed = log_index.0;
                 }
                 Work::TakeSnapshot(log_index) => {

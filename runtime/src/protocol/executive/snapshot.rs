@@ -269,7 +269,7 @@ impl Executive {
     pub(super) fn can_use_snapshot(&self, log_index: LogIndex) -> bool {
         let compacts =
             self.snapshots.uses_leader_snapshot && log_index > self.snapshots.offered.log_index();
-        log_index > self.log.last().log_index || compacts
+        log_index > self.log.last().log_index || compacts || self.repairs(log_index)
     }
 
     /// Replaces the commands that a snapshot covers with the snapshot. Nothing waits for this
@@ -372,18 +372,24 @@ impl Executive {
         }
         self.prev_vote
             .retain(|log_index, _| *log_index > last.log_index);
-        self.snapshots.pending = None;
+        self.repair = None;
         out.push(Output::Install {
             log_index: last.log_index,
             state: shared.state.clone(),
         });
+        self.save_first(shared, out);
+        self.reset_catch_up_backoff();
+        self.vote_for_early(out);
+    }
+
+    /// Saves a peer's snapshot so that it becomes durable before any later write.
+    pub(super) fn save_first(&mut self, shared: Shared, out: &mut Vec<Output>) {
+        self.snapshots.pending = None;
         // Write the pending records first, so that the actions waiting for them get the sequence
         // number of that write, not that of the snapshot's write.
         self.stable.end_step(self.now, out);
         self.stable.covered_by_snapshot();
         let write_sequence = self.stable.write_sequence(self.now);
         self.save(shared, Tail::default(), Some(write_sequence), out);
-        self.reset_catch_up_backoff();
-        self.vote_for_early(out);
     }
 }

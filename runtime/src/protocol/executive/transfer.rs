@@ -43,6 +43,10 @@ impl Executive {
         (log_index, offset, sum): (LogIndex, u64, u32),
         out: &mut Vec<Output>,
     ) {
+        if self.repair.is_some() {
+            // The snapshot of this replica may contain the damage.
+            return;
+        }
         let (offered, max) = (
             &mut self.snapshots.offered,
             self.config.settings.piece_bytes,
@@ -159,6 +163,8 @@ impl Executive {
         };
         if shared.last.log_index > self.log.last().log_index {
             self.install(shared, out);
+        } else if self.repairs(shared.last.log_index) {
+            self.repair_with(shared, out);
         } else if self.can_use_snapshot(shared.last.log_index) {
             self.compact_with(shared, out);
         }

@@ -69,6 +69,9 @@ pub enum Input<'a> {
     /// Requests a snapshot of everything committed so far. [`Protocol::snapshot`] returns it once
     /// it has been taken.
     WantSnapshot,
+    /// The service's state is damaged, and the replica has been told [`MayServe::No`]. A protocol with
+    /// a log fetches the state of a peer and emits [`Output::Install`]. It keeps its votes.
+    Repair,
     /// The host is low on memory: drop the commands that the latest snapshot covers. A lagging
     /// replica then receives the snapshot instead.
     TrimHistory,

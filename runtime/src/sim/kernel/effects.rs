@@ -81,6 +81,17 @@ impl SimulatedHost {
                     inner,
                 );
             }
+            Effect::Reopen(server, how) => {
+                if how == crate::storage::SetAside::Move {
+                    let name = log_name(u128::from(server.0));
+                    self.folder.replicas().lost(&name).map_err(Stop::Disk)?;
+                }
+                inner.for_kernel(now + OPENING, place, ForKernel::Open(server));
+            }
+            Effect::Damaged(line) if line.contains(crate::kernel::host::Host::INJECTED) => {
+                inner.log(self.machine, line)
+            }
+            Effect::Damaged(line) => return Err(Stop::Fault(line)),
             Effect::Open(server) => {
                 inner.for_kernel(now + OPENING, place, ForKernel::Open(server));
             }

@@ -220,6 +220,15 @@ impl Cluster {
         self.on(machine, move |host, _| host.folder.drives.remove(server));
     }
 
+    /// Makes one replica of a running host fail, so that the host restarts or repairs it.
+    pub fn break_replica(&self, machine: HostId, server: ServerId) {
+        self.on(machine, move |host, _| {
+            host.core
+                .iter_mut()
+                .for_each(|core| core.break_replica(server))
+        });
+    }
+
     /// Returns the id of the host on a machine, and the names of its fragment files.
     #[must_use]
     pub fn fragments(&self, machine: HostId) -> (HostId, Vec<String>) {

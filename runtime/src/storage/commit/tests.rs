@@ -334,8 +334,8 @@ fn open_all(disk: &Simulated) -> Result<(Log, Vec<(Log, Recovered)>), StorageErr
     let folder = |replica| Subfolder::new(disk, &log_name(replica));
     let place = Box::new(Subfolder::new(disk, "shared"));
     let (mut shared, found) = Log::open(place, owner(u128::MAX))?;
-    shared::replay(&mut shared, "shared", &found, |replica| {
-        Some((Box::new(folder(replica)), owner(replica)))
+    shared::replay(&mut shared, "shared", &found, |replica, records| {
+        Log::complete(Box::new(folder(replica)), owner(replica), records)
     })?;
     let logs = (0..REPLICAS).map(|replica| Log::open(Box::new(folder(replica)), owner(replica)));
     Ok((shared, logs.collect::<Result<_, _>>()?))

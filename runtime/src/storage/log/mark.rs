@@ -10,7 +10,7 @@ use crate::storage::disk::{Disk, DiskFile};
 use crate::storage::{Owner, StorageError};
 use std::io;
 
-pub(super) const NAME: &str = "durable";
+pub(in crate::storage) const NAME: &str = "durable";
 
 /// Returns the record number in the mark, or `None` if the mark is missing or invalid.
 ///

@@ -1,0 +1,145 @@
+//! Keeps the files of a damaged replica, which a repair would otherwise replace. Only the operator
+//! deletes them.
+
+use super::{Folder, SHARED, sync};
+use crate::storage::log::MARK;
+use crate::storage::{Log, Owner, StorageError, private, shared};
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+
+/// The folder of the files that have been set aside. Each set is named `server-N.K`, with K from 1.
+pub(super) const DAMAGED: &str = "damaged";
+
+/// How the files of a damaged replica are kept.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum SetAside {
+    /// The replica goes on using its log.
+    Copy,
+    /// The replica starts again without data.
+    Move,
+}
+
+impl Folder {
+    /// Keeps the files of a closed log, and returns their folder unless there are none. A copy may take
+    /// up to `room_bytes`.
+    ///
+    /// # Errors
+    /// Fails on an I/O error, or for lack of room. The log is then unchanged.
+    pub fn keep_files(
+        &self,
+        name: &str,
+        how: SetAside,
+        room_bytes: u64,
+    ) -> Result<Option<PathBuf>, StorageError> {
+        let (log, damaged) = (self.path.join(name), self.path.join(DAMAGED));
+        let numbered = |number: u32| damaged.join(format!("{name}.{number}"));
+        let number = (1..u32::MAX)
+            .find(|it| !numbered(*it).exists())
+            .unwrap_or(0);
+        let keep = || {
+            private::create_folder(&damaged)?;
+            self.sync()?;
+            // A replica that cannot be repaired gets here at every start of its host.
+            let previous = numbered(number.saturating_sub(1));
+            match how {
+                SetAside::Copy if begins_with(&log, &previous) => {
+                    for file in files(&log)? {
+                        copy_file(&file, &previous, room_bytes)?;
+                    }
+                    return sync(&previous).map(|()| previous);
+                }
+                SetAside::Copy => copy_files(&log, &numbered(number), room_bytes)?,
+                SetAside::Move => fs::rename(&log, numbered(number))?,
+            }
+            sync(&damaged)?;
+            self.sync().map(|()| numbered(number))
+        };
+        let failed = |error| StorageError::io("set aside", log.display().to_string(), &error);
+        log.is_dir().then(keep).transpose().map_err(failed)
+    }
+
+    /// Copies the shared log into the folder of a replica whose own log is too damaged to take its
+    /// records. The shared log can then be emptied for the other replicas.
+    pub(super) fn postpone_replay(&self, name: &str) -> Result<(), StorageError> {
+        let (log, from) = (self.path.join(name), self.path.join(SHARED));
+        let to = log.join(SHARED);
+        let copied = if to.exists() {
+            Ok(())
+        } else {
+            copy_files(&from, &to, u64::MAX)
+        };
+        let failed = |error| StorageError::io("create", to.display().to_string(), &error);
+        copied.and_then(|()| sync(&log)).map_err(failed)
+    }
+
+    /// Completes a postponed replay, if there is one.
+    pub(super) fn resume_replay(&self, log: &Path, owner: Owner) -> Result<(), StorageError> {
+        let (path, shown) = (log.join(SHARED), log.join(SHARED).display().to_string());
+        if !path.is_dir() {
+            return Ok(());
+        }
+        let replica = u128::MAX;
+        let (mut copy, found) = Log::open(self.disk(path.clone()), Owner { replica, ..owner })?;
+        shared::replay(&mut copy, &shown, &found, |replica, records| {
+            match replica == owner.replica {
+                true => Log::complete(self.disk(log.to_owned()), owner, records),
+                false => Ok(()),
+            }
+        })?;
+        // A half-removed copy must not be opened again.
+        let removed = path.with_added_extension("new");
+        let result = fs::rename(&path, &removed).and_then(|()| self.remove_all(&removed));
+        result.map_err(|error| StorageError::io("remove", shown, &error))
+    }
+}
+
+fn files(folder: &Path) -> io::Result<Vec<PathBuf>> {
+    let mut paths: Vec<PathBuf> = fs::read_dir(folder)?
+        .map(|it| Ok(it?.path()))
+        .collect::<io::Result<_>>()?;
+    paths.retain(|path| path.is_file());
+    Ok(paths)
+}
+
+/// Whether a log has only grown since an earlier copy of it was made.
+fn begins_with(log: &Path, copy: &Path) -> bool {
+    let is_prefix = |file: &PathBuf| -> io::Result<bool> {
+        let (name, length) = (file.file_name().unwrap_or_default(), file.metadata()?.len());
+        let hash = |path: &Path| -> io::Result<_> {
+            Ok(blake3::Hasher::new()
+                .update_reader(io::Read::take(File::open(path)?, length))?
+                .finalize())
+        };
+        Ok(name == MARK || hash(file)? == hash(&log.join(name))?)
+    };
+    files(copy).is_ok_and(|files| files.iter().all(|it| is_prefix(it).unwrap_or(false)))
+}
+
+/// Copies a file into a folder, where it atomically replaces any file of the same name.
+fn copy_file(file: &Path, folder: &Path, room_bytes: u64) -> io::Result<u64> {
+    if file.metadata()?.len() > room_bytes {
+        return Err(io::ErrorKind::StorageFull.into());
+    }
+    let temporary = folder.join("copy.new");
+    let bytes = fs::copy(file, &temporary)?;
+    File::open(&temporary)?.sync_all()?;
+    fs::rename(temporary, folder.join(file.file_name().unwrap_or_default()))?;
+    Ok(bytes)
+}
+
+/// Copies the files of a folder to a new folder, which appears complete or not at all.
+fn copy_files(from: &Path, to: &Path, mut room_bytes: u64) -> io::Result<()> {
+    let temporary = to.with_added_extension("new");
+    let _ = fs::remove_dir_all(&temporary);
+    let mut copy = || {
+        private::create_folder(&temporary)?;
+        for file in files(from)? {
+            room_bytes = room_bytes.saturating_sub(copy_file(&file, &temporary, room_bytes)?);
+        }
+        sync(&temporary)?;
+        fs::rename(&temporary, to)
+    };
+    copy().inspect_err(|_| drop(fs::remove_dir_all(&temporary)))
+}

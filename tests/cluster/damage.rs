@@ -1,0 +1,271 @@
+//! A damaged state, a damaged file or a failed assertion stops one replica, which is then repaired.
+
+use crate::harness::{APPEND, Cluster, all, append, ledger};
+use crate::members::kernel;
+use cmsl_harness::{Signal, free_addresses, until};
+use cmsl_runtime::client::{Client, ServerSpec};
+use cmsl_runtime::identity::{HostId, Replication, ServerId};
+use cmsl_runtime::status;
+use cmsl_tests::{Outcome, run};
+use std::fs;
+use std::path::{Path, PathBuf};
+
+/// The number for which `cluster-program` injects faults.
+const POISON: u64 = 666_666_666;
+
+/// Three hosts with two ledgers, of which only `server` gets damaged.
+struct Scene {
+    client: Client,
+    cluster: Cluster,
+    server: ServerId,
+    bystander: ServerId,
+}
+
+impl Scene {
+    fn new(protocol: Replication, durable: bool) -> Self {
+        let mut cluster = Cluster::prepare(free_addresses(3), Vec::new());
+        for host in 0..3 {
+            let file = cluster.data(host).with_extension("fault");
+            cluster.variables[host].push(("LEDGER_FAULT", file.display().to_string()));
+            cluster.restart(host);
+        }
+        cluster.wait_until_connected();
+        let mut client = cluster.client();
+        let named = |name: &str| ServerSpec {
+            name: Some(name.to_owned()),
+            ..ledger(3)
+        };
+        let spec = ServerSpec {
+            protocol,
+            durable,
+            ..named("victim")
+        };
+        let server = client.create(&spec).unwrap()[0];
+        let bystander = client.create(&named("bystander")).unwrap()[0];
+        append(&mut client, server, 1);
+        cluster.converged(server, 3);
+        Self {
+            client,
+            cluster,
+            server,
+            bystander,
+        }
+    }
+
+    fn inject(&self, host: usize, faults: &str) {
+        fs::write(self.cluster.data(host).with_extension("fault"), faults).unwrap();
+    }
+
+    fn operate(&self, words: &[&str]) -> Outcome {
+        let mut command = kernel(words);
+        command.arg("--data").arg(self.cluster.data(0));
+        run(command)
+    }
+
+    /// Waits until `status` and the log of a host both give this reason.
+    fn await_reason(&mut self, host: usize, reason: &str) {
+        until(reason, || {
+            assert!(self.cluster.is_running(host));
+            let view = self.cluster.view(self.server)?;
+            let shown = &view
+                .replica(HostId(host as u16))?
+                .unreadable
+                .as_ref()?
+                .reason;
+            (shown.contains(reason) && self.cluster.log(host).contains(reason)).then_some(())
+        });
+    }
+
+    fn assert_bystander_works(&mut self) {
+        append(&mut self.client, self.bystander, 7);
+        self.cluster.converged(self.bystander, 3);
+    }
+
+    /// Checks that all replicas vote and have the same state, which includes a further call.
+    fn assert_repaired(&mut self) {
+        until("three voters", || {
+            assert!((0..3).all(|host| self.cluster.is_running(host)));
+            let replicas = self.cluster.view(self.server)?.replicas;
+            let voters = replicas.iter().filter(|(_, it)| it.votes && !it.outdated);
+            (voters.count() == 3).then_some(())
+        });
+        append(&mut self.client, self.server, 2);
+        self.cluster.converged(self.server, 3);
+        assert_eq!(all(&mut self.client, self.server), [1, POISON, 2]);
+        self.assert_bystander_works();
+    }
+
+    /// Returns the contents of the files that a host has set aside.
+    fn kept_files(&self, host: usize) -> Vec<Vec<u8>> {
+        let folders = files(&self.cluster.data(host).join("damaged"));
+        let files = folders.iter().flat_map(|folder| files(folder));
+        files.filter_map(|file| fs::read(file).ok()).collect()
+    }
+
+    /// Flips a bit in the snapshot of a stopped host. Returns the file and its new contents.
+    fn corrupt_snapshot(&self, host: usize) -> (PathBuf, Vec<u8>) {
+        let folder = self
+            .cluster
+            .data(host)
+            .join(format!("server-{}", self.server.0));
+        let is_snapshot = |file: &PathBuf| file.to_string_lossy().contains("/snapshot-");
+        let file = files(&folder)
+            .into_iter()
+            .filter(is_snapshot)
+            .max()
+            .unwrap();
+        let mut bytes = fs::read(&file).unwrap();
+        let middle = bytes.len() / 2;
+        bytes[middle] ^= 1;
+        fs::write(&file, &bytes).unwrap();
+        (file, bytes)
+    }
+
+    fn compact_with_poison(&mut self) {
+        append(&mut self.client, self.server, POISON);
+        self.cluster.converged(self.server, 3);
+        let _ = self.operate(&["compact"]).expect_status(0);
+    }
+}
+
+fn files(folder: &Path) -> Vec<PathBuf> {
+    fs::read_dir(folder)
+        .unwrap()
+        .map(|it| it.unwrap().path())
+        .collect()
+}
+
+#[test]
+fn followers_that_cannot_apply_a_change_copy_the_state_of_the_leader() {
+    for (fault, durable) in [
+        ("apply fails", true),
+        ("apply panics", true),
+        ("apply fails", false),
+    ] {
+        let mut scene = Scene::new(Replication::Executive, durable);
+        let follower = (scene.cluster.leader(scene.server) + 1) % 3;
+        (0..3).for_each(|host| scene.inject(host, fault));
+        append(&mut scene.client, scene.server, POISON);
+        scene.cluster.wait_for_log("poison in apply");
+        scene.assert_repaired();
+        scene.cluster.wait_for_log("has been repaired");
+        if durable {
+            let has_poison = |file: &Vec<u8>| file.windows(8).any(|it| it == POISON.to_le_bytes());
+            assert!(scene.kept_files(follower).iter().any(has_poison));
+        }
+    }
+}
+
+#[test]
+fn server_without_a_healthy_replica_leaves_its_hosts_running() {
+    let mut scene = Scene::new(Replication::Executive, true);
+    append(&mut scene.client, scene.server, POISON);
+    scene.cluster.converged(scene.server, 3);
+    scene.cluster.kill_all();
+    for host in 0..3 {
+        scene.inject(host, "apply fails");
+        scene.cluster.restart(host);
+    }
+    (0..3).for_each(|host| scene.await_reason(host, "poison in apply"));
+    scene.assert_bystander_works();
+    until("ready hosts", || {
+        let status = status::ask(&scene.cluster.addresses).ok()?;
+        (0..3)
+            .all(|host| status.lacks(HostId(host)).is_none())
+            .then_some(())
+    });
+    let text = scene.operate(&["status"]).stdout;
+    assert!(
+        text.contains("poison in apply") && !text.contains("rollback"),
+        "{text}"
+    );
+    let file = scene.cluster.folder.path().join("saved");
+    let backup = ["backup", file.to_str().unwrap(), "--servers", "bystander"];
+    let _ = scene.operate(&backup).expect_status(0);
+    // The damaged replicas still vote, so one that can read the log is enough.
+    scene.cluster.kill(1);
+    scene.inject(1, "");
+    scene.cluster.restart(1);
+    scene.assert_repaired();
+}
+
+#[test]
+fn unreadable_snapshot_is_replaced_once_a_readable_one_arrives() {
+    for protocol in [Replication::Executive, Replication::Logical] {
+        let mut scene = Scene::new(protocol, true);
+        scene.compact_with_poison();
+        scene.cluster.kill(2);
+        scene.inject(2, "restore fails");
+        scene.cluster.restart(2);
+        scene.await_reason(2, "poison in restore");
+        assert_eq!(all(&mut scene.client, scene.server), [1, POISON]);
+        scene.inject(2, "");
+        scene.assert_repaired();
+    }
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn failed_assertion_restarts_only_its_replica() {
+    for (protocol, durable, step) in [
+        (Replication::Executive, true, "execute"),
+        (Replication::Executive, true, "commit"),
+        (Replication::Executive, true, "hash"),
+        (Replication::Executive, true, "snapshot"),
+        (Replication::Executive, false, "commit"),
+        (Replication::Logical, true, "execute"),
+        (Replication::Logical, false, "execute"),
+    ] {
+        let mut scene = Scene::new(protocol, durable);
+        let host = until("the status", || scene.cluster.view(scene.server))
+            .leader
+            .map_or(0, |it| it.0.into());
+        scene.inject(host, &format!("{step} panics"));
+        let ticket = scene
+            .client
+            .invoke(scene.server, APPEND, &POISON.to_le_bytes());
+        assert!(!scene.client.reply(ticket.unwrap()).unwrap().raised);
+        if step == "snapshot" {
+            scene.operate(&["compact"]);
+        }
+        until("a stopped replica", || {
+            // The query makes the hosts hash their states.
+            scene.cluster.view(scene.server);
+            assert!(scene.cluster.is_running(host));
+            let line = format!("internal error: poison in {step}");
+            scene.cluster.log(host).contains(&line).then_some(())
+        });
+        scene.inject(host, "");
+        scene.assert_repaired();
+    }
+}
+
+#[test]
+fn damaged_file_is_set_aside_and_its_data_copied_from_the_other_replicas() {
+    for protocol in [Replication::Executive, Replication::Logical] {
+        let mut scene = Scene::new(protocol, true);
+        scene.compact_with_poison();
+        scene.cluster.kill(2);
+        let (_, damaged) = scene.corrupt_snapshot(2);
+        scene.cluster.restart(2);
+        scene.assert_repaired();
+        assert!(scene.kept_files(2).contains(&damaged));
+    }
+}
+
+#[test]
+fn damaged_files_stay_in_place_while_no_replica_is_healthy() {
+    let mut scene = Scene::new(Replication::Executive, true);
+    scene.compact_with_poison();
+    scene.cluster.stop(&[0, 1, 2], Signal::KILL);
+    let damaged = [0, 1, 2].map(|host| scene.corrupt_snapshot(host));
+    (0..3).for_each(|host| scene.cluster.restart(host));
+    (0..3).for_each(|host| scene.await_reason(host, "is damaged at byte"));
+    scene.assert_bystander_works();
+    for (host, (file, bytes)) in damaged.iter().enumerate() {
+        assert_eq!(fs::read(file).unwrap(), *bytes);
+        // Flipping the bit again restores the file.
+        scene.corrupt_snapshot(host);
+    }
+    scene.assert_repaired();
+}
