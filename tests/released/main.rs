@@ -4,6 +4,9 @@
 //! The `README.md` in this folder describes the files of a release, and how to create them for the
 //! next one.
 
+mod depot;
+mod upgrade;
+
 use cmsl_harness::{Hosts, until};
 use cmsl_runtime::call::method;
 use cmsl_runtime::client::ServerSpec;
@@ -122,7 +125,8 @@ fn a_conversion_that_is_interrupted_loses_nothing() {
 #[test]
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn servers_of_a_release_need_permission_to_move_for_balance() {
-    for release in releases() {
+    // Later releases record where each server may run.
+    for release in [first_release(), first_release().with_file_name("0.2.0")] {
         let mut hosts = Hosts::new(3);
         copy_folder(&release.join("stopped"), hosts.folder.path());
         hosts.start_all(&PROGRAM);

@@ -1,0 +1,133 @@
+//! Upgrades running clusters from the last release, which is built from its unmodified commit.
+
+use crate::depot::{DEPOT, Model, status};
+use cmsl_harness::{Hosts, Process, Signal, until};
+use cmsl_runtime::identity::VERSION_MAX;
+use cmsl_tests::{Outcome, beside_tests, repository, run};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::LazyLock;
+
+const COMMIT: &str = "c031589e";
+const RELEASED_VERSION: u16 = 3;
+
+/// The depot, as the last release builds it.
+static RELEASED: LazyLock<PathBuf> = LazyLock::new(|| {
+    // This also writes the cargo settings with which programs build quickly.
+    LazyLock::force(&DEPOT);
+    let folder = beside_tests(&format!("release-{COMMIT}"));
+    let script = r#"set -eu -o pipefail
+        mkdir -p "$1"; git archive "$2" | tar -x -C "$1"; source=$PWD/tests/released/depot; cd "$1"
+        "$3" build --locked --target-dir target -p cmsl
+        CMSL_HOME=$1-home target/debug/cmsl build "$source" -o built/depot"#;
+    let mut command = Command::new("bash");
+    command
+        .args(["-c", script, "build"])
+        .arg(&folder)
+        .args([COMMIT, env!("CARGO")]);
+    command.current_dir(repository());
+    let _ = run(command).expect_status(0);
+    folder.join("built/depot")
+});
+
+fn kernel(program: &Path, words: &[&str], data: &Path) -> Outcome {
+    let mut command = Command::new(program);
+    command.arg("kernel").args(words).arg("--data").arg(data);
+    run(command)
+}
+
+/// Checks the cluster version, with the `status` commands of both releases.
+fn assert_version(hosts: &Hosts, version: u16) {
+    // The last release cannot read a finalized data folder.
+    let released = (version == RELEASED_VERSION).then_some(&RELEASED);
+    for program in released.into_iter().chain([&DEPOT]) {
+        let status = until("the status", || status(program, hosts));
+        assert_eq!(status["cluster_version"], version);
+    }
+    assert!(!hosts.logs().contains("malformed"), "{}", hosts.logs());
+}
+
+fn spawn_client(model: Model, hosts: &Hosts, action: &str) -> Process {
+    let log = hosts.folder.path().join(action);
+    Process::spawn_logged(&mut model.command(&RELEASED, hosts, action), &log)
+}
+
+/// Waits for another complete round of the load, which exits if a call is lost or repeated.
+fn await_progress(load: &mut Process) {
+    let before = load.log().lines().count();
+    until("a round of calls", || {
+        assert!(load.is_running());
+        (load.log().lines().count() > before + 1).then_some(())
+    });
+}
+
+/// Ends the load by delivering the parcels, and checks all data.
+fn finish(model: Model, hosts: &Hosts, clients: [Process; 2]) {
+    let [mut load, mut send] = clients;
+    await_progress(&mut load);
+    model.assert_delivered(&RELEASED, hosts);
+    assert!(load.wait_for_exit().success() && send.wait_for_exit().success());
+    let rounds = load.log().lines().last().unwrap().parse().unwrap();
+    model.assert_whole(&DEPOT, hosts, rounds);
+}
+
+#[test]
+#[ignore = "builds the last release"]
+fn hosts_are_upgraded_one_by_one_and_can_go_back_until_they_finalize() {
+    let model = Model::Crash;
+    let mut hosts = Hosts::running(3, &RELEASED, &[("CMSL_FINALIZE_SECONDS", "never")]);
+    model.client(&RELEASED, &hosts, "create");
+    let mut load = spawn_client(model, &hosts, "load");
+    let mut watch = spawn_client(model, &hosts, "watch");
+    model.await_shelves(&RELEASED, &hosts, "waiting_calls", 1);
+    for program in [&DEPOT, &RELEASED, &DEPOT] {
+        for host in 0..3 {
+            hosts.stop(&[host], Signal::TERM);
+            await_progress(&mut load);
+            hosts.start(host, program);
+            until("a ready host", || {
+                let ready = kernel(program, &["status", "--ready"], &hosts.data(host));
+                (ready.status == Some(0)).then_some(())
+            });
+            await_progress(&mut load);
+        }
+        let _ = kernel(program, &["compact"], &hosts.data(0)).expect_status(0);
+        assert_version(&hosts, RELEASED_VERSION);
+    }
+    let _ = kernel(&DEPOT, &["finalize"], &hosts.data(0)).expect_status(0);
+    assert_version(&hosts, VERSION_MAX);
+    finish(model, &hosts, [load, spawn_client(model, &hosts, "send")]);
+    assert!(watch.wait_for_exit().success());
+    hosts.kill(2);
+    let refused = run(hosts.command(2, &RELEASED)).expect_status(125);
+    assert!(
+        refused.stderr.contains(&format!("format {VERSION_MAX}")),
+        "{refused:?}"
+    );
+}
+
+#[test]
+#[ignore = "builds the last release"]
+fn byzantine_cluster_is_upgraded_and_can_go_back_until_it_finalizes() {
+    let model = Model::Byzantine;
+    let mut hosts = Hosts::byzantine_of(7, &RELEASED, &[]);
+    model.client(&RELEASED, &hosts, "create");
+    let mut load = spawn_client(model, &hosts, "load");
+    for (from, to) in [
+        (&RELEASED, &DEPOT),
+        (&DEPOT, &RELEASED),
+        (&RELEASED, &DEPOT),
+    ] {
+        await_progress(&mut load);
+        hosts.operate(from, &format!("configure --program {} --key", to.display()));
+        for host in 0..7 {
+            hosts.stop(&[host], Signal::TERM);
+            hosts.run(host, to);
+        }
+        await_progress(&mut load);
+        assert_version(&hosts, RELEASED_VERSION);
+    }
+    hosts.operate(&DEPOT, "finalize --key");
+    assert_version(&hosts, VERSION_MAX);
+    finish(model, &hosts, [load, spawn_client(model, &hosts, "send")]);
+}
