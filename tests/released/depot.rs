@@ -79,13 +79,11 @@ impl Model {
     pub fn await_shelves(self, program: &Path, hosts: &Hosts, key: &str, number: u64) {
         until(key, || {
             let status = status(program, hosts)?;
-            let shelves = status["servers"]
-                .as_array()?
-                .iter()
-                .filter(|it| it["class"] == "shelf");
-            let replicas = shelves.flat_map(|it| it["replicas"].as_array()).flatten();
-            let count = replicas.filter(|it| it[key] == number).count();
-            (count == self.shelves().len() * hosts.addresses.len()).then_some(())
+            let mut servers = status["servers"].as_array()?.clone();
+            servers.retain(|it| {
+                it["class"] == "shelf" && all_replicas(it, |replica| replica[key] == number)
+            });
+            (servers.len() == self.shelves().len()).then_some(())
         });
     }
 
@@ -151,14 +149,16 @@ fn repeat_request(gateway: SocketAddr, token: &str, price: &str) -> Option<Strin
     Some(response)
 }
 
-/// Whether every server has a replica on every host, all with the same state.
+/// Whether each host of a server reports a replica for which the condition holds.
+fn all_replicas(server: &Value, holds: impl Fn(&Value) -> bool) -> bool {
+    let [replicas, hosts] = ["replicas", "hosts"].map(|key| server[key].as_array().unwrap());
+    !hosts.is_empty() && replicas.len() == hosts.len() && replicas.iter().all(holds)
+}
+
 fn are_replicas_equal(hosts: &Hosts) -> Option<()> {
     let is_level = |server: &Value| {
-        let replicas = server["replicas"].as_array().unwrap();
-        let is_equal = |it: &Value| {
-            it["state_hash"].is_string() && it["state_hash"] == replicas[0]["state_hash"]
-        };
-        replicas.len() == hosts.addresses.len() && replicas.iter().all(is_equal)
+        let hash = &server["replicas"][0]["state_hash"];
+        hash.is_string() && all_replicas(server, |it| it["state_hash"] == *hash)
     };
     status(&DEPOT, hosts)?["servers"]
         .as_array()?
@@ -169,9 +169,10 @@ fn are_replicas_equal(hosts: &Hosts) -> Option<()> {
 
 /// Corrupts the snapshots of all servers on one host.
 fn assert_corrupt_files_are_repaired(hosts: &mut Hosts) {
+    until("equal replicas", || are_replicas_equal(hosts));
     hosts.kill(1);
-    let folders = (1..).map(|it| hosts.data(1).join(format!("server-{it}")));
-    let folders: Vec<PathBuf> = folders.take_while(|it| it.is_dir()).collect();
+    let folders = (1..100).map(|it| hosts.data(1).join(format!("server-{it}")));
+    let folders: Vec<PathBuf> = folders.filter(|it| it.is_dir()).collect();
     for file in folders
         .iter()
         .flat_map(|it| fs::read_dir(it).unwrap())
@@ -233,8 +234,8 @@ fn byzantine_hosts_that_were_stopped_for_an_upgrade_resume_with_this_build() {
             &DEPOT,
             &format!("configure --program {} --key", DEPOT.display()),
         );
-        Model::Byzantine.assert_whole(&DEPOT, &hosts, 3);
         assert_corrupt_files_are_repaired(&mut hosts);
+        Model::Byzantine.assert_whole(&DEPOT, &hosts, 3);
     }
 }
 

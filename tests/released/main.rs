@@ -5,6 +5,7 @@
 //! next one.
 
 mod depot;
+mod futures;
 mod upgrade;
 
 use cmsl_harness::{Hosts, until};
