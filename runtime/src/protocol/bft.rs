@@ -493,6 +493,8 @@ impl Protocol for Bft {
             Input::Request(_)
             | Input::LocalRead { .. }
             | Input::Members { .. }
+            | Input::Move { .. }
+            | Input::Contacts { .. }
             | Input::Directory(_)
             | Input::HandOverTo(_)
             | Input::Contradicted(_) => {}
@@ -542,6 +544,7 @@ impl Protocol for Bft {
             waiting: self.pool.size().0 + self.executor.backlog.0 + self.rounds.size().0,
             has_work: self.has_work(),
             changes_members: false,
+            last_move: Default::default(),
             garbage: self.garbage,
             audit: Some(Audit {
                 epoch: if self.has_state() {

@@ -56,6 +56,7 @@
 //! - `snapshot`: compaction. `transfer`: snapshot transfer. `recovery`: restart from stable
 //!   storage. `stale_recovery`, `lost_recovery`: restart from stale or empty storage. `members`:
 //!   membership changes. `repair`: replacement of a damaged state.
+//!   `moves`: the changes that make up one move.
 //!
 //! Leases are not implemented. `election` would grant them, and `reads` would use them to skip its
 //! confirmation round.
@@ -93,6 +94,7 @@ mod members;
 mod message;
 #[cfg(feature = "sim")]
 mod model;
+mod moves;
 mod pre_vote;
 mod reads;
 mod record;
@@ -554,6 +556,17 @@ impl Protocol for Executive {
             Input::MayServe(may_lead) => self.may_lead = may_lead,
             Input::HandOverTo(successor) => self.begin_transfer(successor),
             Input::Members { replica_ids } => self.handle_members(replica_ids, out),
+            Input::Move {
+                number,
+                replica_ids,
+            } => self.handle_move(number, replica_ids, out),
+            Input::Contacts {
+                replica_ids,
+                is_complete,
+            } => {
+                self.config.contacts = replica_ids.into_iter().collect();
+                self.config.has_all_contacts = is_complete;
+            }
             // These inputs do not apply: membership is decided by this protocol's own commands, and
             // only the leader executes methods.
             Input::Signed { .. }
@@ -616,6 +629,7 @@ impl Protocol for Executive {
             waiting: self.executor.waiting() + reads + self.local_reads.len(),
             has_work: false,
             changes_members: matches!(&self.role, RoleState::Leading(it) if it.proposes_members()),
+            last_move: self.configuration().last_move(),
             needs_other_build: false,
             garbage: self.garbage,
             audit: None,

@@ -27,7 +27,7 @@ pub use execution::{Execution, Journaled, Mode, Request, Stamped, Step, Ticket, 
 pub use input::{Input, MayServe};
 pub use output::{Output, Refusal};
 pub use settings::{PACKET_BYTES_MAX, REPLICAS_MAX, Settings};
-pub use status::{Audit, Footprint, Leadership, Reason, Status};
+pub use status::{Audit, Footprint, Leadership, MoveProgress, MoveStage, Reason, Status};
 
 /// One replica's side of a replication protocol.
 pub trait Protocol: Any + Send {

@@ -388,7 +388,11 @@ impl Protocol for Logical {
                 self.is_outdated = may_serve == MayServe::No;
                 self.send_heartbeat(out);
             }
-            Input::Signed { .. } | Input::Authority(_) | Input::HandOverTo(_) => {}
+            Input::Signed { .. }
+            | Input::Authority(_)
+            | Input::HandOverTo(_)
+            | Input::Move { .. }
+            | Input::Contacts { .. } => {}
             Input::Clock { offset, skew } => {
                 self.ageing.offset = offset;
                 self.ageing.skew = skew * u32::from(self.config.is_timed);
@@ -452,6 +456,7 @@ impl Protocol for Logical {
             waiting: self.executor.waiting.len(),
             has_work: false,
             changes_members: false,
+            last_move: Default::default(),
             garbage: self.garbage,
             audit: None,
         }

@@ -243,6 +243,8 @@ impl Protocol for Register {
             | Input::Clock { .. }
             | Input::Abandon(_)
             | Input::HandOverTo(_)
+            | Input::Move { .. }
+            | Input::Contacts { .. }
             | Input::Contradicted(_) => {}
         }
         self.end_step(out);
@@ -276,6 +278,7 @@ impl Protocol for Register {
             waiting: self.queries.len(),
             has_work: false,
             changes_members: false,
+            last_move: Default::default(),
             garbage: self.garbage,
             audit: None,
         }

@@ -77,6 +77,7 @@ impl Protocol for Scripted {
             waiting: 0,
             has_work: false,
             changes_members: false,
+            last_move: Default::default(),
             garbage: 0,
         }
     }

@@ -28,6 +28,8 @@ pub struct Config {
     pub configuration: Configuration,
     /// Additional replicas to contact while this replica is not a member.
     pub contacts: Vec<ReplicaId>,
+    /// Whether `contacts` is known to include every current member.
+    pub has_all_contacts: bool,
     /// Whether the replica may vote. If not, it only learns committed commands.
     pub voter: bool,
     /// Whether the replica has lost its stable storage. It may have voted before, so it must not be a
@@ -66,6 +68,7 @@ impl Config {
             replica_id,
             configuration,
             contacts: Vec::new(),
+            has_all_contacts: true,
             voter: true,
             has_lost_data: false,
             is_recovering: false,

@@ -3,14 +3,14 @@
 //! A quorum is a majority, so any two quorums have a replica in common. A group starts with the
 //! configuration with which it was created, and commands [change it](super::members).
 
-use crate::protocol::REPLICAS_MAX;
-use crate::protocol::ReplicaId;
+use crate::protocol::{MoveProgress, MoveStage, REPLICAS_MAX, ReplicaId};
 use crate::wire::{Reader, Wire, WireError, Writer};
 
 /// The members of a group, in an order on which all replicas agree.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Configuration {
     replica_ids: Vec<ReplicaId>,
+    last_move: MoveProgress,
 }
 
 /// A set of replicas, as a bitmap of their positions in one configuration.
@@ -24,8 +24,26 @@ impl Configuration {
     pub fn new(mut replica_ids: Vec<ReplicaId>) -> Option<Configuration> {
         replica_ids.sort_unstable();
         replica_ids.dedup();
-        (!replica_ids.is_empty() && replica_ids.len() <= REPLICAS_MAX)
-            .then_some(Configuration { replica_ids })
+        (!replica_ids.is_empty() && replica_ids.len() <= REPLICAS_MAX).then_some(Configuration {
+            replica_ids,
+            last_move: MoveProgress::default(),
+        })
+    }
+
+    /// Returns the move that has led to this configuration.
+    #[must_use]
+    pub fn last_move(&self) -> MoveProgress {
+        self.last_move
+    }
+
+    /// Returns the same members at a stage of a move.
+    #[must_use]
+    pub fn at(&self, number: u64, stage: MoveStage) -> Configuration {
+        assert!(number > 0, "moves are numbered from 1");
+        Configuration {
+            replica_ids: self.replica_ids.clone(),
+            last_move: MoveProgress { number, stage },
+        }
     }
 
     /// Returns the members in ascending order.
@@ -63,18 +81,44 @@ impl Wire for Configuration {
     const BYTES_MIN: usize = 2;
 
     fn write(&self, to: &mut Writer) {
+        // From cluster version 4, an empty list announces a move, after which the members follow.
+        if self.last_move.number > 0 {
+            to.length(0);
+            to.varint(self.last_move.number);
+            to.u8(match self.last_move.stage {
+                MoveStage::Joint => 0,
+                MoveStage::Switched => 1,
+                MoveStage::Ended => 2,
+            });
+        }
         to.sequence(&self.replica_ids, |to, replica_id| {
             to.varint(u64::from(replica_id.0))
         });
     }
 
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        let replica_id = |id| u16::try_from(id).map(ReplicaId);
-        let replica_ids = from.sequence(1, |from| {
-            replica_id(from.varint()?).map_err(|_| WireError::BadValue("replica id"))
-        })?;
-        Configuration::new(replica_ids).ok_or(WireError::BadValue("configuration"))
+        let invalid = || WireError::BadValue("configuration");
+        let replica_ids = read_replica_ids(from)?;
+        if !replica_ids.is_empty() {
+            return Configuration::new(replica_ids).ok_or_else(invalid);
+        }
+        let number = from.varint()?;
+        let stage = match from.u8()? {
+            0 => MoveStage::Joint,
+            1 => MoveStage::Switched,
+            2 => MoveStage::Ended,
+            _ => return Err(WireError::BadTag("stage of a move")),
+        };
+        let members = Configuration::new(read_replica_ids(from)?).filter(|_| number > 0);
+        Ok(members.ok_or_else(invalid)?.at(number, stage))
     }
+}
+
+fn read_replica_ids(from: &mut Reader<'_>) -> Result<Vec<ReplicaId>, WireError> {
+    from.sequence(1, |from| {
+        let id = u16::try_from(from.varint()?).map(ReplicaId);
+        id.map_err(|_| WireError::BadValue("replica id"))
+    })
 }
 
 impl ReplicaSet {

@@ -8,6 +8,8 @@
 //! - If the replica is not a member, the reports of a quorum suffice, because none of its earlier votes
 //!   can count again. It sends no heartbeats until then, so the leader cannot add it without a vote.
 //! - If it is a member, it needs the reports of all others, of which there must be at least one.
+//! - One of two members cannot wait for the outcome of a change, which needs its own vote. It asks the
+//!   proposed members too: if there are any besides itself, it has committed nothing without them.
 //!
 //! Only voters report. If two members have lost their data, neither recovers, because together they may
 //! have been the only ones that knew of a committed command.
@@ -24,7 +26,7 @@ use super::message::Message;
 use super::record::Record;
 use super::stale_recovery::PeerState;
 use crate::clock::Time;
-use crate::protocol::{Output, ReplicaId};
+use crate::protocol::{LogIndex, Output, ReplicaId};
 
 /// A report is requested again if the replica has not caught up with it in this time. Its sender may
 /// have failed.
@@ -45,6 +47,13 @@ impl LostRecovery {
     }
 }
 
+/// Returns the memberships for which a peer has voted at indexes after `last`.
+fn changes_after(last: LogIndex, state: &PeerState) -> impl Iterator<Item = &[ReplicaId]> {
+    let commands = state.votes.iter().map(|vote| &vote.command);
+    let later = commands.filter(move |command| command.log_index() > last);
+    later.filter_map(|command| Some(command.members()?.replica_ids()))
+}
+
 impl Executive {
     /// While recovering, requests the reports that are missing.
     pub(super) fn request_reports(&mut self, out: &mut Vec<Output>) {
@@ -52,7 +61,15 @@ impl Executive {
         let Some(LostRecovery { nonce, reports }) = &self.lost_recovery else {
             return;
         };
-        for peer in self.known_peers() {
+        let mut peers = self.known_peers();
+        let last = self.log.last().log_index;
+        let changes = reports.values().flat_map(|(_, it)| changes_after(last, it));
+        peers.extend(
+            changes
+                .flatten()
+                .filter(|it| **it != self.config.replica_id),
+        );
+        for peer in peers {
             if !reports.contains_key(&peer) {
                 self.send(peer, &Message::LostRecovery { nonce: *nonce }, out);
             }
@@ -60,6 +77,9 @@ impl Executive {
     }
 
     pub(super) fn handle_report_request(&mut self, from: ReplicaId, nonce: u64) {
+        if self.config.is_recovering {
+            self.stale_recovery.empty.insert(from);
+        }
         if self.config.voter {
             let state = self.own_state();
             self.send_when_durable(from, &Message::Report { nonce, state });
@@ -86,16 +106,21 @@ impl Executive {
             return;
         };
         let is_ahead = |state: &PeerState| state.frontier.log_index > last;
-        let has_change = |state: &PeerState| {
-            let mut commands = state.votes.iter().map(|vote| &vote.command);
-            commands.any(|command| command.log_index() > last && command.members().is_some())
-        };
+        let me = self.config.replica_id;
+        let is_one_of_two = is_member && group.replica_ids().len() == 2;
         reports.retain(|_, (received, state)| match is_ahead(state) {
             true => now.since(*received) < REPORT_LIFETIME,
-            false => !has_change(state),
+            false => changes_after(last, state).all(|members| is_one_of_two && members != [me]),
         });
         if let Some((&peer, _)) = reports.iter().find(|(_, (_, state))| is_ahead(state)) {
             return self.ask_for_committed(peer, out);
+        }
+        let changes = reports.values().flat_map(|(_, it)| changes_after(last, it));
+        if changes
+            .flatten()
+            .any(|it| *it != me && !reports.contains_key(it))
+        {
+            return;
         }
         let members = group.replica_ids();
         let of_members = members.iter().filter_map(|member| reports.get(member));

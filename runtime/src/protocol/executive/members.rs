@@ -30,6 +30,7 @@ use super::command::{Ballot, Command, Entry};
 use super::configuration::Configuration;
 use super::heartbeat::Advice;
 use super::message::{Frontier, Message};
+use super::moves::RequestedMove;
 use super::{Executive, RoleState};
 use crate::clock::Time;
 use crate::protocol::{LogIndex, Output, Reason, ReplicaId};
@@ -37,8 +38,9 @@ use crate::protocol::{LogIndex, Output, Reason, ReplicaId};
 /// The state of a pending membership change.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Members {
-    /// The target membership.
+    /// The target membership, unless the moves are numbered.
     wanted: Option<Configuration>,
+    pub(super) requested: RequestedMove,
     /// The non-members that have contacted this replica.
     learners: BTreeMap<ReplicaId, Learner>,
 }
@@ -66,8 +68,21 @@ impl Executive {
     }
 
     pub(super) fn wants_other_members(&self) -> bool {
+        self.next_configuration().is_some()
+    }
+
+    /// Returns the configuration that should follow the current one, if any.
+    fn next_configuration(&self) -> Option<Configuration> {
+        if self.has_numbered_moves() {
+            return self.next_stage();
+        }
         let wanted = self.members.wanted.as_ref();
-        wanted.is_some_and(|wanted| wanted != self.configuration())
+        wanted.filter(|it| *it != self.configuration()).cloned()
+    }
+
+    /// Returns the last index that a non-member has reported as committed.
+    pub(super) fn progress_of_learner(&self, replica_id: ReplicaId) -> Option<LogIndex> {
+        Some(self.members.learners.get(&replica_id)?.knows)
     }
 
     /// Sets the target membership.
@@ -187,11 +202,8 @@ impl Executive {
 
     /// Returns the target membership if it differs from the current one and is ready: all new
     /// replicas have caught up, and a quorum of the target members is reachable.
-    fn change_to_make(&self) -> Option<&Configuration> {
-        let wanted = self.members.wanted.as_ref()?;
-        if wanted == self.configuration() {
-            return None;
-        }
+    fn change_to_make(&self) -> Option<Configuration> {
+        let wanted = self.next_configuration()?;
         let silence = self.config.election_max;
         let connected = self.election.connected(&self.config, self.now);
         let is_ready = |replica_id: &&ReplicaId| match self.configuration().position(**replica_id) {
@@ -218,8 +230,7 @@ impl Executive {
     /// Re-evaluates a pending change, since its readiness depends on which replicas are reachable.
     /// Resumes execution if the change is not possible now.
     pub(super) fn retry_membership_change(&mut self, out: &mut Vec<Output>) {
-        let wanted = self.members.wanted.as_ref();
-        if wanted.is_some_and(|wanted| wanted != self.configuration()) {
+        if self.wants_other_members() {
             self.run_waiting(out);
         }
     }
@@ -241,7 +252,7 @@ impl Executive {
         // time, and its command will follow this one.
         let time = leader.tail_time();
         if let Some(wanted) = self.change_to_make() {
-            let entry = Entry::members(wanted.clone());
+            let entry = Entry::members(wanted);
             self.propose(vec![entry], time, out);
         }
     }
@@ -249,7 +260,9 @@ impl Executive {
     /// Applies the membership change in a committed command, if it has one.
     pub(super) fn members_committed(&mut self, command: &Command, out: &mut Vec<Output>) {
         if let Some(configuration) = command.members() {
-            let others = self.known_peers();
+            let mut others = self.known_peers();
+            others.extend(configuration.replica_ids());
+            others.remove(&self.config.replica_id);
             self.follow_configuration(configuration.clone(), command.id.ballot, out);
             if matches!(self.role, RoleState::Leading(_)) {
                 // Notify all replicas immediately, including the removed ones.
@@ -274,7 +287,8 @@ impl Executive {
         proposed_in: Ballot,
         out: &mut Vec<Output>,
     ) {
-        if configuration == *self.configuration() {
+        if configuration.replica_ids() == self.configuration().replica_ids() {
+            self.config.configuration = configuration;
             return;
         }
         if matches!(self.role, RoleState::Trying(_)) {

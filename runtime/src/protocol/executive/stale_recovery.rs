@@ -10,13 +10,17 @@
 //! may be missing, because that member could be the only other replica that voted for a committed
 //! command.
 //!
+//! A replica that is the only member may have added others and forgotten it, and no member can tell
+//! it so. It waits until the driver has named all replicas that may be members, and until each of them
+//! has shown that it knows no later command.
+//!
 //! A replica that is unaware that its storage is stale finds out from its peers. They remember its
 //! latest promise and vote, and a heartbeat that reports less reveals the loss.
 
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::Executive;
 use super::command::{Ballot, Vote};
@@ -30,6 +34,8 @@ use crate::wire::{Reader, Wire, WireError, Writer};
 #[derive(Debug, Clone, Default)]
 pub(super) struct StaleRecovery {
     answers: BTreeMap<ReplicaId, PeerState>,
+    /// The peers that have lost their storage, and so know no command.
+    pub(super) empty: BTreeSet<ReplicaId>,
 }
 
 /// The state that a replica reports to a recovering peer.
@@ -159,8 +165,24 @@ impl Executive {
         }
     }
 
+    /// Whether this replica is the only member, and another may know of a later configuration.
+    fn may_have_forgotten_members(&self) -> bool {
+        let (me, last) = (self.config.replica_id, self.log.last().log_index);
+        let knows_no_more = |peer: &ReplicaId| match self.progress_of_learner(*peer) {
+            Some(knows) => knows <= last,
+            None => *peer == me || self.stale_recovery.empty.contains(peer),
+        };
+        self.configuration().replica_ids() == [me]
+            && !(self.config.has_all_contacts && self.config.contacts.iter().all(knows_no_more))
+    }
+
     /// Adopts the state of the peers, once all have responded and no committed command is missing.
     fn adopt_peer_states(&mut self, out: &mut Vec<Output>) {
+        if self.may_have_forgotten_members() {
+            return;
+        }
+        // The commands may have come from a non-member, which reports no promise.
+        self.next_ballot = self.next_ballot.max(self.log.last().ballot);
         let (me, group) = (self.config.replica_id, self.config.configuration.clone());
         let is_other =
             |replica_id: &ReplicaId| *replica_id != me && group.position(*replica_id).is_some();

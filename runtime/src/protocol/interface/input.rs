@@ -106,6 +106,18 @@ pub enum Input<'a> {
     /// Sets the target membership of the group. The protocol makes the change once the new
     /// replicas have caught up.
     Members { replica_ids: BTreeSet<ReplicaId> },
+    /// Like `Members`, but the log records the number of the move, and the input is ignored once that
+    /// move has ended. An empty set cancels the move, unless it is too late.
+    Move {
+        number: u64,
+        replica_ids: BTreeSet<ReplicaId>,
+    },
+    /// Sets the replicas to ask for the current membership.
+    Contacts {
+        replica_ids: BTreeSet<ReplicaId>,
+        /// Whether the set is known to include every member, as of some time after this host started.
+        is_complete: bool,
+    },
     /// The record that the directory keeps for this group, in the protocol's own encoding. Only a
     /// protocol that emits [`Output::Directory`] has one.
     Directory(&'a [u8]),

@@ -29,6 +29,8 @@ pub struct Status {
     /// Whether this replica is a leader that has proposed another membership. An earlier leader may
     /// have committed that already, so `replica_ids` can be out of date.
     pub changes_members: bool,
+    /// The last [move](super::Input::Move) in the committed commands.
+    pub last_move: MoveProgress,
     /// The replicas with which this replica has two-way contact, including itself.
     pub connected: Vec<ReplicaId>,
     /// Whether `connected` is a quorum.
@@ -47,6 +49,28 @@ pub struct Status {
     pub garbage: u64,
     /// `None` unless the protocol tolerates replicas that lie.
     pub audit: Option<Audit>,
+}
+
+/// The state of a numbered change of the membership.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub struct MoveProgress {
+    /// 0 before the first move.
+    pub number: u64,
+    pub stage: MoveStage,
+}
+
+/// The stages of a move, in order.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum MoveStage {
+    /// The only replica and its successor are both members.
+    Joint,
+    /// The new members have taken over, but may still need the log of the old ones.
+    Switched,
+    /// The move has finished or was cancelled, and a quorum of the members has stored the whole log.
+    #[default]
+    Ended,
 }
 
 /// The findings of a replica that checks the others.

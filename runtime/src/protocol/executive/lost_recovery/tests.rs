@@ -114,3 +114,16 @@ fn only_voters_report() {
     assert_eq!(stale.deliver(1, &request), []);
     assert_eq!(Harness::new(3).deliver(7, &request).len(), 1);
 }
+
+#[test]
+fn one_of_two_members_asks_the_members_of_an_uncommitted_change() {
+    for (members, expected) in [(&[0, 2][..], &VOTES[..]), (&[0], &[])] {
+        let mut bench = lost(&[0, 1]);
+        let change = Arc::new(Command {
+            entries: vec![Entry::members(group(members))],
+            ..Command::clone(&command(1))
+        });
+        assert_eq!(report(&mut bench, 1, state(1, &[change])), []);
+        assert_eq!(report(&mut bench, 2, state(1, &[])), expected);
+    }
+}

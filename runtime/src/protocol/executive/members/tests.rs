@@ -8,7 +8,7 @@ use crate::protocol::executive::bench::{
     Harness, command, frontier, proposals, read, receivers, reply, up_to,
 };
 use crate::protocol::executive::{Advice, Candidacy, Heartbeat, Timing, Vote};
-use crate::protocol::{Input, Protocol, Verdict};
+use crate::protocol::{Input, MoveStage, Protocol, Verdict};
 use std::time::Duration;
 
 fn group(replica_ids: &[u16]) -> Configuration {
@@ -162,4 +162,47 @@ fn read_that_spans_a_change_counts_the_leader_itself() {
     bench.executed(&asked, "", Verdict::Completed);
     let proposed = wants(&mut bench, &[0]);
     assert!(voted(&mut bench, 1, &proposed).contains(&reply(read(1), "answer")));
+}
+
+fn moves(bench: &mut Harness, number: u64, replica_ids: &[u16]) -> Vec<Output> {
+    let replica_ids = replica_ids.iter().copied().map(ReplicaId).collect();
+    bench.step(Input::Move {
+        number,
+        replica_ids,
+    })
+}
+
+#[test]
+fn cancelled_move_cannot_be_made_later() {
+    let mut bench = Harness::leading();
+    bench.deliver(1, &heartbeat(frontier()));
+    let proposed = moves(&mut bench, 1, &[]);
+    assert_eq!(
+        changes(&proposed),
+        [group(&[0, 1, 2]).at(1, MoveStage::Ended)]
+    );
+    voted(&mut bench, 1, &proposed);
+    assert_eq!(changes(&moves(&mut bench, 1, &[0, 1])), []);
+    assert_eq!(changes(&wants(&mut bench, &[0, 1])), []);
+}
+
+#[test]
+fn proposed_move_finishes_despite_a_cancellation() {
+    let mut bench = Harness::leading();
+    bench.deliver(1, &heartbeat(frontier()));
+    bench.deliver(3, &heartbeat(frontier()));
+    let proposed = moves(&mut bench, 1, &[0, 1, 3]);
+    assert_eq!(changes(&moves(&mut bench, 1, &[])), []);
+    let last = voted(&mut bench, 1, &proposed);
+    assert_eq!(changes(&last), [group(&[0, 1, 3]).at(1, MoveStage::Ended)]);
+}
+
+#[test]
+fn only_replica_adds_its_successor_first() {
+    let mut bench = Harness::new(1);
+    moves(&mut bench, 1, &[3]);
+    assert_eq!(
+        bench.replica.next_stage(),
+        Some(group(&[0, 3]).at(1, MoveStage::Joint))
+    );
 }

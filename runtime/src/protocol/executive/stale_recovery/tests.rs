@@ -126,3 +126,24 @@ fn heartbeat_behind_an_earlier_vote_triggers_a_notice() {
     assert_eq!(messages(out, reminds), [Message::Answered(answered)]);
     assert_eq!(messages(bench.deliver(2, &heartbeat), reminds), []);
 }
+
+#[test]
+fn only_member_waits_for_all_replicas_that_may_have_joined() {
+    let recovers = |bench: &mut Harness| {
+        bench.replica.resend_state_requests(&mut Vec::new());
+        !bench.replica.config.is_recovering
+    };
+    let mut bench = Harness::new(1);
+    bench.replica.start_stale_recovery(&mut Vec::new());
+    bench.replica.config.has_all_contacts = false;
+    assert!(!recovers(&mut bench));
+    bench.step(crate::protocol::Input::Contacts {
+        replica_ids: [0, 1, 2].map(ReplicaId).into(),
+        is_complete: true,
+    });
+    let heartbeat = bench.heartbeat();
+    bench.deliver(1, &heartbeat);
+    assert!(!recovers(&mut bench));
+    bench.deliver(2, &Message::LostRecovery { nonce: 1 });
+    assert!(recovers(&mut bench));
+}
