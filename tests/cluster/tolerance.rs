@@ -6,7 +6,6 @@ use crate::members::{kernel, output};
 use cmsl_harness::{Process, until};
 use cmsl_runtime::client::ServerSpec;
 use cmsl_tests::{build, run};
-use std::fs;
 use std::path::PathBuf;
 use std::process::Stdio;
 use std::sync::LazyLock;
@@ -93,13 +92,18 @@ fn replicas_return_to_hosts_whose_old_folders_were_deleted() {
         command.arg("--data").arg(&data);
         let _ = run(command).expect_status(0);
     };
+    let _ = run(kernel(&["finalize", "--data", data.to_str().unwrap()])).expect_status(0);
     set("0", "1");
     let kept = usize::from(cluster.view(server).unwrap().about.hosts[0].0);
     for host in (0..3).filter(|host| *host != kept) {
-        cluster.kill(host);
-        fs::remove_dir_all(cluster.data(host).join(format!("server-{}", server.0))).unwrap();
-        cluster.restart(host);
+        let folder = cluster.data(host).join(format!("server-{}", server.0));
+        until("the deletion of a folder", || {
+            (!folder.exists()).then_some(())
+        });
     }
+    // One of the two hosts learns only from its data folder that it has had the replica.
+    cluster.kill((kept + 1) % 3);
+    cluster.restart((kept + 1) % 3);
     cluster.wait_until_connected();
     set("1", "3");
     cluster.kill(kept);

@@ -27,10 +27,10 @@ use cmsl_runtime::message::{
 };
 use cmsl_runtime::object::{Service, Verdict};
 use cmsl_runtime::protocol::executive::{
-    Advice, Answered, Ballot, Candidacy, Command, CommandId, Entry as Executed, EntryKind,
-    Frontier, Heartbeat, Message, PeerState, Record, Timing, Vote,
+    Advice, Answered, Ballot, Candidacy, Command, CommandId, Configuration, Entry as Executed,
+    EntryKind, Frontier, Heartbeat, Message, PeerState, Record, Timing, Vote,
 };
-use cmsl_runtime::protocol::{Bytes, CommitPoint, LogIndex, ReplicaId, RequestId, Step};
+use cmsl_runtime::protocol::{Bytes, CommitPoint, LogIndex, MoveStage, ReplicaId, RequestId, Step};
 use cmsl_runtime::storage::disk::{Disk, Simulated};
 use cmsl_runtime::storage::{Log, Store};
 use cmsl_runtime::wire::{Wire, Writer, frame};
@@ -120,6 +120,15 @@ fn command(number: u64) -> Arc<Command> {
     })
 }
 
+/// Returns a command that is part of a numbered move.
+fn change_of_members() -> Arc<Command> {
+    let members = Configuration::new(vec![ReplicaId(0), ReplicaId(3)]).unwrap();
+    Arc::new(Command {
+        entries: vec![Executed::members(members.at(2, MoveStage::Joint))],
+        ..Command::clone(&command(4))
+    })
+}
+
 fn vote(number: u64) -> Vote {
     Vote {
         ballot: ballot(301),
@@ -164,7 +173,7 @@ fn messages() -> Vec<Message> {
         },
         Message::BallotInfo {
             ballot,
-            committed: vec![command(3), command(4)],
+            committed: vec![command(3), change_of_members()],
             votes: vec![vote(5), vote(6)],
             frontier,
         },
@@ -529,7 +538,17 @@ fn directory() -> Vec<Vec<u8>> {
     ];
     let calls = calls.iter().map(Wire::to_bytes);
     let replies = replies.iter().map(Wire::to_bytes);
-    calls.chain(replies).chain(catalogues()).collect()
+    let of_moves = [
+        DirectoryCall::CancelMove(ServerId(1), 2),
+        DirectoryCall::MoveEnded {
+            server: ServerId(1),
+            number: 2,
+            hosts: vec![HostId(0), HostId(3)],
+        },
+        DirectoryCall::DiscardMoved,
+    ];
+    let samples = calls.chain(replies).chain(catalogues());
+    samples.chain(of_moves.iter().map(Wire::to_bytes)).collect()
 }
 
 fn token() -> Token {
@@ -549,7 +568,7 @@ fn tokens() -> std::sync::Arc<Tokens> {
 }
 
 /// Returns samples of the directory's stored state and of changes to it.
-fn catalogues() -> [Vec<u8>; 5] {
+fn catalogues() -> [Vec<u8>; 6] {
     let change = Change {
         begin: vec![entry(1), entry(2)],
         end: vec![ServerId(9)],
@@ -558,11 +577,24 @@ fn catalogues() -> [Vec<u8>; 5] {
     let coming = Some(PendingMove {
         hosts: vec![HostId(3)],
         instead_of: Some(HostId(2)),
+        incarnations: vec![7],
+        is_cancelled: true,
     });
     let moves = Moves {
         first: vec![HostId(0), HostId(2)],
         replicas: 3,
         coming,
+        number: 0,
+        former: Vec::new(),
+    };
+    let numbered = Moves {
+        number: 2,
+        former: vec![HostId(1)],
+        ..moves.clone()
+    };
+    let numbered = Change {
+        moves: vec![(ServerId(1), Some(numbered))],
+        ..Change::default()
     };
     let moved = Change {
         moves: vec![(ServerId(1), Some(moves)), (ServerId(2), None)],
@@ -580,6 +612,7 @@ fn catalogues() -> [Vec<u8>; 5] {
         bootstrapped,
         catalogue.to_bytes(),
         entry(3).to_bytes(),
+        numbered.to_bytes(),
     ]
 }
 

@@ -111,12 +111,23 @@ pub enum DirectoryCall {
         /// The host whose replica is replaced, or `None` if replicas are only added.
         instead_of: Option<HostId>,
     },
-    /// Reports that a server's replicas have committed a membership change.
+    /// Reports that a server's replicas have committed a membership change that has no number.
     Moved {
         server: ServerId,
         /// The hosts of the new membership.
         hosts: Vec<HostId>,
     },
+    /// Asks a server to cancel its pending move, if that has this number. From cluster version 4.
+    CancelMove(ServerId, u64),
+    /// Reports that a move has finished or was cancelled. From cluster version 4.
+    MoveEnded {
+        server: ServerId,
+        number: u64,
+        /// The hosts of the resulting membership.
+        hosts: Vec<HostId>,
+    },
+    /// Lets the hosts delete the folders that replicas have left behind before cluster version 4.
+    DiscardMoved,
     /// Under `protocol logical`, a replica's proposal for the members of its server's next epoch.
     /// The protocol encodes the proposal.
     Regroup(ServerId, Vec<u8>),
@@ -214,6 +225,9 @@ impl DirectoryCall {
             | Self::Delete(_)
             | Self::Move { .. }
             | Self::Moved { .. }
+            | Self::CancelMove(..)
+            | Self::MoveEnded { .. }
+            | Self::DiscardMoved
             | Self::Regroup(..)
             | Self::Place(..)
             | Self::SetTolerance { .. }
@@ -366,6 +380,16 @@ impl Wire for DirectoryCall {
                 server.write(to);
                 hosts.write(to);
             }
+            Self::CancelMove(server, number) => (23_u8, (*server, *number)).write(to),
+            Self::MoveEnded {
+                server,
+                number,
+                hosts,
+            } => {
+                (24_u8, (*server, *number)).write(to);
+                hosts.write(to);
+            }
+            Self::DiscardMoved => to.u8(25),
             Self::Regroup(server, proposal) => {
                 to.u8(11);
                 server.write(to);
@@ -456,6 +480,13 @@ impl Wire for DirectoryCall {
             20 => Ok(Self::Activate(from.u16()?)),
             21 => Ok(Self::Token(from.value()?)),
             22 => Ok(Self::AllowMoves(from.value()?)),
+            23 => Ok(Self::CancelMove(from.value()?, from.value()?)),
+            24 => Ok(Self::MoveEnded {
+                server: from.value()?,
+                number: from.value()?,
+                hosts: from.value()?,
+            }),
+            25 => Ok(Self::DiscardMoved),
             _ => Err(WireError::BadTag("directory call")),
         }
     }

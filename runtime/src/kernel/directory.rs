@@ -14,6 +14,7 @@ mod byzantine;
 mod catalogue;
 mod index;
 mod members;
+mod moves;
 mod placement;
 mod stores;
 mod tokens;
@@ -25,6 +26,7 @@ pub use byzantine::Roster;
 pub(super) use byzantine::privilege;
 pub use catalogue::{Catalogue, Change, Entry};
 pub use members::{Member, Members, Moves, PendingMove};
+pub(super) use moves::NUMBERED_MOVES;
 pub use placement::{HostLoad, PlacementRequest, TooFewHosts, place};
 pub use version::ClusterVersion;
 
@@ -182,14 +184,15 @@ impl Directory {
                 server,
                 hosts,
                 instead_of,
-            } => {
-                let (hosts, instead_of) = (hosts.clone(), *instead_of);
-                let change = self.move_replicas(*server, PendingMove { hosts, instead_of });
-                (DirectoryReply::Done, change)
-            }
-            DirectoryCall::Moved { server, hosts } => {
-                (DirectoryReply::Done, self.moved(*server, hosts))
-            }
+            } => done(self.begin_move(*server, hosts, *instead_of)),
+            DirectoryCall::Moved { server, hosts } => done(self.moved(*server, hosts)),
+            DirectoryCall::CancelMove(server, number) => done(self.cancel_move(*server, *number)),
+            DirectoryCall::MoveEnded {
+                server,
+                number,
+                hosts,
+            } => done(self.end_move(*server, *number, hosts)),
+            DirectoryCall::DiscardMoved => self.discard_moved(),
             DirectoryCall::Regroup(server, proposal) => done(self.regroup(*server, proposal)),
             DirectoryCall::Place(server, hosts) => done(self.place_group(*server, hosts)),
             DirectoryCall::SetTolerance {
@@ -222,9 +225,9 @@ impl Directory {
             replicas,
             needs_incarnations: alive_only,
         } = self.check(spec)?;
-        let hosts = self.shared().hosts.clone();
-        let stays = |id| self.live.members().get(id).is_none_or(|it| !it.leaves);
-        stores::check_width(spec, hosts.iter().filter(|host| stays(host.id)).count())?;
+        let mut hosts = self.shared().hosts.clone();
+        hosts.retain(|host| self.live.members().stays(host.id));
+        stores::check_width(spec, hosts.len())?;
         // A host can be reachable before its incarnation is known. It must then not be chosen for a
         // server that records incarnations, or it would treat the server as belonging to an earlier
         // one.
@@ -322,7 +325,7 @@ impl Directory {
     fn regroup(&self, server: ServerId, proposal: &[u8]) -> Option<Change> {
         let entry = self.live.entry(server)?;
         let protocol = entry.policy().after(proposal)?;
-        Some(Change::of_entry(Entry {
+        Some(self.change_group(Entry {
             protocol,
             ..Entry::clone(entry)
         }))
@@ -334,8 +337,9 @@ impl Directory {
         let entry = self.live.entry(server)?;
         entry.policy().decision()?;
         let is_other = entry.hosts != hosts && (1..REPLICAS_MAX).contains(&hosts.len());
-        is_other.then(|| {
-            Change::of_entry(Entry {
+        let is_known = |it: &HostId| entry.hosts.contains(it) || self.live.members().stays(*it);
+        (is_other && hosts.iter().all(is_known)).then(|| {
+            self.change_group(Entry {
                 hosts: hosts.to_vec(),
                 ..Entry::clone(entry)
             })

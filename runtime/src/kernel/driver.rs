@@ -19,6 +19,7 @@ mod carriers;
 mod connections;
 mod deferred;
 mod dialer;
+mod discard;
 mod effects;
 mod embedded;
 mod ending;
@@ -148,6 +149,8 @@ struct Core {
     store_owners: BTreeMap<StoreId, ServerId>,
     /// Servers whose stores are being closed. Reopening a store waits for that.
     closing: BTreeSet<ServerId>,
+    /// The servers whose closed stores are being deleted.
+    discarding: BTreeSet<ServerId>,
     /// For each server, the size of a snapshot that did not fit on the disk. The entry is removed
     /// when the server's next compaction begins.
     without_room: BTreeMap<ServerId, u64>,
@@ -175,6 +178,7 @@ impl Core {
             stores: BTreeMap::new(),
             store_owners: BTreeMap::new(),
             closing: BTreeSet::new(),
+            discarding: BTreeSet::new(),
             without_room: BTreeMap::new(),
             unmeasured_bytes: 0,
             turned_away: BTreeSet::new(),

@@ -22,6 +22,7 @@ mod members;
 mod moves;
 mod options;
 mod orphans;
+mod outdated;
 mod peer_messages;
 mod programs;
 mod refused;
@@ -83,6 +84,7 @@ pub struct Host {
     /// cancelled when it no longer applies.
     servers_changing_members: BTreeSet<ServerId>,
     planning: moves::Planning,
+    outdated: outdated::Outdated,
     balancing: balancing::Balancing,
     membership: FailureDetector,
     shared: Arc<Mutex<Shared>>,
@@ -166,6 +168,7 @@ impl Host {
             peers,
             servers_changing_members: BTreeSet::new(),
             planning: moves::Planning::new(now),
+            outdated: outdated::Outdated::default(),
             balancing: balancing::Balancing::default(),
             membership,
             shared: Arc::default(),

@@ -15,7 +15,7 @@ mod tests;
 pub(super) use bft::{CertifiedBackup, byzantine_obstacle, is_byzantine_protocol};
 pub(super) use executive::{DirectoryBackup, directory_voters};
 
-use super::directory::{Catalogue, Entry};
+use super::directory::{Catalogue, Entry, PendingMove};
 use super::fatal::Fatal;
 use super::membership::FailureDetector;
 use crate::call::directory::{DirectoryCall, DirectoryReply, Model, ServerSpec};
@@ -87,6 +87,14 @@ impl ProtocolRecord {
     #[must_use]
     pub fn decision(&self) -> Option<Vec<u8>> {
         self.policy().decision()
+    }
+
+    /// Returns the record of a server whose replicas have ended a move, and are now on `hosts`.
+    pub(super) fn after_move(&self, before: &Entry, ended: &PendingMove, hosts: &[HostId]) -> Self {
+        match self {
+            Self::Executive(record) => Self::Executive(record.after_move(before, ended, hosts)),
+            Self::Logical(_) | Self::Bft(_) | Self::Register(_) => self.clone(),
+        }
     }
 
     pub(super) fn policy(&self) -> &dyn Policy {
@@ -191,10 +199,10 @@ pub(super) trait Policy {
     /// Returns the hosts that are receiving or giving up a replica.
     fn moving_hosts(&self, entry: &Entry, catalogue: &Catalogue) -> Vec<HostId>;
 
-    /// Returns the membership that the local replica should establish for a pending move.
+    /// Returns the membership that the local replica should establish for a move without a number.
     fn target(&self, entry: &Entry, catalogue: &Catalogue, status: &Status) -> Option<Vec<HostId>>;
 
-    /// Returns the call that reports a membership that the replicas have committed themselves.
+    /// Returns the call that reports a membership that the replicas have committed without a number.
     fn report(&self, entry: &Entry, status: &Status) -> Option<DirectoryCall>;
 
     /// Returns the payload of [`Input::Directory`](crate::protocol::Input::Directory) if the

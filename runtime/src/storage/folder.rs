@@ -21,6 +21,7 @@
 
 mod damaged;
 mod identity_files;
+mod moved;
 mod next_key;
 mod removed;
 

@@ -3,10 +3,6 @@
 //! Until the set of hosts first changes, the cluster consists of the hosts that bootstrapped it,
 //! and the record is empty. Host ids count up and are never reused, so a host that lost its data
 //! returns under a new id.
-//!
-//! A replica moves in two steps. The first records the target host. The second records the
-//! membership that the replicas themselves have committed. Servers that were restored on a single
-//! host gain their other replicas in the same way.
 
 mod keys;
 mod layout;
@@ -65,15 +61,23 @@ pub struct Moves {
     /// The target number of replicas, given enough hosts.
     pub replicas: u16,
     pub coming: Option<PendingMove>,
+    /// The number of the pending move, or else of the last one. 0 before cluster version 4.
+    pub number: u64,
+    /// The hosts that have given up a replica under cluster version 4. Some may have one again.
+    pub former: Vec<HostId>,
 }
 
 /// A pending move, addition or removal of replicas.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PendingMove {
     /// The hosts that will receive a replica. Empty if a replica is only removed.
     pub hosts: Vec<HostId>,
     /// The host that gives up its replica, or `None` if replicas are only added.
     pub instead_of: Option<HostId>,
+    /// For a server that is not durable, the incarnation of each of `hosts`.
+    pub incarnations: Vec<u64>,
+    /// Whether the server has been asked to cancel the move. It may still finish.
+    pub is_cancelled: bool,
 }
 
 impl Members {
@@ -99,6 +103,15 @@ impl Members {
     #[must_use]
     pub fn get(&self, host: HostId) -> Option<&Member> {
         self.hosts.get(&host)
+    }
+
+    pub(in crate::kernel) fn is_leaving(&self, host: HostId) -> bool {
+        self.get(host).is_some_and(|member| member.leaves)
+    }
+
+    /// Whether a host is neither leaving nor removed.
+    pub(super) fn stays(&self, host: HostId) -> bool {
+        self.has_initial_members() || self.get(host).is_some_and(|member| !member.leaves)
     }
 
     /// Whether connections without a key are accepted.
@@ -313,7 +326,9 @@ impl Directory {
             let others = members.joined().filter(|(other, member)| {
                 !member.leaves && !entry.hosts.contains(other) && self.is_reachable(*other)
             });
-            if others.count() == 0 {
+            // Hosts that are already leaving need successors too.
+            let goes = |host: &&HostId| **host == id || members.is_leaving(**host);
+            if others.count() < entry.hosts.iter().filter(goes).count() {
                 let (server, class) = (entry.id, &entry.class);
                 let replicas = entry.hosts.len();
                 return Err(DirectoryReply::Exhausted(format!(
@@ -330,76 +345,13 @@ impl Directory {
         Ok((DirectoryReply::Done, members))
     }
 
-    /// Removes a leaving host once it has no replicas left.
+    /// Removes a leaving host once no server needs it.
     pub(super) fn left(&self, host: HostId) -> Decided {
         let mut members = self.members();
-        let has_replicas = self
-            .live
-            .entries()
-            .any(|entry| entry.all_hosts().contains(&host));
-        if !has_replicas && members.get(host).is_some_and(|member| member.leaves) {
+        if members.is_leaving(host) && !self.live.needs(host) {
             members.hosts.remove(&host);
         }
         Ok((DirectoryReply::Done, members))
-    }
-
-    /// Records a pending move of a server's replicas.
-    pub(super) fn move_replicas(&self, server: ServerId, coming: PendingMove) -> Change {
-        let Some(entry) = self.live.entry(server) else {
-            return Change::default();
-        };
-        let is_here = |host: &HostId| entry.hosts.contains(host);
-        let goes = coming.instead_of.as_ref().is_none_or(is_here);
-        let mut moves = self.live.moves_or_first(entry);
-        let comes = match coming.hosts[..] {
-            [] => coming.instead_of.is_some() && entry.hosts.len() > moves.replicas.into(),
-            _ => !coming.hosts.iter().any(is_here),
-        };
-        if !goes || !comes || moves.coming.as_ref() == Some(&coming) {
-            return Change::default();
-        }
-        moves.coming = Some(coming);
-        Change {
-            moves: vec![(server, Some(moves))],
-            ..Change::default()
-        }
-    }
-
-    /// Records the membership that a server's replicas have committed.
-    pub(super) fn moved(&self, server: ServerId, hosts: &[HostId]) -> Change {
-        let (Some(entry), Some(moves)) = (self.live.entry(server), self.live.moves(server)) else {
-            return Change::default();
-        };
-        let stays = |host: &&HostId| hosts.contains(host);
-        let is_new = |host: &&HostId| !entry.hosts.contains(host);
-        let old = entry.hosts.iter().filter(stays);
-        let hosts: Vec<HostId> = old.chain(hosts.iter().filter(is_new)).copied().collect();
-        if hosts == entry.hosts || hosts.is_empty() {
-            return Change::default();
-        }
-        let mut moves = moves.clone();
-        // This also ends a pending removal, which is decided again for the new membership.
-        let has_come =
-            |coming: &mut PendingMove| coming.hosts.iter().all(|host| hosts.contains(host));
-        moves.coming.take_if(has_come);
-        let entry = Entry {
-            hosts,
-            ..Entry::clone(entry)
-        };
-        Change {
-            moves: vec![(server, Some(moves))],
-            ..Change::of_entry(entry)
-        }
-    }
-}
-
-impl PendingMove {
-    /// Returns the hosts of a group after this move.
-    #[must_use]
-    pub fn applied_to(&self, group: &[HostId]) -> Vec<HostId> {
-        let stays = group.iter().filter(|host| Some(**host) != self.instead_of);
-        let new = self.hosts.iter().filter(|host| !group.contains(host));
-        stays.chain(new).copied().collect()
     }
 }
 
@@ -410,6 +362,8 @@ impl Moves {
             replicas: u16::try_from(first.len()).unwrap_or(u16::MAX),
             first,
             coming: None,
+            number: 0,
+            former: Vec::new(),
         }
     }
 }

@@ -52,8 +52,12 @@ impl Directory {
         let replicas = u16::try_from(target).unwrap_or(u16::MAX);
         let mut moves = self.live.moves_or_first(entry);
         moves.replicas = replicas;
-        // A pending addition must finish, because the new replicas may already be needed for a quorum.
-        moves.coming.take_if(|coming| coming.hosts.is_empty());
+        if !self.live.numbers_moves() {
+            // A pending addition must finish, because the new replicas may already be needed for a quorum.
+            moves.coming.take_if(|coming| coming.hosts.is_empty());
+        } else if target != before {
+            moves.cancel();
+        }
         let entry = Entry {
             tolerance,
             protocol,

@@ -26,7 +26,7 @@ use std::time::Duration;
 /// Free space is measured after this many bytes have been written, and also at regular intervals.
 const UNMEASURED_BYTES_MAX: usize = 128 << 10;
 /// Polling interval while waiting for a store to close.
-const CLOSING: Duration = Duration::from_millis(5);
+pub(super) const CLOSING: Duration = Duration::from_millis(5);
 
 /// Sends a message to another kernel. The protocols retransmit lost messages.
 pub(super) fn send_peer(connection: &Connection, message: &[u8]) {
@@ -120,6 +120,7 @@ impl Driver {
                 Effect::Reopen(server, how) => self.reopen(core, server, how),
                 Effect::Remove(server) => self.remove(core, server),
                 Effect::Close(server) => self.close(core, server),
+                Effect::Discard(servers) => self.discard(core, servers),
                 Effect::CloseFiles(server) => self.close_files(core, server),
                 Effect::Peers(peers) => self.follow(core, &peers),
                 Effect::Access(listed) => self.list(core, *listed),
@@ -225,7 +226,7 @@ impl Driver {
     }
 
     fn await_closed(&self, server: ServerId) {
-        while self.core().closing.contains(&server) && !self.ending.is_over() {
+        while self.core().is_folder_busy(server) && !self.ending.is_over() {
             std::thread::sleep(CLOSING);
         }
     }

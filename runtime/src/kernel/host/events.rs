@@ -169,6 +169,8 @@ pub enum Effect {
     Remove(ServerId),
     /// Close a replica's store but keep its contents, because the replica may return to this host.
     Close(ServerId),
+    /// Delete the closed stores of replicas that have moved away. If one returns, it has lost its data.
+    Discard(Vec<ServerId>),
     /// Close the files of a replica that has become quiet. They are reopened for its next write.
     CloseFiles(ServerId),
     /// Durably record whether the replica may vote with the current contents of its store.

@@ -15,13 +15,13 @@ use crate::kernel::directory::{Catalogue, Entry};
 use crate::kernel::fatal::Fatal;
 use crate::kernel::replica::Replica;
 use crate::kernel::replication::{ClusterView, directory_voters};
-use crate::protocol::{Input, ReplicaId};
+use crate::protocol::{Input, MoveStage, ReplicaId};
 use crate::wire::Wire;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// Retry interval for placement requests to the directory.
-const TEND_AGAIN: Duration = Duration::from_millis(500);
+pub(super) const TEND_AGAIN: Duration = Duration::from_millis(500);
 /// Maximum number of moves that begin in one interval. Each wakes a server and copies its state.
 const MOVES_MAX: usize = 32;
 
@@ -65,6 +65,7 @@ impl Host {
         effects: &mut Vec<Effect>,
     ) -> Result<(), Fatal> {
         self.change_groups(now, effects)?;
+        self.tend_outdated(now, effects)?;
         let (mut calls, leads) = (Vec::new(), self.leads_directory());
         if leads && now.since(self.planning.requested) >= TEND_AGAIN {
             calls.extend(self.next_version_call());
@@ -95,6 +96,7 @@ impl Host {
     /// Passes the target membership to each local replica whose set of replicas has to change.
     fn change_groups(&mut self, now: Time, effects: &mut Vec<Effect>) -> Result<(), Fatal> {
         let mut wanted: BTreeMap<ServerId, BTreeSet<ReplicaId>> = BTreeMap::new();
+        let mut inputs = Vec::new();
         {
             let shared = self.shared();
             let moving = shared
@@ -109,7 +111,22 @@ impl Host {
                     continue;
                 };
                 let (entry, catalogue) = (&replica.entry, &shared.committed);
-                let group = if id != ServerId::DIRECTORY {
+                if !self.has_replica(entry) {
+                    // The replica may have started for an earlier move, when the server had other hosts.
+                    let (replica_ids, is_complete) =
+                        (replica_ids(catalogue.holders(entry)), self.is_up_to_date());
+                    inputs.push((
+                        id,
+                        Input::Contacts {
+                            replica_ids,
+                            is_complete,
+                        },
+                    ));
+                }
+                let group = if let Some(input) = numbered_move(entry, catalogue) {
+                    inputs.extend(replica.protocol_status().serves.then_some((id, input)));
+                    None
+                } else if id != ServerId::DIRECTORY {
                     entry
                         .policy()
                         .target(entry, catalogue, &replica.protocol_status())
@@ -118,12 +135,7 @@ impl Host {
                 } else {
                     None
                 };
-                if let Some(group) = group {
-                    wanted.insert(
-                        id,
-                        group.into_iter().map(|host| ReplicaId(host.0)).collect(),
-                    );
-                }
+                wanted.extend(group.map(|group| (id, replica_ids(group))));
             }
         }
         // An empty set cancels a target that was given earlier and no longer applies.
@@ -134,9 +146,10 @@ impl Host {
             if !replica_ids.is_empty() {
                 self.servers_changing_members.insert(server);
             }
-            self.visit(server, now, effects, |replica, cx| {
-                replica.step(Input::Members { replica_ids }, cx)
-            })?;
+            inputs.push((server, Input::Members { replica_ids }));
+        }
+        for (server, input) in inputs {
+            self.visit(server, now, effects, |replica, cx| replica.step(input, cx))?;
         }
         Ok(())
     }
@@ -144,10 +157,24 @@ impl Host {
     /// Returns the calls that report the memberships that local replicas have committed.
     fn reports(&self) -> Vec<DirectoryCall> {
         let shared = self.shared();
-        let replicas = self.awake_replicas();
-        let moved = replicas.filter(|it| shared.committed.moves(it.entry.id).is_some());
-        let report = |it: &Replica| it.entry.policy().report(&it.entry, &it.protocol_status());
-        moved.filter_map(report).collect()
+        let report = |replica: &Replica| {
+            let (entry, moves) = (&replica.entry, shared.committed.moves(replica.entry.id)?);
+            let status = replica.protocol_status();
+            let (number, stage) = (status.last_move.number, status.last_move.stage);
+            if status.serves && stage == MoveStage::Ended && moves.awaits(number) {
+                let (server, hosts) = (entry.id, replica.group());
+                return Some(DirectoryCall::MoveEnded {
+                    server,
+                    number,
+                    hosts,
+                });
+            }
+            entry
+                .policy()
+                .report(entry, &status)
+                .filter(|_| moves.number == 0)
+        };
+        self.awake_replicas().filter_map(report).collect()
     }
 
     /// Returns the calls that begin the next moves.
@@ -201,10 +228,7 @@ impl Host {
                     key: None,
                 });
             }
-            let is_used = || {
-                let mut entries = catalogue.entries();
-                catalogue.load(host) > 0 || entries.any(|entry| entry.all_hosts().contains(&host))
-            };
+            let is_used = || catalogue.load(host) > 0 || catalogue.needs(host);
             let is_free = || !is_used() && !self.may_have_fragments(catalogue, host);
             if member.leaves && is_free() && !self.directory_hosts().contains(&host) {
                 calls.push(DirectoryCall::Left(host));
@@ -253,4 +277,22 @@ impl Host {
         let is_new = |host: &HostId| !entry.hosts.contains(host);
         wanted.into_iter().flatten().filter(is_new).collect()
     }
+}
+
+/// Returns the input for the leader of a server that has a pending move with a number.
+fn numbered_move(entry: &Entry, catalogue: &Catalogue) -> Option<Input<'static>> {
+    let moves = catalogue.moves(entry.id).filter(|it| it.number > 0)?;
+    let (number, coming) = (moves.number, moves.coming.as_ref()?);
+    let replica_ids = match coming.is_cancelled {
+        true => BTreeSet::new(),
+        false => replica_ids(coming.applied_to(&entry.hosts)),
+    };
+    Some(Input::Move {
+        number,
+        replica_ids,
+    })
+}
+
+pub(super) fn replica_ids(hosts: Vec<HostId>) -> BTreeSet<ReplicaId> {
+    hosts.into_iter().map(|host| ReplicaId(host.0)).collect()
 }

@@ -29,6 +29,7 @@ impl Host {
         let mut changed = Vec::new();
         let (mut ended, mut left, mut begun) = (Vec::new(), Vec::new(), Vec::new());
         for (server, entry) in self.changed_entries() {
+            self.note_placement(server, entry.as_deref(), effects);
             let is_here = entry.as_ref().is_some_and(|entry| self.belongs_here(entry));
             match (self.replicas.get_mut(&server), entry) {
                 (Some(_), None) => ended.push(server),
@@ -100,14 +101,14 @@ impl Host {
 
     /// Whether this host has a replica of the server, or is about to receive one.
     pub(super) fn belongs_here(&self, entry: &Entry) -> bool {
-        let is_coming = |coming: &PendingMove| coming.hosts.contains(&self.options.me);
+        let is_coming = |it: &PendingMove| it.is_for(self.options.me, self.options.incarnation);
         let replica = self.replicas.get(&entry.id);
         self.shared()
             .committed
             .coming(entry.id)
             .is_some_and(is_coming)
             || self.has_replica(entry)
-            || replica.is_some_and(|replica| replica.is_ahead_of(entry))
+            || replica.is_some_and(|it| it.is_ahead_of(entry) || self.has_later_move(it))
     }
 
     /// Whether the current incarnation of this host should have a replica of the server.
@@ -201,7 +202,9 @@ impl Host {
             .as_ref()
             .is_some_and(|it| it.trusts_copy);
         let is_alone = entry.all_hosts() == [self.options.me];
-        if kept != Kept::Copy || !trusts_copy {
+        let kept = self.kept_after_moves(&entry, (&stored, kept), effects);
+        let is_expected = kept == Kept::Lost && !self.has_replica(&entry);
+        if (kept != Kept::Copy || !trusts_copy) && !is_expected {
             note_kept(&entry, (kept, is_alone), effects);
         }
         if kept == Kept::Lost && is_alone {

@@ -54,6 +54,18 @@ impl Record {
     pub(super) fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
         from.value().map(|incarnations| Self { incarnations })
     }
+
+    pub(super) fn after_move(&self, before: &Entry, ended: &PendingMove, hosts: &[HostId]) -> Self {
+        let incarnation = |host: &HostId| {
+            let old = before.hosts.iter().zip(&self.incarnations);
+            let mut all = old.chain(ended.hosts.iter().zip(&ended.incarnations));
+            all.find(|(it, _)| *it == host).map_or(0, |(_, it)| *it)
+        };
+        let bound = hosts.iter().filter(|_| !before.durable);
+        Self {
+            incarnations: bound.map(incarnation).collect(),
+        }
+    }
 }
 
 pub(super) fn requirements(spec: &ServerSpec) -> Requirements {
@@ -90,6 +102,7 @@ impl Policy for Record {
             has_lost_data: start.kept == Kept::Lost,
             is_recovering: start.kept == Kept::Copy,
             settings: start.settings,
+            has_all_contacts: false,
             ..Config::new(start.me, first)
         };
         match Executive::recover(config, start.seed, start.now, &start.stored, out) {
@@ -139,7 +152,12 @@ impl Policy for Record {
         let comes =
             |coming: &PendingMove| !coming.hosts.is_empty() && !coming.hosts.iter().any(is_gone);
         let pending = catalogue.coming(entry.id);
-        if pending.is_some_and(comes) {
+        if let Some(pending) = pending.filter(|_| catalogue.numbers_moves()) {
+            let number = catalogue.moves(entry.id)?.number;
+            let is_due = !pending.is_cancelled && is_futile(pending, entry, cluster);
+            return is_due.then_some(DirectoryCall::CancelMove(entry.id, number));
+        }
+        if pending.is_some_and(comes) || catalogue.must_await_move(entry) {
             return None;
         }
         if let Some(surplus) = cluster.surplus(entry) {
@@ -152,19 +170,24 @@ impl Policy for Record {
                 instead_of,
             });
         }
-        let instead_of = entry.hosts.iter().copied().find(is_gone);
+        let must_move = |host: &HostId| match entry.durable {
+            true => is_gone(host),
+            false => catalogue.numbers_moves() && catalogue.members().is_leaving(*host),
+        };
+        let instead_of = entry.hosts.iter().copied().find(must_move);
         let wanted = match instead_of {
             Some(_) => 1,
             None => usize::from(catalogue.replicas(entry)) - entry.hosts.len(),
         };
-        if wanted == 0 {
-            return None;
-        }
-        if !entry.durable || cluster.is_bound(entry) {
+        if wanted == 0 || cluster.is_bound(entry) {
             return None;
         }
         let is_reachable = |host: &&HostId| cluster.is_reachable(**host);
-        if entry.hosts.iter().filter(is_reachable).count() <= entry.hosts.len() / 2 {
+        let runs = |host: &&HostId| {
+            is_reachable(host)
+                && self.has_replica(entry, **host, cluster.detector.incarnation(**host))
+        };
+        if entry.hosts.iter().filter(runs).count() <= entry.hosts.len() / 2 {
             // Without a quorum the membership change could not commit.
             return None;
         }
@@ -213,7 +236,7 @@ impl Policy for Record {
         let (server, hosts) = (entry.id, hosts_of(status.replica_ids.iter().copied()));
         let mut known = entry.hosts.clone();
         known.sort_unstable();
-        let is_current = status.serves && !status.changes_members;
+        let is_current = status.serves && !status.changes_members && status.last_move.number == 0;
         (is_current && known != hosts).then_some(DirectoryCall::Moved { server, hosts })
     }
 
@@ -248,6 +271,19 @@ impl Policy for Record {
         generation: u64,
     ) -> Result<Vec<Part>, WireError> {
         Ok(Backup::read(backup)?.bootstraps(ReplicaId(host.0), generation))
+    }
+}
+
+/// Whether a pending move has lost one of its targets, or no longer removes the right replica.
+fn is_futile(pending: &PendingMove, entry: &Entry, cluster: &ClusterView<'_>) -> bool {
+    let is_gone = |&host: &HostId| {
+        let incarnation = cluster.detector.incarnation(host);
+        let has_restarted = incarnation != 0 && !pending.is_for(host, incarnation);
+        !cluster.stays(host) || cluster.is_lost(host) || has_restarted
+    };
+    match pending.hosts[..] {
+        [] => cluster.surplus(entry) != pending.instead_of,
+        _ => pending.hosts.iter().any(is_gone),
     }
 }
 

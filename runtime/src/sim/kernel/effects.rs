@@ -99,6 +99,9 @@ impl SimulatedHost {
             Effect::Tell { to, message } => self.send(to, message, inner),
             Effect::Run(job) => inner.for_kernel(now, place, ForKernel::Run(job)),
             Effect::Close(server) => self.folder.drives.close(server).map_err(Stop::Disk)?,
+            Effect::Discard(servers) => {
+                servers.iter().for_each(|it| self.folder.drives.remove(*it))
+            }
             // A simulated disk has no descriptors.
             Effect::CloseFiles(_) => {}
             Effect::Peers(peers) => self.follow(&peers, inner),

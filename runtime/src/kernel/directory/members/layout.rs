@@ -97,26 +97,48 @@ impl Wire for Members {
     }
 }
 
+/// The flags of a move record. Before cluster version 4 there was only the first.
+const PENDING: u8 = 1;
+/// Set if the fields of cluster version 4 follow.
+const NUMBERED: u8 = 2;
+
 impl Wire for Moves {
     const BYTES_MIN: usize = 4;
     fn write(&self, to: &mut Writer) {
         self.first.write(to);
         to.u16(self.replicas);
-        to.option(self.coming.as_ref(), |to, coming| {
+        let has_more = self.number > 0 || !self.former.is_empty();
+        to.u8((u8::from(self.coming.is_some()) * PENDING) | (u8::from(has_more) * NUMBERED));
+        if has_more {
+            to.varint(self.number);
+            self.former.write(to);
+        }
+        if let Some(coming) = &self.coming {
             coming.hosts.write(to);
             coming.instead_of.write(to);
-        });
+            if self.number > 0 {
+                coming.incarnations.write(to);
+                to.bool(coming.is_cancelled);
+            }
+        }
     }
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Ok(Self {
-            first: from.value()?,
-            replicas: from.u16()?,
-            coming: from.option(|from| {
-                Ok(PendingMove {
-                    hosts: from.value()?,
-                    instead_of: from.value()?,
-                })
-            })?,
-        })
+        let mut moves = Self::begin(from.value()?);
+        moves.replicas = from.u16()?;
+        let flags = from.u8()?;
+        if flags > PENDING | NUMBERED {
+            return Err(WireError::BadValue("the flags of a move"));
+        }
+        if flags & NUMBERED != 0 {
+            (moves.number, moves.former) = (from.varint()?, from.value()?);
+        }
+        if flags & PENDING != 0 {
+            let coming = moves.coming.insert(PendingMove::default());
+            (coming.hosts, coming.instead_of) = from.value()?;
+            if moves.number > 0 {
+                (coming.incarnations, coming.is_cancelled) = (from.value()?, from.bool()?);
+            }
+        }
+        Ok(moves)
     }
 }
