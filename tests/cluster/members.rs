@@ -1,9 +1,9 @@
 //! Hosts join, are replaced and are removed, so a cluster can outlive all of its machines.
 
-use crate::harness::{all, append, call, ledger, with_ledger, within};
+use crate::harness::{Cluster, all, append, call, ledger, with_ledger, within};
 use cmsl_harness::{Process, free_addresses, until};
 use cmsl_runtime::call::method;
-use cmsl_runtime::client::Client;
+use cmsl_runtime::client::{Client, ServerSpec};
 use cmsl_runtime::identity::{HostId, ServerId};
 use cmsl_runtime::status::{self, ServerView};
 use std::fs::{self, File};
@@ -236,6 +236,38 @@ fn replicas_go_to_a_spare_host_by_themselves_and_when_a_host_is_removed() {
     );
     append(&mut client, server, 20);
     assert_eq!(all(&mut client, server), (0..=20).collect::<Vec<_>>());
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn servers_in_memory_leave_a_removed_host_or_are_discarded() {
+    let mut cluster = Cluster::start(3);
+    let mut client = cluster.client();
+    let [lost, moved] = [1, 2].map(|host| {
+        let spec = ServerSpec {
+            durable: false,
+            hosts: vec![HostId(host)],
+            ..ledger(1)
+        };
+        client.create(&spec).unwrap()[0]
+    });
+    append(&mut client, moved, 7);
+    let (data, first) = (cluster.data(0), [cluster.addresses[0]]);
+    let remove = |words: &[&str], hosts_left: usize| {
+        let line = [&["remove", "--data", data.to_str().unwrap()], words].concat();
+        let _ = cmsl_tests::run(kernel(&line)).expect_status(0);
+        until("the removal", || {
+            (status::ask(&first).ok()?.hosts.len() == hosts_left).then_some(())
+        });
+    };
+    remove(&["host3"], 2);
+    cluster.kill(2);
+    cluster.kill(1);
+    cluster.restart(1);
+    remove(&["host2", "--discard-in-memory"], 1);
+    assert!(view(&first, lost).is_none());
+    remove(&["--moved-replicas"], 1);
+    assert_eq!(all(&mut Client::connect(&first).unwrap(), moved), [7]);
 }
 
 /// A peer whose name does not resolve yet must not prevent other hosts from starting.

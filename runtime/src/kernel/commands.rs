@@ -9,6 +9,7 @@ pub(crate) mod arguments;
 mod blob;
 mod byzantine;
 mod configure;
+mod discard;
 mod error;
 mod finalize;
 mod hosts;
@@ -30,6 +31,7 @@ use arguments::{NotRun, is_set, required, value, values};
 pub use blob::{BlobAction, BlobCommand, blob};
 use clap::ArgMatches;
 pub use configure::{Configure, Introduced, configure, first_configuration};
+pub use discard::{Discard, discard};
 pub use error::CommandError;
 pub use finalize::finalize;
 pub(super) use hosts::{addresses, replace_after, shared_key};
@@ -85,6 +87,8 @@ pub enum Command {
         /// The data folder of a running host on this machine.
         data: PathBuf,
     },
+    /// `remove` with an option that deletes data, and the data folder of a running host.
+    Discard(Discard, PathBuf),
     /// Remove a host or a client.
     Remove {
         /// The name of the host or client.
@@ -396,6 +400,9 @@ fn remove_command(matches: &ArgMatches) -> Result<Command, String> {
         ));
     }
     let data = required(matches, "data")?.into();
+    if let Some(discard) = Discard::from_matches(matches)? {
+        return Ok(Command::Discard(discard, data));
+    }
     match (is_set(matches, "plain"), value(matches, "NAME")) {
         (true, None) => Ok(Command::RequireKeys { data }),
         (true, Some(name)) => Err(format!("unknown argument {name}")),

@@ -171,6 +171,9 @@ fn kernel(program: &'static Program, arguments: &[String]) -> i32 {
         Command::RequireKeys { data } => {
             finish("kernel remove", commands::require_keys(&data).map(|()| 0))
         }
+        Command::Discard(what, data) => {
+            finish("kernel remove", commands::discard(&data, &what).map(line))
+        }
         Command::Remove { name, data } => {
             finish("kernel remove", commands::remove(&data, &name).map(|()| 0))
         }

@@ -255,15 +255,28 @@ fn remove() -> Command {
     let about = "Remove a host, a client or a token, or stop accepting unencrypted connections";
     let forms = [
         "BIN kernel remove NAME (--data FOLDER | --key FILE)",
+        "BIN kernel remove NAME --discard-in-memory --data FOLDER",
+        "BIN kernel remove --moved-replicas --data FOLDER",
         "BIN kernel remove --plain --data FOLDER",
     ];
     let name = "A host, which leaves once its replicas have moved to other hosts, or a\n\
                 client or token, which loses access at once";
     let plain = "Accept only encrypted connections from now on. For a cluster that was\n\
                  started with --peers, once all of its hosts have keys";
+    let discard = "Delete the servers that are not durable and have a replica on the\n\
+                   host, instead of moving them";
+    let moved = "Delete the folders that moved replicas have left behind under\n\
+                 release 0.3.0 or earlier, on all hosts";
     admin_command("remove", about, &forms)
         .arg(Arg::new("NAME").help(name))
         .args([data(), byzantine::operator_key(), switch("plain", plain)])
+        .arg(switch("discard-in-memory", discard).conflicts_with_all(["key", "plain"]))
+        .arg(switch("moved-replicas", moved).conflicts_with_all([
+            "NAME",
+            "key",
+            "plain",
+            "discard-in-memory",
+        ]))
         .after_help("With --data, run it on a machine whose host is running.")
 }
 
