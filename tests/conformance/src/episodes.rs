@@ -8,6 +8,7 @@ mod folders;
 mod hosts;
 mod idle;
 mod load;
+mod overlaps;
 mod upgrades;
 
 use crate::clients::{GATE, Habit};
@@ -45,6 +46,10 @@ fn always(_: &Operator) -> bool {
 
 fn has_a_host_to_spare(operator: &Operator) -> bool {
     operator.members.len() > hosts::HOSTS_MIN
+}
+
+fn has_a_free_machine(operator: &Operator) -> bool {
+    operator.members.len() < MACHINES.into()
 }
 
 fn is_original_cluster(operator: &Operator) -> bool {
@@ -101,16 +106,8 @@ const BYZANTINE: &[Episode] = &[
 ];
 
 const ORDINARY: &[Episode] = &[
-    episode(
-        "host added",
-        |it| it.members.len() < MACHINES.into(),
-        hosts::add,
-    ),
-    episode(
-        "hosts balanced",
-        |it| it.members.len() < MACHINES.into(),
-        hosts::balance,
-    ),
+    episode("host added", has_a_free_machine, hosts::add),
+    episode("hosts balanced", has_a_free_machine, hosts::balance),
     episode("host removed", has_a_host_to_spare, hosts::remove),
     episode("host replaced", always, hosts::replace),
     episode(
@@ -121,6 +118,19 @@ const ORDINARY: &[Episode] = &[
     episode("stale copy of a folder", always, folders::stale_copy),
     episode("folder of a replica lost", always, folders::lost_replica),
     episode("tolerance changed", always, hosts::change_tolerance),
+    episode("overlapping changes", always, overlaps::changes),
+    episode(
+        "target of a move removed",
+        has_a_free_machine,
+        overlaps::target_removed,
+    ),
+    episode(
+        "target of a move lost",
+        has_a_free_machine,
+        overlaps::target_lost,
+    ),
+    episode("stale copy during changes", always, overlaps::stale_copy),
+    episode("folder lost during changes", always, overlaps::lost_replica),
     episode("rolling upgrade", runs_first_version, upgrades::rolling),
     episode(
         "upgrade of killed hosts",

@@ -129,6 +129,29 @@ fn hosts_are_balanced_under_every_protocol() {
     assert_episode_conforms("hosts balanced", |it| !it.is_byzantine());
 }
 
+#[test]
+#[ignore = "takes long"]
+fn overlapping_changes_lose_nothing_under_every_protocol() {
+    for episode in [
+        "overlapping changes",
+        "target of a move removed",
+        "target of a move lost",
+        "stale copy during changes",
+        "folder lost during changes",
+    ] {
+        assert_episode_conforms(episode, |it| !it.is_byzantine());
+    }
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn stale_copy_of_an_only_replica_does_not_lead_alone() {
+    let run = run_episode(PROTOCOLS[0], 0, "stale copy during changes");
+    if let Some(failure) = run.expect("threads can be started").failure {
+        panic!("{failure}");
+    }
+}
+
 fn assert_episode_conforms(episode: &'static str, applies: fn(&Protocol) -> bool) {
     for protocol in PROTOCOLS.into_iter().filter(applies) {
         for seed in 0..5 {

@@ -229,6 +229,12 @@ impl Cluster {
         });
     }
 
+    /// Whether the data folder on a machine has a folder for a replica of this server.
+    #[must_use]
+    pub fn has_folder_of(&self, machine: HostId, server: ServerId) -> bool {
+        self.on(machine, move |host, _| host.folder.drives.has_log(server))
+    }
+
     /// Returns the id of the host on a machine, and the names of its fragment files.
     #[must_use]
     pub fn fragments(&self, machine: HostId) -> (HostId, Vec<String>) {

@@ -5,7 +5,7 @@ use super::super::folder::{Identity, known, name};
 use super::super::kernel::Command;
 use super::super::replacement::Invitation;
 use super::Cluster;
-use crate::call::directory::DirectoryCall;
+use crate::call::directory::{DirectoryCall, DirectoryReply};
 use crate::contact::Contact;
 use crate::identity::{HostId, JoinState, ServerId};
 use crate::kernel::backup::MemoryBackup;
@@ -128,6 +128,29 @@ impl Cluster {
         let connector = self.contact()?.connector();
         let placed = connector.with(|client| client.tell_directory(&call));
         placed.map_err(|why| why.to_string())
+    }
+
+    /// Makes the request of `kernel tolerance`, without waiting for the replicas.
+    ///
+    /// # Errors
+    /// Fails if the directory is unavailable or rejects the request.
+    pub fn set_tolerance(
+        &self,
+        server: ServerId,
+        tolerance: u32,
+        replicas: u32,
+    ) -> Result<(), String> {
+        let call = DirectoryCall::SetTolerance {
+            server,
+            tolerance,
+            replicas: Some(replicas),
+        };
+        let set = self.contact()?.connector().with(|client| {
+            client.ask_directory_for(&call, |reply| {
+                matches!(reply, DirectoryReply::Replicas(_)).then_some(())
+            })
+        });
+        set.map_err(|why| why.to_string())
     }
 
     /// Returns the contact that a command finds in the data folder of a random running host.

@@ -3,7 +3,7 @@
 use crate::clients::{GATE, JOURNAL, Request};
 use crate::operator::{MACHINES, Operator, SECOND, Step, Storage};
 use cmsl_runtime::identity::{HostId, ServerId};
-use cmsl_runtime::kernel::commands::{CommandError, Tolerance, set_tolerance};
+use cmsl_runtime::kernel::commands::{CommandError, Tolerance, finalize, set_tolerance};
 use cmsl_runtime::sim::{Cluster, Invitation};
 use cmsl_runtime::status::Availability;
 
@@ -32,10 +32,14 @@ pub(super) fn bootstrap(operator: &mut Operator) -> Step {
     operator.await_health()
 }
 
+pub(super) fn free_machine(operator: &Operator) -> Option<HostId> {
+    let mut machines = (0..MACHINES).map(HostId);
+    machines.find(|machine| !operator.members.contains(machine))
+}
+
 pub(super) fn add(operator: &mut Operator) -> Step {
     operator.maybe_start_noise();
-    let mut free = (0..MACHINES).map(HostId);
-    let free = free.find(|machine| !operator.members.contains(machine));
+    let free = free_machine(operator);
     free.map_or(Ok(()), |machine| operator.invite(machine, Invitation::Add))?;
     operator.pause(SECOND * 2);
     Ok(())
@@ -109,11 +113,28 @@ fn is_balanced(operator: &Operator, names: &[String]) -> Result<(), String> {
     Ok(())
 }
 
+/// Runs `kernel finalize`. A cluster waits an hour for that if it was restored, or if hosts joined or
+/// restarted right after its bootstrap.
+pub(super) fn finalize_version(operator: &Operator) -> Step {
+    operator.insist("kernel finalize", || {
+        let finalized = finalize(&operator.cluster.contact()?);
+        finalized.map(drop).map_err(|why| why.to_string())
+    })
+}
+
 pub(super) fn remove(operator: &mut Operator) -> Step {
+    finalize_version(operator)?;
     let machine = operator.shuffled()[0];
+    operator.maybe_start_noise();
+    request_removal(operator, machine)?;
+    operator.pause(SECOND * 3);
+    operator.calm()?;
+    await_removal(operator, machine)
+}
+
+pub(super) fn request_removal(operator: &mut Operator, machine: HostId) -> Step {
     let (name, id) = (Cluster::name(machine), operator.cluster.id(machine));
     let is_listed = |operator: &Operator| operator.status().hosts.iter().any(|host| host.id == id);
-    operator.maybe_start_noise();
     operator.note(format!("kernel remove {name}"));
     // The command may have taken effect although it has failed.
     operator.insist("kernel remove", || match is_listed(operator) {
@@ -121,12 +142,18 @@ pub(super) fn remove(operator: &mut Operator) -> Step {
         false => Ok(()),
     })?;
     operator.members.remove(&machine);
-    operator.pause(SECOND * 3);
-    operator.calm()?;
+    Ok(())
+}
+
+/// Waits until a host has left, and then destroys its data.
+pub(super) fn await_removal(operator: &mut Operator, machine: HostId) -> Step {
+    let (name, id) = (Cluster::name(machine), operator.cluster.id(machine));
     // A host that is unreachable at the moment of its removal may never be notified.
     let is_notified = !operator.had_faults();
-    // The replica of a volatile server does not move, and would keep the host in the cluster.
-    operator.renew_volatile()?;
+    // A server that has lost its state cannot move, and would keep the host in the cluster.
+    if !operator.has_volatile_survived() {
+        operator.renew_volatile()?;
+    }
     operator.insist("removing a host", || {
         let cluster = &operator.cluster;
         if operator.members.iter().any(|it| cluster.lists(*it, id)) {

@@ -3,7 +3,7 @@
 use super::{Operator, Step};
 use crate::clients::{GATE, JOURNAL, RELAY, TURN};
 use cmsl_runtime::client::{CallError, Client, Model, ServerSpec};
-use cmsl_runtime::identity::HostId;
+use cmsl_runtime::identity::{HostId, ServerId};
 use cmsl_runtime::status::{ClusterStatus, ServerView};
 
 /// The tolerance of every server that has more than one replica.
@@ -53,6 +53,31 @@ impl Operator {
         (class, name): (&str, &str),
         storage: Storage,
     ) -> Step {
+        let spec = self.spec(machines, (class, name), storage)?;
+        self.create_from(name, &spec).map(drop)
+    }
+
+    /// Creates a durable journal without preferred hosts.
+    pub(crate) fn create_with_replicas(
+        &self,
+        name: &str,
+        tolerance: u32,
+        replicas: u32,
+    ) -> Step<ServerId> {
+        let spec = ServerSpec {
+            tolerance,
+            replicas,
+            ..self.spec(Vec::new(), ("journal", name), Storage::Durable)?
+        };
+        self.create_from(name, &spec)
+    }
+
+    fn spec(
+        &self,
+        machines: Vec<HostId>,
+        (class, name): (&str, &str),
+        storage: Storage,
+    ) -> Step<ServerSpec> {
         let (class, protocol) = self.protocol.casting(class);
         let known = self.version.program().class(class);
         let constructor = known.and_then(|it| it.calls.iter().find(|(name, _)| *name == class));
@@ -63,7 +88,7 @@ impl Operator {
         if name == GATE {
             args.extend(TURN.as_secs_f64().to_le_bytes());
         }
-        let spec = ServerSpec {
+        Ok(ServerSpec {
             class: class.to_owned(),
             args,
             tolerance: if self.replicas == Some(1) {
@@ -83,11 +108,14 @@ impl Operator {
             name: Some(name.to_owned()),
             durable: storage == Storage::Durable,
             ..ServerSpec::default()
-        };
-        self.insist(&format!("creating {name}"), || {
-            self.command(|client| match client.find(&[class], name)? {
-                Some(_) => Ok(()),
-                None => client.create(&spec).map(drop),
+        })
+    }
+
+    fn create_from(&self, name: &str, spec: &ServerSpec) -> Step<ServerId> {
+        let server = self.insist(&format!("creating {name}"), || {
+            self.command(|client| match client.find(&[spec.class.as_str()], name)? {
+                Some((_, server)) => Ok(server),
+                None => client.create(spec).map(|servers| servers[0]),
             })
         })?;
         let hosts = self
@@ -96,7 +124,7 @@ impl Operator {
             .map(|it| (it.0 + 1).to_string());
         let hosts = Vec::from_iter(hosts).join(", ");
         self.note(format!("{name} is created on the hosts {hosts}"));
-        Ok(())
+        Ok(server)
     }
 
     /// Creates the journal and the relay, which most clients call.
@@ -133,7 +161,7 @@ impl Operator {
 
     /// Whether the volatile server must still have its state. A replica that was unreachable may
     /// count as failed, so after any such fault, one exit can exceed the tolerance.
-    pub(super) fn has_volatile_survived(&self) -> bool {
+    pub(crate) fn has_volatile_survived(&self) -> bool {
         let tolerated = if self.noise.was_heard { 0 } else { TOLERANCE };
         !self.protocol.is_byzantine() && self.cluster.exits() - self.exits <= u64::from(tolerated)
     }
