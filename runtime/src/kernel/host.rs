@@ -364,13 +364,13 @@ impl Host {
             effects.push(Effect::Heartbeat(self.heartbeat()));
             self.follow_version(effects)?;
             self.end_orphans(now, effects)?;
+            let attended = self.next_attended(now);
             match self.byzantine {
                 Some(_) => self.tend_configuration(now, effects)?,
-                None => self.tend_placement(now, effects)?,
+                None => self.tend_placement(&attended, now, effects)?,
             }
             self.note_waiting(now, effects);
             self.tend_damage(now, effects)?;
-            let attended = self.next_attended(now);
             self.notice(&attended, now, effects);
             self.tend_clocks(&attended, now, effects)?;
             self.tend_space(&attended, now, effects)?;

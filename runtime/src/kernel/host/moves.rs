@@ -44,7 +44,8 @@ pub(super) struct Planning {
 impl Planning {
     pub fn new(now: Time) -> Self {
         Self {
-            requested: now,
+            // A new cluster must finalize its version before another host can join.
+            requested: now - TEND_AGAIN,
             searched: None,
             balanced: false,
             awaited: None,
@@ -61,11 +62,12 @@ impl Host {
     /// Drives the replicas toward their target placement. Called at each heartbeat.
     pub(super) fn tend_placement(
         &mut self,
+        attended: &[ServerId],
         now: Time,
         effects: &mut Vec<Effect>,
     ) -> Result<(), Fatal> {
         self.change_groups(now, effects)?;
-        self.tend_outdated(now, effects)?;
+        self.tend_outdated(attended, now, effects)?;
         let (mut calls, leads) = (Vec::new(), self.leads_directory());
         if leads && now.since(self.planning.requested) >= TEND_AGAIN {
             calls.extend(self.next_version_call());

@@ -123,14 +123,16 @@ impl Host {
         Kept::Lost
     }
 
-    /// Sends a marker if one is needed, and tells each replica that is recovering alone which others
-    /// there may be. Called at each heartbeat.
+    /// Sends a marker if one is needed, and tells each of these replicas that is recovering alone which
+    /// others there may be. Called at each heartbeat.
     pub(super) fn tend_outdated(
         &mut self,
+        servers: &[ServerId],
         now: Time,
         effects: &mut Vec<Effect>,
     ) -> Result<(), Fatal> {
-        let alone = self.awake_replicas().filter(|replica| {
+        let replicas = servers.iter().filter_map(|it| self.replicas.get(it));
+        let alone = replicas.filter(|it| !it.is_quiet()).filter(|replica| {
             let status = replica.protocol_status();
             status.leadership.is_some()
                 && !status.votes
