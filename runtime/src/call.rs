@@ -41,7 +41,7 @@ pub const ROLL_BACK: u64 = READ_ONLY - 4;
 /// The rejection is committed like any reply, so no other copy of the call can be executed later.
 pub(crate) const REFUSE: u64 = READ_ONLY - 5;
 
-/// Part of the message with which a host refuses a call for lack of disk space.
+/// Part of the message with which a host refuses a call for lack of disk space or memory.
 pub(crate) const NO_SPACE: &str = "was not executed, because host";
 
 /// Reserved method number: a time follows, and then the actual call, in which `now ()` must not

@@ -24,6 +24,7 @@ mod link;
 pub mod log;
 
 pub mod membership;
+pub mod memory;
 pub mod metrics;
 pub mod options;
 pub mod probe;

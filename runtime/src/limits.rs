@@ -19,9 +19,11 @@
 //! Unwinding starts only where a value is created or a loop iteration begins, never under a lock.
 
 mod interrupt;
+mod shortage;
 
 pub use interrupt::Interrupt;
 pub(crate) use interrupt::{ABANDONED, is_interrupted, sleep};
+pub(crate) use shortage::Shortage;
 
 use crate::output::log_line;
 use std::any::Any;

@@ -21,7 +21,7 @@ pub use crate::transport::{FROM_CLIENT, TO_CLIENT};
 use crate::blob;
 use crate::identity::{HostId, HostInfo, JoinState, RequestId, ServerId, SignedConfiguration};
 use crate::protocol::Endorsement;
-use crate::status::{DiskSpace, HostStatus, Versions};
+use crate::status::{DiskSpace, HostStatus, MemorySpace, Versions};
 use crate::transport::KIND_MIN;
 use crate::wire::{Reader, Wire, WireError, Writer};
 
@@ -388,6 +388,8 @@ pub enum ToPeer<'a> {
         /// The token of its last [`Offer`], or `None` if the sender has no replica.
         token: Option<u64>,
     },
+    /// The sender's memory, after each measurement. Needs cluster version 4.
+    Memory(MemorySpace),
 }
 
 /// An idle replica's offer to stop its heartbeats.
@@ -469,6 +471,10 @@ impl<'a> ToPeer<'a> {
                 server.write(to);
                 token.write(to);
             }
+            Self::Memory(space) => {
+                to.u8(9);
+                space.write(to);
+            }
         }
     }
 
@@ -530,6 +536,7 @@ impl<'a> ToPeer<'a> {
                 server: from.value()?,
                 token: from.value()?,
             },
+            9 => Self::Memory(from.value()?),
             _ => return Err(WireError::BadTag("peer message")),
         };
         from.finish()?;

@@ -403,6 +403,9 @@ pub trait Service: Send {
         None
     }
 
+    /// Makes a garbage collection due, because memory is low.
+    fn collect_soon(&mut self) {}
+
     /// Removes some of the garbage, in a short time however much there is. Dropping the result frees
     /// the memory, which can be slow.
     fn sweep(&mut self, _garbage: &mut Garbage) -> Box<dyn Send> {

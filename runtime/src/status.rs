@@ -15,6 +15,7 @@
 mod ask;
 mod gather;
 mod json;
+mod memory;
 mod merge;
 mod serving;
 mod stores;
@@ -35,6 +36,9 @@ use std::time::Duration;
 #[cfg(feature = "host")]
 pub(crate) use ask::ask_rounds;
 pub use ask::{NoAnswer, ask, ask_with};
+#[cfg(feature = "host")]
+pub(crate) use memory::MEMORY_VERSION;
+pub use memory::{MemoryPressure, MemorySource, MemorySpace, MemoryStatus};
 pub use stores::{Care, StoreReport, StoreStatus};
 
 /// The status of one replica, as reported by its own host.
@@ -273,6 +277,8 @@ pub struct HostStatus {
     pub clock: ClockStatus,
     /// Disk space, or `None` if the host has no data folder.
     pub disk: Option<DiskSpace>,
+    /// `None` if the host runs release 0.3.0.
+    pub memory: Option<MemoryStatus>,
     /// The hosts of the cluster, and whether each is reachable from `me`.
     pub hosts: Vec<HostInfo>,
     /// The running servers according to `me`, ordered by id.
@@ -347,6 +353,8 @@ pub struct HostView {
     pub clock: ClockStatus,
     /// Disk space, or `None` if the host has no data folder.
     pub disk: Option<DiskSpace>,
+    /// `None` if the host runs release 0.3.0.
+    pub memory: Option<MemoryStatus>,
     /// The other hosts that answered and cannot reach this one.
     pub unheard_by: Vec<HostId>,
     /// The carrier (multicast, UDP or TCP) that the host uses for packets to each other host. Empty

@@ -57,7 +57,15 @@ pub fn samples(target: &str) -> Vec<(String, Vec<u8>)> {
         "logical" => numbered(logical()).collect(),
         "backoff" => numbered(backoff()).collect(),
         "register" => numbered(register()).collect(),
-        "clients" => numbered([clients(), status::about_space().into()].concat()).collect(),
+        "clients" => numbered(
+            [
+                clients(),
+                status::about_space().into(),
+                vec![status::with_memory()],
+            ]
+            .concat(),
+        )
+        .collect(),
         "directory" => numbered(directory()).collect(),
         "blobs" => numbered(blobs::blobs()).collect(),
         "log" => numbered(vec![log()]).collect(),
@@ -292,6 +300,7 @@ fn peers() -> Vec<Vec<u8>> {
     [heartbeat, state, offer, quiet]
         .into_iter()
         .chain(messages)
+        .chain([encoded(ToPeer::Memory(Default::default()))])
         .collect()
 }
 

@@ -29,7 +29,8 @@ use tokio::sync::oneshot;
 
 /// The options of `BIN kernel` that are builder methods here. Error messages name the method
 /// instead.
-const FLAGS: [&str; 7] = [
+const FLAGS: [&str; 8] = [
+    "memory-mib",
     "listen",
     "address",
     "peers",
@@ -189,6 +190,12 @@ impl HostBuilder {
         self
     }
 
+    /// Sets the memory budget of the host's servers, in MiB. They stop growing before their estimated
+    /// use reaches it. Takes precedence over `CMSL_MEMORY_MIB`; by default there is no budget.
+    pub fn memory_mib(self, mib: u32) -> Self {
+        self.flag("memory-mib", mib.to_string())
+    }
+
     /// Sets the memory limit of one call, in MiB. Takes precedence over `CMSL_CALL_MIB`; the
     /// default is 256.
     pub fn call_memory_mib(mut self, mib: u32) -> Self {
@@ -225,8 +232,12 @@ impl HostBuilder {
         let options = match self.options() {
             Ok(options) => options,
             Err(why) => {
-                let method =
-                    |why: String, flag| why.replace(&format!("--{flag}"), &format!(".{flag}()"));
+                let method = |why: String, flag: &str| {
+                    why.replace(
+                        &format!("--{flag}"),
+                        &format!(".{}()", flag.replace('-', "_")),
+                    )
+                };
                 return started(Err(FLAGS.into_iter().fold(why, method)));
             }
         };

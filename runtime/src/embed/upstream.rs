@@ -148,7 +148,7 @@ pub fn is_withdrawn(reply: &Reply) -> bool {
 /// The reason why a server has raised an exception without starting the method.
 pub enum Refused {
     KeyReused,
-    /// The server runs another version of the program, or a disk is full. The request id is still unused.
+    /// The server runs another version of the program, or a host lacks space. The request id is still unused.
     ForNow,
     /// Too many calls are waiting. The request id is still unused.
     QueueIsFull,

@@ -16,6 +16,7 @@ mod index;
 mod members;
 mod moves;
 mod placement;
+mod room;
 mod stores;
 mod tokens;
 mod tolerance;
@@ -37,7 +38,7 @@ use crate::object::ServerClass;
 use crate::object::{Damaged, Environment, Execution, Service, Verdict};
 use crate::protocol::REPLICAS_MAX;
 use crate::wire::Wire;
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// Maximum number of servers that one CMSL expression `server C[n]` may create.
@@ -48,6 +49,8 @@ pub const SERVERS_PER_CREATION_MAX: u32 = 4096;
 pub struct Shared {
     /// Written by the kernel: the hosts, with their reachability and incarnations.
     pub hosts: Vec<HostIncarnation>,
+    /// Written by the kernel: the number of new replicas that fit into the memory of each host, if known.
+    pub room: BTreeMap<HostId, u64>,
     /// Written by the kernel: the operator key, if the cluster is Byzantine.
     pub operator: Option<PublicKey>,
     /// Written by the kernel: the id of this host's build, if the cluster is Byzantine.
@@ -246,7 +249,7 @@ impl Directory {
             disjoint: spec.disjoint,
             alive_only,
         };
-        let placed = place(wanted, &loads);
+        let placed = place(wanted, &self.avoiding_full_hosts(loads));
         let starting = |id: &HostId| {
             hosts
                 .iter()
@@ -266,6 +269,7 @@ impl Directory {
             }
             exhausted(spec, few)
         })?;
+        self.check_room(spec, &sets)?;
         let numbered = sets.into_iter().zip(self.live.next()..);
         let affinity = Some(Affinity::of(spec, ServerId(self.live.next())));
         let begin = numbered

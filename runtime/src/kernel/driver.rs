@@ -29,6 +29,7 @@ mod fragments;
 mod greedy;
 mod limits;
 mod logger;
+mod memory;
 mod metrics;
 mod outbox;
 mod process;
@@ -128,6 +129,7 @@ pub(super) struct Driver {
     limits: CallLimits,
     /// The configured reserve of free disk space, in bytes. `None` selects the default.
     disk_reserve: Option<u64>,
+    encodings: Arc<memory::Encodings>,
     /// Scheduler for methods that run on separate threads.
     turns: Arc<Turns<Job>>,
     /// Threads for methods that have exceeded their memory limit.

@@ -19,6 +19,7 @@ mod elsewhere;
 mod events;
 mod joining;
 mod members;
+mod memory;
 mod moves;
 mod options;
 mod orphans;
@@ -44,6 +45,7 @@ use super::clocks::Clocks;
 use super::directory::{HostIncarnation, Shared};
 use super::fatal::Fatal;
 use super::membership::{FailureDetector, ProgramId};
+use super::memory::Memory;
 use super::replica::{ClientId, Done, ForHost, Replica};
 use crate::clock::Time;
 use crate::identity::{HostId, ServerId};
@@ -128,6 +130,7 @@ pub struct Host {
     stopping: Stopping,
     space: Space,
     disks: Disks,
+    memory: Memory,
     /// `None` unless the program uses blobs.
     stores: Option<Stores>,
     upgrade: Upgrade,
@@ -199,6 +202,7 @@ impl Host {
             stopping: Stopping::default(),
             space: Space::default(),
             disks: Disks::default(),
+            memory: Memory::default(),
         };
         // A heartbeat, which carries the time, can be requested before the first event.
         host.seen.now = now;
@@ -293,6 +297,10 @@ impl Host {
             Event::HandOver => self.hand_over(now, effects),
             Event::Tick => self.tick(now, effects),
             Event::Disk(space) => self.disk_measured(space, now, effects),
+            Event::Memory(reading) => {
+                self.memory_measured(reading, effects);
+                Ok(())
+            }
             Event::Executed { finished, took } => {
                 let server = finished.server;
                 self.visit(server, now, effects, |replica, cx| {

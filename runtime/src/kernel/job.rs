@@ -15,7 +15,7 @@ use super::replica::ClientId;
 use crate::call::{Call, NEVER, REFRESH, REFUSE, SETTLE};
 
 use crate::identity::ServerId;
-use crate::limits::{ABANDONED, CallLimits, Interrupt};
+use crate::limits::{ABANDONED, CallLimits, Interrupt, Shortage};
 use crate::object::{self, EFFECT_BYTES_MAX, Environment, Execution, Service, Verdict};
 use crate::protocol::{self, Bytes, Journaled, Step, Ticket};
 use std::collections::BTreeMap;
@@ -58,6 +58,10 @@ pub struct Job {
     /// Whether the operator has declared the source code unchanged since release 0.2.0 ran it.
     pub(super) assumes_unchanged: bool,
     pub(super) interrupt: Interrupt,
+    /// Set if the call must not enlarge the state.
+    pub(super) shortage: Option<Shortage>,
+    /// The most memory that the host can spare for the call.
+    pub(super) spare_bytes: u64,
 }
 
 /// Whether this program can complete a call that an earlier leader or process may already have
@@ -132,6 +136,7 @@ impl Job {
     pub fn within(mut self, limits: CallLimits) -> Self {
         if self.environment.limits != CallLimits::DETERMINISTIC {
             self.environment.limits = limits;
+            self.environment.limits.memory_bytes = limits.memory_bytes.min(self.spare_bytes);
         }
         self
     }
@@ -223,7 +228,10 @@ impl Job {
             self.outcome = Outcome::LeftOpen;
             return self.instead(Vec::new());
         }
-        let execution = self.interrupt.clone().watch(|| self.execute(call));
+        let execution = self.interrupt.clone().watch(|| match self.shortage.take() {
+            Some(shortage) => shortage.during(|| self.execute(call)),
+            None => self.execute(call),
+        });
         // Where all replicas execute, each is interrupted at another point, so nothing can be kept.
         let is_alone = self.environment.limits != CallLimits::DETERMINISTIC;
         if !self.interrupt.is_raised() || (is_alone && self.service.has_survived_interrupt()) {

@@ -4,7 +4,7 @@ use super::counters::{BUCKET_BOUNDS, Counters, Times};
 use super::host::ListedReplica;
 use super::keeper::Traffic;
 
-use crate::status::{DiskSpace, WriteTimes};
+use crate::status::{DiskSpace, MemoryStatus, WriteTimes};
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -24,6 +24,7 @@ pub struct Metrics {
     pub clients: usize,
     /// Number of replicas that have been stopped or wait for a repair.
     pub damaged: usize,
+    pub memory: MemoryStatus,
     /// The replicas on this host.
     pub replicas: Vec<ListedReplica>,
 }
@@ -361,6 +362,7 @@ impl Metrics {
         histogram(&mut text, "cmsl_method_seconds", help, methods);
         let help = "Time from the arrival of a call at this host until its response.";
         histogram(&mut text, "cmsl_call_seconds", help, calls);
+        self.render_memory(&mut text);
         for gauge in &GAUGES {
             self.servers(&mut text, gauge);
         }
@@ -385,6 +387,52 @@ impl Metrics {
         text
     }
 
+    fn render_memory(&self, text: &mut String) {
+        let gauges = self.memory.space.into_iter().flat_map(|space| {
+            [
+                (
+                    "cmsl_memory_limit_bytes",
+                    "The memory limit that leaves the host the least room.",
+                    space.limit_bytes,
+                ),
+                (
+                    "cmsl_memory_used_bytes",
+                    "Memory that the host uses, as that limit counts it.",
+                    space.used_bytes,
+                ),
+                (
+                    "cmsl_memory_free_bytes",
+                    "Memory that the host can still obtain.",
+                    space.free_bytes,
+                ),
+                (
+                    "cmsl_memory_reserve_bytes",
+                    "Free memory below which the host refuses growth.",
+                    space.reserve_bytes,
+                ),
+                (
+                    "cmsl_memory_pressure",
+                    "0 if there is enough memory, 1 if it is low, 2 or 3 if growth is refused.",
+                    space.pressure as u64,
+                ),
+            ]
+        });
+        for (name, help, value) in gauges {
+            head(text, name, "gauge", help);
+            let _ = writeln!(text, "{name} {value}");
+        }
+        let name = "cmsl_state_bytes";
+        head(
+            text,
+            name,
+            "gauge",
+            "Estimated size of the state in a snapshot.",
+        );
+        self.samples(text, name, &|it| {
+            self.memory.state_bytes_of(it.replica.server)
+        });
+    }
+
     /// Renders the metrics that only a Byzantine cluster has.
     fn audit(&self, text: &mut String) {
         let name = "cmsl_wrong_checkpoints_total";
@@ -403,6 +451,15 @@ impl Metrics {
 
     fn servers(&self, text: &mut String, (name, kind, help, value): &Gauge) {
         head(text, name, kind, help);
+        self.samples(text, name, value);
+    }
+
+    fn samples(
+        &self,
+        text: &mut String,
+        name: &str,
+        value: &dyn Fn(&ListedReplica) -> Option<u64>,
+    ) {
         for listed in &self.replicas {
             let Some(value) = value(listed) else { continue };
             let _ = writeln!(
@@ -484,6 +541,7 @@ mod tests {
             hosts: vec![("h2".to_owned(), false)],
             clients: 2,
             damaged: 1,
+            memory: MemoryStatus::default(),
             replicas: vec![listed(3, true), listed(4, false)],
         };
         let text = figures.render(Some(17));

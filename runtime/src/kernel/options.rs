@@ -54,6 +54,8 @@ pub struct KernelOptions {
     pub announces: bool,
     /// The time for which a host must be unreachable before its replicas move to other hosts.
     pub replace_after: Duration,
+    /// The value of `--memory-mib`, in bytes.
+    pub memory_bytes: Option<u64>,
     /// The data folder, or `None` to store nothing, which is allowed only for a host that runs
     /// alone.
     pub data: Option<PathBuf>,
@@ -151,6 +153,7 @@ impl KernelOptions {
             invitation: None,
             announces: false,
             replace_after: replace_after(matches)?,
+            memory_bytes: memory_bytes(matches)?,
             name,
             listen,
             data,
@@ -261,6 +264,15 @@ impl KernelOptions {
     }
 }
 
+/// Parses `--memory-mib`.
+pub(super) fn memory_bytes(matches: &ArgMatches) -> Result<Option<u64>, String> {
+    let parse = |text: &str| match text.parse::<u32>() {
+        Ok(mib @ 1..) => Ok(u64::from(mib) << 20),
+        _ => Err(format!("--memory-mib {text}: not a number of MiB above 0")),
+    };
+    value(matches, "memory-mib").map(parse).transpose()
+}
+
 fn peers(list: &str) -> Result<BTreeMap<String, String>, String> {
     let mut peers = BTreeMap::new();
     for item in list.split(',') {
@@ -311,6 +323,10 @@ mod tests {
         assert!(wrong(&format!("{bad}a=127.0.0.1:1,a=127.0.0.1:2")).contains("named twice"));
         assert!(wrong("--name a --listen 127.0.0.1:1").starts_with("--data is missing"));
         assert!(wrong("--name a --listen 127.0.0.1:1 --volatile --log xml").contains("--log xml"));
+        for mib in ["0", "1G"] {
+            let line = format!("--name a --listen 127.0.0.1:1 --volatile --memory-mib {mib}");
+            assert!(wrong(&line).contains("not a number of MiB above 0"));
+        }
         let forgetful = wrong("--name a --listen 127.0.0.1:1 --volatile --written-by s.json");
         assert!(forgetful.contains("--written-by is for a host with --data"));
         let forgetful = format!("{bad}a=127.0.0.1:1,b=127.0.0.1:2");

@@ -21,6 +21,7 @@ mod quiescence;
 mod quiet;
 mod requests;
 mod show;
+mod size;
 mod space;
 #[cfg(test)]
 mod tests;
@@ -56,6 +57,7 @@ use super::fatal::Fatal;
 use super::host::{Activity, Effect, Slot, Urgency};
 use super::job::Incarnation;
 use super::membership::FailureDetector;
+use super::memory::Memory;
 use crate::blob::Census;
 use crate::client::Connector;
 use crate::clock::Time;
@@ -83,6 +85,7 @@ pub(super) struct HostContext<'a> {
     pub effects: &'a mut Vec<Effect>,
     pub for_host: &'a mut Vec<(ServerId, ForHost)>,
     pub counters: &'a mut Counters,
+    pub memory: &'a mut Memory,
     pub logs_calls: bool,
     pub clocks: &'a Clocks,
     pub detector: &'a FailureDetector,
@@ -143,6 +146,7 @@ pub struct Replica {
     versions: Versions,
     watched: Watched,
     space: Space,
+    size: size::Size,
     /// The time until which `now ()` is frozen because it is ahead of the clock, if it is.
     frozen_until: Option<Time>,
     /// The latest bound on `now ()`. A busy service is away with a job at almost every heartbeat.
@@ -186,6 +190,7 @@ impl Replica {
             versions: Versions::default(),
             watched: Watched::default(),
             space: Space::default(),
+            size: size::Size::default(),
             frozen_until: None,
             time_bound: None,
             census: None,

@@ -146,6 +146,10 @@ impl Agenda {
         self.has_backlog
     }
 
+    pub(super) fn timer(&self, number: u64) -> Option<&Arc<Entry>> {
+        self.timers.get(&(0, number))
+    }
+
     pub(super) fn first_timer(&self) -> Option<&Arc<Entry>> {
         self.timers_by_due.get_min().map(|(_, timer)| timer)
     }

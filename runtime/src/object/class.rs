@@ -21,6 +21,9 @@ pub trait Attribute: Any + Send {
     /// Returns [`Value::NOMINAL_BYTES`].
     fn nominal_bytes(&self) -> usize;
 
+    /// Estimates the size of the value's encoding, less that of `old`.
+    fn growth(&self, old: Option<&dyn Attribute>) -> i64;
+
     /// Replaces the value with a decoded one.
     ///
     /// # Errors
@@ -66,6 +69,15 @@ impl<T: Value> Attribute for T {
 
     fn nominal_bytes(&self) -> usize {
         T::NOMINAL_BYTES
+    }
+
+    fn growth(&self, old: Option<&dyn Attribute>) -> i64 {
+        let bytes = |value: &T| value.encoded_bytes(usize::MAX) as i64;
+        match old.and_then(|old| (old as &dyn Any).downcast_ref()) {
+            Some(old) if self.is_identical(old) => 0,
+            Some(old) => bytes(self) - bytes(old),
+            None => bytes(self),
+        }
     }
 
     fn decode(&mut self, from: &mut Decoder<'_>) -> Result<(), Damaged> {

@@ -27,6 +27,7 @@
 mod collector;
 mod command;
 mod frozen;
+mod growth;
 mod ids;
 mod load;
 mod marking;

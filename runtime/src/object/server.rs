@@ -530,6 +530,10 @@ impl Service for Replica {
         self.heap_mut().marking()
     }
 
+    fn collect_soon(&mut self) {
+        self.heap_mut().collect_soon();
+    }
+
     fn sweep(&mut self, garbage: &mut Garbage) -> Box<dyn Send> {
         Box::new(self.heap_mut().sweep(garbage))
     }

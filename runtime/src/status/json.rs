@@ -2,8 +2,8 @@
 //! appeared in a release are never removed or reordered.
 
 use super::{
-    Availability, ClusterStatus, DiskSpace, MainStatus, ReplicaStatus, Running, ServerView,
-    WriteTimes, hex,
+    Availability, ClusterStatus, DiskSpace, MainStatus, MemorySpace, ReplicaStatus, Running,
+    ServerView, WriteTimes, hex,
 };
 use crate::identity::{HostId, HostInfo};
 use crate::json::{Json, Layout};
@@ -47,6 +47,7 @@ impl ClusterStatus {
             ])
         };
         let disk = answer.and_then(|answer| answer.disk);
+        let memory = answer.and_then(|answer| answer.memory.as_ref()?.space);
         let cluster = answer.map(|answer| answer.cluster).filter(|id| *id != 0);
         let main = answer.and_then(|answer| answer.main.as_ref());
         let clock = answer.map(|answer| answer.clock);
@@ -76,6 +77,7 @@ impl ClusterStatus {
                 "supported_version",
                 answer.map(|it| u32::from(it.versions.supported)).into(),
             ),
+            ("memory", memory.map(MemorySpace::to_json).into()),
         ])
     }
 
@@ -164,6 +166,7 @@ impl ClusterStatus {
                     ("window_seconds", ids.window_seconds.into()),
                 ]),
             ),
+            ("state_bytes", self.state_bytes(host, replica.server).into()),
         ])
     }
 

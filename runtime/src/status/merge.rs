@@ -54,6 +54,7 @@ impl ClusterStatus {
                 writes: report.writes,
                 clock: report.clock,
                 disk: report.disk,
+                memory: report.memory.clone(),
                 unheard_by: unheard_by(*id, reports),
                 carriers: report.carriers.clone(),
                 cluster: report.cluster,

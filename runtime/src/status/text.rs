@@ -159,6 +159,12 @@ fn up(status: &ClusterStatus, answer: &HostView) -> String {
             );
         }
     }
+    text.extend(
+        answer
+            .memory
+            .as_ref()
+            .and_then(|it| Some(it.space?.to_text())),
+    );
     text
 }
 
@@ -293,9 +299,11 @@ fn render_server(status: &ClusterStatus, view: &ServerView, width: usize, text: 
             None if replica.unreadable.is_some() => "unreadable".to_owned(),
             None => "busy".to_owned(),
         };
+        let size = status.state_bytes(*id, about.server);
+        let size = size.map_or_else(String::new, |bytes| format!("  size {}", size_text(bytes)));
         let _ = writeln!(
             text,
-            "    {name:width$}  {role:7}  committed {}  {round} {}  state {}{}",
+            "    {name:width$}  {role:7}  committed {}  {round} {}  state {}{size}{}",
             replica.issued,
             replica.ballot,
             hash.get(..HASH_SHOWN).unwrap_or(&hash),
@@ -421,6 +429,7 @@ mod tests {
             cluster: 1,
             initial_hosts: Vec::new(),
             main: None,
+            memory: None,
             byzantine: None,
             stores: Vec::new(),
             me,

@@ -258,6 +258,10 @@ impl Wire for HostStatus {
         self.main.write(to);
         self.versions.write(to);
         self.stores.write(to);
+        // The report of cluster version 3 ends here.
+        if let Some(memory) = &self.memory {
+            memory.write(to);
+        }
     }
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
         Ok(Self {
@@ -282,6 +286,7 @@ impl Wire for HostStatus {
             main: from.value()?,
             versions: from.value()?,
             stores: from.value()?,
+            memory: (from.remaining() > 0).then(|| from.value()).transpose()?,
         })
     }
 }

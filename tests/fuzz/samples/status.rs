@@ -5,18 +5,28 @@ use std::time::Duration;
 use cmsl_runtime::identity::{HostId, Reads, Replication, ServerId};
 use cmsl_runtime::message::{ToClient, ToKernel};
 use cmsl_runtime::status::{
-    Care, DiskSpace, HostStatus, ReplicaStatus, Running, ServerStatus, StoreReport, StoreStatus,
-    WriteTimes,
+    Care, DiskSpace, HostStatus, MemorySpace, MemoryStatus, ReplicaStatus, Running, ServerStatus,
+    StoreReport, StoreStatus, WriteTimes,
 };
 use cmsl_runtime::transport::Carrier;
 use cmsl_runtime::wire::Wire;
 
 use super::{hosts, request};
 
+/// The status of cluster version 4.
+pub(super) fn with_memory() -> Vec<u8> {
+    let mut memory = MemoryStatus::default();
+    memory.space = Some(MemorySpace::default());
+    memory.state_bytes = vec![(ServerId(3), 4096)];
+    let memory = Some(memory);
+    ToClient::Status(Box::new(HostStatus { memory, ..status() })).to_bytes()
+}
+
 pub(super) fn status() -> HostStatus {
     HostStatus {
         versions: Default::default(),
         byzantine: None,
+        memory: None,
         cluster: 7,
         initial_hosts: vec!["a".to_owned()],
         main: Some(cmsl_runtime::status::MainStatus {

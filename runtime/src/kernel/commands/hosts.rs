@@ -7,7 +7,7 @@ use crate::contact::{address, is_address};
 use crate::identity::{HostId, JoinState, Secret};
 use crate::kernel::gateway::GatewayOptions;
 use crate::kernel::host::Peer;
-use crate::kernel::options::{KernelOptions, REPLACE_AFTER};
+use crate::kernel::options::{KernelOptions, REPLACE_AFTER, memory_bytes};
 use crate::kernel::watching::Watching;
 use crate::storage::{NodeIdentity, read_invitation};
 use clap::ArgMatches;
@@ -86,6 +86,7 @@ pub(super) fn first_host(matches: &ArgMatches) -> Result<KernelOptions, String> 
         invitation: None,
         announces: false,
         replace_after: replace_after(matches)?,
+        memory_bytes: memory_bytes(matches)?,
         name,
         listen,
         data: Some(data),
@@ -207,6 +208,7 @@ pub(super) fn host(
         joins,
         announces: node_identity.byzantine.is_none(),
         replace_after: replace_after(matches)?,
+        memory_bytes: memory_bytes(matches)?,
         name: node_identity.host.clone(),
         listen,
         data: Some(data),

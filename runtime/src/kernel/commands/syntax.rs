@@ -69,6 +69,7 @@ pub(super) fn kernel() -> Command {
             "Store nothing on disk. Only for a host that runs alone",
         ))
         .arg(temporary())
+        .arg(memory_mib())
         .args(monitoring())
         .args(gateway::arguments())
         .arg(with_parent())
@@ -146,6 +147,12 @@ fn with_parent() -> Arg {
     switch("with-parent", "Stop when standard input is closed")
 }
 
+fn memory_mib() -> Arg {
+    let help = "The memory that the host may use, if less than the system allows.\n\
+                Servers stop growing before it is reached";
+    option("memory-mib", "MIB", help)
+}
+
 fn monitoring() -> [Arg; 2] {
     let log = "The format of the log on stderr: `text`, `json`, or `warnings`\n\
                for warnings only. Append `,calls` to log every call";
@@ -167,6 +174,7 @@ fn host_command(name: &'static str, about: &'static str, forms: &[&str]) -> Comm
             with_parent(),
             temporary().hide(true),
         ])
+        .arg(memory_mib())
         .args(monitoring())
         .args(gateway::arguments())
         .after_help(HOST_HELP)

@@ -272,7 +272,8 @@ impl Driver {
     /// Runs a background task on a separate thread.
     fn run_task(self: &Arc<Self>, background: BackgroundTask) {
         let driver = Arc::clone(self);
-        self.in_background(move || {
+        let encodes = background.encodes();
+        let task = move || {
             let done = if background.can_wait() {
                 thread::at_low_priority(move || background.run())
             } else {
@@ -282,7 +283,11 @@ impl Driver {
             driver.dispatch(move |host, now, effects| {
                 host.handle(Event::BackgroundTask(done), now, effects);
             });
-        });
+        };
+        match encodes {
+            true => self.encode_in_background(task),
+            false => self.in_background(task),
+        }
     }
 
     /// Stores this host's join state durably, and then notifies the core.

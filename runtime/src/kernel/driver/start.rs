@@ -10,6 +10,7 @@ use super::event_queue::EventQueue;
 use super::greedy::Greedy;
 use super::limits::LimitSettings;
 use super::logger::Logger;
+use super::memory::Gauge;
 use super::service::keep_main;
 use super::space::configured_reserve;
 use super::turns::Turns;
@@ -204,6 +205,7 @@ fn start(
     runtime: &Runtime,
     (ending, limits): (Arc<Ending>, CallLimits),
 ) -> Result<Running, StartError> {
+    let gauge = Gauge::new(options, &ending).map_err(StartError::Setting)?;
     let tcp = Tcp::new(runtime.handle().clone());
     let bootstrapped = Arc::default();
     let access = Access::new(options.key.clone(), listed(options), None);
@@ -237,6 +239,7 @@ fn start(
     let _ = driver.dialer.set(Dialer::new(tcp, identity, options.me));
     driver.introduce(program, options)?;
     driver.measure_disk();
+    driver.watch_memory(gauge);
     late.set(Arc::new(Connections(Arc::clone(&driver))));
     if let JoinState::Member(_) = join_state {
         driver.open(ServerId::DIRECTORY, options.data.is_none());
@@ -376,6 +379,7 @@ fn driver(
         runtime: runtime.handle().clone(),
         limits,
         disk_reserve,
+        encodings: Arc::default(),
         turns: Turns::new(available_parallelism().map_or(1, NonZero::get)),
         greedy: Greedy::default(),
         folder_writes: AtomicUsize::new(0),

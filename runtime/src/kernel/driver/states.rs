@@ -6,7 +6,7 @@ use super::replies::send_client;
 use crate::kernel::host::Event;
 use crate::kernel::replica::{ClientId, HashJob, Hashed};
 use crate::message::ToClient;
-use crate::status::HostStatus;
+use crate::status::{HostStatus, MEMORY_VERSION};
 use crate::thread;
 use std::sync::Arc;
 use std::sync::mpsc::channel;
@@ -19,7 +19,9 @@ const PATIENCE: Duration = Duration::from_millis(500);
 impl Driver {
     pub(super) fn hash(self: &Arc<Self>, job: HashJob) {
         let driver = Arc::clone(self);
-        self.in_background(move || driver.report_hash(thread::at_low_priority(|| job.run())));
+        self.encode_in_background(move || {
+            driver.report_hash(thread::at_low_priority(|| job.run()))
+        });
     }
 
     fn report_hash(self: &Arc<Self>, hashed: Hashed) {
@@ -37,7 +39,9 @@ impl Driver {
         jobs.sort_by_key(HashJob::effort);
         let (sender, hashes) = channel();
         let hashing = Arc::clone(self);
-        self.in_background(move || {
+        let has_jobs = !jobs.is_empty();
+        // Without jobs, the sender is dropped here, and the answer waits for no other encoding.
+        let task = has_jobs.then_some(move || {
             thread::at_low_priority(move || {
                 for job in jobs {
                     let hashed = job.run();
@@ -47,6 +51,9 @@ impl Driver {
                 }
             });
         });
+        if let Some(task) = task {
+            self.encode_in_background(task);
+        }
         let driver = Arc::clone(self);
         self.in_background(move || {
             let deadline = Instant::now() + PATIENCE;
@@ -63,6 +70,9 @@ impl Driver {
                 core.clients.get(&to).cloned()
             };
             if let Some(client) = client {
+                status
+                    .memory
+                    .take_if(|_| client.peer().version < MEMORY_VERSION);
                 send_client(&client, &ToClient::Status(status));
             }
         });

@@ -321,6 +321,7 @@ impl Host {
             cluster: self.cluster(),
             versions: self.versions(),
             stores: self.store_reports(),
+            memory: Some(self.memory_status()),
             // The driver fills in these four fields.
             initial_hosts: Vec::new(),
             main: None,
@@ -370,6 +371,7 @@ impl Host {
             hosts: others.map(|host| (host.name, host.alive)).collect(),
             clients: self.clients.len(),
             damaged: self.incidents.unrepaired(),
+            memory: self.memory_status(),
             replicas: self.list_replicas(),
         }
     }

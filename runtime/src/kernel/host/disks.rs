@@ -95,13 +95,17 @@ impl Host {
         self.visit_all(now, effects, Replica::watch_disk)
     }
 
-    /// If `call` must be rejected for lack of space, returns a substitute call whose execution only
-    /// raises the error.
-    ///
+    /// If `call` must be rejected for lack of disk space or memory, returns a substitute call whose
+    /// execution only raises the error.
+    pub(super) fn refusal_for_space(&self, server: ServerId, call: &[u8]) -> Option<Vec<u8>> {
+        self.refusal_for_disk(server, call)
+            .or_else(|| self.refusal_for_memory(server, call))
+    }
+
     /// Nested calls, which one server's method makes to another server, are never rejected, because
     /// that would leave their caller's work half done. Neither are calls to a blob store, because they are the way to
     /// remove blobs, and its keepers have stopped accepting data long before.
-    pub(super) fn refusal_for_space(&self, server: ServerId, call: &[u8]) -> Option<Vec<u8>> {
+    fn refusal_for_disk(&self, server: ServerId, call: &[u8]) -> Option<Vec<u8>> {
         if server == ServerId::DIRECTORY
             || (self.disks.own.is_none() && self.disks.others.is_empty())
         {

@@ -10,6 +10,7 @@ use crate::kernel::caretaker::Caretaker;
 use crate::kernel::fatal::Fatal;
 use crate::kernel::job::{Finished, Job};
 use crate::kernel::log::Level;
+use crate::kernel::memory::MemoryReading;
 use crate::kernel::replica::{BackgroundTask, ClientId, Done, HashJob, Hashed};
 use crate::message::{Offer, ToClient};
 use crate::protocol::{Bytes, LogIndex, Step, Ticket, WriteSequence};
@@ -55,6 +56,8 @@ pub enum Event<'a> {
     Tick,
     /// The space on the data folder's disk was measured.
     Disk(DiskSpace),
+    /// The host's memory was measured.
+    Memory(MemoryReading),
     /// This host is about to stop, and must transfer leadership of its servers.
     HandOver,
     /// A method finished.

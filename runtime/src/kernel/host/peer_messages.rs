@@ -53,11 +53,13 @@ impl Host {
             ToPeer::Group { .. }
             | ToPeer::Quiet { .. }
             | ToPeer::Directory(_)
+            | ToPeer::Memory(_)
             | ToPeer::State(_)
                 if !belongs => {}
             ToPeer::Group { .. } if self.space.is_disk_behind() => {}
             ToPeer::Directory(call) => self.ask_directory(call, now, effects)?,
             ToPeer::State(mark) => self.compare(from, *mark, effects)?,
+            ToPeer::Memory(space) => self.heard_memory(from, space),
             ToPeer::Heartbeat {
                 incarnation,
                 owners,
@@ -75,6 +77,7 @@ impl Host {
                 self.upgrade.peers.insert(from, versions);
                 self.stopping.heard(from, stop);
                 self.disks.heard(from, short_disk);
+                self.expire_memory(from, incarnation);
                 self.clocks
                     .heard((from, incarnation), self.options.me, &clock, now);
                 let at = at.filter(|_| !is_byzantine);

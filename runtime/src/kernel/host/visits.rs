@@ -48,6 +48,7 @@ impl Host {
             effects,
             for_host: &mut self.for_host,
             counters: &mut self.seen.counters,
+            memory: &mut self.memory,
             logs_calls: self.options.logs_calls,
             clocks: &self.clocks,
             detector: &self.membership,
@@ -93,6 +94,7 @@ impl Host {
         let replica = self.replicas.remove(&server)?;
         self.schedule.update(server, replica.slot, Slot::NONE);
         self.space.forget(server);
+        self.memory.forget(server);
         self.seen.forget(server);
         self.balancing.forget(server);
         Some(replica)

@@ -97,6 +97,14 @@ impl BackgroundTask {
         )
     }
 
+    /// Whether the task holds an encoding of the whole state.
+    pub(in crate::kernel) fn encodes(&self) -> bool {
+        matches!(
+            self.what,
+            TaskKind::Write(..) | TaskKind::Measure(_) | TaskKind::Show(..)
+        )
+    }
+
     /// Runs the task. May be called on any thread.
     #[must_use]
     pub fn run(self) -> Done {

@@ -143,6 +143,7 @@ impl Replica {
             let finished = job.run();
             self.executions.interrupts.end();
             self.state.service = Some(finished.service);
+            self.note_executed(&finished.execution.delta, cx);
             inner.push_back(InternalInput::Executed(ticket, finished.execution));
         } else {
             self.watch(&job.call, id, cx);
@@ -214,6 +215,10 @@ impl Replica {
             outcome,
             assumes_unchanged: cx.assumes_unchanged,
             interrupt,
+            shortage: self
+                .shortage(&execute.call, cx)
+                .filter(|_| !execute.is_open()),
+            spare_bytes: cx.memory.call_bytes_max(),
         }
     }
 
@@ -303,6 +308,7 @@ impl Replica {
             }
             Outcome::LeftOpen => self.wait_for_former_program(method, cx)?,
         }
+        self.note_executed(&execution.delta, cx);
         self.bound_replay(took, cx)?;
         self.step(Input::Executed { ticket, execution }, cx)
     }

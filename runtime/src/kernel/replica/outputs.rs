@@ -44,6 +44,7 @@ impl Replica {
             let Some(output) = self.quiet.hold(output) else {
                 continue;
             };
+            self.note_size(&output, cx);
             if let Output::Committed { .. } = output {
                 self.quiet.state.note_work(cx.now);
             }

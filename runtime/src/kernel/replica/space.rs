@@ -7,6 +7,8 @@
 //!
 //! A measurement encodes the whole state in the background. The pause after it therefore grows with
 //! the size of the state, and an unchanged state is not measured again.
+//!
+//! While memory is low, the replica measures more often, and frees garbage and past commands early.
 
 use super::{HostContext, Replica};
 use crate::clock::Time;
@@ -24,6 +26,15 @@ const MEASURED_BYTES_PER_SECOND: f64 = (2 << 20) as f64;
 /// Number of extra measurements that an idle replica may make before `MEASURED_BYTES_PER_SECOND`
 /// would allow them.
 const IDLE_CREDIT: u32 = 2;
+/// An idle replica whose size is uncertain by more than this is measured.
+const UNCERTAIN_BYTES_MAX: u64 = 256 << 10;
+/// While memory is low: the size from which a state is measured, the rate of measuring, and the
+/// minimum pause.
+const LOW_STATE_BYTES_MIN: u64 = 16 << 10;
+const LOW_BYTES_PER_SECOND: f64 = (64 << 20) as f64;
+const LOW_PAUSE: Duration = Duration::from_millis(250);
+/// While memory is low: the amount by which the past commands may exceed the snapshot.
+const LOW_HISTORY_BYTES_MAX: usize = 256 << 10;
 
 /// The compaction state of one replica.
 #[derive(Debug, Default)]
@@ -42,6 +53,10 @@ pub(super) struct Space {
     paid_until: Time,
     /// The amount that the last measurement added to `paid_until`.
     cost: Duration,
+    /// Replaces both `paused_until` and `paid_until` while memory is low.
+    low_paused_until: Time,
+    /// The sizes of the past commands and of the snapshot when low memory last caused a release.
+    released: (usize, usize),
 }
 
 impl Space {
@@ -76,6 +91,8 @@ impl Space {
         self.cost = Duration::from_secs_f64(state_bytes as f64 / MEASURED_BYTES_PER_SECOND);
         self.paid_until = self.paid_until.max(now) + self.cost;
         self.paused_until = now + IDLE;
+        self.low_paused_until =
+            now + LOW_PAUSE + Duration::from_secs_f64(state_bytes as f64 / LOW_BYTES_PER_SECOND);
         self.is_measuring = false;
     }
 }
@@ -97,21 +114,55 @@ impl Replica {
     pub(in crate::kernel) fn tend_space(&mut self, cx: &mut HostContext<'_>) -> Result<(), Fatal> {
         let (index, now) = (self.state.committed, cx.now);
         let is_idle = self.space.is_idle(index, now);
+        self.record_usage(cx);
         if self.versions.is_outdated() {
             return Ok(());
         }
         if self.space.compaction.is_some_and(|wanted| index >= wanted) {
             return self.step(Input::WantSnapshot, cx);
         }
-        if self.space.may_measure(index, is_idle, now)
-            && replaceable_bytes(self.footprint(), is_idle) > WASTE_BYTES_MIN
-            && let Some(service) = &self.state.service
+        let footprint = self.footprint();
+        let is_uncertain = is_idle && self.size.uncertain_bytes() > UNCERTAIN_BYTES_MAX;
+        let is_due = self.space.may_measure(index, is_idle, now)
+            && (is_uncertain || replaceable_bytes(footprint, is_idle) > WASTE_BYTES_MIN);
+        if (is_due || self.must_measure_early(cx))
+            && let Some(mut service) = self.state.service.take()
         {
+            if cx.memory.is_low() {
+                service.collect_soon();
+                self.mark_in_background(service.as_mut(), cx);
+            }
             self.measure_in_background(service.as_ref(), cx);
+            self.state.service = Some(service);
+            self.note_measuring();
             self.space.measured = Some((index, is_idle));
             self.space.is_measuring = true;
         }
+        if cx.memory.is_low()
+            && footprint.history_bytes > footprint.state_bytes + LOW_HISTORY_BYTES_MAX
+            && self.space.released != (footprint.history_bytes, footprint.state_bytes)
+            && self.entry.properties().has_log
+            && !self.entry.is_voted()
+        {
+            self.space.released = (footprint.history_bytes, footprint.state_bytes);
+            return self.release_history(cx);
+        }
         Ok(())
+    }
+
+    /// Whether memory is low, and the state may be smaller than its estimate.
+    fn must_measure_early(&self, cx: &HostContext<'_>) -> bool {
+        let is_known = self.size.uncertain_bytes() == 0
+            && self
+                .space
+                .measured
+                .is_some_and(|(at, _)| at == self.state.committed);
+        let is_vague = self.size.uncertain_bytes() > self.state_bytes() / 4;
+        (cx.memory.is_short() || (cx.memory.is_low() && is_vague))
+            && !is_known
+            && !self.space.is_measuring
+            && cx.now >= self.space.low_paused_until
+            && self.state_bytes() >= LOW_STATE_BYTES_MIN
     }
 
     /// Records the result of a measurement, and compacts if the state has shrunk.
@@ -121,6 +172,7 @@ impl Replica {
         cx: &mut HostContext<'_>,
     ) -> Result<(), Fatal> {
         self.space.pay_for(state_bytes, cx.now);
+        self.note_measured(state_bytes, cx);
         let was_idle = self.space.measured.is_some_and(|(_, was_idle)| was_idle);
         if replaceable_bytes(self.footprint(), was_idle) <= 2 * state_bytes + WASTE_BYTES_MIN {
             return Ok(());

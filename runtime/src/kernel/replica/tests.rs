@@ -203,6 +203,7 @@ impl Bench {
             effects: &mut self.effects,
             for_host: &mut Vec::new(),
             counters: &mut Counters::default(),
+            memory: &mut Default::default(),
             logs_calls: false,
             clocks: &Clocks::default(),
             program: 1,

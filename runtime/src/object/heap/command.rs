@@ -27,7 +27,7 @@ pub(super) struct Undo {
     /// The old values of changed objects.
     pub(super) saved: Vec<(Handle, Box<dyn Object>)>,
     /// The objects that the command has added to the state.
-    created: Vec<Handle>,
+    pub(super) created: Vec<Handle>,
     pub(super) first_new: u64,
     pub(super) root: Option<Handle>,
     /// Number of class definitions before the command.

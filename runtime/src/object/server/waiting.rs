@@ -4,6 +4,8 @@
 //! A command runs a limited number of methods, so that its delta stays small. If that leaves work
 //! undone, the agenda says so, and the host sends a tick.
 
+mod growth;
+
 use super::{Caller, Replica};
 use crate::call::RESULT;
 use crate::call::queued::{ORPHAN, QUEUE_IS_FULL, Standing, TICK, WITHDRAW, number_in};
@@ -274,7 +276,7 @@ impl Replica {
             self.has_survived_interrupt = true;
             return Some((failure(raised(ABANDONED)), false));
         }
-        let mut execution = execution?;
+        let mut execution = self.admit_later(execution?, entry, caller, command);
         command.methods += 1;
         let timers = &self.dispatch.context().timers.changes;
         let bytes = execution.delta.len() + execution.reply.len() + bytes_of(timers);
@@ -303,7 +305,8 @@ impl Replica {
         caller: Caller,
         environment: &Environment,
     ) -> Option<Execution> {
-        let execution = self.attempt(call, caller, environment)?;
+        let attempted = self.attempt(call, caller, environment);
+        let execution = self.admit(attempted, call, environment)?;
         self.keep_timers(&execution);
         Some(execution)
     }

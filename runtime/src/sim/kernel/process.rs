@@ -110,6 +110,7 @@ impl SimulatedHost {
             main: None,
             with_parent: false,
             is_temporary: false,
+            memory_bytes: None,
             watching: Watching::default(),
             gateway: None,
             byzantine: None,

@@ -23,6 +23,7 @@ pub(in crate::status) fn report(me: u16, hears: &[u16], leads: bool) -> HostStat
         cluster: 1,
         initial_hosts: Vec::new(),
         main: None,
+        memory: None,
         byzantine: None,
         stores: Vec::new(),
         me: HostId(me),

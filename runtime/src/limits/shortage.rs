@@ -1,0 +1,35 @@
+//! Tells a running method that its server must not grow, because one of its hosts lacks memory.
+//!
+//! This applies only where a single replica executes a call, so outcomes cannot diverge.
+
+use std::cell::RefCell;
+
+thread_local! {
+    static CURRENT: RefCell<Option<Shortage>> = const { RefCell::new(None) };
+}
+
+/// A lack of memory, as it affects one call.
+#[derive(Clone, Debug)]
+pub(crate) struct Shortage {
+    /// The name of the host and its figures, for the caller.
+    pub reason: String,
+    /// Whether even work that is under way must not add anything.
+    pub is_critical: bool,
+    /// Whether the caller is a method of another server.
+    pub is_nested: bool,
+}
+
+impl Shortage {
+    /// Runs a method on this thread under this shortage.
+    pub(crate) fn during<R>(self, run: impl FnOnce() -> R) -> R {
+        let outer = CURRENT.replace(Some(self));
+        let result = run();
+        CURRENT.set(outer);
+        result
+    }
+
+    /// Returns the shortage that applies to the method on this thread.
+    pub(crate) fn current() -> Option<Self> {
+        CURRENT.with_borrow(Clone::clone)
+    }
+}
