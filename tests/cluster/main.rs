@@ -22,6 +22,7 @@ mod limits;
 mod logical;
 mod lost;
 mod members;
+mod memory;
 mod mistakes;
 mod names;
 mod nested;

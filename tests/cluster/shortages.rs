@@ -103,6 +103,8 @@ fn a_host_with_blocked_output_serves_calls_and_exits_on_sigterm() {
         "{metrics}"
     );
     assert!(metrics.contains("\ncmsl_disk_free_bytes "), "{metrics}");
+    assert!(metrics.contains("\ncmsl_memory_used_bytes "), "{metrics}");
+    assert!(metrics.contains("\ncmsl_state_bytes{"), "{metrics}");
     host.signal(Signal::TERM);
     assert!(host.wait_for_exit().success());
 }
