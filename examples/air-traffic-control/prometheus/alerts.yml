@@ -36,3 +36,9 @@ groups:
         expr: cmsl_data_bytes > 50e9
         annotations:
           summary: "the data folder of {{ $labels.instance }} uses {{ $value | humanize1024 }}B"
+
+      - alert: MemoryLow
+        expr: cmsl_memory_pressure > 0
+        for: 1m
+        annotations:
+          summary: "{{ $labels.instance }} is low on memory: its servers will stop growing"
