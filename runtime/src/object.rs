@@ -112,6 +112,7 @@ pub use remote::{
 pub(crate) use remote::{raise_call_error, running_server, start_encoded};
 pub use replies::ReplyUsage;
 pub use served::{Served, ServerObject};
+pub use server::keep_second_copies;
 pub use store::{AnyStore, Holds, Store};
 pub(crate) use stranger::UnknownClassService;
 pub use surplus::Surplus;

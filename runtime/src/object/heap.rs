@@ -36,7 +36,7 @@ mod slots;
 pub(super) use collector::Pending;
 pub use collector::{Collector, collect_eagerly};
 pub(super) use command::{DEFINED, NoDelta, Writes};
-pub(super) use frozen::AttributeChecksums;
+pub(super) use frozen::{AttributeChecksums, Committed};
 pub use marking::{Garbage, Marking};
 
 use super::class::{Class as _, ClassInfo, Object};
@@ -84,6 +84,8 @@ pub struct Heap<S: ?Sized = dyn Store> {
     /// Whether the running command logs each write as it happens.
     pub(super) logs_writes: bool,
     undo: VecDeque<Undo>,
+    /// Counts the commands and undos that have changed the live state.
+    pub(super) revision: u64,
     collections: collector::Schedule,
     markings: marking::Schedule,
     pub(super) warnings: Warnings,
@@ -189,6 +191,7 @@ impl<S: Store + Default> Heap<S> {
             recording: None,
             logs_writes: false,
             undo: VecDeque::new(),
+            revision: 0,
             collections: collector::Schedule::default(),
             markings: marking::Schedule::default(),
             warnings: Warnings::default(),

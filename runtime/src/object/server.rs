@@ -6,7 +6,10 @@
 //! exception and changes nothing. A call may carry a *request id*, an idempotency key under which
 //! its reply is stored for retries.
 
+mod second_copy;
 mod waiting;
+
+pub use second_copy::keep_second_copies;
 
 use super::agenda::{self, Agenda, Agendas, Change, Pending, split_changes};
 use super::call::{Answer, Call, encode_raised, misread};
@@ -31,6 +34,7 @@ use super::{
 use crate::call::{RESET_CLOCK, ROLL_BACK, SET_REQUEST_IDS, is_read_only, read_only};
 use crate::limits::{self, Exceeded};
 use crate::wire::Wire;
+use second_copy::SecondCopy;
 use std::sync::Arc;
 
 /// The origin of a call.
@@ -62,6 +66,7 @@ pub(super) struct Replica {
     is_reviewed: bool,
     ignores_surplus: bool,
     writes: Writes,
+    second_copy: Option<SecondCopy>,
 }
 
 impl Replica {
@@ -71,7 +76,15 @@ impl Replica {
         cells: CellAttributes,
         new_dispatch: NewDispatch,
     ) -> Box<dyn Service> {
-        Box::new(Replica {
+        Box::new(Self::new((class, code), cells, new_dispatch))
+    }
+
+    fn new(
+        (class, code): (&'static ClassInfo, &'static Code),
+        cells: CellAttributes,
+        new_dispatch: NewDispatch,
+    ) -> Self {
+        Replica {
             class,
             code,
             cells,
@@ -87,7 +100,8 @@ impl Replica {
             is_reviewed: true,
             ignores_surplus: false,
             writes: Writes::Compared,
-        })
+            second_copy: None,
+        }
     }
 
     fn heap(&self) -> &Heap {
@@ -103,6 +117,18 @@ impl Replica {
         let mut blank = (self.new_dispatch)(self.code, Arc::clone(&self.heap().classes));
         blank.context_mut().heap_mut().read_like(self.heap());
         blank
+    }
+
+    fn frozen(&self) -> Frozen {
+        let committed = self.heap().committed();
+        let replies = self.replies.committed();
+        let (header, agenda) = (self.headers.committed(), self.agendas.committed());
+        Box::new(move || {
+            committed.snapshot(agenda::append(
+                agenda.as_deref(),
+                replies.append_to(header.prefix()),
+            ))
+        })
     }
 
     /// Returns the called method as `class::method`, or only the class if it has no such method.
@@ -283,6 +309,9 @@ impl Replica {
                     NoDelta::Other(why) => exhausted_without_position(why),
                 })
             });
+        if let Ok((_, delta)) = &outcome {
+            self.check_transaction(delta);
+        }
         Some(match outcome {
             Ok((Answer(reply), delta)) => Execution {
                 delta,
@@ -382,6 +411,7 @@ impl Service for Replica {
         let (call, running) = Executions::start(call, server, self.dispatch.context());
         self.has_survived_interrupt = false;
         let mut execution = self.execute_any(call, environment);
+        self.check_command(&execution.delta);
         self.agendas.push();
         self.executions
             .finish(running, &mut execution, self.dispatch.context());
@@ -561,15 +591,7 @@ impl Service for Replica {
     }
 
     fn freeze(&self) -> Frozen {
-        let committed = self.heap().committed();
-        let replies = self.replies.committed();
-        let (header, agenda) = (self.headers.committed(), self.agendas.committed());
-        Box::new(move || {
-            committed.snapshot(agenda::append(
-                agenda.as_deref(),
-                replies.append_to(header.prefix()),
-            ))
-        })
+        self.checked_snapshot(self.frozen())
     }
 
     fn restore(&mut self, snapshot: &[u8]) -> Result<(), Damaged> {
@@ -579,6 +601,7 @@ impl Service for Replica {
         let mut restored = self.blank_dispatch();
         restored.context_mut().heap_mut().load_snapshot(snapshot)?;
         self.dispatch = restored;
+        self.second_copy = None;
         self.replies = replies;
         self.agendas = Agendas::restored(agenda);
         self.headers = Headers::restored(header.unwrap_or_default());

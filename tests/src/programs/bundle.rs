@@ -38,6 +38,7 @@ fn start_main(start: Start) -> i32 {
 
 fn main() {
     cmsl_runtime::object::collect_eagerly();
+    cmsl_runtime::object::keep_second_copies();
     let classes: Vec<ServerClass> = PROGRAMS
         .iter()
         .flat_map(|(_, program)| program.classes)
@@ -98,6 +99,7 @@ use cmsl_runtime::object::Program;
 
 fn main() {
     cmsl_runtime::object::collect_eagerly();
+    cmsl_runtime::object::keep_second_copies();
     own::main(PROGRAMS);
 }
 ";

@@ -292,6 +292,7 @@ impl Heap {
         for handle in saved.chain(&undo.created) {
             self.table_mut(handle.table).set_writable(*handle, false);
         }
+        self.revision += 1;
         self.undo.push_back(undo);
     }
 
@@ -317,6 +318,10 @@ impl Heap {
     /// Rolls back the newest undo record, if there is one.
     pub(in crate::object) fn undo_newest(&mut self) {
         if let Some(record) = self.undo.pop_back() {
+            let is_empty = record.saved.is_empty()
+                && record.first_new == self.allocator.next_id
+                && record.defined == self.definitions.count();
+            self.revision += u64::from(!is_empty);
             self.revert(record);
         }
     }

@@ -54,11 +54,17 @@ pub(crate) struct Committed {
 impl Heap {
     /// Captures the state without the uncommitted commands.
     pub(crate) fn committed(&self) -> Committed {
+        self.without_newest(self.undo.len())
+    }
+
+    /// Captures the state without the changes of the newest `count` undo records.
+    pub(in crate::object) fn without_newest(&self, count: usize) -> Committed {
+        let mut records = self.undo.range(self.undo.len().saturating_sub(count)..);
         let mut before = BTreeMap::new();
-        for (handle, object) in self.undo.iter().flat_map(|record| &record.saved) {
+        for (handle, object) in records.clone().flat_map(|record| &record.saved) {
             before.entry(handle.id).or_insert_with(|| object.copied());
         }
-        let oldest = self.undo.front();
+        let oldest = records.next();
         let tables = (0..).zip(&self.allocator.slots);
         Committed {
             tables: tables
