@@ -15,6 +15,7 @@ mod reads;
 mod recursion;
 mod repeatable;
 mod sharing;
+mod storable;
 mod turns;
 mod waiting;
 
@@ -40,6 +41,7 @@ pub(crate) fn run(checker: &mut Checker<'_>) {
         effects::follow(checker);
     }
     sharing::warn(checker, &rejected);
+    storable::check(checker);
     reads::check(checker);
     cells::check(checker);
     backoff::check(checker);

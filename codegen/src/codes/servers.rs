@@ -270,6 +270,17 @@ rules! {
     /// string next () when (length (messages) > 0) { … }
     /// ```
     POLLS_ITSELF = "W0515" Warning "a method waits in a loop for its own state";
+
+    /// An object in the state of a server has an attribute for futures or `extern` objects. These
+    /// exist only in one process, so other replicas and the disk do not get them.
+    ///
+    /// - In a replicated or durable server, do not use a future after the end of the call that
+    ///   stored it: its `result` may raise `null_reference`. Store the result instead.
+    /// - In a replicated server, a call that stores an `extern` object raises `resource_exhausted`
+    ///   and changes nothing. With one replica, the handle is `null` once the state has been loaded
+    ///   from disk or moved. Make it an attribute of the server class itself, which keeps the server
+    ///   on one host.
+    NOT_STORABLE = "W0516" Warning "the state of a server may hold a value that cannot be stored";
 }
 
 /// Returns the error for two expressions in one `hosts` list that refer to the same host.

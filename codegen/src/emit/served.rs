@@ -129,7 +129,7 @@ impl Emitter<'_> {
                 .class(id)
                 .fields
                 .iter()
-                .any(|&field| self.holds_external(self.program.field(field).ty, 0))
+                .any(|&field| self.holds_external(self.program.field(field).ty))
         });
         let calls_rust = class.calls_rust;
         let (code, was) = (number(class.code), self.former_names(id));
@@ -178,15 +178,14 @@ impl Emitter<'_> {
     }
 
     /// Whether values of a type can contain `extern` objects.
-    fn holds_external(&self, ty: Type, depth: u32) -> bool {
+    fn holds_external(&self, ty: Type) -> bool {
         match ty {
             Type::Class(id) => self.is_external(id),
-            _ if depth > 16 => false,
             _ => self
                 .program
                 .types
                 .element(ty)
-                .is_some_and(|inner| self.holds_external(inner, depth + 1)),
+                .is_some_and(|inner| self.holds_external(inner)),
         }
     }
 }

@@ -210,7 +210,7 @@ impl Program {
     }
 
     /// Appends the classes of all objects that a value of type `ty` can directly refer to.
-    pub(super) fn classes_in(&self, ty: Type, to: &mut Vec<ClassId>) {
+    pub(crate) fn classes_in(&self, ty: Type, to: &mut Vec<ClassId>) {
         match ty {
             Type::Class(id) => to.extend(self.family(id)),
             Type::Set(id) | Type::Bag(id) | Type::List(id) | Type::Array(id) => {

@@ -111,7 +111,7 @@ impl<'a> Checker<'a> {
         Type::Poison
     }
 
-    fn holds_extern(&self, ty: Type) -> bool {
+    pub fn holds_extern(&self, ty: Type) -> bool {
         match ty {
             Type::Class(id) => self.program.class(id).kind == ClassKind::External,
             _ => self
