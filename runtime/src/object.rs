@@ -178,6 +178,8 @@ pub struct Environment {
     pub host: HostId,
     /// The id of this server.
     pub server: ServerId,
+    /// Whether the server has other replicas.
+    pub is_replicated: bool,
     /// The connector for calls to other servers. It already holds the call chain: the servers that
     /// are waiting for this call to return. `None` if the method may not call other servers.
     pub connector: Option<Connector>,
@@ -200,6 +202,7 @@ impl Environment {
             seed,
             host: HostId(0),
             server: ServerId(0),
+            is_replicated: false,
             connector: None,
             limits: CallLimits::default(),
             calls: &[],

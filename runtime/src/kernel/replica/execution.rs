@@ -197,6 +197,7 @@ impl Replica {
                 seed: cx.seeds.bits(),
                 host: cx.me,
                 server: self.entry.id,
+                is_replicated: self.entry.hosts.len() > 1,
                 connector: self
                     .class
                     .may_block
