@@ -86,6 +86,8 @@ pub(crate) fn whole(name: &str) -> Option<(u32, bool)> {
 struct Text<'a> {
     rest: &'a str,
     depth: usize,
+    /// Number of array types so far. Each adds a level to the type, but not to `depth`.
+    arrays: usize,
 }
 
 impl Text<'_> {
@@ -133,6 +135,10 @@ impl Text<'_> {
             Type::Reference(name)
         };
         while self.takes('[') {
+            self.arrays += 1;
+            if self.arrays > DEPTH_MAX {
+                return None;
+            }
             let length = self.name().parse().ok()?;
             self.takes(']').then_some(())?;
             ty = Type::Collection(Kind::Array(length), vec![ty]);
@@ -149,6 +155,7 @@ impl Type {
         let mut text = Text {
             rest: text,
             depth: 0,
+            arrays: 0,
         };
         text.ty().filter(|_| text.rest.is_empty())
     }
