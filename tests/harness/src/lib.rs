@@ -12,6 +12,7 @@ pub mod browser;
 mod byzantine;
 mod hosts;
 mod process;
+mod texts;
 
 use std::net::{SocketAddr, TcpListener};
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -20,6 +21,7 @@ use std::time::{Duration, Instant};
 pub use hosts::{Hosts, kernel_command, peer_list};
 pub use process::Process;
 pub use rustix::process::Signal;
+pub use texts::distorted_texts;
 
 /// The deadline that keeps a hung test from blocking the suite. A passing test stays far below it,
 /// even on a busy machine.

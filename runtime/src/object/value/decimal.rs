@@ -11,6 +11,8 @@ use std::str::FromStr;
 
 /// The bit of an encoded scale that marks a negative number.
 const NEGATIVE: u8 = 0x80;
+/// No valid number is longer, apart from its sign and leading zeros.
+const TEXT_BYTES_MAX: usize = 32;
 
 /// A number with up to 28 digits, and with its *scale*: the number of digits after the point.
 /// Comparisons ignore the scale, so 2.5 equals 2.50. With serde, it is a string such as `"2.50"`.
@@ -195,11 +197,24 @@ impl FromStr for Decimal {
 
     /// Fails rather than rounds if there are too many digits.
     fn from_str(text: &str) -> Result<Decimal, NotADecimal> {
-        let number = Number::from_str_exact(text)
-            .ok()
-            .filter(|_| !text.contains('_'));
-        number
-            .map(Decimal::from)
+        // The library calls itself for each byte, and accepts any number of zeros and underscores.
+        let unsigned = text.strip_prefix(['+', '-']).unwrap_or(text);
+        let zeros = unsigned.bytes().take_while(|byte| *byte == b'0').count();
+        let (_, digits) = unsigned.split_at(zeros.saturating_sub(1));
+        let is_plain = digits.len() <= TEXT_BYTES_MAX
+            && digits
+                .bytes()
+                .all(|byte| matches!(byte, b'0'..=b'9' | b'.'));
+        is_plain
+            .then(|| Number::from_str_exact(digits))
+            .and_then(Result::ok)
+            .map(|number| {
+                Decimal::from(if text.starts_with('-') {
+                    -number
+                } else {
+                    number
+                })
+            })
             .ok_or_else(|| NotADecimal(text.to_owned()))
     }
 }

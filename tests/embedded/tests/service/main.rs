@@ -7,6 +7,7 @@ mod byzantine;
 mod calls;
 mod hosts;
 mod observed;
+mod parsers;
 mod reads_any;
 mod register;
 mod simulated;

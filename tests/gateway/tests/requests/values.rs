@@ -257,3 +257,33 @@ fn gateway_of_a_later_version_converts_to_its_own_classes() {
         .send()
         .says(503, "unavailable", "no such method");
 }
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn malformed_and_long_texts_are_answered_for_every_type() {
+    let zoo = Zoo::start();
+    let long = ["0", "_", "9"].map(|it| format!("0{}1", it.repeat(100_000)));
+    let mut short = [1, 30]
+        .into_iter()
+        .flat_map(cmsl_harness::distorted_texts)
+        .step_by(7);
+    for method in ["of_numbers", "of_others", "of_containers"] {
+        for (name, zero) in echo(&zoo, method, &json!({})).as_object().unwrap() {
+            let unit = if name == "span" { "s" } else { "" };
+            let long = long.iter().map(|it| format!("{it}{unit}"));
+            for text in long.chain(short.by_ref().take(15)) {
+                let value = match zero {
+                    Value::Array(_) => json!([text]),
+                    Value::Object(_) => json!({text: 1}),
+                    _ => json!(text),
+                };
+                let request = zoo.post(
+                    &format!("echo/main/{method}"),
+                    json!({"value": {name: value}}),
+                );
+                let status = request.repeat().status;
+                assert!([200, 400].contains(&status), "{name}: {status}");
+            }
+        }
+    }
+}
