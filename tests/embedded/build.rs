@@ -1,5 +1,8 @@
 //! Compiles the CMSL server classes of the program and its tests to Rust modules.
 
+#[path = "tests/read_back/types.rs"]
+mod types;
+
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
@@ -25,20 +28,22 @@ fn with_servers(source: &str) -> String {
     text
 }
 
-fn compile_kernels() {
+/// Compiles a program after `expand` has added to it. Shows no warnings.
+fn compile_expanded(source: &str, name: &str, expand: fn(&str) -> String) {
     let mut read = |path: &Path| {
+        let text = std::fs::read_to_string(path)?;
         println!("cargo::rerun-if-changed={}", path.display());
-        Ok(with_servers(&std::fs::read_to_string(path)?).into_bytes())
+        Ok(expand(&text).into_bytes())
     };
-    let source = Path::new("benches/kernels/kernels.cmsl");
-    let module = cmsl_codegen::build::Options::new().module(source, "kernels", &mut read);
+    let module = cmsl_codegen::build::Options::new().module(Path::new(source), name, &mut read);
     let folder = PathBuf::from(std::env::var_os("OUT_DIR").expect("cargo sets OUT_DIR"));
     let text = module.unwrap_or_else(|why| panic!("{why}")).text;
-    std::fs::write(folder.join("kernels.module.rs"), text).expect("OUT_DIR is writable");
+    std::fs::write(folder.join(format!("{name}.module.rs")), text).expect("OUT_DIR is writable");
 }
 
 fn main() {
-    compile_kernels();
+    compile_expanded("benches/kernels/kernels.cmsl", "kernels", with_servers);
+    compile_expanded("tests/read_back/stored.cmsl.in", "stored", types::expand);
     cmsl_codegen::build::compile("src/store.cmsl");
     cmsl_codegen::build::compile("tests/values.cmsl");
     cmsl_codegen::build::compile("tests/costs/costs.cmsl");

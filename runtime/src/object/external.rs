@@ -74,9 +74,11 @@ impl<T> PartialEq for Extern<T> {
 /// A Rust object cannot be encoded. In the state of a server, which must then be unreplicated, it
 /// is stored as null. Passing a non-null handle as an argument or result of a remote call fails.
 impl<T: Send + 'static> Value for Extern<T> {
+    const IS_OMITTED: bool = true;
+
     fn write(&self, out: &mut Encoder) {
         if self.0.is_some() {
-            out.refuse("an extern object");
+            out.extern_object();
         }
     }
 

@@ -12,8 +12,10 @@
 //! [definition](super::definition) of its dynamic class (its name, and its attribute names and
 //! types), because the reader may run another version of the program.
 //!
-//! Decoding never panics: invalid input yields [`Damaged`](super::Damaged). It allocates at most a
-//! small multiple of the input size.
+//! Futures and `extern` objects are *omitted*: they take no bytes, and are read as expired or null.
+//!
+//! Decoding never panics: invalid input yields [`Damaged`](super::Damaged). Apart from omitted values,
+//! it allocates at most a small multiple of the input size.
 
 mod decoder;
 
@@ -21,14 +23,19 @@ pub use decoder::Decoder;
 
 use super::class::Object;
 use super::definition::{Classes, Definitions};
-use super::heap::{AttributeChecksums, Heap};
+use super::heap::{AttributeChecksums, Heap, Pending};
 use super::reference::{Handle, Item, Ref, Server, Target};
 use crate::large;
 use crate::wire::Writer;
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 
 /// Maximum size of an encoded message. It leaves room for headers within a frame.
 pub const MESSAGE_BYTES_MAX: usize = 15 << 20;
+/// A message that is too large is still encoded up to this size, so that the error can state its size.
+pub(super) const MEASURED_BYTES_MAX: usize = 128 << 20;
+/// Maximum number of omitted values in one collection, and in all collections of a message or delta.
+const OMITTED_MAX: usize = 1 << 20;
 
 /// Encodes values and the objects that they refer to.
 pub struct Encoder {
@@ -49,7 +56,14 @@ pub struct Encoder {
     /// The id of the server's root object, and that server. A copy encodes the root object as a
     /// reference to the server instead of copying it.
     served: Option<(u64, Server)>,
+    /// The reason why `finish` must fail.
     refused: Option<String>,
+    /// Number of omitted values in the collections so far.
+    omitted: usize,
+    /// The futures that a delta stores.
+    pub(super) futures: Vec<Arc<dyn Pending>>,
+    /// Whether the reader takes the writer's place, and so would miss its `extern` objects.
+    pub(super) refuses_externs: bool,
     /// Per-attribute checksums, computed only when the whole state is encoded.
     pub(super) parts: Option<AttributeChecksums>,
 }
@@ -70,6 +84,9 @@ enum Naming {
     },
 }
 
+/// All objects are new to the reader of a snapshot. The ids of a delta start at 1.
+const SNAPSHOT: Naming = Naming::State { new_from: 0 };
+
 impl Encoder {
     /// Creates an encoder that copies objects of `heap` for another heap.
     #[must_use]
@@ -77,6 +94,8 @@ impl Encoder {
         let served = heap.served().map(|(root, server)| (root.id, server));
         Encoder {
             served,
+            bytes_max: MEASURED_BYTES_MAX,
+            refuses_externs: true,
             ..Encoder::new(Naming::Copy, heap.definitions.of_message())
         }
     }
@@ -100,6 +119,9 @@ impl Encoder {
             definitions,
             served: None,
             refused: None,
+            omitted: 0,
+            futures: Vec::new(),
+            refuses_externs: false,
             parts: None,
         }
     }
@@ -162,13 +184,42 @@ impl Encoder {
         bits.is_some_and(|bits| bits & 1 << (handle.id % 64) != 0)
     }
 
-    /// Reports a value that cannot leave this process, which makes a copy fail in `finish`. A state
-    /// encoding omits the value instead. Only unreplicated servers can store such values.
-    pub fn refuse(&mut self, what: &str) {
-        if self.naming != Naming::Copy {
-            return;
+    /// Makes `finish` fail because of a value that cannot leave this process.
+    fn refuse(&mut self, what: &str) {
+        let action = match self.naming {
+            Naming::Copy => "copied to another process",
+            Naming::State { .. } => "stored in a replicated server",
+        };
+        self.refused
+            .get_or_insert_with(|| format!("{what} cannot be {action}"));
+    }
+
+    /// Notes an `extern` handle that is not null.
+    pub(super) fn extern_object(&mut self) {
+        if self.refuses_externs {
+            self.refuse("an extern object");
         }
-        self.refused.get_or_insert_with(|| what.to_owned());
+    }
+
+    pub(super) fn future(&mut self, future: Arc<dyn Pending>) {
+        match self.naming {
+            Naming::Copy => self.refuse("a future"),
+            SNAPSHOT => {}
+            Naming::State { .. } => self.futures.push(future),
+        }
+    }
+
+    /// Notes `count` omitted values of a collection with `length` elements. Returns whether a reader
+    /// accepts them, and otherwise makes `finish` fail.
+    pub(super) fn admits_omitted(&mut self, count: usize, length: usize) -> bool {
+        self.omitted = self.omitted.saturating_add(count);
+        let fits = self.naming == SNAPSHOT || self.omitted.max(length) <= OMITTED_MAX;
+        if !fits {
+            self.refused.get_or_insert_with(|| {
+                format!("collections with more than {OMITTED_MAX} futures or extern objects")
+            });
+        }
+        fits
     }
 
     /// Appends a reference.
@@ -279,6 +330,7 @@ impl Encoder {
             self.out.u8(END_OF_VALUES);
         }
         self.has_values = true;
+        let too_large = || format!("a message of more than {MESSAGE_BYTES_MAX} bytes");
         while !self.is_full()
             && let Some(handle) = self.queue.pop_front()
         {
@@ -297,11 +349,12 @@ impl Encoder {
                 None => object.all(&mut |attribute| attribute.encode(self)),
             }
             if self.naming == Naming::Copy && self.out.len() > MESSAGE_BYTES_MAX {
-                return Err(format!("a message of more than {MESSAGE_BYTES_MAX} bytes"));
+                return Err(too_large());
             }
         }
-        match &self.refused {
-            Some(what) => Err(format!("{what} cannot be copied to another process")),
+        match self.refused.take() {
+            Some(why) => Err(why),
+            None if self.naming == Naming::Copy && self.is_full() => Err(too_large()),
             None => Ok(std::mem::take(&mut self.out).into_bytes()),
         }
     }

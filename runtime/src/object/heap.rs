@@ -35,7 +35,7 @@ mod slots;
 
 pub(super) use collector::Pending;
 pub use collector::{Collector, collect_eagerly};
-pub(super) use command::{DEFINED, NoDelta, Writes};
+pub(super) use command::{DEFINED, NoDelta, Retention, Writes};
 pub(super) use frozen::{AttributeChecksums, Committed};
 pub use marking::{Garbage, Marking};
 
@@ -83,6 +83,7 @@ pub struct Heap<S: ?Sized = dyn Store> {
     recording: Option<Recording>,
     /// Whether the running command logs each write as it happens.
     pub(super) logs_writes: bool,
+    pub(super) retention: Retention,
     undo: VecDeque<Undo>,
     /// Counts the commands and undos that have changed the live state.
     pub(super) revision: u64,
@@ -190,6 +191,7 @@ impl<S: Store + Default> Heap<S> {
             server: None,
             recording: None,
             logs_writes: false,
+            retention: Retention::Nothing,
             undo: VecDeque::new(),
             revision: 0,
             collections: collector::Schedule::default(),

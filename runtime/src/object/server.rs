@@ -20,7 +20,7 @@ use super::definition::{Classes, Definitions};
 use super::exception::{Cause, Outcome, Predefined, Raised};
 use super::graph::MESSAGE_BYTES_MAX;
 use super::header::{Header, Headers};
-use super::heap::{Garbage, Heap, Marking, NoDelta, Writes};
+use super::heap::{Garbage, Heap, Marking, NoDelta, Retention, Writes};
 use super::observe::{self, Executions};
 use super::parameters::{self, Names};
 use super::refusal::{exhausted_without_position, named, stopped, too_large};
@@ -29,7 +29,8 @@ use super::rules;
 use super::served::{Dispatch, NewDispatch};
 use super::unknown::convert_escaping;
 use super::{
-    Damaged, EFFECT_BYTES_MAX, Environment, Execution, Frozen, Service, Summary, Surplus, Verdict,
+    Damaged, EFFECT_BYTES_MAX, Environment, Execution, Executors, Frozen, Service, Summary,
+    Surplus, Verdict,
 };
 use crate::call::{RESET_CLOCK, ROLL_BACK, SET_REQUEST_IDS, is_read_only, read_only};
 use crate::limits::{self, Exceeded};
@@ -284,6 +285,7 @@ impl Replica {
             .map_or_else(Pending::default, |it| Pending::after(it));
         cx.is_legacy_call = names.is_none();
         let writes = names.map_or(Writes::Logged, |_| self.writes);
+        cx.heap_mut().retention = retention(environment);
         cx.heap_mut().start(names.map(|_| &*self.rules), writes);
         let outcome = limits::within(environment.limits, || {
             if names.is_none() {
@@ -387,6 +389,17 @@ impl Replica {
         self.has_refused = true;
         let warnings = &mut self.heap_mut().warnings;
         warnings.add(&format!("a call was refused: {why}"));
+    }
+}
+
+fn retention(environment: &Environment) -> Retention {
+    // If all replicas execute, the outcome must not depend on their number, which they learn at
+    // different times.
+    let all_execute = matches!(environment.timing.executors, Executors::All { .. });
+    match &environment.connector {
+        _ if environment.is_replicated || all_execute => Retention::Nothing,
+        Some(connector) if connector.is_journaled() => Retention::Results,
+        Some(_) | None => Retention::Everything,
     }
 }
 

@@ -81,6 +81,10 @@ pub trait Value: Clone + PartialEq + Default + Send + Sync + 'static {
     #[doc(hidden)]
     const HAS_PARTS: bool = false;
 
+    /// Whether the value exists only in this process, so that its encoding is empty.
+    #[doc(hidden)]
+    const IS_OMITTED: bool = false;
+
     /// The size with which the value counts against the limit of a call that all replicas execute.
     /// It is the size that the type had in release 0.2.0, and must never change.
     #[doc(hidden)]

@@ -79,6 +79,7 @@ impl<'a> Message<'a> {
                     .try_for_each(|_| self.skip_item(from.u8().ok()?, from))?,
                 tag => self.skip_item(tag, from)?,
             },
+            Type::List(item, _) if matches!(**item, Type::Void) => _ = from.varint().ok()?,
             Type::List(item, _) => {
                 (0..from.count(1).ok()?).try_for_each(|_| self.skip(item, level, from))?
             }

@@ -75,7 +75,7 @@ pub(in crate::object) fn convert(
             Ok(())
         }
         (Type::Collection(_, of), Type::Collection(kind, others)) => {
-            let count = from.reader().count(1)?;
+            let count = read_count(of, from)?;
             let new = match kind {
                 Kind::Array(length) => length.checked_sub(count).ok_or_else(|| {
                     Damaged::unfit(format!("an array of {count} in place of {length}"))
@@ -95,6 +95,14 @@ pub(in crate::object) fn convert(
         }
         (Type::Reference(_), Type::Reference(_)) => from.copy_reference(to),
         _ => Ok(()),
+    }
+}
+
+/// Reads the number of elements of a collection with these type arguments.
+fn read_count(of: &[Type], from: &mut Decoder<'_>) -> Result<usize, Damaged> {
+    match of {
+        [Type::Nothing] => from.count_of_omitted(),
+        _ => Ok(from.reader().count(1)?),
     }
 }
 
@@ -206,7 +214,7 @@ pub(in crate::object) fn skip_value(
         _ if is_edit => copy_edit((ty, ty), skip, from, &mut Writer::new()),
         Type::Reference(_) => from.skip_reference(),
         Type::Collection(_, of) => {
-            for _ in 0..from.reader().count(1)? {
+            for _ in 0..read_count(of, from)? {
                 of.iter().try_for_each(|of| skip_value(of, false, from))?;
             }
             Ok(())
@@ -261,7 +269,7 @@ fn copy_edit(
                 Part::Value(place) => argument(place).and_then(|it| copy(it.0, it.1, from, to))?,
                 Part::Edit(place) => copy_edit(argument(place)?, copy, from, to)?,
                 Part::Run => {
-                    let ((was, is), count) = (argument(0)?, from.reader().count(1)?);
+                    let ((was, is), count) = (argument(0)?, read_count(of, from)?);
                     to.length(count);
                     (0..count).try_for_each(|_| copy(was, is, from, to))?;
                 }

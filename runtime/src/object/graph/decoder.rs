@@ -14,6 +14,7 @@
 //! its table, because all classes of a hierarchy share one. An object that so far only skipped
 //! references have mentioned is *unplaced*.
 
+use super::OMITTED_MAX;
 use crate::identity::ServerId;
 use crate::object::Damaged;
 use crate::object::class::{Attribute, Class, Object};
@@ -23,6 +24,7 @@ use crate::object::definition::{
 use crate::object::heap::Heap;
 use crate::object::reference::{Handle, Item, Ref, Server, Target};
 use crate::object::surplus::UnknownObject;
+use crate::object::value::Value;
 use crate::wire::{Reader, WireError, Writer};
 use std::any::TypeId;
 use std::collections::BTreeSet;
@@ -56,6 +58,8 @@ struct Copies {
     named: Vec<(u64, Option<Handle>)>,
     /// Number of objects in `named` whose decoding has started.
     begun: usize,
+    /// Number of omitted values in the collections so far.
+    omitted: usize,
     definitions: Definitions,
 }
 
@@ -65,6 +69,7 @@ impl<'h> Decoder<'h> {
         let copies = Copies {
             named: Vec::new(),
             begun: 0,
+            omitted: 0,
             definitions: heap.definitions.of_message(),
         };
         Decoder {
@@ -98,6 +103,28 @@ impl<'h> Decoder<'h> {
 
     pub(crate) fn heap(&mut self) -> &mut Heap {
         self.heap
+    }
+
+    /// Reads the number of elements that follow.
+    #[inline]
+    pub(in crate::object) fn count_of<T: Value>(&mut self) -> Result<usize, Damaged> {
+        match T::IS_OMITTED {
+            true => self.count_of_omitted(),
+            false => Ok(self.reader.count(1)?),
+        }
+    }
+
+    /// Reads a number of elements that take no bytes, so that the rest of the input does not limit it.
+    pub(in crate::object) fn count_of_omitted(&mut self) -> Result<usize, Damaged> {
+        let count = usize::try_from(self.reader.varint()?).unwrap_or(usize::MAX);
+        let total = self.copies.as_mut().map_or(count, |copies| {
+            copies.omitted = copies.omitted.saturating_add(count);
+            copies.omitted
+        });
+        if total > OMITTED_MAX {
+            return Err(WireError::TooLong.into());
+        }
+        Ok(count)
     }
 
     /// Decodes a reference to objects of class `T` or of derived classes.
@@ -215,10 +242,13 @@ impl<'h> Decoder<'h> {
                 if self.heap.class_at(class).is_none() {
                     return Err(Damaged::new("a server of an unknown class"));
                 }
-                Ok(match self.heap.served() {
-                    Some((root, own)) if own.id == id => Item::Local(root),
-                    Some(_) | None => Item::Server(Server { id, class }),
-                })
+                // A state must keep the form that its writer has, whether or not a method has run here.
+                Ok(
+                    match self.copies.as_ref().and_then(|_| self.heap.served()) {
+                        Some((root, own)) if own.id == id => Item::Local(root),
+                        Some(_) | None => Item::Server(Server { id, class }),
+                    },
+                )
             }
             _ => Err(Damaged::new("a reference of an unknown kind")),
         }
@@ -416,6 +446,20 @@ impl<'h> Decoder<'h> {
     /// Copies an encoded reference to `to` without resolving it.
     pub(in crate::object) fn copy_reference(&mut self, to: &mut Writer) -> Result<(), Damaged> {
         let tag = self.reader.u8()?;
+        if tag != 3 {
+            return self.copy_item(tag, to);
+        }
+        let count = self.reader.count(1)?;
+        to.u8(tag);
+        to.length(count);
+        for _ in 0..count {
+            let tag = self.reader.u8()?;
+            self.copy_item(tag, to)?;
+        }
+        Ok(())
+    }
+
+    fn copy_item(&mut self, tag: u8, to: &mut Writer) -> Result<(), Damaged> {
         to.u8(tag);
         match tag {
             0 => {}
@@ -429,13 +473,6 @@ impl<'h> Decoder<'h> {
                     let text = self.reader.str()?;
                     let place = self.definitions().define_next(text);
                     to.length(place);
-                }
-            }
-            3 => {
-                let count = self.reader.count(1)?;
-                to.length(count);
-                for _ in 0..count {
-                    self.copy_reference(to)?;
                 }
             }
             _ => return Err(Damaged::new("a reference of an unknown kind")),

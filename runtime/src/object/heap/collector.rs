@@ -9,8 +9,8 @@
 //! of the running command are examined, so the cost does not depend on the size of the state. Whether a
 //! site collects depends only on the running call.
 
-use super::Heap;
 use super::slots::Marks;
+use super::{Heap, Retention};
 use crate::limits;
 use crate::object::class::Attribute;
 use crate::object::context::Context;
@@ -40,8 +40,10 @@ pub fn collect_eagerly() {
 /// A future, whose result may refer to objects.
 pub(in crate::object) trait Pending: Send + Sync {
     fn trace(&self, visit: &mut dyn FnMut(Handle));
-    /// Makes the future unassigned.
-    fn reset(&self);
+    /// Drops the decoded result. The future expires unless it can decode its reply again.
+    fn drop_result(&self);
+    /// Ends the command that has put the future into the state.
+    fn store(&self, retention: Retention);
 }
 
 #[derive(Default)]
@@ -166,7 +168,7 @@ impl Heap {
         futures.push(future);
     }
 
-    pub(super) fn held_by_futures(&mut self) -> Vec<Handle> {
+    fn held_by_futures(&mut self) -> Vec<Handle> {
         let mut handles = Vec::new();
         self.collections.futures.retain(|future| {
             let future = future.upgrade();
@@ -177,20 +179,21 @@ impl Heap {
         handles
     }
 
-    /// Resets the futures whose results refer to objects that an undo has removed. A future can be part
-    /// of the state, and its result is not saved before it changes.
-    pub(super) fn reset_futures(&mut self, first_removed: u64) {
-        self.collections.futures.retain(|future| {
-            let Some(future) = future.upgrade() else {
-                return false;
-            };
-            let mut is_stale = false;
-            future.trace(&mut |handle| is_stale |= handle.id >= first_removed);
-            if is_stale {
-                future.reset();
+    /// Drops the results that refer to objects, at the end of a command. A later command could otherwise
+    /// store or change an object that the other replicas lack.
+    pub(super) fn drop_results(&mut self) {
+        for future in self
+            .collections
+            .futures
+            .drain(..)
+            .filter_map(|it| it.upgrade())
+        {
+            let mut has_objects = false;
+            future.trace(&mut |_| has_objects = true);
+            if has_objects {
+                future.drop_result();
             }
-            !is_stale
-        });
+        }
     }
 
     fn marker(&mut self, first_id: u64) -> Marker {
@@ -268,16 +271,11 @@ impl Heap {
 
     /// Ends a command: drops the young objects that its delta lacks, and returns the others, which
     /// become old.
-    pub(super) fn promote(&mut self, first_id: u64, delta: &Encoder) -> Vec<Handle> {
+    pub(super) fn promote(&mut self, delta: &Encoder) -> Vec<Handle> {
         if self.allocator.young.is_empty() {
             return Vec::new();
         }
-        let mut marker = self.marker(first_id);
-        marker.finish(self);
-        self.sweep_young(0, |handle| {
-            marker.marks.remove(handle) || delta.has_written(handle)
-        });
-        self.collections.marks = marker.marks;
+        self.sweep_young(0, |handle| delta.has_written(handle));
         let mut kept = take(&mut self.allocator.young);
         kept.shrink_to_fit();
         kept.iter().for_each(|handle| self.ids.insert(*handle));

@@ -10,7 +10,7 @@ use crate::limits::{self, Exceeded};
 use crate::object::class::{Attribute, Object};
 use crate::object::definition::{Definition, Definitions};
 use crate::object::disposal;
-use crate::object::graph::{Encoder, MESSAGE_BYTES_MAX};
+use crate::object::graph::{Encoder, MEASURED_BYTES_MAX, MESSAGE_BYTES_MAX};
 use crate::object::reference::{Handle, Ref};
 use crate::object::value::Command;
 use std::collections::BTreeSet;
@@ -52,6 +52,16 @@ pub(in crate::object) enum Writes {
     /// The delta has an edit for each write, even if it changes nothing. Release 0.2.0 did that, and
     /// a call that is replayed from its log must exceed the same limits as it did then.
     Logged,
+}
+
+/// What a command leaves of the futures and `extern` objects that it puts into the state.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(in crate::object) enum Retention {
+    /// There are other replicas, so futures expire and `extern` objects are refused.
+    Nothing,
+    /// Unanswered futures expire, because their tickets refer to the journal of the command.
+    Results,
+    Everything,
 }
 
 /// The reason why a command that has run to its end gets no delta.
@@ -99,6 +109,11 @@ impl Heap {
     pub(in crate::object) fn is_old(&self, handle: Handle) -> bool {
         let recording = self.recording.as_ref();
         recording.is_some_and(|recording| handle.id < recording.undo.first_new)
+    }
+
+    /// Whether a later command may ask a stored future for its result.
+    pub(in crate::object) fn keeps_results(&self) -> bool {
+        self.retention != Retention::Nothing
     }
 
     /// Makes the running command produce a delta, even if it has no edits.
@@ -187,9 +202,11 @@ impl Heap {
         let undo = self.unchanged();
         let definitions = replace(&mut self.definitions, Definitions::none(&self.classes));
         let mut edits = Encoder::state(undo.first_new, definitions);
-        if writes == Writes::Compared {
-            edits.stop_at(MESSAGE_BYTES_MAX);
-        }
+        edits.stop_at(match writes {
+            Writes::Compared => MESSAGE_BYTES_MAX,
+            Writes::Logged => MEASURED_BYTES_MAX,
+        });
+        edits.refuses_externs = self.retention == Retention::Nothing;
         edits.out().u8(DEFINED);
         edits.out().varint(undo.first_new);
         edits.changed_classes(CLASS);
@@ -275,7 +292,11 @@ impl Heap {
         {
             Ok(delta) => {
                 self.markings.count_command(delta.len());
-                recording.undo.created = self.promote(recording.undo.first_new, &recording.edits);
+                self.drop_results();
+                for future in &recording.edits.futures {
+                    future.store(self.retention);
+                }
+                recording.undo.created = self.promote(&recording.edits);
                 (self.definitions, self.logs_writes) = (recording.edits.definitions, false);
                 self.push(recording.undo);
                 Ok(delta)
@@ -297,6 +318,7 @@ impl Heap {
     }
 
     fn roll_back(&mut self, recording: Recording) {
+        self.drop_results();
         self.clear();
         (self.definitions, self.logs_writes) = (recording.edits.definitions, false);
         self.revert(recording.undo);
@@ -338,9 +360,6 @@ impl Heap {
             self.ids.remove(handle.id);
             self.release(handle);
         }
-        if self.allocator.next_id > record.first_new {
-            self.reset_futures(record.first_new);
-        }
         self.root = record.root;
         self.allocator.next_id = record.first_new;
         self.definitions.truncate(record.defined);
@@ -365,7 +384,7 @@ impl Heap {
 fn check_delta_size(delta: Vec<u8>, is_cut: bool) -> Result<Vec<u8>, NoDelta> {
     match delta.len() {
         ..=MESSAGE_BYTES_MAX => Ok(delta),
-        _ if is_cut => Err(NoDelta::TooLarge),
+        bytes if is_cut || bytes > MEASURED_BYTES_MAX => Err(NoDelta::TooLarge),
         bytes => Err(NoDelta::Other(format!(
             "the changes of one command take {bytes} bytes; at most {MESSAGE_BYTES_MAX}"
         ))),

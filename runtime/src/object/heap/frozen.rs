@@ -106,9 +106,7 @@ impl Committed {
         }
     }
 
-    /// Appends the objects to `out`. Returns no bytes if the state cannot be encoded. Rust objects
-    /// behind `extern` are encoded as null, which is safe because a class that holds them is never
-    /// replicated.
+    /// Appends the objects to `out`. Returns no bytes if the state cannot be encoded.
     fn write(&self, out: Writer) -> (Vec<u8>, AttributeChecksums) {
         let new_encoder = || Encoder::state(0, Definitions::none(&self.classes));
         let (mut encoder, prefix_bytes) = (new_encoder(), out.len());

@@ -101,15 +101,14 @@ impl Heap {
         self.markings.running = Arc::downgrade(&collection);
         self.markings.changed_bytes = 0;
         self.markings.live_objects = self.count();
-        let (state, roots) = (self.committed(), self.held_by_futures());
+        let state = self.committed();
         let is_large = self.count() > SMALL_OBJECTS_MAX;
         Some(Box::new(move || {
-            let mut open = if is_large {
+            let open = if is_large {
                 large::growable()
             } else {
                 Vec::new()
             };
-            open.extend(roots);
             state.garbage(open, collection)
         }))
     }

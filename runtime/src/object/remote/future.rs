@@ -1,4 +1,7 @@
 //! Asynchronous calls: `invoke`, `future<T>`, `result` and `accept`.
+//!
+//! A future in the state of a server is not stored, so other replicas read it as *expired*. The objects
+//! in its result are unknown to them as well, and must therefore not outlast the call that decoded them.
 
 use super::{encode_call, raise_call_error};
 use crate::client::{CallError, Ticket};
@@ -6,7 +9,7 @@ use crate::object::call::{Arguments, decode_reply};
 use crate::object::context::Context;
 use crate::object::exception::{Cause, Outcome, Predefined, Raised};
 use crate::object::graph::Encoder;
-use crate::object::heap::Pending;
+use crate::object::heap::{Pending, Retention};
 use crate::object::reference::{Handle, Ref};
 use crate::object::store::AnyStore;
 use crate::object::tracer::trace_value;
@@ -33,7 +36,7 @@ pub fn invoke<C, A: Arguments, T: Value, S: AnyStore + ?Sized>(
     let Some(server) = object.server()? else {
         let outcome = locally(object, arguments, cx);
         let future = Future::default();
-        future.complete(&mut future.lock(), outcome, S::erased_mut(cx));
+        future.complete(&mut future.lock(), outcome, None, S::erased_mut(cx));
         return Ok(future);
     };
     let cx = S::erased_mut(cx);
@@ -79,7 +82,11 @@ enum State<T> {
     Empty,
     /// The call has an id only if it is observed.
     Sent(Ticket, Option<CallId>),
-    Done(Outcome<T>),
+    /// A reply that has yet to be decoded.
+    Received(Arc<[u8]>),
+    /// In a server, the reply is kept for a later call to decode again.
+    Done(Outcome<T>, Option<Arc<[u8]>>),
+    Expired,
 }
 
 impl<T: Clone> Future<T> {
@@ -104,30 +111,51 @@ impl<T: Clone> Future<T> {
 }
 
 impl<T: Value> Pending for Mutex<Shared<T>> {
-    fn reset(&self) {
-        self.lock().unwrap_or_else(PoisonError::into_inner).state = State::Empty;
+    fn drop_result(&self) {
+        let state = &mut self.lock().unwrap_or_else(PoisonError::into_inner).state;
+        if let State::Done(_, reply) = state {
+            *state = reply.take().map_or(State::Expired, State::Received);
+        }
+    }
+
+    fn store(&self, retention: Retention) {
+        let state = &mut self.lock().unwrap_or_else(PoisonError::into_inner).state;
+        if let (Retention::Nothing, _) | (Retention::Results, State::Sent(..)) = (retention, &state)
+        {
+            *state = State::Expired;
+        }
     }
 
     fn trace(&self, visit: &mut dyn FnMut(Handle)) {
         match &self.lock().unwrap_or_else(PoisonError::into_inner).state {
-            State::Done(Ok(value)) => trace_value(value, visit),
-            State::Done(Err(raised)) => {
+            State::Done(Ok(value), _) => trace_value(value, visit),
+            State::Done(Err(raised), _) => {
                 if let Cause::Object(object) = raised.cause() {
                     trace_value(object, visit);
                 }
             }
-            State::Empty | State::Sent(..) => {}
+            State::Empty | State::Sent(..) | State::Received(_) | State::Expired => {}
         }
     }
 }
 
 impl<T: Value> Future<T> {
-    fn complete(&self, shared: &mut Shared<T>, outcome: Outcome<T>, cx: &mut Context) {
-        if T::REFERENCES || outcome.is_err() {
+    fn complete(
+        &self,
+        shared: &mut Shared<T>,
+        outcome: Outcome<T>,
+        reply: Option<Arc<[u8]>>,
+        cx: &mut Context,
+    ) {
+        let has_objects = T::REFERENCES || outcome.is_err();
+        if has_objects {
             let future = Arc::downgrade(&self.shared);
             cx.heap.watch(future);
         }
-        shared.state = State::Done(outcome);
+        shared.state = State::Done(
+            outcome,
+            reply.filter(|_| has_objects && cx.heap.keeps_results()),
+        );
     }
 
     /// Returns the reply, waiting for it if necessary. Later calls return the same reply.
@@ -151,12 +179,22 @@ impl<T: Value> Future<T> {
                 // finds that the call was executed.
                 return raise_call_error(reply.map(|_| T::default()));
             }
-            let outcome = raise_call_error(reply).and_then(|reply| decode_reply(&reply.body, cx));
-            self.complete(&mut shared, outcome, cx);
+            shared.state = match raise_call_error(reply) {
+                Ok(reply) => State::Received(reply.body),
+                Err(raised) => State::Done(Err(raised), None),
+            };
+        }
+        if let State::Received(reply) = &shared.state {
+            let (outcome, reply) = (decode_reply(reply, cx), Arc::clone(reply));
+            self.complete(&mut shared, outcome, Some(reply), cx);
         }
         match &shared.state {
-            State::Done(outcome) => outcome.clone(),
-            State::Sent(..) | State::Empty => Err(Raised::predefined(
+            State::Done(outcome, _) => outcome.clone(),
+            State::Expired => Err(Raised::predefined(
+                Predefined::NullReference,
+                "the call that stored this future has ended; store its result instead",
+            )),
+            State::Sent(..) | State::Received(_) | State::Empty => Err(Raised::predefined(
                 Predefined::NullReference,
                 "a future of no invocation",
             )),
@@ -176,20 +214,24 @@ impl<T> Default for Future<T> {
     }
 }
 
-impl<T> PartialEq for Future<T> {
+/// Expired futures are all equal, because a replica that has read them cannot tell them apart.
+impl<T: Clone> PartialEq for Future<T> {
     fn eq(&self, other: &Future<T>) -> bool {
-        Arc::ptr_eq(&self.shared, &other.shared)
+        let is_expired = |future: &Future<T>| matches!(future.lock().state, State::Expired);
+        Arc::ptr_eq(&self.shared, &other.shared) || (is_expired(self) && is_expired(other))
     }
 }
 
 /// Futures cannot be copied to another process.
-impl<T: Clone + Send + 'static> Value for Future<T> {
+impl<T: Value> Value for Future<T> {
+    const IS_OMITTED: bool = true;
+
     fn write(&self, out: &mut Encoder) {
-        out.refuse("a future");
+        out.future(Arc::<Mutex<Shared<T>>>::clone(&self.shared));
     }
 
     fn read(_: &mut Decoder<'_>) -> Result<Future<T>, Damaged> {
-        Ok(Future::default())
+        Ok(Future::with(State::Expired))
     }
 
     fn describe(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -288,7 +330,7 @@ fn next_reply<T: Value>(
         }
         let mut shared = future.lock();
         match shared.state {
-            State::Done(_) if !shared.accepted => {
+            State::Done(..) | State::Received(_) if !shared.accepted => {
                 shared.accepted = true;
                 return Ok(Some(place));
             }
@@ -297,7 +339,11 @@ fn next_reply<T: Value>(
                 tickets.push(ticket);
                 waiting.push((place, future));
             }
-            State::Empty | State::Done(_) | State::Sent(..) => {}
+            State::Empty
+            | State::Done(..)
+            | State::Sent(..)
+            | State::Received(_)
+            | State::Expired => {}
         }
     }
     if tickets.is_empty() {

@@ -81,13 +81,17 @@ impl Bytes {
     #[track_caller]
     pub fn push(&mut self, other: &Self) -> Outcome<()> {
         bounded(self.len() + other.len())?;
+        self.push_unbounded(other);
+        Ok(())
+    }
+
+    fn push_unbounded(&mut self, other: &Self) {
         limits::make(other.len());
         if Arc::get_mut(&mut self.0).is_none() {
             limits::hold(self.len() + SHARED_BYTES);
         }
         limits::hold(other.len());
         Arc::make_mut(&mut self.0).extend_from_slice(other);
-        Ok(())
     }
 
     /// Returns `count` octets, starting at index `from`.
@@ -229,7 +233,8 @@ impl Value for Bytes {
     fn perform_logged(&mut self, from: &mut Decoder<'_>) -> Result<(), Damaged> {
         match from.reader().u8()? {
             SET => *self = Self::read(from)?,
-            APPEND => self.push(&Self::read(from)?).map_err(Damaged::new)?,
+            // The writer's value may be beyond the limit, if it was converted from a list or a string.
+            APPEND => self.push_unbounded(&Self::read(from)?),
             _ => return Err(edit::unknown()),
         }
         Ok(())

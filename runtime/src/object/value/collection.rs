@@ -161,7 +161,7 @@ impl<T: Class> Key for Ref<T> {
     }
 }
 
-impl<T: Clone + Send + 'static> Key for Future<T> {
+impl<T: Value> Key for Future<T> {
     const PLACED: bool = true;
     type Entries<V: Value> = InInsertionOrder<Self, V>;
 

@@ -541,7 +541,7 @@ impl<T: Value> Value for List<T> {
     }
 
     fn read(from: &mut Decoder<'_>) -> Result<List<T>, Damaged> {
-        let count = from.reader().count(1)?;
+        let count = from.count_of::<T>()?;
         let mut list = List::new();
         if count > 0 {
             list.flat = Buffer::with_capacity(count.min(Piece::<T>::WIDTH));

@@ -197,7 +197,7 @@ fn write_differences<T: Key, C: Value>(
     if new.length() == 0 {
         return old.length() == 0;
     }
-    let mut is_expressible = true;
+    let (mut is_expressible, futures) = (true, out.futures.len());
     new.entries.compare(&old.entries, &mut |item, difference| {
         let (before, after) = match difference {
             Difference::Removed(old) => (count(old), 0),
@@ -218,7 +218,8 @@ fn write_differences<T: Key, C: Value>(
         }
         is_expressible
     });
-    is_expressible
+    // The reader of an edit cannot tell which of its elements has the same future.
+    is_expressible && out.futures.len() == futures
 }
 
 impl<T: Key> Default for Set<T> {
@@ -296,8 +297,12 @@ macro_rules! collection_of_elements {
             const NOMINAL_BYTES: usize = $bytes;
 
             fn write(&self, out: &mut Encoder) {
-                limits::make_if_legacy(self.length() as usize, T::NOMINAL_BYTES);
-                out.out().length(self.length() as usize);
+                let length = self.length() as usize;
+                limits::make_if_legacy(length, T::NOMINAL_BYTES);
+                out.out().length(length);
+                if T::IS_OMITTED && !out.admits_omitted(length, length) {
+                    return;
+                }
                 for item in self.iter() {
                     if out.is_full() {
                         return;

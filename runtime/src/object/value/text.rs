@@ -294,7 +294,8 @@ impl Value for Text {
     fn perform_logged(&mut self, from: &mut Decoder<'_>) -> Result<(), Damaged> {
         match from.reader().u8()? {
             SET => *self = Text::read(from)?,
-            APPEND => self.push(&Text::read(from)?).map_err(Damaged::new)?,
+            // The writer's string may be beyond the limit of `push`, for example after `upper`.
+            APPEND => self.0.push(&Text::read(from)?.0),
             _ => return Err(edit::unknown()),
         }
         Ok(())

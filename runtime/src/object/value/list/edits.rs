@@ -97,6 +97,9 @@ impl<T: Value> List<T> {
     /// Encodes the length of a range, followed by its elements.
     pub(super) fn write_range(&self, mut range: Range<usize>, out: &mut Encoder) {
         out.out().length(range.len());
+        if T::IS_OMITTED && !out.admits_omitted(range.len(), self.len()) {
+            return;
+        }
         while !range.is_empty() {
             let run = self.run(range.start);
             for item in run.iter().take(range.len()) {
@@ -126,7 +129,7 @@ impl<T: Value> List<T> {
             _ => read_number(from)?,
         };
         let count = match tag {
-            tag::PUT_RUN | tag::INSERT_RUN => from.reader().count(1)?,
+            tag::PUT_RUN | tag::INSERT_RUN => from.count_of::<T>()?,
             tag::REMOVE_RUN => read_number(from)?,
             _ => 1,
         };
