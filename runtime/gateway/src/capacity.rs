@@ -14,6 +14,10 @@ pub const CALLS_MAX: usize = 256;
 const CALLS_OF_ONE_MAX: usize = CALLS_MAX / 2;
 /// Maximum number of concurrent transfers of blobs, each of which buffers a few MiB.
 const TRANSFERS_MAX: usize = 16;
+/// Maximum number of concurrent requests that use only the map of one blob store, and of all stores.
+/// Each takes a thread.
+const LOOKUPS_OF_ONE_MAX: usize = 16;
+const LOOKUPS_MAX: usize = 64;
 /// Memory for the bodies of requests and responses.
 const BODY_BYTES_MAX: usize = 128 << 20;
 /// Bodies up to this size do not count, so large ones cannot crowd them out.
@@ -25,9 +29,26 @@ pub type Permit = OwnedSemaphorePermit;
 
 pub struct Capacity {
     calls: Arc<Semaphore>,
-    servers: Mutex<BTreeMap<ServerId, Arc<Semaphore>>>,
+    servers: Shares,
     transfers: Arc<Semaphore>,
+    lookups: Arc<Semaphore>,
+    stores: Shares,
     memory: Arc<Semaphore>,
+}
+
+/// A semaphore for each server that is in use.
+#[derive(Default)]
+struct Shares(Mutex<BTreeMap<ServerId, Arc<Semaphore>>>);
+
+impl Shares {
+    fn of(&self, server: ServerId, permits: usize) -> Arc<Semaphore> {
+        let mut servers = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if servers.len() >= 4 * CALLS_MAX && !servers.contains_key(&server) {
+            servers.retain(|_, it| Arc::strong_count(it) > 1);
+        }
+        let new = || Arc::new(Semaphore::new(permits));
+        Arc::clone(servers.entry(server).or_insert_with(new))
+    }
 }
 
 /// A share of the memory for bodies.
@@ -62,27 +83,31 @@ impl Capacity {
     pub fn new() -> Self {
         Self {
             calls: Arc::new(Semaphore::new(CALLS_MAX)),
-            servers: Mutex::default(),
+            servers: Shares::default(),
             transfers: Arc::new(Semaphore::new(TRANSFERS_MAX)),
+            lookups: Arc::new(Semaphore::new(LOOKUPS_MAX)),
+            stores: Shares::default(),
             memory: Arc::new(Semaphore::new(BODY_BYTES_MAX)),
         }
     }
 
     pub async fn call(&self, server: ServerId) -> Result<[Permit; 2], Problem> {
-        let own = acquire(self.of_server(server), "running calls of this server").await?;
+        let share = self.servers.of(server, CALLS_OF_ONE_MAX);
+        let own = acquire(share, "running calls of this server").await?;
         Ok([
             own,
             acquire(Arc::clone(&self.calls), "running calls").await?,
         ])
     }
 
-    fn of_server(&self, server: ServerId) -> Arc<Semaphore> {
-        let mut servers = self.servers.lock().unwrap_or_else(PoisonError::into_inner);
-        if servers.len() >= 4 * CALLS_MAX && !servers.contains_key(&server) {
-            servers.retain(|_, it| Arc::strong_count(it) > 1);
-        }
-        let new = || Arc::new(Semaphore::new(CALLS_OF_ONE_MAX));
-        Arc::clone(servers.entry(server).or_insert_with(new))
+    /// Admits a request that moves none of a blob's bytes, and so does not wait for transfers.
+    pub async fn lookup(&self, store: ServerId) -> Result<[Permit; 2], Problem> {
+        let share = self.stores.of(store, LOOKUPS_OF_ONE_MAX);
+        let own = acquire(share, "lookups in this blob store").await?;
+        Ok([
+            own,
+            acquire(Arc::clone(&self.lookups), "lookups of blobs").await?,
+        ])
     }
 
     pub async fn transfer(&self) -> Result<Permit, Problem> {

@@ -49,36 +49,46 @@ impl<'a> Names<'a> {
     ) -> Result<T, Problem> {
         loop {
             let converted = convert(self);
-            let wants_blobs = self.numbers.values().any(Option::is_none)
-                || self.names.values().any(Option::is_none);
-            if !self.wants_directory && !wants_blobs {
+            if !self.wants_directory && self.wanted_store().is_none() {
                 return Ok(converted);
             }
             drop(converted);
-            self.resolve(wants_blobs).await?;
+            self.resolve().await?;
         }
     }
 
-    async fn resolve(&mut self, wants_blobs: bool) -> Result<(), Problem> {
+    /// Returns a store that has an unresolved blob.
+    fn wanted_store(&self) -> Option<ServerId> {
+        let by_name = self.numbers.iter().find(|it| it.1.is_none());
+        let by_number = self.names.iter().find(|it| it.1.is_none());
+        (by_name.map(|((store, _), _)| *store)).or(by_number.map(|(blob, _)| blob.store))
+    }
+
+    async fn resolve(&mut self) -> Result<(), Problem> {
         if std::mem::take(&mut self.wants_directory) {
             self.gateway.catch_up().await?;
             self.is_current = true;
         }
-        if !wants_blobs {
-            return Ok(());
+        while let Some(store) = self.wanted_store() {
+            self.resolve_blobs(store).await?;
         }
+        Ok(())
+    }
+
+    async fn resolve_blobs(&mut self, store: ServerId) -> Result<(), Problem> {
         let (mut numbers, mut names) = (
             std::mem::take(&mut self.numbers),
             std::mem::take(&mut self.names),
         );
-        let permit = self.gateway.capacity.transfer().await?;
+        let permit = self.gateway.capacity.lookup(store).await?;
         let resolved = self.gateway.upstream.with_client(move |client| {
-            for ((store, name), number) in numbers.iter_mut().filter(|it| it.1.is_none()) {
-                *number = Some(
-                    query(client, *store, &Query::Find(name.clone()))?.and_then(Reply::number),
-                );
+            let wanted = numbers.iter_mut().filter(|((of, _), _)| *of == store);
+            for ((_, name), number) in wanted.filter(|it| it.1.is_none()) {
+                *number =
+                    Some(query(client, store, &Query::Find(name.clone()))?.and_then(Reply::number));
             }
-            for (blob, name) in names.iter_mut().filter(|it| it.1.is_none()) {
+            let wanted = names.iter_mut().filter(|(blob, _)| blob.store == store);
+            for (blob, name) in wanted.filter(|it| it.1.is_none()) {
                 *name = Some(
                     match query(client, blob.store, &Query::Names(vec![blob.number]))? {
                         Some(Reply::Listing(mut named)) => named.pop().map(|it| it.0),

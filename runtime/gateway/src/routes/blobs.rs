@@ -47,7 +47,7 @@ struct Store {
     id: ServerId,
     coder: &'static Coder,
     /// Held until the last operation has ended, even if the caller has left.
-    permit: Arc<Permit>,
+    permits: Arc<[Permit]>,
 }
 
 pub async fn answer(gateway: &Gateway, [store, name]: [String; 2], request: Request) -> Answer {
@@ -87,12 +87,23 @@ pub async fn answer(gateway: &Gateway, [store, name]: [String; 2], request: Requ
         .await?
         .ok_or_else(missing)?;
     check_name(&name).map_err(|why| failed(why.into()))?;
-    let store = Store {
+    let lookup = gateway.capacity.lookup(entry.id).await?;
+    let mut store = Store {
         upstream: gateway.upstream.clone(),
         id: entry.id,
         coder: gateway.api.program.coder().ok_or_else(missing)?,
-        permit: Arc::new(gateway.capacity.transfer().await?),
+        permits: Arc::new(lookup),
     };
+    if matches!(request.method, Method::GET | Method::PUT) {
+        // Requests for a store that does not answer must not take the places of other transfers.
+        let find = Query::Find(name.clone());
+        store
+            .run(move |client, id| unless_removed(client.blob_query(id, &find)))
+            .await?;
+        // Waiting for a place must not hold up the store's lookups.
+        store.permits = Arc::default();
+        store.permits = Arc::new([gateway.capacity.transfer().await?]);
+    }
     match request.method {
         Method::PUT => {
             let body = Limited::new(
@@ -128,10 +139,10 @@ impl Store {
         &self,
         operation: impl FnOnce(&mut Client, ServerId) -> Result<T, BlobError> + Send + 'static,
     ) -> Result<T, Problem> {
-        let (id, permit) = (self.id, Arc::clone(&self.permit));
+        let (id, permits) = (self.id, Arc::clone(&self.permits));
         self.upstream
             .with_client(move |client| {
-                let _permit = permit;
+                let _permits = permits;
                 operation(client, id)
             })
             .await

@@ -3,7 +3,7 @@
 use crate::client::Response;
 use crate::hosts::Zoo;
 use serde_json::json;
-use std::io::Write as _;
+use std::io::{Read as _, Write as _};
 use std::net::Shutdown;
 
 fn content(bytes: u32) -> Vec<u8> {
@@ -154,4 +154,25 @@ fn reader_sees_one_whole_version_while_the_blob_is_replaced() {
             assert!(read.body == vec![read.body[0]; 1000 + usize::from(read.body[0])]);
         }
     });
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn slow_transfers_delay_only_other_transfers() {
+    let zoo = Zoo::start();
+    let put = zoo.at(0, "PUT /blobs/files/a");
+    assert_eq!(put.clone().body("a").repeat().status, 204);
+    let stalled = put
+        .header("Content-Length", 1)
+        .header("Expect", "100-continue");
+    let mut transfers = [(); 16].map(|()| stalled.start());
+    for transfer in &mut transfers {
+        // The gateway asks for the body once the transfer has begun.
+        transfer.read_exact(&mut [0]).unwrap();
+    }
+    let blob = json!({"store": "files", "name": "a"});
+    let call = zoo.post("echo/main/of_blob", json!({"value": blob}));
+    assert_eq!(call.send().result(), blob);
+    assert_eq!(zoo.at(0, "HEAD /blobs/files/a").send().status, 200);
+    assert_eq!(zoo.at(0, "DELETE /blobs/files/a").send().status, 204);
 }
