@@ -87,6 +87,12 @@ impl Connector {
         })
     }
 
+    /// Returns a connector to the same addresses that has its own client.
+    pub(crate) fn separate(&self) -> Self {
+        let shared = self.lock();
+        Self::with_access(shared.addresses.clone(), Arc::clone(&shared.access))
+    }
+
     /// Sets the bookmarks for a client that has not connected yet.
     pub(crate) fn share(&self, bookmarks: Bookmarks) {
         self.lock().bookmarks = bookmarks;
