@@ -1,9 +1,10 @@
 //! The caretaker: the thread of a host that keeps its fragments in step with the maps of the blob stores.
 //!
 //! It is an ordinary client of each store. It shares a [`Board`] with the core, which posts the stores and the states of
-//! the hosts there, and reads the caretaker's reports.
+//! the hosts there, and reads the caretaker's reports. It leaves all calls to its [workers].
 
 mod store;
+mod workers;
 
 use super::keeper::Keeper;
 use super::log::Level;
@@ -16,10 +17,10 @@ use crate::world::{self, Clock};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-use store::Store;
+use workers::Workers;
 
-/// Pause while there is nothing to do.
-const IDLE: Duration = Duration::from_millis(100);
+/// Pause between two looks at the board.
+const TICK: Duration = Duration::from_millis(100);
 /// The files of deleted stores are looked for a second time after this delay, in case a writer was still at work.
 const SWEEP_AGAIN: Duration = Duration::from_secs(60);
 
@@ -75,26 +76,27 @@ pub(super) fn lock(board: &Mutex<Board>) -> MutexGuard<'_, Board> {
 
 impl Caretaker {
     /// Runs until the host stops.
-    pub fn run(self, keeper: &Keeper) {
-        let clock = Clock::here();
-        let (mut connector, mut stores) = (None, BTreeMap::<ServerId, Store>::new());
+    pub fn run(self, keeper: &Arc<Keeper>) {
+        let (clock, board) = (Clock::here(), Arc::clone(&self.board));
+        let workers = Workers::new(self, Arc::clone(keeper));
+        let mut stores = BTreeSet::new();
         let mut sweeps = vec![clock.now() + SWEEP_AGAIN, Time::ZERO];
         loop {
-            let cluster = {
-                let mut board = lock(&self.board);
+            let mut lines = keeper.take_lines();
+            let (cluster, connector) = {
+                let board = &mut *lock(&board);
                 if board.is_stopped {
                     return;
                 }
-                let fresh = board.connector.take();
-                let cluster = board.cluster.clone();
-                drop(board);
-                connector = fresh.or(connector);
-                cluster
+                board.lines.append(&mut lines);
+                board
+                    .reports
+                    .retain(|id, _| board.cluster.stores.contains(id));
+                (board.cluster.clone(), board.connector.take())
             };
             let now = clock.now();
             keeper.release(now);
-            if stores.keys().any(|id| !cluster.stores.contains(id)) {
-                stores.retain(|id, _| cluster.stores.contains(id));
+            if !stores.is_subset(&cluster.stores) {
                 sweeps = vec![now + SWEEP_AGAIN, now];
             }
             if sweeps.pop_if(|due| *due <= now).is_some() {
@@ -103,25 +105,14 @@ impl Caretaker {
                 keeper.delete(&keeper.list(is_deleted).unwrap_or_default());
                 keeper.forget_damaged(|name| is_deleted(name.store));
             }
-            let mut cx = Context {
-                me: self.me,
-                coder: self.coder,
-                keeper,
-                hosts: &cluster.hosts,
-                clock: &clock,
-                lines: keeper.take_lines(),
-            };
-            for (id, connector) in cluster.stores.iter().zip(connector.iter().cycle()) {
-                let store = stores.entry(*id).or_insert_with(|| Store::new(*id, now));
-                store.step(connector, &mut cx);
+            if let Some(connector) = connector {
+                workers.reconnect(connector);
             }
-            let mut board = lock(&self.board);
-            board.reports = stores.iter().map(|(id, it)| (*id, it.report())).collect();
-            board.lines.append(&mut cx.lines);
-            drop(board);
-            if !stores.values().any(Store::is_busy) {
-                world::sleep(IDLE);
-            }
+            let added = cluster.stores.difference(&stores);
+            added.for_each(|id| workers.add(*id, now));
+            workers.tick(&cluster, now);
+            stores = cluster.stores;
+            world::sleep(TICK);
         }
     }
 }

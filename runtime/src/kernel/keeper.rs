@@ -42,6 +42,8 @@ struct State {
     disk: Box<dyn Disk>,
     held: VecDeque<(Time, Name)>,
     damaged: BTreeSet<Name>,
+    /// The stores that have written a fragment since the caretaker last asked.
+    written: BTreeSet<ServerId>,
     lines: Vec<(Level, String)>,
     is_full: bool,
     traffic: Traffic,
@@ -63,6 +65,7 @@ impl Keeper {
             disk,
             held: VecDeque::new(),
             damaged: BTreeSet::new(),
+            written: BTreeSet::new(),
             lines: Vec::new(),
             is_full: false,
             traffic: Traffic::default(),
@@ -144,6 +147,7 @@ impl Keeper {
             }
         };
         files.write(&file, &content).map_err(failed)?;
+        self.state().written.insert(name.store);
         Ok(Answer::Durable)
     }
 
@@ -185,7 +189,7 @@ impl Keeper {
         let has_room = (self.prepare)()?;
         let mut state = self.state();
         if !std::mem::replace(&mut state.is_full, !has_room) && !has_room {
-            let line = "the disk is too full for more fragments of blobs; free some space, or remove blobs";
+            let line = "the disk is too full for more fragments of blobs; free some space or inodes, or remove blobs";
             state.warn(line.to_owned());
         }
         Ok(has_room)
@@ -243,6 +247,14 @@ impl Keeper {
     pub fn damaged(&self, store: ServerId) -> Vec<Name> {
         let state = self.state();
         Vec::from_iter(state.damaged.iter().copied().filter(|it| it.store == store))
+    }
+
+    /// Returns the stores that have damaged fragments, or have written one since the last call.
+    pub(super) fn take_used(&self) -> BTreeSet<ServerId> {
+        let mut state = self.state();
+        let mut stores = std::mem::take(&mut state.written);
+        stores.extend(state.damaged.iter().map(|name| name.store));
+        stores
     }
 
     /// Forgets the damaged fragments that `is_reported` selects.

@@ -20,6 +20,10 @@ use std::time::Duration;
 
 /// The census is fetched this many times within an epoch's timeout, which is once a second.
 const POLLS: u32 = 60;
+/// After this many polls without news, the store is *idle*.
+const IDLE_AFTER_POLLS: u32 = 20;
+/// Like `POLLS`, for an idle store. Its replicas are quiet in between.
+const IDLE_POLLS: u32 = 4;
 /// After a pass over the map, the next one waits this many times as long as the pass took.
 const REST: u32 = 10;
 /// Maximum number of stripes that one step repairs.
@@ -38,6 +42,9 @@ pub(super) struct Store {
     /// Until this time, a host that seems unreachable may merely not have connected yet.
     connected_at: Time,
     poll_at: Time,
+    polls_without_news: u32,
+    /// The states of the hosts at the last poll.
+    hosts: HostStates,
     has_failed: bool,
     check: Option<Check>,
     /// The start of the last complete check, and the value of `Census::sweeps` at that time.
@@ -72,6 +79,8 @@ impl Store {
             census: None,
             connected_at: now + CONNECTING,
             poll_at: now,
+            polls_without_news: 0,
+            hosts: HostStates::default(),
             has_failed: false,
             check: None,
             checked: (now, None),
@@ -86,16 +95,32 @@ impl Store {
         self.report.clone()
     }
 
-    /// Whether the next step should follow at once.
-    pub(super) fn is_busy(&self) -> bool {
-        !self.has_failed && (self.check.is_some() || self.repair.is_some())
+    pub(super) fn id(&self) -> ServerId {
+        self.id
+    }
+
+    pub(super) fn has_failed(&self) -> bool {
+        self.has_failed
+    }
+
+    pub(super) fn is_due(&self, now: Time) -> bool {
+        let is_busy = !self.has_failed && (self.check.is_some() || self.repair.is_some());
+        is_busy || now >= self.poll_at
+    }
+
+    pub(super) fn knows(&self, hosts: &HostStates) -> bool {
+        self.hosts == *hosts
+    }
+
+    /// Notes that there may be work, so that the store is not idle.
+    pub(super) fn alert(&mut self, now: Time) {
+        if std::mem::take(&mut self.polls_without_news) >= IDLE_AFTER_POLLS {
+            self.poll_at = now;
+        }
     }
 
     /// Does a bounded amount of work. An error only delays it, and `status` shows when the store is unavailable.
     pub(super) fn step(&mut self, connector: &Connector, cx: &mut Context<'_>) {
-        if !self.is_busy() && cx.clock.now() < self.poll_at {
-            return;
-        }
         self.has_failed = connector
             .with_blobs(|client| self.try_step(client, cx))
             .is_err();
@@ -186,8 +211,30 @@ impl Store {
         if self.report.care == Care::Rebuilding && !awaits() {
             self.report.care = Care::Done;
         }
-        self.poll_at = cx.clock.now() + census.layout.epoch_timeout / POLLS;
+        self.schedule_poll(&census, cx);
         Ok(self.census.insert(*census).clone())
+    }
+
+    fn schedule_poll(&mut self, census: &Census, cx: &Context<'_>) {
+        let has_news = self.census.as_ref() != Some(census)
+            || !self.knows(cx.hosts)
+            || self.report.care != Care::Done
+            || !cx.hosts.leaving.is_empty()
+            || census.may_repair(cx.hosts);
+        self.polls_without_news = if has_news {
+            0
+        } else {
+            self.polls_without_news.saturating_add(1)
+        };
+        self.hosts.clone_from(cx.hosts);
+        let (now, timeout) = (cx.clock.now(), census.layout.epoch_timeout);
+        self.poll_at = now + timeout / POLLS;
+        if self.polls_without_news >= IDLE_AFTER_POLLS {
+            // All hosts poll at the same moments, so that the store wakes once for all of them.
+            let period = timeout / IDLE_POLLS;
+            let phase = now.since(Time::ZERO).as_nanos() % period.as_nanos().max(1);
+            self.poll_at = now + period.saturating_sub(Duration::from_nanos(phase as u64));
+        }
     }
 
     /// Reports fragments of this host as damaged. The map ignores those that it no longer names.

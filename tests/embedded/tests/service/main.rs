@@ -5,6 +5,7 @@ mod backoff;
 mod blobs;
 mod byzantine;
 mod calls;
+mod caretaker;
 mod hosts;
 mod observed;
 mod parsers;
