@@ -486,6 +486,22 @@ fn full_disks_refuse_writes_and_keep_the_data_and_the_hosts() {
 }
 
 #[test]
+#[ignore = "needs root"]
+fn small_blobs_leave_inodes_for_the_logs() {
+    let hosts = CompiledCluster::prepare(1);
+    let disk = SmallDisk::at(&hosts.data(0)).expect("mounting needs root");
+    disk.resize("64m");
+    disk.limit_inodes(80);
+    let store = Store::on(hosts, &PROGRAM, 1, 0);
+    let refusal = (0..80).find_map(|name| put(store.blob(&format!("put files {name}")), 1).err());
+    assert!(refusal.is_some_and(|why| why.contains("full")));
+    for name in 0..10 {
+        fs::write(store.hosts.data(0).join(format!("filler{name}")), []).unwrap();
+    }
+    store.assert_has("0", 1);
+}
+
+#[test]
 #[ignore = "takes long, and needs 10 GB of disk space"]
 fn four_gibibytes_survive_kills_and_two_lost_disks_in_bounded_memory() {
     let (small, large) = (410 * MIB, 4096 * MIB);

@@ -230,3 +230,21 @@ fn calls_that_write_fast_are_refused_before_the_disks_are_full() {
         assert!(!cluster.log(host).contains("the disk is full"));
     }
 }
+
+#[test]
+#[ignore = "needs root"]
+fn calls_are_refused_while_the_inodes_are_below_their_reserve() {
+    let (cluster, disks) = with_small_disks(1);
+    let mut client = cluster.client();
+    let server = client.create(&greedy(1, Replication::Executive)).unwrap()[0];
+    disks[0].limit_inodes(80);
+    let filler = |name: u32| cluster.data(0).join(format!("filler{name}"));
+    (0..80).for_each(|name| drop(fs::write(filler(name), [])));
+    (0..5).for_each(|name| fs::remove_file(filler(name)).unwrap());
+    await_log(&cluster, 0, "free inodes");
+    await_log(&cluster, 0, "the disk is nearly full");
+    assert!(add(&mut client, server).is_err());
+    disks[0].limit_inodes(160);
+    await_log(&cluster, 0, "the disk has enough space again");
+    assert_eq!(add(&mut client, server), Ok(1));
+}

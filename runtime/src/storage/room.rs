@@ -11,12 +11,15 @@ use std::time::Duration;
 
 /// Pause between attempts.
 const RETRY: Duration = Duration::from_millis(50);
+/// A lack of inodes ends when their number exceeds the reserve by 1/`MARGIN` of it.
+const MARGIN: u64 = 8;
 
 /// Tracks the operations of one data folder that are waiting for disk space.
 #[derive(Debug, Default)]
 pub struct Room {
     may_wait: AtomicBool,
     waiting: AtomicUsize,
+    lacks_inodes: AtomicBool,
 }
 
 /// Whether an operation failed for lack of space or quota.
@@ -43,6 +46,20 @@ impl Room {
     #[must_use]
     pub fn is_awaited(&self) -> bool {
         self.waiting.load(Ordering::Relaxed) > 0
+    }
+
+    /// Records the number of free inodes. Returns whether it has just fallen below the reserve.
+    pub fn count_inodes(&self, free: u64, reserve: u64) -> bool {
+        if free >= reserve + reserve / MARGIN {
+            self.lacks_inodes.store(false, Ordering::Relaxed);
+        }
+        free < reserve && !self.lacks_inodes.swap(true, Ordering::Relaxed)
+    }
+
+    /// Whether the free inodes have fallen below their reserve, and have not recovered.
+    #[must_use]
+    pub fn lacks_inodes(&self) -> bool {
+        self.lacks_inodes.load(Ordering::Relaxed)
     }
 
     /// Runs an operation, and retries it while the disk is full and waiting is enabled.

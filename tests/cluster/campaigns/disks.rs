@@ -111,6 +111,11 @@ impl SmallDisk {
     pub fn resize(&self, size: &str) {
         assert!(mount(&format!("remount,size={size}"), &self.0));
     }
+
+    /// Limits its number of files and folders.
+    pub fn limit_inodes(&self, count: u32) {
+        assert!(mount(&format!("remount,nr_inodes={count}"), &self.0));
+    }
 }
 
 impl Drop for SmallDisk {

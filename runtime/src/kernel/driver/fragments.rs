@@ -17,6 +17,8 @@ use std::sync::Arc;
 
 /// A keeper leaves this much of the disk free, so that the logs of the replicas do not run out of space.
 const HEADROOM_BYTES: u64 = 1 << 30;
+/// Each fragment is a file, so small blobs use up the inodes first.
+const HEADROOM_INODES: u64 = 65_536;
 /// On a small file system it leaves only this fraction.
 const HEADROOM_SHARE: u64 = 4;
 
@@ -44,7 +46,9 @@ pub(super) fn keeper(me: HostId, data: Option<&Path>, reserve: Option<u64>) -> K
         let system = rustix::fs::statvfs(data.join(FRAGMENTS))?;
         let bytes = |blocks: u64| blocks.saturating_mul(system.f_frsize);
         let headroom = HEADROOM_BYTES.min(bytes(system.f_blocks) / HEADROOM_SHARE);
-        Ok(bytes(system.f_bavail) >= headroom.saturating_add(reserve.unwrap_or(0)))
+        // A file system without a fixed number of inodes reports 0 for both.
+        let has_inodes = system.f_favail >= HEADROOM_INODES.min(system.f_files / HEADROOM_SHARE);
+        Ok(has_inodes && bytes(system.f_bavail) >= headroom.saturating_add(reserve.unwrap_or(0)))
     };
     Keeper::new(me, disk, Box::new(prepare))
 }

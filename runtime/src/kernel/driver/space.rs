@@ -20,6 +20,8 @@ use std::time::Duration;
 const RESERVE_VARIABLE: &str = "CMSL_DISK_RESERVE_MIB";
 /// The default reserve. It is capped at 1/[`RESERVE_SHARE`] of the file system.
 const RESERVE_BYTES: u64 = 64 << 20;
+/// The reserve of inodes, with the same cap.
+const RESERVE_INODES: u64 = 4096;
 const RESERVE_SHARE: u64 = 8;
 /// Pause between measurements of the free space.
 const MEASUREMENT_INTERVAL: Duration = Duration::from_millis(100);
@@ -48,8 +50,23 @@ impl Driver {
         let system = rustix::fs::statvfs(folder.path()).ok()?;
         let total_bytes = system.f_blocks.saturating_mul(system.f_frsize);
         let default = RESERVE_BYTES.min(total_bytes / RESERVE_SHARE);
+        let (free, reserve) = (
+            system.f_favail,
+            RESERVE_INODES.min(system.f_files / RESERVE_SHARE),
+        );
+        if folder.room().count_inodes(free, reserve) {
+            self.note(format_args!(
+                "the disk has {free} free inodes, and a reserve of {reserve}; it counts as having no \
+                 free space until files are deleted"
+            ));
+        }
+        let free_blocks = if folder.room().lacks_inodes() {
+            0
+        } else {
+            system.f_bavail
+        };
         Some(DiskSpace {
-            free_bytes: system.f_bavail.saturating_mul(system.f_frsize),
+            free_bytes: free_blocks.saturating_mul(system.f_frsize),
             total_bytes,
             reserve_bytes: self.disk_reserve.unwrap_or(default),
             is_full: folder.room().is_awaited(),
