@@ -18,7 +18,7 @@ fn main() {
         .blob_mib(20)
         .compile("src/zoo.cmsl");
     println!("cargo::rerun-if-changed=src/later.cmsl");
-    let later = Options::new().expose(&["shelf"]);
+    let later = Options::new().expose(&["shelf"]).docs();
     let later = later.module(Path::new("src/later.cmsl"), "zoo", &mut |path| {
         std::fs::read(path)
     });

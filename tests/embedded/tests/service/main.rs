@@ -6,6 +6,7 @@ mod blobs;
 mod byzantine;
 mod calls;
 mod caretaker;
+mod documented;
 mod hosts;
 mod observed;
 mod parsers;
