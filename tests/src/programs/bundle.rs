@@ -99,7 +99,6 @@ use cmsl_runtime::object::Program;
 
 fn main() {
     cmsl_runtime::object::collect_eagerly();
-    cmsl_runtime::object::keep_second_copies();
     own::main(PROGRAMS);
 }
 ";
