@@ -20,6 +20,7 @@ mod link;
 mod look;
 mod methods;
 mod nested;
+mod offline;
 mod route;
 mod session;
 mod task;
@@ -219,8 +220,6 @@ impl Client {
     /// See [`Client::connect`].
     pub fn connect_with(addresses: &[SocketAddr], access: Arc<Access>) -> Result<Self, CallError> {
         let clock = Clock::here();
-        let now = clock.now();
-        let unavailable_after = unavailable_after();
         let id = Caller::Program.session(0, marked(random_bits(), access.is_read_only()));
         let (voting, endpoints) = (voting::Voting::new(&access), access.endpoints(addresses));
         let links: Box<dyn Links> = match &clock {
@@ -234,7 +233,22 @@ impl Client {
                 })?)
             }
         };
-        let mut client = Self {
+        let mut client = Self::unconnected(id, links, clock, voting);
+        match client.voting {
+            Some(_) => client.meet_hosts()?,
+            None => client.find_home(&endpoints)?,
+        }
+        Ok(client)
+    }
+
+    fn unconnected(
+        id: u128,
+        links: Box<dyn Links>,
+        clock: Clock,
+        voting: Option<voting::Voting>,
+    ) -> Self {
+        let (now, unavailable_after) = (clock.now(), unavailable_after());
+        Self {
             session: Session::new(id, unavailable_after, now),
             links,
             clock,
@@ -251,12 +265,7 @@ impl Client {
             voting,
             keepers: blob::Keepers::default(),
             epochs: BTreeMap::new(),
-        };
-        match client.voting {
-            Some(_) => client.meet_hosts()?,
-            None => client.find_home(&endpoints)?,
         }
-        Ok(client)
     }
 
     /// Connects to the first address at which a kernel responds, and makes that host the home host.

@@ -63,6 +63,8 @@ mod recovered;
 #[cfg(feature = "host")]
 pub mod register;
 #[cfg(feature = "host")]
+pub(crate) mod salvage;
+#[cfg(feature = "host")]
 mod sessions;
 #[cfg(feature = "host")]
 mod stable;

@@ -37,6 +37,7 @@ use std::sync::Arc;
 
 pub use commit::{Completed, GroupCommit, StoreId};
 pub use error::StorageError;
+pub(crate) use folder::StoppedFolder;
 pub use folder::{BACKUP_FILE, Folder, SetAside, invitation, owner_file, read_invitation};
 pub use fragments::{FRAGMENTS, FragmentFiles};
 pub use log::Log;

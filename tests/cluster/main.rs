@@ -31,6 +31,7 @@ mod prometheus;
 mod reads;
 mod register;
 mod releases;
+mod rescue;
 mod rollback;
 mod rotation;
 mod rude;

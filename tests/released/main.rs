@@ -6,6 +6,7 @@
 
 mod depot;
 mod futures;
+mod rescue;
 mod upgrade;
 
 use cmsl_harness::{Hosts, until};

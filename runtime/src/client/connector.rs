@@ -93,6 +93,14 @@ impl Connector {
         Self::with_access(shared.addresses.clone(), Arc::clone(&shared.access))
     }
 
+    /// Creates a connector without a network, for one execution whose values are all recorded.
+    pub(crate) fn offline(access: &Arc<Access>) -> Self {
+        // If the client is dropped, its successor has no hosts to dial.
+        let connector = Self::new(Vec::new());
+        connector.lock().client = Some(Client::offline(access));
+        connector
+    }
+
     /// Sets the bookmarks for a client that has not connected yet.
     pub(crate) fn share(&self, bookmarks: Bookmarks) {
         self.lock().bookmarks = bookmarks;

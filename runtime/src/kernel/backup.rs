@@ -4,14 +4,18 @@
 //! A backup is taken while the cluster runs. For each server it holds a snapshot of everything that
 //! was committed when that snapshot was requested. So each server's part is consistent in itself,
 //! and includes every call that was acknowledged before the backup began. A restore creates a new
-//! cluster: an ordinary one with one host, or a Byzantine one.
+//! cluster: an ordinary one with one host, or a Byzantine one. `BIN kernel rescue` makes the same
+//! kind of file from the data folders of stopped hosts.
 
 mod blobs;
 mod byzantine;
 mod fetch;
 mod file;
 mod memory;
+mod obstacles;
+mod rescue;
 mod restore;
+mod selection;
 mod series;
 mod verify;
 
@@ -19,7 +23,9 @@ pub(super) use byzantine::{hash_of_backup, restore_configured, stored_backup};
 pub use fetch::backup;
 #[cfg(feature = "sim")]
 pub use memory::MemoryBackup;
+pub use rescue::{Rescue, rescue};
 pub use restore::restore;
+pub use selection::Selection;
 pub use series::backup_into;
 pub use verify::{verify_cluster, verify_file};
 
@@ -38,6 +44,12 @@ trait Sink {
     /// Starts the part of `server`, which is `bytes` long.
     fn begin(&mut self, server: ServerId, bytes: u64) -> Result<(), Failed>;
     fn append(&mut self, bytes: &[u8]) -> Result<(), Failed>;
+
+    /// Writes a whole part.
+    fn put(&mut self, server: ServerId, part: &[u8]) -> Result<(), Failed> {
+        self.begin(server, part.len() as u64)?;
+        self.append(part)
+    }
 }
 
 /// A complete backup.

@@ -22,6 +22,7 @@ mod syntax;
 mod tokens;
 mod tolerance;
 
+use super::backup::{Rescue, Selection};
 use super::options::KernelOptions;
 use super::rollback::Confirmation;
 use crate::contact::Contact;
@@ -109,9 +110,11 @@ pub enum Command {
         file: PathBuf,
         /// The cluster to back up.
         cluster: Box<Contact>,
-        /// The servers to back up. Empty means all.
-        servers: Vec<String>,
+        /// The servers to back up.
+        servers: Selection,
     },
+    /// Write a backup from the data folders of stopped hosts.
+    Rescue(Rescue),
     /// Add a backup to this folder, and keep only so many.
     BackupInto(PathBuf, NonZero<usize>, Box<Contact>),
     /// Bootstrap a cluster from a backup.
@@ -244,15 +247,16 @@ fn convert(program: &str, matches: &ArgMatches) -> Result<Command, String> {
                 cluster_to_read(matches)?,
             )
         }
-        "backup" => {
-            let servers = value(matches, "servers").into_iter();
-            let servers = servers.flat_map(|list| list.split(','));
-            Command::Backup {
-                file: positional(matches, "FILE")?.into(),
-                cluster: cluster_to_read(matches)?,
-                servers: servers.map(str::to_owned).collect(),
-            }
-        }
+        "backup" => Command::Backup {
+            file: positional(matches, "FILE")?.into(),
+            cluster: cluster_to_read(matches)?,
+            servers: selection(matches),
+        },
+        "rescue" => Command::Rescue(Rescue {
+            file: positional(matches, "FILE")?.into(),
+            folders: values(matches, "data").iter().map(PathBuf::from).collect(),
+            servers: selection(matches),
+        }),
         "restore" => Command::Restore {
             file: positional(matches, "FILE")?.into(),
             host: Box::new(first_host(matches)?),
@@ -297,6 +301,21 @@ fn convert(program: &str, matches: &ArgMatches) -> Result<Command, String> {
         },
         other => byzantine::convert(other, matches)?,
     })
+}
+
+fn selection(matches: &ArgMatches) -> Selection {
+    let words = |name| {
+        let lists = values(matches, name);
+        lists
+            .iter()
+            .flat_map(|list| list.split(','))
+            .map(str::to_owned)
+            .collect()
+    };
+    Selection {
+        only: words("servers"),
+        except: words("except"),
+    }
 }
 
 fn confirmation(matches: &ArgMatches) -> Confirmation {

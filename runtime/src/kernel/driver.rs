@@ -49,7 +49,7 @@ pub use process::run;
 pub use start::StartError;
 #[cfg(any(test, feature = "sim"))]
 pub(crate) use start::host_options;
-pub(super) use start::{new_cluster, node_identity};
+pub(super) use start::{assumes_unchanged, new_cluster, node_identity};
 pub(crate) use unconfigured::{await_configuration, introduction, open_unconfigured};
 // The decisions that the simulator shares with this driver.
 #[cfg(feature = "sim")]

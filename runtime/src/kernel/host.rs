@@ -480,7 +480,10 @@ impl Host {
 
 /// Hashes a program's fingerprint and the code of `classes`, regardless of their order. The hash is
 /// stored in replicated state, so it must not change.
-fn code_of<'a>(fingerprint: &str, classes: impl IntoIterator<Item = &'a ServerClass>) -> u64 {
+pub(super) fn code_of<'a>(
+    fingerprint: &str,
+    classes: impl IntoIterator<Item = &'a ServerClass>,
+) -> u64 {
     let codes: BTreeSet<u64> = classes.into_iter().map(|class| class.code).collect();
     let mut hasher = blake3::Hasher::new();
     hasher.update(fingerprint.as_bytes());

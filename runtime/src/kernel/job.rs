@@ -7,9 +7,11 @@
 
 mod caller;
 mod gate;
+mod offline;
 mod replay;
 
 pub use gate::StepGate;
+pub(super) use offline::{Offline, StoredCall};
 
 use super::replica::ClientId;
 use crate::call::{Call, NEVER, REFRESH, REFUSE, SETTLE};

@@ -9,11 +9,13 @@ mod bft;
 mod executive;
 mod logical;
 mod register;
+mod salvage;
 #[cfg(test)]
 mod tests;
 
 pub(super) use bft::{CertifiedBackup, byzantine_obstacle, is_byzantine_protocol};
 pub(super) use executive::{DirectoryBackup, directory_voters};
+pub(super) use salvage::Salvager;
 
 use super::directory::{Catalogue, Entry, PendingMove};
 use super::fatal::Fatal;

@@ -193,6 +193,9 @@ fn kernel(program: &'static Program, arguments: &[String]) -> i32 {
             let summary = backup::backup_into(program, (&folder, keep), &cluster);
             finish("kernel backup", summary.map(line))
         }
+        Command::Rescue(options) => {
+            finish("kernel rescue", backup::rescue(program, options).map(line))
+        }
         Command::Restore { file, host } => {
             let summary = backup::restore(program, &file, &host);
             finish("kernel restore", summary.map(line))

@@ -13,7 +13,7 @@
 //! | `executor`, `abandon` | execution of the committed entries |
 //! | `checkpoint`, `snapshot` | certified snapshots, wrong replicas, and the end of an epoch |
 //! | `catch_up`, `peers` | lagging replicas and lost messages |
-//! | `storage` | the records on disk |
+//! | `storage`, `salvage` | the records on disk, and reading them without a quorum |
 //! | `terms`, `rounds` | a server with `protocol backoff`, whose calls are not in the log |
 //!
 //! Invariant: the entries that correct replicas commit are prefixes of a single chain. It does not
@@ -32,6 +32,7 @@ mod order;
 mod peers;
 mod pool;
 mod rounds;
+mod salvage;
 mod signing;
 mod snapshot;
 mod storage;
@@ -46,6 +47,7 @@ pub use message::{
     Certificate, Checkpoint, Manifest, Mark, Message, Payload, Progress, Proposal, Rank,
     Signatures, Summary, View, ViewChange,
 };
+pub(crate) use salvage::{salvage, unverified_state};
 pub use signing::{Notary, Subject};
 pub use snapshot::Snapshot;
 pub use storage::{Record, Voting};

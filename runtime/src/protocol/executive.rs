@@ -101,6 +101,7 @@ mod record;
 mod recovery;
 mod repair;
 mod request_queue;
+mod salvage;
 mod settled;
 mod snapshot;
 mod stale_recovery;
@@ -121,6 +122,7 @@ pub use history::initial_history;
 pub use message::{Frontier, Message};
 
 pub use record::Record;
+pub(crate) use salvage::salvage;
 pub use stale_recovery::{Answered, PeerState};
 
 use self::candidate::Candidate;

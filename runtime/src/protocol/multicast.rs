@@ -47,6 +47,7 @@ mod member;
 mod message;
 mod order;
 mod request_queue;
+mod salvage;
 mod snapshot;
 mod store;
 #[cfg(test)]
@@ -65,6 +66,7 @@ pub use hashes::Mark;
 pub use link::{Fragment, Nak};
 pub use message::{Install, Message, Traffic};
 pub use order::Ack;
+pub(crate) use salvage::salvage;
 pub use snapshot::Snapshot;
 pub use store::Record;
 

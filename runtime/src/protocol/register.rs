@@ -23,6 +23,7 @@ mod group;
 mod message;
 mod pull;
 mod queries;
+mod salvage;
 mod storage;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -31,6 +32,7 @@ use std::time::Duration;
 pub use cell::{Cell, State, Tag};
 pub use group::{Base, Epoch, Group, Member, Proposal, Quorums};
 pub use message::{Answer, Evaluation, Message, Response, STORE_PREFIX, Store};
+pub(crate) use salvage::salvage;
 pub use storage::{Origin, first_snapshot, state_in};
 
 use self::cell::Table;

@@ -24,6 +24,7 @@ mod identity_files;
 mod moved;
 mod next_key;
 mod removed;
+mod stopped;
 
 use std::fs::{self, File, Metadata, TryLockError};
 use std::io;
@@ -43,6 +44,7 @@ use crate::identity::{JoinState, Known, VERSION_MIN};
 pub use damaged::SetAside;
 pub use identity_files::{invitation, owner_file, read_invitation};
 use identity_files::{read_owner, stored_format};
+pub(crate) use stopped::StoppedFolder;
 
 /// A data folder that this process has locked for exclusive use.
 #[derive(Debug)]

@@ -34,6 +34,7 @@ mod snapshot;
 mod tests;
 
 pub(super) use mark::NAME as MARK;
+pub(super) use recovery::read_prefix;
 pub(super) use snapshot::UNFINISHED as UNFINISHED_SNAPSHOT;
 
 use super::disk::{Disk, DiskFile};

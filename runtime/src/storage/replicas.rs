@@ -10,7 +10,7 @@
 
 use super::{Room, StorageError, log_name, private};
 use crate::identity::ServerId;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
@@ -218,6 +218,13 @@ impl Replicas {
             .and_then(|()| file.sync_data())
             .map_err(|error| StorageError::io("write", path.display().to_string(), &error))
     }
+}
+
+/// Returns the logs of a data folder that are known to lack acknowledged data.
+pub(super) fn incomplete_logs(folder: &Path) -> BTreeSet<String> {
+    let mut lines = parse(&fs::read_to_string(folder.join(NAME)).unwrap_or_default());
+    lines.retain(|_, line| matches!(line, Line::Lost | Line::Votes(STALE_FINGERPRINT)));
+    lines.into_keys().collect()
 }
 
 fn shown(name: &str, line: Line) -> String {

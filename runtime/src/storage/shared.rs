@@ -117,7 +117,7 @@ pub(super) fn replay(
 }
 
 /// Decodes the shared records and groups their contents by replica.
-fn read(shared: &[Arc<[u8]>]) -> Result<BTreeMap<u128, Records>, WireError> {
+pub(super) fn read(shared: &[Arc<[u8]>]) -> Result<BTreeMap<u128, Records>, WireError> {
     let mut logs: BTreeMap<u128, Records> = BTreeMap::new();
     for record in shared {
         let mut from = Reader::new(record);

@@ -21,22 +21,22 @@ pub(super) fn is_content(part: ServerId) -> bool {
     part.0 & CONTENT != 0
 }
 
-fn content_of(store: ServerId) -> ServerId {
+pub(super) fn content_of(store: ServerId) -> ServerId {
     ServerId(store.0 | CONTENT)
 }
 
-fn unreadable(store: ServerId, why: impl std::fmt::Display) -> Failed {
+pub(super) fn unreadable(store: ServerId, why: impl std::fmt::Display) -> Failed {
     Failed::new(format_args!("cannot read {store} (blob_store): {why}"))
 }
 
 /// Decodes the part of a store. The map is `None` if the store's constructor had not run.
-fn decode(store: ServerId, part: &Part) -> Result<(MapBackup, Option<Map>), Failed> {
+pub(super) fn decode(store: ServerId, part: &Part) -> Result<(MapBackup, Option<Map>), Failed> {
     let backup = MapBackup::read(part).map_err(|why| unreadable(store, why))?;
     let map = map_in(backup.state()).map_err(|why| unreadable(store, why))?;
     Ok((backup, map))
 }
 
-fn content_bytes(map: &Map) -> u64 {
+pub(super) fn content_bytes(map: &Map) -> u64 {
     map.named_stripes().map(|it| it.length as u64).sum()
 }
 

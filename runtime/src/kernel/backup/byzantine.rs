@@ -13,10 +13,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::fetch::chosen;
 use super::file::VerifiedBackup;
+use super::obstacles::{RESCUE_ADVICE, check_health};
 use super::restore::{check, open_for, save_first_snapshot};
-use super::{Failed, Sink, Source, counted};
+use super::{Failed, Selection, Sink, Source, counted};
 use crate::client::Connector;
 use crate::contact::Contact;
 use crate::identity::{Configuration, HostId, ServerId, SignedConfiguration};
@@ -45,26 +45,24 @@ const BYTES_PER_SECOND_MIN: u64 = 64 << 10;
 /// Like `fetch::download`, for a Byzantine cluster.
 pub(super) fn download<S: Sink>(
     cluster: &Contact,
-    names: &[String],
+    selection: &Selection,
     create: impl FnOnce(u128) -> Result<S, Failed>,
 ) -> Result<(S, usize), Failed> {
     let access = Arc::new(cluster.access());
     let connector = Connector::with_access(Vec::new(), Arc::clone(&access));
     let hosts = Hosts { access, connector };
     let (bytes, directory) = hosts
-        .copy(ServerId::DIRECTORY)?
+        .copy(ServerId::DIRECTORY)
+        .map_err(|why| Failed::new(format_args!("{why}. {RESCUE_ADVICE}")))?
         .ok_or_else(|| Failed::new("the directory does not answer"))?;
-    let servers = chosen(&catalogue(&directory)?, names)?;
+    let servers = selection.among(&catalogue(&directory)?)?;
+    check_health(cluster, &servers)?;
     let mut sink = create(hosts.configuration()?.cluster)?;
-    let mut store = |server, bytes: Part| {
-        sink.begin(server, bytes.len() as u64)?;
-        sink.append(&bytes)
-    };
-    store(ServerId::DIRECTORY, bytes)?;
+    sink.put(ServerId::DIRECTORY, &bytes)?;
     let mut copied = 0;
     for server in servers {
         if let Some((bytes, _)) = hosts.copy(server.id)? {
-            store(server.id, bytes)?;
+            sink.put(server.id, &bytes)?;
             copied += 1;
         }
     }

@@ -3,7 +3,7 @@
 
 use super::blobs::Pin;
 use super::file::BackupWriter;
-use super::{Failed, Sink, counted};
+use super::{Failed, Selection, Sink, counted, obstacles};
 use crate::blob::Coder;
 use crate::client::Connector;
 use crate::contact::Contact;
@@ -16,8 +16,6 @@ use crate::object::Program;
 use crate::transport::Access;
 use crate::wire::Wire;
 use crate::world::{self, Clock};
-use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,19 +28,20 @@ const PATIENCE: Duration = Duration::from_secs(60);
 const AGAIN: Duration = Duration::from_millis(50);
 /// Interval between checks that a server without a leader still exists.
 const CHECK_EVERY: Duration = Duration::from_secs(1);
+/// Interval between checks that a server without a leader can get one. Hosts that are starting have this long.
+const DIAGNOSE_EVERY: Duration = Duration::from_secs(5);
 
-/// Writes the servers of a cluster to a file. Each of `names` selects servers by name or, failing
-/// that, by class. An empty list selects all servers. Returns a summary line.
+/// Writes the selected servers of a cluster to a file. Returns a summary line.
 ///
 /// # Errors
 /// Returns the reason for the failure. An existing file at the path is left unchanged.
 pub fn backup(
     program: &Program,
     (path, cluster): (&Path, &Contact),
-    names: &[String],
+    selection: &Selection,
 ) -> Result<String, Failed> {
     let create = |id| BackupWriter::create(path, id, program.name);
-    let (file, copied) = download((cluster, program.coder()), names, create)?;
+    let (file, copied) = download((cluster, program.coder()), selection, create)?;
     file.finish()?;
     Ok(format!(
         "backed up {} to {}",
@@ -55,19 +54,20 @@ pub fn backup(
 /// cluster. Returns the sink and the number of servers. `coder` is needed for the content of blob stores.
 pub(super) fn download<S: Sink>(
     (cluster, coder): (&Contact, Option<&'static Coder>),
-    names: &[String],
+    selection: &Selection,
     create: impl FnOnce(u128) -> Result<S, Failed>,
 ) -> Result<(S, usize), Failed> {
     if cluster.configuration.is_some() {
-        return super::byzantine::download(cluster, names, create);
+        return super::byzantine::download(cluster, selection, create);
     }
-    let mut hosts = Hosts::find(&cluster.addresses, cluster.access())?;
+    let mut hosts = Hosts::find(cluster)?;
     let (listed_at, directory) = hosts.directory()?;
     hosts.listed_at = listed_at;
-    let servers = chosen(&catalogue(&directory)?, names)?;
+    let servers = selection.among(&catalogue(&directory)?)?;
+    obstacles::check_health(cluster, &servers)?;
+    hosts.selected.clone_from(&servers);
     let mut sink = create(hosts.cluster)?;
-    sink.begin(ServerId::DIRECTORY, directory.len() as u64)?;
-    sink.append(&directory)?;
+    sink.put(ServerId::DIRECTORY, &directory)?;
     let mut copied = 0;
     let connector = cluster.connector();
     for server in &servers {
@@ -83,7 +83,7 @@ pub(super) fn download<S: Sink>(
         )?;
         copied += usize::from(index.is_some());
     }
-    if copied == 0 && !names.is_empty() {
+    if copied == 0 && !selection.only.is_empty() {
         return Err(Failed::new(
             "the selected servers were deleted during the backup",
         ));
@@ -98,49 +98,32 @@ pub(super) fn catalogue(directory: &[u8]) -> Result<Catalogue, Failed> {
     Catalogue::from_bytes(directory.state()).map_err(damaged)
 }
 
-/// Returns the servers that `names` selects. In-memory servers are never backed up.
-pub(super) fn chosen(catalogue: &Catalogue, names: &[String]) -> Result<Vec<Arc<Entry>>, Failed> {
-    let all: Vec<&Arc<Entry>> = catalogue.entries().filter(|entry| entry.durable).collect();
-    if names.is_empty() {
-        return Ok(all.into_iter().map(Arc::clone).collect());
-    }
-    let mut chosen = BTreeMap::new();
-    for name in names {
-        let named = |entry: &&&Arc<Entry>| entry.name.as_ref() == Some(name);
-        let mut found: Vec<_> = all.iter().filter(named).collect();
-        if found.is_empty() {
-            found = all.iter().filter(|entry| entry.class == *name).collect();
-        }
-        if found.is_empty() {
-            return Err(Failed::new(format_args!(
-                "there is no durable server with the name or class {name}"
-            )));
-        }
-        chosen.extend(found.iter().map(|entry| (entry.id, Arc::clone(entry))));
-    }
-    Ok(chosen.into_values().collect())
-}
-
 /// The hosts of a cluster, and the connection to one of them.
 struct Hosts {
     cluster: u128,
+    contact: Contact,
     access: Access,
     hosts: Vec<HostInfo>,
     link: Option<(HostId, Link)>,
     /// The log index of the first snapshot of the directory, which determines the servers to copy.
     listed_at: u64,
+    selected: Vec<Arc<Entry>>,
 }
 
 impl Hosts {
     /// Gets the list of hosts from the first address that responds.
-    fn find(cluster: &[SocketAddr], access: Access) -> Result<Self, Failed> {
-        let (link, me, hosts) = Link::first(cluster, &access, NAME).map_err(Failed::new)?;
+    fn find(contact: &Contact) -> Result<Self, Failed> {
+        let access = contact.access();
+        let (link, me, hosts) =
+            Link::first(&contact.addresses, &access, NAME).map_err(Failed::new)?;
         Ok(Self {
             cluster: link.cluster(),
+            contact: contact.clone(),
             access,
             hosts,
             link: Some((me, link)),
             listed_at: 0,
+            selected: Vec::new(),
         })
     }
 
@@ -179,7 +162,7 @@ impl Hosts {
         let clock = Clock::here();
         let mut last = clock.now();
         let (mut number, mut offset) = (0, 0);
-        let (mut turn, mut checked) = (0, last);
+        let (mut turn, mut checked, mut diagnosed) = (0, last, last);
         while clock.now().since(last) < PATIENCE {
             let Some(piece) = self.ask(server, number, offset) else {
                 if offset > 0 {
@@ -193,6 +176,13 @@ impl Hosts {
                         return Ok(None);
                     }
                     checked = clock.now();
+                }
+                if clock.now().since(diagnosed.max(last)) > DIAGNOSE_EVERY {
+                    match server {
+                        ServerId::DIRECTORY => obstacles::check_majority(&self.contact)?,
+                        _ => obstacles::check_health(&self.contact, &self.selected)?,
+                    }
+                    diagnosed = clock.now();
                 }
                 (number, turn) = (0, turn + 1);
                 self.turn_to(turn);
@@ -220,9 +210,7 @@ impl Hosts {
                 return Ok(Some(number));
             }
         }
-        Err(Failed::new(format_args!(
-            "{server} is not available; check `kernel status`, or back up the others with --servers"
-        )))
+        Err(obstacles::unavailable(server, &self.selected))
     }
 
     /// Copies the map and the content of a blob store. Returns false if the store has been deleted.
@@ -241,8 +229,7 @@ impl Hosts {
         let Some((_, part)) = self.fetch(store)? else {
             return Ok(false);
         };
-        sink.begin(store, part.len() as u64)?;
-        sink.append(&part)?;
+        sink.put(store, &part)?;
         pin.copy(&part.into(), coder, sink).map(|()| true)
     }
 

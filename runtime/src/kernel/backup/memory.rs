@@ -2,7 +2,7 @@
 
 use super::blobs::is_content;
 use super::fetch::download;
-use super::{Failed, Sink, Source};
+use super::{Failed, Selection, Sink, Source};
 use crate::contact::Contact;
 use crate::identity::ServerId;
 use crate::wire::Part;
@@ -25,7 +25,10 @@ impl MemoryBackup {
     /// # Errors
     /// Returns the reason for the failure.
     pub fn take(cluster: &Contact) -> Result<Self, Failed> {
-        download((cluster, None), &[], |_| Ok(Self::default())).map(|(backup, _)| backup)
+        download((cluster, None), &Selection::default(), |_| {
+            Ok(Self::default())
+        })
+        .map(|(backup, _)| backup)
     }
 
     /// Like `take`, with the content of blob stores.
@@ -35,7 +38,7 @@ impl MemoryBackup {
     #[cfg(feature = "sim")]
     pub fn take_with_blobs(cluster: &Contact) -> Result<Self, Failed> {
         let source = (cluster, Some(&crate::blob::REED_SOLOMON));
-        download(source, &[], |_| Ok(Self::default())).map(|(backup, _)| backup)
+        download(source, &Selection::default(), |_| Ok(Self::default())).map(|(backup, _)| backup)
     }
 
     /// Passes to `save` the snapshots that `kernel restore` writes to the data folder of `host`.

@@ -5,7 +5,7 @@
 
 use super::fetch::download;
 use super::file::BackupWriter;
-use super::{Failed, counted};
+use super::{Failed, Selection, counted};
 use crate::contact::Contact;
 use crate::kernel::log::Rfc3339;
 use crate::object::Program;
@@ -34,7 +34,7 @@ pub fn backup_into(
     fs::create_dir_all(folder).map_err(failed)?;
     let time = Rfc3339(system_time()).to_string().replace([':', '-'], "");
     let (mut prefix, mut name) = (String::new(), String::new());
-    let (file, copied) = download((cluster, program.coder()), &[], |id| {
+    let (file, copied) = download((cluster, program.coder()), &Selection::default(), |id| {
         prefix = format!("{}-{:08x}-", program.name, id >> 96);
         name = format!("{prefix}{time}{EXTENSION}");
         BackupWriter::create(&folder.join(&name), id, program.name)

@@ -4,7 +4,7 @@
 use super::fetch::{catalogue, download};
 use super::memory::MemoryBackup;
 use super::restore::{Restoration, check, open_for};
-use super::{Failed, Sink, Source, byzantine, counted};
+use super::{Failed, Selection, Sink, Source, byzantine, counted};
 use crate::contact::Contact;
 use crate::identity::{HostId, ServerId};
 use crate::kernel::directory::Catalogue;
@@ -36,7 +36,8 @@ pub fn verify_cluster(program: &Program, cluster: &Contact) -> Result<String, Fa
             catalogue: Catalogue::default(),
             part: None,
         };
-        let (mut checker, count) = download((cluster, None), &[], |_| Ok(checker))?;
+        let (mut checker, count) =
+            download((cluster, None), &Selection::default(), |_| Ok(checker))?;
         checker.check_part()?;
         count
     };

@@ -6,7 +6,7 @@
 use super::arguments::{NEXT_USAGE_LINE, command, main_arguments, option, switch, usage};
 use super::byzantine;
 use crate::kernel::gateway;
-use clap::{Arg, Command};
+use clap::{Arg, ArgAction, Command};
 
 const STATIC_HOSTS_HELP: &str = "\
 Example, the first of three hosts with a fixed list of peers:
@@ -74,7 +74,7 @@ pub(super) fn kernel() -> Command {
         .args(gateway::arguments())
         .arg(with_parent())
         .subcommands([init(), run(), invite(), join(), remove(), status()])
-        .subcommands([backup(), verify(), restore(), delete(), probe()])
+        .subcommands([backup(), rescue(), verify(), restore(), delete(), probe()])
         .subcommands([tolerance(), rebalance(), request_ids()])
         .subcommands([keys(), rotate(), finalize()])
         .subcommand(super::tokens::subcommand())
@@ -305,14 +305,38 @@ fn status() -> Command {
 
 fn backup() -> Command {
     let about = "Write all durable servers to a file, while the cluster runs";
-    let form = "BIN kernel backup FILE (--data FOLDER | --cluster CLUSTER | --key FILE)\n                         [--servers NAME,… | --keep N]";
+    let form = "BIN kernel backup FILE (--data FOLDER | --cluster CLUSTER | --key FILE)\n                         [[--servers NAME,…] [--except NAME,…] | --keep N]";
     let keep = "Treat FILE as a folder: add a backup that is named after the time,\n\
                 and delete all but the latest N of this cluster";
-    let servers = "Back up only these servers, given by name or else by class";
     cluster_command("backup", about, form)
         .arg(Arg::new("FILE").required(true).help("The file to write"))
-        .arg(option("servers", "NAME,…", servers))
-        .arg(option("keep", "N", keep).conflicts_with("servers"))
+        .args(selection())
+        .arg(option("keep", "N", keep).conflicts_with_all(["servers", "except"]))
+}
+
+fn selection() -> [Arg; 2] {
+    let servers = "Include only these servers, given by name or else by class or number";
+    [
+        option("servers", "NAME,…", servers),
+        option("except", "NAME,…", "Leave these servers out").action(ArgAction::Append),
+    ]
+}
+
+fn rescue() -> Command {
+    let about = "Write a backup from the data folders of stopped hosts, as a last resort";
+    let forms = [
+        "BIN kernel rescue FILE --data FOLDER [--data FOLDER]...",
+        "                  [--servers NAME,…] [--except NAME,…]",
+    ];
+    let data = data().help("The data folder of a stopped host. Give all that remain");
+    admin_command("rescue", about, &forms)
+        .arg(Arg::new("FILE").required(true).help("The file to create"))
+        .arg(data.required(true).action(ArgAction::Append))
+        .args(selection())
+        .after_help(
+            "Use it when most hosts are lost for good, or when a server has no healthy replica. It\n\
+             does not change the folders, and lists what is or may be missing from the backup.",
+        )
 }
 
 fn verify() -> Command {

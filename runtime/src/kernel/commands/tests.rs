@@ -107,9 +107,12 @@ fn backup_and_restore_are_parsed() {
     let backup = Command::Backup {
         file: "f".into(),
         cluster: Box::new(Contact::named("127.0.0.1:1").unwrap()),
-        servers: vec!["a".to_owned(), "b".to_owned()],
+        servers: Selection {
+            only: vec!["a".to_owned(), "b".to_owned()],
+            except: vec!["c".to_owned()],
+        },
     };
-    let line = "backup f --cluster 127.0.0.1:1 --servers a,b";
+    let line = "backup f --cluster 127.0.0.1:1 --servers a,b --except c";
     assert_eq!(parsed(line), Ok(backup));
     let Ok(Command::Restore { file, host }) =
         parsed("restore --data no/folder f --name a --listen 127.0.0.1:1")

@@ -317,7 +317,7 @@ fn host(
     let mut host = Host::new(
         HostOptions {
             first_classes: first_classes(folder)?,
-            assumes_unchanged: is_set("CMSL_ASSUME_UNCHANGED"),
+            assumes_unchanged: assumes_unchanged(),
             programs: programs(folder)?,
             orphan_after: orphan_after(),
             version: folder.map_or(VERSION_MIN, Folder::version),
@@ -458,6 +458,11 @@ fn first_classes(folder: Option<&Folder>) -> Result<Vec<String>, StartError> {
 fn programs(folder: Option<&Folder>) -> Result<Vec<u64>, StartError> {
     let programs = folder.map_or(Ok(Vec::new()), Folder::programs);
     programs.map_err(StartError::Storage)
+}
+
+/// Whether the operator has declared the source code unchanged since an earlier release ran it.
+pub(in crate::kernel) fn assumes_unchanged() -> bool {
+    is_set("CMSL_ASSUME_UNCHANGED")
 }
 
 fn is_set(variable: &str) -> bool {

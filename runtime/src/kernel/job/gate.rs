@@ -27,11 +27,20 @@ struct State {
     closed: bool,
     /// Under `protocol logical`, the recorded values on which the replicas have agreed, in order.
     drawn: Vec<Step>,
+    /// Whether no value will be added to `drawn`.
+    is_final: bool,
     /// Blocks and wakes the method's thread if it runs in the simulator.
     parker: Option<Arc<dyn Parker>>,
 }
 
 impl StepGate {
+    /// Returns a gate that closes when the method needs a value beyond these.
+    pub(super) fn with_only(drawn: Vec<Step>) -> Self {
+        let gate = Self::default();
+        gate.change(|state| (state.drawn, state.is_final) = (drawn, true));
+        gate
+    }
+
     /// Sets the callback that sends steps to the core.
     pub(super) fn post_with(&self, post: Post) {
         // This is called only once, before the method runs.
@@ -120,7 +129,9 @@ impl Gate for StepGate {
     }
 
     fn drawn(&self, index: usize) -> Option<Step> {
-        self.state().drawn.get(index).cloned()
+        let mut state = self.state();
+        state.closed |= state.is_final && index >= state.drawn.len();
+        state.drawn.get(index).cloned()
     }
 
     fn is_closed(&self) -> bool {

@@ -44,7 +44,7 @@ const PROPERTIES: Properties = Properties {
 #[cfg_attr(test, derive(Default))]
 pub struct Record {
     /// The epoch in which the server was created, or 0 if it was restored from a backup.
-    epoch: u64,
+    pub(super) epoch: u64,
     /// Whether the server has `protocol backoff`.
     pub(super) has_terms: bool,
 }

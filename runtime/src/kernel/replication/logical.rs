@@ -59,7 +59,7 @@ const OTHER_BUILD_ADVICE: &str = "; this replica is waiting, because a different
 /// The directory's data for one server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
-    group: Group,
+    pub(super) group: Group,
     /// Whether the protocol is `timed`. It is stored as the name of the protocol.
     pub(super) is_timed: bool,
 }

@@ -34,7 +34,7 @@ const PROPERTIES: Properties = Properties {
 
 /// The directory's data for one server.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Record(Group);
+pub struct Record(pub(super) Group);
 
 impl Record {
     /// A durable member begins as incarnation 0. A member in memory has that of its host.

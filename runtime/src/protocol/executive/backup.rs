@@ -24,6 +24,11 @@ impl Backup {
         Shared::from_part(bytes).map(Backup)
     }
 
+    /// The inverse of [`Backup::read`].
+    pub(crate) fn to_bytes(&self) -> Vec<u8> {
+        self.0.parts().concat()
+    }
+
     /// Returns the index of the last command in the backup.
     #[must_use]
     pub fn log_index(&self) -> LogIndex {

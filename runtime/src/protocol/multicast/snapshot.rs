@@ -57,7 +57,7 @@ pub struct Snapshot {
 
 /// The trailer of a saved snapshot: records for the rest of the store, and the serial number of the
 /// last record that they replace.
-type Trailer = (Vec<Record>, LogIndex);
+pub(super) type Trailer = (Vec<Record>, LogIndex);
 
 impl Snapshot {
     /// Decodes the bytes returned by [`Protocol::snapshot`](crate::protocol::Protocol::snapshot).
@@ -81,7 +81,7 @@ impl Snapshot {
     }
 
     /// Splits the bytes into the leading snapshot and the remainder, without copying the state.
-    fn split(bytes: &Part) -> Result<(Self, &[u8]), WireError> {
+    pub(super) fn split(bytes: &Part) -> Result<(Self, &[u8]), WireError> {
         let mut from = Reader::new(bytes);
         let (executed, length) = (from.value()?, from.bytes()?.len());
         let end = bytes.len() - from.remaining();
@@ -89,7 +89,7 @@ impl Snapshot {
         Ok((Self { executed, state }, from.rest()))
     }
 
-    fn parts(&self, rest: &Trailer) -> Vec<Part> {
+    pub(super) fn parts(&self, rest: &Trailer) -> Vec<Part> {
         let mut head = Writer::new();
         self.executed.write(&mut head);
         head.length(self.state.len());

@@ -107,7 +107,7 @@ fn snapshot(state: &Part, records: &Vec<Record>) -> Vec<Part> {
 }
 
 /// Returns the contents of stable storage as records.
-fn records_in(recovered: &Recovered) -> Result<Vec<Record>, WireError> {
+pub(super) fn records_in(recovered: &Recovered) -> Result<Vec<Record>, WireError> {
     let mut records = Vec::new();
     if let Some(snapshot) = &recovered.snapshot {
         let mut from = Reader::new(snapshot);

@@ -13,6 +13,7 @@ use crate::storage::shared::Records;
 use crate::storage::{Owner, Recovered, StorageError};
 
 /// The result of recovery.
+#[derive(Default)]
 pub(super) struct Found {
     pub(super) recovered: Recovered,
     /// The segment in which to continue, identified by its first record number.
@@ -33,6 +34,40 @@ pub(super) fn recover(
     owner: Owner,
     shared: &Records,
 ) -> Result<Found, StorageError> {
+    let mut found = Found::default();
+    let newest_snapshot = read_files(disk, owner, &mut found)?;
+    add_shared(disk, &mut found, shared)?;
+    if let Some(first) = newest_snapshot {
+        // The snapshot's name may not be durable yet.
+        disk.sync_folder()
+            .map_err(|error| StorageError::io("sync the folder of", disk.describe(""), &error))?;
+        remove_older(disk, first)?;
+    }
+    Ok(found)
+}
+
+/// Like [`recover`], but changes nothing, and returns what precedes an error along with the error.
+pub(in crate::storage) fn read_prefix(
+    disk: &dyn Disk,
+    owner: Owner,
+    shared: &Records,
+) -> (Recovered, Option<StorageError>) {
+    let mut found = Found::default();
+    let read = read_files(disk, owner, &mut found);
+    // Records mean nothing without the snapshot before them.
+    if read.is_err() && found.recovered.is_empty() {
+        return (found.recovered, read.err());
+    }
+    let completed = add_shared(disk, &mut found, shared);
+    (found.recovered, read.and(completed).err())
+}
+
+/// Reads the newest snapshot and the segments after it, and returns the snapshot's number.
+fn read_files(
+    disk: &dyn Disk,
+    owner: Owner,
+    found: &mut Found,
+) -> Result<Option<u64>, StorageError> {
     let names = list(disk)?;
     let numbers = |prefix| {
         let mut numbers: Vec<u64> = names
@@ -44,13 +79,7 @@ pub(super) fn recover(
     };
     let newest_snapshot = numbers("snapshot-").last().copied();
     let first = newest_snapshot.unwrap_or(1);
-    let mut found = Found {
-        recovered: Recovered::default(),
-        segment: first,
-        last_segment_bytes: None,
-        next: first,
-        tail: None,
-    };
+    (found.segment, found.next) = (first, first);
     let durable = mark::read(disk, &names, owner)?;
     if let Some(number) = newest_snapshot {
         found.recovered.snapshot = Some(snapshot::load(disk, owner, number)?);
@@ -72,7 +101,7 @@ pub(super) fn recover(
             end: segments.get(index + 1).copied(),
             durable: durable.unwrap_or(0),
         };
-        read_segment(disk, owner, &mut found, range)?;
+        read_segment(disk, owner, found, range)?;
     }
     if durable.is_some_and(|durable| durable >= found.next) {
         let path = disk.describe(&record::segment_name(found.segment));
@@ -80,14 +109,7 @@ pub(super) fn recover(
         let why = format!("durable record {} is missing or corrupt", found.next);
         return Err(StorageError::damaged(path, end, why));
     }
-    add_shared(disk, &mut found, shared)?;
-    if newest_snapshot.is_some() {
-        // The snapshot's name may not be durable yet.
-        disk.sync_folder()
-            .map_err(|error| StorageError::io("sync the folder of", disk.describe(""), &error))?;
-        remove_older(disk, first)?;
-    }
-    Ok(found)
+    Ok(newest_snapshot)
 }
 
 /// Adds the records from the shared log that had not yet been written to this log.
