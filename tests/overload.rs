@@ -81,7 +81,7 @@ fn thousand_busy_servers_recover(protocol: Replication) {
         protocol,
         ..ledger(3)
     };
-    while servers.len() < std::env::var("N").map_or(1000, |n| n.parse().unwrap()) {
+    while servers.len() < 1000 {
         servers.extend(client.create(&spec).unwrap());
         thread::sleep(Duration::from_millis(400));
     }
