@@ -96,6 +96,8 @@ impl Offline {
             },
             assumes_unchanged: self.assumes_unchanged,
             interrupt: interrupt.clone(),
+            shortage: None,
+            spare_bytes: u64::MAX,
         };
         let mut finished = job.run();
         connector.iter().for_each(Connector::stop);
@@ -145,6 +147,7 @@ fn environment(entry: &Entry, class: Option<&ServerClass>, stored: &StoredCall) 
         timing,
         host: HostId(stamped.replica_id.0),
         server: entry.id,
+        is_replicated: entry.hosts.len() > 1,
         limits: CallLimits::DETERMINISTIC,
         calls: class.map_or(&[], |it| it.calls),
         ..Environment::isolated(now.nanos(), stamped.seed)
