@@ -44,7 +44,8 @@ fn each_subcommand_has_its_own_help() {
             text.contains(&format!("Usage: BIN kernel {name}")),
             "{text}"
         );
-        assert_eq!(text.contains("--servers"), name == "backup", "{text}");
+        let selects = ["backup", "rescue"].contains(&name);
+        assert_eq!(text.contains("--servers"), selects, "{text}");
         assert!(!text.contains("--volatile"), "{text}");
     }
 }
