@@ -264,8 +264,8 @@ mod tests {
             (facts.clone(), "was not written by"),
             (format!("format 2\n{facts}"), "is truncated"),
             (
-                Facts::text(format!("format 4\n{facts}")),
-                "has format 4, but this program supports formats up to 3",
+                Facts::text(format!("format 5\n{facts}")),
+                "has format 5, but this program supports formats up to 4",
             ),
             (
                 Facts::text(facts + "invitation 00\n"),

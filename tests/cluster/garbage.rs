@@ -115,8 +115,13 @@ fn invalid_inputs(known: &Known) -> Vec<(Vec<u8>, &'static str)> {
         (frame(77, b"hello").unwrap(), "kind 77"),
         (frame(HELLO, &[3, 0, 3]).unwrap(), "malformed handshake"),
         (
-            hello(PROTOCOL_VERSION + 1, known, KERNEL, "host2"),
-            "speaks version 4",
+            hello(
+                cmsl_runtime::identity::VERSION_MAX + 1,
+                known,
+                KERNEL,
+                "host2",
+            ),
+            "speaks version 5",
         ),
         (
             hello(PROTOCOL_VERSION, &other, KERNEL, "host2"),

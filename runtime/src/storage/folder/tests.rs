@@ -138,12 +138,12 @@ fn newer_or_damaged_folder_is_rejected_and_not_modified() {
     drop(member(folder.path()));
     let path = folder.path().join(OWNER_FILE);
     let text = fs::read_to_string(&path).unwrap();
-    let newer = text.replace("format 3", "format 4");
+    let newer = text.replace("format 3", "format 5");
     let changed = text.replace("host a", "host c");
     for (text, expected) in [
         (
             newer.as_str(),
-            "has format 4, but this program supports formats up to 3",
+            "has format 5, but this program supports formats up to 4",
         ),
         (changed.as_str(), "is damaged at byte 0"),
         ("", "belongs to , not to cluster"),
