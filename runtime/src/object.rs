@@ -180,6 +180,8 @@ pub struct Environment {
     pub server: ServerId,
     /// Whether the server has other replicas.
     pub is_replicated: bool,
+    /// If all replicas execute the call, the cluster version under which it entered the log.
+    pub logged_version: Option<u16>,
     /// The connector for calls to other servers. It already holds the call chain: the servers that
     /// are waiting for this call to return. `None` if the method may not call other servers.
     pub connector: Option<Connector>,
@@ -203,6 +205,7 @@ impl Environment {
             host: HostId(0),
             server: ServerId(0),
             is_replicated: false,
+            logged_version: None,
             connector: None,
             limits: CallLimits::default(),
             calls: &[],

@@ -25,6 +25,7 @@ fn hosts_start_again_and_the_last_readable_state_can_be_exported() {
         run(command).stdout
     };
     assert_eq!(client(&start("list"), "count", "60"), "1\n");
+    assert_eq!(client(&start("logical"), "count", "60"), "2\n");
 
     let mut hosts = start("result");
     for host in 0..3 {

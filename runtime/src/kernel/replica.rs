@@ -93,6 +93,7 @@ pub(super) struct HostContext<'a> {
     pub program: u64,
     /// Whether the operator has declared the source code unchanged since release 0.2.0 ran it.
     pub assumes_unchanged: bool,
+    pub cluster_version: u16,
     /// Whether more replicas are awake than one round ticks.
     pub is_crowded: bool,
     /// Whether the host is crowded, and late with its ticks.
@@ -155,6 +156,8 @@ pub struct Replica {
     census: Option<Census>,
     /// The offset and the skew of the cluster clock, as the state machine knows them.
     told_clock: Option<(i64, std::time::Duration)>,
+    /// The cluster version, as the state machine knows it.
+    told_version: u16,
 }
 
 impl Replica {
@@ -195,6 +198,7 @@ impl Replica {
             time_bound: None,
             census: None,
             told_clock: None,
+            told_version: crate::identity::VERSION_MIN,
         }
     }
 
@@ -314,6 +318,14 @@ impl Replica {
         if self.entry.all_execute() && self.told_clock.replace(clock) != Some(clock) {
             self.machine
                 .step(Input::Clock { offset, skew }, now, &mut self.outputs);
+        }
+        if self.entry.all_execute() && self.told_version < cx.cluster_version {
+            self.told_version = cx.cluster_version;
+            self.machine.step(
+                Input::ClusterVersion(cx.cluster_version),
+                now,
+                &mut self.outputs,
+            );
         }
         self.local_reads.commit_point = None;
         self.machine.step(input, now, &mut self.outputs);

@@ -397,6 +397,8 @@ fn retention(environment: &Environment) -> Retention {
     // different times.
     let all_execute = matches!(environment.timing.executors, Executors::All { .. });
     match &environment.connector {
+        // Earlier releases kept the results, and may have acknowledged calls that used them.
+        _ if environment.logged_version.is_some_and(|it| it < 4) => Retention::Results,
         _ if environment.is_replicated || all_execute => Retention::Nothing,
         Some(connector) if connector.is_journaled() => Retention::Results,
         Some(_) | None => Retention::Everything,

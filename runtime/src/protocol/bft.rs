@@ -462,6 +462,7 @@ impl Protocol for Bft {
                 self.save_snapshot(Save::Concurrently, out);
             }
             Input::WantSnapshot => self.want_checkpoint(out),
+            Input::ClusterVersion(_) => {}
             Input::Repair if self.checkpoints.wrong_at().is_some() => {}
             Input::Repair => self.distrust_state(self.checkpoints.stable_index(), out),
             Input::TrimHistory => self.chain.compact(self.checkpoints.stable_index(), 0),

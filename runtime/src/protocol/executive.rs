@@ -575,6 +575,7 @@ impl Protocol for Executive {
             | Input::Authority(_)
             | Input::Directory(_)
             | Input::Clock { .. }
+            | Input::ClusterVersion(_)
             | Input::Abandon(_)
             | Input::Contradicted(_) => {}
         }

@@ -123,6 +123,8 @@ pub struct Logical {
     stops: bool,
     /// Whether this replica's program is unable to read the state.
     is_outdated: bool,
+    /// The cluster version with which this replica stamps its batches.
+    version: u16,
     /// The members that this replica is waiting for, and the time of the last progress.
     awaited: (Awaited, Time),
     /// Members whose diverging results have already been reported.
@@ -185,6 +187,7 @@ impl Logical {
             saved: LogIndex(0),
             stops: false,
             is_outdated: false,
+            version: crate::identity::VERSION_MIN,
             awaited: (Awaited::default(), now),
             differing: BTreeSet::new(),
             beat: now,
@@ -395,6 +398,7 @@ impl Protocol for Logical {
             | Input::HandOverTo(_)
             | Input::Move { .. }
             | Input::Contacts { .. } => {}
+            Input::ClusterVersion(version) => self.version = version,
             Input::Clock { offset, skew } => {
                 self.ageing.offset = offset;
                 self.ageing.skew = skew * u32::from(self.config.is_timed);

@@ -243,6 +243,7 @@ impl Protocol for Register {
             | Input::Signed { .. }
             | Input::Authority(_)
             | Input::Clock { .. }
+            | Input::ClusterVersion(_)
             | Input::Abandon(_)
             | Input::HandOverTo(_)
             | Input::Move { .. }

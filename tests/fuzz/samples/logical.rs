@@ -22,7 +22,7 @@ fn batch() -> Arc<Batch> {
             replica_id: ReplicaId(1),
         },
         build: 3,
-        rules: Rules::Current,
+        rules: Rules::FIRST_VERSION,
         now: Time::from_nanos(4),
         seed: 5,
         requests: vec![request],

@@ -25,6 +25,8 @@ pub(super) struct Upgrade {
     stored: u16,
     /// The version that is being stored, or else `stored`.
     storing: u16,
+    /// The version in use at the last heartbeat. Reading it takes no lock.
+    pub active: u16,
     /// The running time after which this host agrees to finalize.
     delay: Duration,
     /// The contents of the peers' latest heartbeats.
@@ -38,6 +40,7 @@ impl Upgrade {
         Self {
             stored: options.version,
             storing: options.version,
+            active: VERSION_MIN,
             delay: match options.finalize_after {
                 Some(_) if is_new => Duration::ZERO,
                 delay => delay.unwrap_or(Duration::MAX),
@@ -69,6 +72,7 @@ impl Host {
         if version.finalized > VERSION_MAX {
             return Err(Fatal::LaterVersion(version.finalized));
         }
+        self.upgrade.active = self.cluster_version();
         if version.finalized > self.upgrade.storing {
             self.upgrade.storing = version.finalized;
             effects.push(Effect::StoreVersion(version.finalized));

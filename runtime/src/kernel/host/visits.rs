@@ -54,6 +54,7 @@ impl Host {
             detector: &self.membership,
             program: self.program,
             assumes_unchanged: self.options.assumes_unchanged,
+            cluster_version: self.upgrade.active,
             is_crowded: self.schedule.is_crowded(),
             is_behind: self.schedule.is_behind(now),
             has_run: self.record.has_run(),

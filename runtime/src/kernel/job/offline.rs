@@ -147,6 +147,7 @@ fn environment(entry: &Entry, class: Option<&ServerClass>, stored: &StoredCall) 
         timing,
         host: HostId(stamped.replica_id.0),
         server: entry.id,
+        logged_version: Some(stamped.version),
         is_replicated: entry.hosts.len() > 1,
         limits: CallLimits::DETERMINISTIC,
         calls: class.map_or(&[], |it| it.calls),

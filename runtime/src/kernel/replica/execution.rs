@@ -197,6 +197,7 @@ impl Replica {
                 seed: cx.seeds.bits(),
                 host: cx.me,
                 server: self.entry.id,
+                logged_version: stamped.map(|it| it.version),
                 is_replicated: self.entry.hosts.len() > 1,
                 connector: self
                     .class

@@ -208,6 +208,7 @@ impl Bench {
             clocks: &Clocks::default(),
             program: 1,
             assumes_unchanged: false,
+            cluster_version: crate::identity::VERSION_MIN,
             is_crowded: false,
             is_behind: false,
             has_run: true,

@@ -353,6 +353,8 @@ impl Executor {
         let seed = entry.position().hash.0.first_chunk().copied();
         let seed = u64::from_le_bytes(seed.unwrap_or_default()) ^ self.place as u64;
         let stamped = Stamped {
+            // Only one build ever executes an entry.
+            version: crate::identity::VERSION_MAX,
             seed: Random::new(seed).bits(),
             replica_id: ReplicaId(0),
             now: entry.time,

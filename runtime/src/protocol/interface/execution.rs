@@ -108,6 +108,8 @@ pub struct Stamped {
     /// The system time of the stamping replica, for `now()`.
     pub now: Time,
     pub mode: Mode,
+    /// The cluster version whose results the execution must give.
+    pub version: u16,
 }
 
 /// How the local replica executes a stamped request.

@@ -92,6 +92,8 @@ pub enum Input<'a> {
         /// An upper bound on its distance from the clocks of the other hosts.
         skew: std::time::Duration,
     },
+    /// The cluster version has risen to this number. Initially it is the earliest that is supported.
+    ClusterVersion(u16),
     /// An operator abandons the method that is running for this request. Applies only when all
     /// replicas execute.
     Abandon(RequestId),

@@ -8,6 +8,7 @@
 use std::fmt;
 
 use crate::clock::Time;
+use crate::identity::VERSION_MAX;
 use crate::protocol::{LogIndex, ReplicaId, Request, RequestId, Step};
 use crate::wire::{Reader, Wire, WireError, Writer};
 
@@ -27,13 +28,17 @@ pub enum Rules {
     /// The rules of release 0.2.0. The `build` of such a batch is a hash of the generated Rust
     /// code, which later releases cannot compute.
     Legacy,
-    /// The rules since release 0.3.0.
-    Current,
+    /// The rules of a cluster version. Release 0.3.0 has the first.
+    Version(u16),
 }
 
-/// Prefix of an encoded batch with the current rules. A legacy batch starts directly with its
-/// stamp, whose time is never 0.
-const CURRENT_RULES: u8 = 0;
+impl Rules {
+    pub const FIRST_VERSION: Self = Self::Version(3);
+}
+
+/// Prefix of an encoded batch with the rules of version 3. For a later version, it stands twice and is
+/// followed by the number. A legacy batch starts directly with its stamp, whose time is never 0.
+const VERSIONED: u8 = 0;
 
 /// A message from one member to all members. On delivery it becomes a command and gets a log index.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -183,8 +188,13 @@ impl Wire for RecordedValue {
 impl Wire for Batch {
     const BYTES_MIN: usize = 29;
     fn write(&self, to: &mut Writer) {
-        if self.rules == Rules::Current {
-            to.u8(CURRENT_RULES);
+        match self.rules {
+            Rules::Legacy => {}
+            Rules::FIRST_VERSION => to.u8(VERSIONED),
+            Rules::Version(version) => {
+                to.raw(&[VERSIONED; 2]);
+                to.u16(version);
+            }
         }
         self.stamp.write(to);
         self.build.write(to);
@@ -194,15 +204,19 @@ impl Wire for Batch {
         self.recorded_value.write(to);
     }
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        let (rules, stamp) = match from.value()? {
-            LogIndex(time) if time == u64::from(CURRENT_RULES) => (Rules::Current, from.value()?),
-            LogIndex(time) => (
-                Rules::Legacy,
-                Stamp {
-                    time,
-                    replica_id: from.value()?,
-                },
-            ),
+        let prefix = LogIndex(VERSIONED.into());
+        let (mut rules, mut time): (_, LogIndex) = (Rules::Legacy, from.value()?);
+        if time == prefix {
+            (rules, time) = (Rules::FIRST_VERSION, from.value()?);
+        }
+        if time == prefix {
+            let version = Some(from.u16()?).filter(|it| (4..=VERSION_MAX).contains(it));
+            let version = version.ok_or(WireError::BadValue("the version of a batch"))?;
+            (rules, time) = (Rules::Version(version), from.value()?);
+        }
+        let stamp = Stamp {
+            time: time.0,
+            replica_id: from.value()?,
         };
         Ok(Self {
             stamp,

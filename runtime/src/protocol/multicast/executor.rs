@@ -157,7 +157,7 @@ impl Executor {
         batch.requests.is_empty()
             || match batch.rules {
                 Rules::Legacy => self.accepts_legacy,
-                Rules::Current => batch.build == self.build,
+                Rules::Version(_) => batch.build == self.build,
             }
     }
 
@@ -320,13 +320,17 @@ impl Executor {
         let mode = match batch.rules {
             _ if self.is_abandoned() => Mode::Abandoned,
             Rules::Legacy => Mode::Legacy,
-            Rules::Current if is_own => Mode::Own,
-            Rules::Current => Mode::Foreign,
+            Rules::Version(_) if is_own => Mode::Own,
+            Rules::Version(_) => Mode::Foreign,
         };
         if batch.rules == Rules::Legacy {
             self.executed.time = self.executed.time.max(batch.now);
         }
         let stamped = Stamped {
+            version: match batch.rules {
+                Rules::Legacy => 0,
+                Rules::Version(version) => version,
+            },
             seed: Random::new(batch.seed ^ self.place as u64).bits(),
             replica_id: batch.stamp.replica_id,
             now: batch.now,

@@ -195,8 +195,7 @@ impl Logical {
                 for bytes in member.link.receive(fragment, self.now) {
                     match Batch::from_bytes(&bytes) {
                         Ok(batch)
-                            if batch.build == self.config.build
-                                && batch.rules == Rules::Current =>
+                            if batch.build == self.config.build && batch.rules != Rules::Legacy =>
                         {
                             self.hold(source, Arc::new(batch))
                         }

@@ -213,7 +213,7 @@ impl Logical {
         let batch = Arc::new(Batch {
             stamp: member.order.stamp(),
             build: self.config.build,
-            rules: Rules::Current,
+            rules: Rules::Version(self.version),
             now,
             seed: self.random.bits(),
             requests,

@@ -67,6 +67,8 @@ async fn stored_future_expires_on_all_replicas() {
             Replication::Bft => testing::cluster(4).byzantine(1).await,
             _ => testing::cluster(3).await,
         };
+        // Let the new cluster finalize its version.
+        cluster.advance(std::time::Duration::from_secs(3)).await;
         let printer = PrinterClient::create(&cluster).await.unwrap();
         let creation = AskerClient::create(&cluster, &printer).protocol(protocol);
         let asker = creation.tolerance(1).await.unwrap();

@@ -38,7 +38,7 @@ fn deliver(executor: &mut Executor, sequences: &[u64], step: Option<Step>) -> Ve
         execution: (LogIndex(1), 0),
         step,
     });
-    deliver_as(executor, Rules::Current, sequences, recorded_value)
+    deliver_as(executor, Rules::FIRST_VERSION, sequences, recorded_value)
 }
 
 /// Delivers a batch. A legacy batch gets a build that differs from the replica's.
@@ -218,7 +218,12 @@ fn abandoned_method_is_cancelled_and_then_skipped() {
         Some(Mode::Foreign)
     );
     let abandonment = Some(RecordedValue::abandonment((LogIndex(1), 0)));
-    let out = deliver_as(&mut executor, Rules::Current, &[], abandonment.clone());
+    let out = deliver_as(
+        &mut executor,
+        Rules::FIRST_VERSION,
+        &[],
+        abandonment.clone(),
+    );
     assert_eq!(
         out[..2],
         [Output::Cancel { ticket: Ticket(1) }, Output::Undo]
@@ -226,7 +231,7 @@ fn abandoned_method_is_cancelled_and_then_skipped() {
     assert_eq!(begun(&out), Some(Mode::Abandoned));
     // Every member stamps the abandonment, so duplicates must be ignored.
     assert_eq!(
-        deliver_as(&mut executor, Rules::Current, &[], abandonment),
+        deliver_as(&mut executor, Rules::FIRST_VERSION, &[], abandonment),
         []
     );
 }
