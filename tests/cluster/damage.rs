@@ -2,7 +2,7 @@
 
 use crate::harness::{APPEND, Cluster, all, append, ledger};
 use crate::members::kernel;
-use cmsl_harness::{Signal, free_addresses, until};
+use cmsl_harness::{Process, Signal, free_addresses, until};
 use cmsl_runtime::client::{Client, ServerSpec};
 use cmsl_runtime::identity::{HostId, Replication, ServerId};
 use cmsl_runtime::status;
@@ -60,6 +60,18 @@ impl Scene {
         let mut command = kernel(words);
         command.arg("--data").arg(self.cluster.data(0));
         run(command)
+    }
+
+    /// Starts a command without waiting for it.
+    fn begin(&self, words: &[&str]) -> Process {
+        let log = self.cluster.folder.path().join("command.log");
+        Process::spawn_logged(kernel(words).arg("--data").arg(self.cluster.data(0)), &log)
+    }
+
+    fn await_hosts(&self, most: usize) {
+        until("fewer replicas", || {
+            (self.cluster.view(self.server)?.about.hosts.len() <= most).then_some(())
+        });
     }
 
     /// Waits until `status` and the log of a host both give this reason.
@@ -267,5 +279,46 @@ fn damaged_files_stay_in_place_while_no_replica_is_healthy() {
         // Flipping the bit again restores the file.
         scene.corrupt_snapshot(host);
     }
+    scene.assert_repaired();
+}
+
+#[test]
+fn server_keeps_a_healthy_replica_when_it_shrinks() {
+    let mut scene = Scene::new(Replication::Executive, true);
+    scene.compact_with_poison();
+    // The replica on the first host is the one that remains.
+    let first = until("the status", || scene.cluster.view(scene.server))
+        .about
+        .hosts[0];
+    let host = usize::from(first.0);
+    scene.cluster.kill(host);
+    scene.inject(host, "restore fails");
+    scene.cluster.restart(host);
+    scene.await_reason(host, "poison in restore");
+    let _change = scene.begin(&["tolerance", "victim", "0", "--replicas", "1"]);
+    scene.await_hosts(2);
+    // These calls overlap with the attempts to remove the last healthy replica.
+    for number in 0..30 {
+        append(&mut scene.client, scene.server, number);
+        std::thread::sleep(std::time::Duration::from_millis(50));
+    }
+    scene.inject(host, "");
+    scene.await_hosts(1);
+    assert_eq!(all(&mut scene.client, scene.server).len(), 32);
+}
+
+#[test]
+fn replica_moves_to_a_host_whose_earlier_folder_is_corrupt() {
+    let mut scene = Scene::new(Replication::Executive, true);
+    scene.compact_with_poison();
+    scene.cluster.kill(2);
+    scene.corrupt_snapshot(2);
+    let _shrink = scene.begin(&["tolerance", "victim", "0", "--replicas", "2"]);
+    scene.await_hosts(2);
+    let _grow = scene.begin(&["tolerance", "victim", "1", "--replicas", "3"]);
+    until("the new tolerance", || {
+        (scene.cluster.view(scene.server)?.about.tolerance == 1).then_some(())
+    });
+    scene.cluster.restart(2);
     scene.assert_repaired();
 }

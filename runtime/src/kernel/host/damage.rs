@@ -293,12 +293,17 @@ impl Host {
         if entry.is_voted() {
             others = self.peers.keys().copied().collect();
         }
+        let is_member = others.contains(&self.options.me);
         others.retain(|host| *host != self.options.me);
         let Some(incident) = self.incidents.open.get_mut(&server) else {
             return;
         };
         let heard = incident.heard.replace(BTreeSet::new()).unwrap_or_default();
-        let are_running = 2 * others.iter().filter(|it| heard.contains(it)).count() > others.len();
+        // The members send nothing to the target of a move until its replica runs.
+        let runs = |host: &&HostId| {
+            heard.contains(host) || (!is_member && self.membership.is_alive(**host))
+        };
+        let are_running = 2 * others.iter().filter(runs).count() > others.len();
         let open = match incident.fault {
             Fault::Assertion => Effect::Open(server),
             Fault::State | Fault::Divergence => Effect::Reopen(server, SetAside::Copy),

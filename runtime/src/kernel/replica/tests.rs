@@ -401,12 +401,21 @@ fn inspection_waits_for_a_large_delta_and_status_has_no_hash_meanwhile() {
 }
 
 #[test]
-fn damaged_delta_stops_the_host() {
-    let delta = Bytes::from(&b"damaged"[..]);
-    let stopped = Bench::constructed().emit([Output::Apply {
+fn damaged_delta_stops_a_replica_only_until_its_files_are_copied() {
+    let apply = || Output::Apply {
         log_index: LogIndex(2),
-        delta,
-    }]);
+        delta: Bytes::from(&b"damaged"[..]),
+    };
+    let durable = || {
+        let mut bench = Bench::constructed();
+        bench.replica.volatile = false;
+        bench
+    };
+    let mut restarted = durable();
+    restarted.replica.allow_repair(None);
+    restarted.emit([apply()]).unwrap();
+    assert!(restarted.replica.is_damaged());
+    let stopped = durable().emit([apply()]);
     assert!(
         matches!(stopped, Err(Fatal::DamagedState(SERVER, _))),
         "{stopped:?}"

@@ -163,7 +163,10 @@ impl Executive {
                 log_index,
                 offset,
                 sum,
-            } => self.send_snapshot(from, (log_index, offset, sum), out),
+            } => {
+                self.renew_snapshot(log_index, out);
+                self.send_snapshot(from, (log_index, offset, sum), out);
+            }
             Message::LostRecovery { nonce } => self.handle_report_request(from, nonce),
             Message::Report { nonce, state } => self.handle_report(from, (nonce, state), out),
             Message::NextBallot { .. }
@@ -201,9 +204,11 @@ impl Executive {
     }
 
     /// Returns the target membership if it differs from the current one and is ready: all new
-    /// replicas have caught up, and a quorum of the target members is reachable.
+    /// replicas have caught up, a quorum of the target members is reachable, and one of them may lead.
     fn change_to_make(&self) -> Option<Configuration> {
-        let wanted = self.next_configuration()?;
+        let wanted = self
+            .next_configuration()
+            .filter(|it| !self.would_lack_a_leader(it.replica_ids()))?;
         let silence = self.config.election_max;
         let connected = self.election.connected(&self.config, self.now);
         let is_ready = |replica_id: &&ReplicaId| match self.configuration().position(**replica_id) {

@@ -1,4 +1,4 @@
-//! Replacing a damaged state with a snapshot from the leader.
+//! Replacing a damaged state with a snapshot from a healthy replica.
 //!
 //! Only the service's state is damaged, so the replica keeps its promises and votes, and goes on
 //! voting. A single healthy replica can therefore become leader and repair all others.
@@ -9,7 +9,7 @@ use super::message::Message;
 use super::snapshot::Shared;
 use super::{Executive, Role};
 use crate::clock::Time;
-use crate::protocol::{LogIndex, Output};
+use crate::protocol::{LogIndex, MayServe, Output, ReplicaId};
 
 /// Interval between requests for a snapshot.
 const ASK_AGAIN: Duration = Duration::from_millis(500);
@@ -34,13 +34,16 @@ impl Executive {
         };
         repair.ask_at = self.now + ASK_AGAIN;
         let (log_index, offset, sum) = (repair.log_index, 0, 0);
-        if let Some(leader) = self
-            .leader_hint()
-            .filter(|it| *it != self.config.replica_id)
-            && !self.ask_for_snapshot(out)
-        {
+        if self.ask_for_snapshot(out) {
+            return;
+        }
+        // Without a leader, the only healthy replica may be one that a move has just removed.
+        let leader = self.leader_hint();
+        let mut sources = self.known_peers();
+        sources.retain(|it| leader.is_none_or(|leader| *it == leader));
+        for source in sources {
             self.send(
-                leader,
+                source,
                 &Message::MoreSnapshot {
                     log_index,
                     offset,
@@ -51,13 +54,22 @@ impl Executive {
         }
     }
 
-    /// Makes the leader take a snapshot if a peer asks for a later one than it has.
+    /// Takes a snapshot if a peer asks for a later one than this replica has.
     pub(super) fn renew_snapshot(&mut self, wanted: LogIndex, out: &mut Vec<Output>) {
         let is_missing =
             self.snapshots.offered.log_index() < wanted && wanted <= self.last_committed();
-        if is_missing && self.role() == Role::Leading {
+        if is_missing && self.may_lead != MayServe::No {
             self.handle_want_snapshot(out);
         }
+    }
+
+    /// Whether a group with these members would be left without one that may lead. Nothing is known
+    /// about a new member, which counts as able.
+    pub(super) fn would_lack_a_leader(&self, members: &[ReplicaId]) -> bool {
+        members.iter().all(|member| {
+            let link = self.election.link(*member);
+            *member != self.config.replica_id && link.is_some_and(|it| it.quorum.is_none())
+        })
     }
 
     /// Whether a snapshot at this log index would complete a repair.
