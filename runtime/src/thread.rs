@@ -6,7 +6,7 @@ use std::cell::{Cell, RefCell};
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::thread::{Builder, JoinHandle};
+use std::thread::{Builder, JoinHandle, LocalKey};
 use std::time::Instant;
 
 /// Stack size of these threads. Only the part that is used takes memory.
@@ -65,6 +65,22 @@ pub(crate) fn contain<T>(run: impl FnOnce() -> T) -> Result<T, String> {
             text.unwrap_or("a thread panicked").replace('\n', ";")
         )
     })
+}
+
+/// Sets a thread-local value for the duration of `run`, even if that panics.
+pub(crate) fn with_local<T, R>(
+    key: &'static LocalKey<RefCell<Option<T>>>,
+    value: T,
+    run: impl FnOnce() -> R,
+) -> R {
+    struct Restore<T: 'static>(&'static LocalKey<RefCell<Option<T>>>, Option<T>);
+    impl<T> Drop for Restore<T> {
+        fn drop(&mut self) {
+            self.0.set(self.1.take());
+        }
+    }
+    let _outer = Restore(key, key.replace(Some(value)));
+    run()
 }
 
 /// Holds the guard `turn` until the current thread calls `waits` or exits. The kernel's scheduler

@@ -63,10 +63,7 @@ impl Interrupt {
 
     /// Runs a method on this thread so that this flag can abort it.
     pub(crate) fn watch<R>(&self, run: impl FnOnce() -> R) -> R {
-        let outer = CURRENT.replace(Some(self.clone()));
-        let result = run();
-        CURRENT.set(outer);
-        result
+        crate::thread::with_local(&CURRENT, self.clone(), run)
     }
 }
 

@@ -22,14 +22,27 @@ pub(crate) struct Shortage {
 impl Shortage {
     /// Runs a method on this thread under this shortage.
     pub(crate) fn during<R>(self, run: impl FnOnce() -> R) -> R {
-        let outer = CURRENT.replace(Some(self));
-        let result = run();
-        CURRENT.set(outer);
-        result
+        crate::thread::with_local(&CURRENT, self, run)
     }
 
     /// Returns the shortage that applies to the method on this thread.
     pub(crate) fn current() -> Option<Self> {
         CURRENT.with_borrow(Clone::clone)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn shortage_ends_with_a_method_that_panics() {
+        let shortage = Shortage {
+            reason: String::new(),
+            is_critical: false,
+            is_nested: false,
+        };
+        assert!(crate::thread::contain(|| shortage.during(|| panic!("on purpose"))).is_err());
+        assert!(Shortage::current().is_none());
     }
 }

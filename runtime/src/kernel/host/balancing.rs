@@ -69,9 +69,11 @@ impl Host {
         self.options.balance_after.is_some() && !self.options.volatile
     }
 
-    /// Whether all hosts take part, are up, are staying, run the same program, and have disk space.
+    /// Whether all hosts take part, are up, are staying, run the same program, and have disk space and
+    /// memory.
     fn is_calm(&self) -> bool {
         let me = self.options.me;
+        let hosts = Vec::from_iter(self.peers.keys().copied());
         let is_well = |host: &HostId| {
             self.balancing.others.contains_key(host)
                 && self.stop_of(*host) == Some(Stop::Running)
@@ -81,6 +83,7 @@ impl Host {
         self.takes_part_in_balancing()
             && self.stopping.own == Stop::Running
             && self.disks.own().is_none()
+            && self.memory.short_among(&hosts, &self.membership).is_none()
             && self.peers.keys().filter(|it| **it != me).all(is_well)
             && self.host_ids().count() == self.peers.len()
     }

@@ -220,7 +220,12 @@ impl Replica {
             shortage: self
                 .shortage(&execute.call, cx)
                 .filter(|_| !execute.is_open()),
-            spare_bytes: cx.memory.call_bytes_max(),
+            // A replay must get as far as the calls that the method has already made.
+            spare_bytes: if execute.is_open() {
+                u64::MAX
+            } else {
+                cx.memory.call_bytes_max()
+            },
         }
     }
 
