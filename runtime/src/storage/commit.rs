@@ -81,6 +81,7 @@ enum Request {
         purpose: Purpose,
     },
     AfterCompactions(Box<dyn FnOnce() + Send>),
+    Run(Box<dyn FnOnce() + Send>),
     CloseFiles,
     /// Work on the current snapshot has finished.
     Saved(Result<Written, StorageError>),
@@ -170,6 +171,11 @@ impl GroupCommit {
     pub fn after_compactions(&self, done: impl FnOnce() + Send + 'static) {
         let request = Request::AfterCompactions(Box::new(done));
         self.shared.push(SHARED, request);
+    }
+
+    /// Runs `write` on the commit thread, before any later request is reported as durable.
+    pub fn before_later_writes(&self, write: impl FnOnce() + Send + 'static) {
+        self.shared.push(SHARED, Request::Run(Box::new(write)));
     }
 
     /// Closes the files of an idle store. They are reopened on demand.
@@ -302,6 +308,10 @@ impl<F: FnMut(Completed)> Writer<F> {
                 }
                 Request::AfterCompactions(done) => {
                     self.after_compactions.push(done);
+                    continue;
+                }
+                Request::Run(write) => {
+                    write();
                     continue;
                 }
                 Request::CloseFiles => self.store(id, |store| {

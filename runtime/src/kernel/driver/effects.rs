@@ -265,8 +265,14 @@ impl Driver {
         }
     }
 
+    /// The folder of a replica that is recorded as lost is deleted at the next start. So no later write of
+    /// the replica may count as durable before this record is.
     fn votes(self: &Arc<Self>, server: ServerId, again: bool) {
-        self.store(move |folder| folder.votes(&log_name(server), again));
+        if let Some(commit) = self.commit.get() {
+            commit.before_later_writes(
+                self.folder_write(move |folder| folder.votes(&log_name(server), again)),
+            );
+        }
     }
 
     /// Runs a background task on a separate thread.
@@ -328,16 +334,24 @@ impl Driver {
         self: &Arc<Self>,
         write: impl FnOnce(&Folder) -> Result<(), StorageError> + Send + 'static,
     ) {
+        self.in_background(self.folder_write(write));
+    }
+
+    /// Returns a task that performs a write to the data folder. The write is pending from now on.
+    fn folder_write<W>(self: &Arc<Self>, write: W) -> impl FnOnce() + Send + use<W>
+    where
+        W: FnOnce(&Folder) -> Result<(), StorageError> + Send + 'static,
+    {
         let driver = Arc::clone(self);
         self.folder_writes.fetch_add(1, Ordering::Relaxed);
-        self.in_background(move || {
+        move || {
             if let Some(folder) = &driver.folder
                 && let Err(error) = write(folder)
             {
                 driver.fail(&error.to_string());
             }
             driver.folder_writes.fetch_sub(1, Ordering::Release);
-        });
+        }
     }
 
     /// Returns the commit thread and store id for a server's records, if the server has a store.
