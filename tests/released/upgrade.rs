@@ -61,14 +61,11 @@ fn await_progress(load: &mut Process) {
     });
 }
 
-/// Ends the load by delivering the parcels, and checks all data.
-fn finish(model: Model, hosts: &Hosts, clients: [Process; 2]) {
-    let [mut load, mut send] = clients;
-    await_progress(&mut load);
+/// Opens the shelves with clients of the last release, which ends the given client.
+fn deliver(model: Model, hosts: &Hosts, mut watch: Process) {
+    let mut send = spawn_client(model, hosts, "send");
     model.assert_delivered(&RELEASED, hosts);
-    assert!(load.wait_for_exit().success() && send.wait_for_exit().success());
-    let rounds = load.log().lines().last().unwrap().parse().unwrap();
-    model.assert_whole(&DEPOT, hosts, rounds);
+    assert!(watch.wait_for_exit().success() && send.wait_for_exit().success());
 }
 
 #[test]
@@ -78,7 +75,7 @@ fn hosts_are_upgraded_one_by_one_and_can_go_back_until_they_finalize() {
     let mut hosts = Hosts::running(3, &RELEASED, &[("CMSL_FINALIZE_SECONDS", "never")]);
     model.client(&RELEASED, &hosts, "create");
     let mut load = spawn_client(model, &hosts, "load");
-    let mut watch = spawn_client(model, &hosts, "watch");
+    let watch = spawn_client(model, &hosts, "watch");
     model.await_shelves(&RELEASED, &hosts, "waiting_calls", 1);
     for program in [&DEPOT, &RELEASED, &DEPOT] {
         for host in 0..3 {
@@ -96,8 +93,11 @@ fn hosts_are_upgraded_one_by_one_and_can_go_back_until_they_finalize() {
     }
     let _ = kernel(&DEPOT, &["finalize"], &hosts.data(0)).expect_status(0);
     assert_version(&hosts, VERSION_MAX);
-    finish(model, &hosts, [load, spawn_client(model, &hosts, "send")]);
-    assert!(watch.wait_for_exit().success());
+    await_progress(&mut load);
+    deliver(model, &hosts, watch);
+    assert!(load.wait_for_exit().success());
+    let rounds = load.log().lines().last().unwrap().parse().unwrap();
+    model.assert_whole(&DEPOT, &hosts, rounds);
     hosts.kill(2);
     let refused = run(hosts.command(2, &RELEASED)).expect_status(125);
     assert!(
@@ -112,22 +112,25 @@ fn byzantine_cluster_is_upgraded_and_can_go_back_until_it_finalizes() {
     let model = Model::Byzantine;
     let mut hosts = Hosts::byzantine_of(7, &RELEASED, &[]);
     model.client(&RELEASED, &hosts, "create");
-    let mut load = spawn_client(model, &hosts, "load");
+    let watch = spawn_client(model, &hosts, "watch");
+    model.await_shelves(&RELEASED, &hosts, "waiting_calls", 1);
     for (from, to) in [
         (&RELEASED, &DEPOT),
         (&DEPOT, &RELEASED),
         (&RELEASED, &DEPOT),
     ] {
-        await_progress(&mut load);
+        // The callers of a `backoff` server run its methods, so they need the build of the hosts.
+        model.client(from, &hosts, "work");
         hosts.operate(from, &format!("configure --program {} --key", to.display()));
         for host in 0..7 {
             hosts.stop(&[host], Signal::TERM);
             hosts.run(host, to);
         }
-        await_progress(&mut load);
+        model.client(to, &hosts, "work");
         assert_version(&hosts, RELEASED_VERSION);
     }
     hosts.operate(&DEPOT, "finalize --key");
     assert_version(&hosts, VERSION_MAX);
-    finish(model, &hosts, [load, spawn_client(model, &hosts, "send")]);
+    deliver(model, &hosts, watch);
+    model.assert_whole(&DEPOT, &hosts, 6);
 }
