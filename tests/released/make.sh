@@ -59,7 +59,7 @@ read_again killed "$(sed -n 's/acknowledged //p' killed.said)"
 
 # The flags of the command and of the executable, one line per subcommand. In the help, each flag starts a line.
 flags() {
-    grep -o -e '--*[a-z][a-z-]*' | sort -u | tr '\n' ' '
+    grep -o -e '[a-z]*--*[a-z][a-z-]*' | grep -e '^-' | sort -u | tr '\n' ' '
 }
 {
     for word in $("$cmsl" --help | sed -n '/^Commands:/,/^$/s/^  \([a-z]*\) .*/\1/p' | grep -v help); do
