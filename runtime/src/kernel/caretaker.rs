@@ -1,7 +1,7 @@
 //! The caretaker: the thread of a host that keeps its fragments in step with the maps of the blob stores.
 //!
 //! It is an ordinary client of each store. It shares a [`Board`] with the core, which posts the stores and the states of
-//! the hosts there, and reads the caretaker's reports. It leaves all calls to its [workers].
+//! the hosts there, and reads the caretaker's reports. It leaves all calls to its `workers`.
 
 mod store;
 mod workers;
