@@ -3,6 +3,7 @@
 
 use crate::harness::{Cluster, all, append, ledger};
 use cmsl_harness::{TIMEOUT, until};
+use cmsl_runtime::identity::VERSION_MAX;
 use cmsl_runtime::message::{BETWEEN_KERNELS, FROM_CLIENT};
 use cmsl_runtime::wire::{FrameDecoder, HEADER_BYTES, Reader, VERSION, frame, frame_with};
 use std::io::{Read, Write};
@@ -36,7 +37,8 @@ pub fn hello(
         // No finalized version, and no secret.
         to.u16(0);
         to.u8(0);
-        to.u16(version);
+        // The latest supported version, which a new cluster finalizes at once.
+        to.u16(version.max(VERSION_MAX));
     })
     .unwrap()
 }
@@ -115,12 +117,7 @@ fn invalid_inputs(known: &Known) -> Vec<(Vec<u8>, &'static str)> {
         (frame(77, b"hello").unwrap(), "kind 77"),
         (frame(HELLO, &[3, 0, 3]).unwrap(), "malformed handshake"),
         (
-            hello(
-                cmsl_runtime::identity::VERSION_MAX + 1,
-                known,
-                KERNEL,
-                "host2",
-            ),
+            hello(VERSION_MAX + 1, known, KERNEL, "host2"),
             "speaks version 5",
         ),
         (
