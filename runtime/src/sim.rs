@@ -156,16 +156,20 @@ impl Simulation {
         steps: Option<Steps>,
     ) -> Self {
         let mut simulation = Self::without_cluster(program, options, tell, steps);
-        for host in simulation
+        simulation.start_members(options);
+        simulation
+    }
+
+    fn start_members(&mut self, options: &Options) {
+        for host in self
             .hosts
             .iter_mut()
             .filter(|_| options.byzantine.is_none())
         {
             host.command = Command::Peers(options.hosts);
             host.folder.store(JoinState::Member(CLUSTER));
-            host.start(None, &simulation.shared);
+            host.start(None, &self.shared);
         }
-        simulation
     }
 
     /// Like `new`, but all data folders are empty and no kernel runs.

@@ -76,6 +76,8 @@ pub(super) struct Inner {
     pub replace_after: Duration,
     /// The value of `CMSL_BALANCE_SECONDS` on all hosts.
     pub balance_after: Duration,
+    /// The time for which a host must run before it agrees to finalize a cluster version.
+    pub finalize_after: Duration,
     /// The lines that the kernels have logged, or `None` if they are not kept.
     pub log: Option<Vec<LogLine>>,
     /// `None` unless the cluster is Byzantine.
@@ -216,6 +218,7 @@ impl Shared {
                 slept: Duration::ZERO,
                 replace_after: Duration::MAX,
                 balance_after: crate::kernel::host::BALANCE_AFTER,
+                finalize_after: crate::kernel::host::FINALIZE_AFTER,
                 log: None,
                 key_files: None,
                 liars: Liars::new(seed),

@@ -49,6 +49,7 @@ impl SimulatedHost {
             programs: self.folder.programs.clone(),
             starter: Arc::clone(&inner.starter),
             balance_after: Some(inner.balance_after),
+            finalize_after: Some(inner.finalize_after),
             ..standard
         };
         self.incarnation += 1;
