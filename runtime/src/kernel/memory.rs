@@ -65,7 +65,7 @@ impl Usage {
     }
 }
 
-/// What a host does when it is short, besides warning.
+/// The reaction of a host to a shortage, besides a warning.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Response {
     #[default]

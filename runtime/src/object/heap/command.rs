@@ -54,7 +54,7 @@ pub(in crate::object) enum Writes {
     Logged,
 }
 
-/// What a command leaves of the futures and `extern` objects that it puts into the state.
+/// The futures and `extern` objects that stay usable after a command has stored them.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(in crate::object) enum Retention {
     /// There are other replicas, so futures expire and `extern` objects are refused.
