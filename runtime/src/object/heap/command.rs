@@ -299,6 +299,13 @@ impl Heap {
                 recording.undo.created = self.promote(&recording.edits);
                 (self.definitions, self.logs_writes) = (recording.edits.definitions, false);
                 self.push(recording.undo);
+                if self.retention == Retention::Nothing && !recording.edits.futures.is_empty() {
+                    // The delta does not say which futures are copies of each other. Reading it back
+                    // gives this replica the same state as the others.
+                    self.undo_newest();
+                    limits::unmetered(|| self.apply(&delta))
+                        .map_err(|why| NoDelta::Other(why.what))?;
+                }
                 Ok(delta)
             }
             Err(why) => {

@@ -234,6 +234,11 @@ impl<T: Value> Value for Future<T> {
         Ok(Future::with(State::Expired))
     }
 
+    /// A bag can tell expired futures apart, so replacing one with another is a change.
+    fn is_identical(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.shared, &other.shared)
+    }
+
     fn describe(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("a future")
     }

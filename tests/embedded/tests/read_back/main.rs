@@ -80,6 +80,21 @@ async fn stored_future_expires_on_all_replicas() {
 }
 
 #[tokio::test]
+async fn expired_futures_in_a_bag_are_counted_alike_after_a_fail_over() {
+    let cluster = testing::cluster(3).await;
+    let printer = PrinterClient::create(&cluster).await.unwrap();
+    let creation = AskerClient::create(&cluster, &printer).name("asker");
+    let asker = creation.tolerance(1).await.unwrap();
+    asker.ask().await.unwrap();
+    asker.collect().await.unwrap();
+    asker.copy().await.unwrap();
+    let before = asker.matches().await.unwrap();
+    cluster.kill(&cluster.leader("asker").await);
+    assert_eq!(asker.matches().await.unwrap(), before);
+    cluster.finish();
+}
+
+#[tokio::test]
 async fn single_replica_stores_the_result_of_an_earlier_call() {
     let cluster = testing::cluster(1).await;
     let printer = PrinterClient::create(&cluster).await.unwrap();
