@@ -8,6 +8,7 @@ use cmsl_harness::{free_addresses, until};
 use cmsl_runtime::call::method;
 use cmsl_runtime::client::ServerSpec;
 use cmsl_runtime::identity::{Replication, ServerId};
+use cmsl_runtime::status;
 use cmsl_tests::run;
 use std::fs;
 use std::path::PathBuf;
@@ -21,7 +22,7 @@ fn at(cluster: &Cluster, name: &str) -> PathBuf {
 
 /// Runs a command on the folders of these hosts, and returns its output.
 #[track_caller]
-fn operate(cluster: &Cluster, words: &str, hosts: &[usize], status: i32) -> String {
+pub fn operate(cluster: &Cluster, words: &str, hosts: &[usize], status: i32) -> String {
     let mut command = kernel(&Vec::from_iter(words.split(' ')));
     command
         .current_dir(cluster.folder.path())
@@ -39,7 +40,7 @@ fn assert_has(text: &str, part: &str) {
 }
 
 /// Restores and removes the file `saved`, and returns the numbers in these ledgers.
-fn restored(cluster: &Cluster, servers: &[ServerId]) -> Vec<Vec<u64>> {
+pub fn restored(cluster: &Cluster, servers: &[ServerId]) -> Vec<Vec<u64>> {
     let (data, addresses) = (tempfile::tempdir().unwrap(), free_addresses(1));
     let output = restore(&at(cluster, "saved"), data.path(), addresses[0]);
     assert!(output.status.success(), "{}", said(&output));
@@ -167,4 +168,22 @@ fn backup_without_a_majority_advises_a_rescue_which_needs_a_stopped_host() {
         "belongs to a running host",
     );
     assert!(!at(&cluster, "saved").exists());
+}
+
+#[test]
+fn restored_cluster_keeps_its_cluster_version() {
+    let (cluster, ..) = with_ledger();
+    operate(&cluster, "finalize", &[0], 0);
+    operate(&cluster, "backup saved", &[0], 0);
+    let (data, addresses) = (at(&cluster, "restored"), free_addresses(1));
+    assert!(
+        restore(&at(&cluster, "saved"), &data, addresses[0])
+            .status
+            .success()
+    );
+    let _host = start_host(&["run"], &data, addresses[0]);
+    until("the latest version", || {
+        let versions = status::ask(&addresses).ok()?.answered.first()?.1.versions;
+        (versions.active == versions.supported).then_some(())
+    });
 }

@@ -8,7 +8,7 @@
 use super::file::VerifiedBackup;
 use super::series::listing;
 use super::{Failed, Source, blobs, byzantine, counted};
-use crate::identity::{HostId, JoinState, ServerId};
+use crate::identity::{HostId, ServerId};
 use crate::kernel::directory::{Catalogue, Entry};
 use crate::kernel::driver::{new_cluster, node_identity};
 use crate::kernel::fatal::unknown_class;
@@ -169,7 +169,10 @@ impl Restoration {
                 blobs::check(whole, *server)?;
             }
         }
-        let catalogue = catalogue.alone(host, &servers);
+        // The results of methods can depend on the version, so it must not fall.
+        let active = catalogue.version.active;
+        let mut catalogue = catalogue.alone(host, &servers);
+        (catalogue.version.finalized, catalogue.version.active) = (active, active);
         Ok(Self {
             host,
             directory: directory.with_state(Part::from(catalogue.to_bytes())),
@@ -203,7 +206,7 @@ impl Restoration {
 
 /// Writes the snapshots, and then the identity file that makes the data folder valid.
 fn write(whole: &VerifiedBackup, restoration: Restoration, folder: &Folder) -> Result<(), Failed> {
-    let cluster = new_cluster();
+    let (cluster, version) = (new_cluster(), restoration.catalogue.version.active);
     let path = folder.path().join(FRAGMENTS);
     if restoration
         .catalogue
@@ -218,9 +221,7 @@ fn write(whole: &VerifiedBackup, restoration: Restoration, folder: &Folder) -> R
     restoration.write(whole, fragments, |server, parts| {
         save_first_snapshot(folder, cluster, server, &parts)
     })?;
-    folder
-        .store(JoinState::Member(cluster))
-        .map_err(Failed::new)
+    folder.store_version(cluster, version).map_err(Failed::new)
 }
 
 pub(super) fn save_first_snapshot(

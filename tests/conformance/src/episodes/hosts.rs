@@ -113,7 +113,7 @@ fn is_balanced(operator: &Operator, names: &[String]) -> Result<(), String> {
     Ok(())
 }
 
-/// Runs `kernel finalize`. A cluster waits an hour for that if it was restored, or if hosts joined or
+/// Runs `kernel finalize`. A cluster waits an hour for that if hosts joined or
 /// restarted right after its bootstrap.
 pub(super) fn finalize_version(operator: &Operator) -> Step {
     operator.insist("kernel finalize", || {
