@@ -23,6 +23,8 @@ use crate::wire::checksum_from;
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// Maximum number of times that `RETRY_DELAY` is doubled.
 const DOUBLINGS_MAX: u32 = 4;
+/// The longest pause between two snapshots that leave the state unreadable.
+const REST_MAX: Duration = Duration::from_secs(8);
 /// A learner requests no more data while its writes take longer than this.
 const WRITE_MAX: Duration = Duration::from_secs(1);
 
@@ -34,6 +36,8 @@ pub(super) struct Learner {
     source: Option<ReplicaId>,
     /// A partly received snapshot.
     incoming: Option<Incoming>,
+    /// While the state is unreadable: the arrival of the last snapshot, and the pause that follows it.
+    rest: Option<(Time, Duration)>,
 }
 
 #[derive(Debug, Clone)]
@@ -78,6 +82,14 @@ impl Logical {
     pub(super) fn catch_up(&mut self, out: &mut Vec<Output>) {
         let is_writing = self.stable.is_writing() && self.stable.takes(self.now) > WRITE_MAX;
         if self.member.is_some() || (self.stops && !self.is_outdated) || is_writing {
+            return;
+        }
+        self.learner.rest.take_if(|_| !self.is_outdated);
+        if self
+            .learner
+            .rest
+            .is_some_and(|(at, pause)| self.now.since(at) < pause)
+        {
             return;
         }
         let (delivered, anew) = (self.store.delivered(), self.needs_snapshot());
@@ -248,6 +260,11 @@ impl Logical {
         incoming.bytes.extend_from_slice(&piece.bytes);
         incoming.sum = checksum_from(incoming.sum, &piece.bytes);
         if let Some(whole) = current.take_if(|incoming| incoming.bytes.len() as u64 >= total) {
+            let pause = self
+                .learner
+                .rest
+                .map_or(RETRY_DELAY, |(_, pause)| pause * 2);
+            self.learner.rest = Some((self.now, pause.min(REST_MAX)));
             match Snapshot::read(&whole.bytes.into()) {
                 Ok(snapshot) if snapshot.executed.mark.number == number => {
                     self.install_snapshot(&snapshot, out)

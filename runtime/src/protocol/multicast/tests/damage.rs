@@ -3,7 +3,7 @@
 use super::at;
 use crate::protocol::multicast::{Config, Group, Logical, Member, Message, Proposal, Storage};
 use crate::protocol::{Bytes, Input, Output, Protocol, ReplicaId, Request, RequestId};
-use crate::protocol::{Recovered, Settings};
+use crate::protocol::{MayServe, Recovered, Settings};
 use crate::wire::Wire;
 use std::collections::{BTreeSet, VecDeque};
 
@@ -46,6 +46,17 @@ struct Three {
 }
 
 impl Three {
+    fn of(replica_ids: [Logical; 3]) -> Self {
+        Self {
+            replica_ids,
+            group: config(0).group,
+            outputs: VecDeque::new(),
+            millis: 0,
+            tags: BTreeSet::new(),
+            records: Default::default(),
+        }
+    }
+
     fn step(&mut self, replica_id: u16, input: Input<'_>) {
         let mut out = Vec::new();
         self.replica_ids[usize::from(replica_id)].step(input, at(self.millis), &mut out);
@@ -107,14 +118,7 @@ fn corrupted_messages_and_records_do_not_panic() {
     let start = |replica_id, stored: &Recovered| {
         Logical::recover(config(replica_id), 1, at(0), stored, &mut Vec::new())
     };
-    let mut three = Three {
-        replica_ids: [0, 1, 2].map(|replica_id| start(replica_id, &Recovered::default()).unwrap()),
-        group: config(0).group,
-        outputs: VecDeque::new(),
-        millis: 0,
-        tags: BTreeSet::new(),
-        records: Default::default(),
-    };
+    let mut three = Three::of([0, 1, 2].map(|id| start(id, &Recovered::default()).unwrap()));
     for sequence in 1..5 {
         let id = RequestId {
             session: 1,
@@ -173,4 +177,37 @@ fn new_replica_in_a_copied_folder_trusts_its_storage() {
         }
     }
     assert!(out.contains(&Output::Votes { again: true }), "{out:?}");
+}
+
+#[test]
+fn snapshot_that_stays_unreadable_is_fetched_with_growing_pauses() {
+    let start = |id| Logical::recover(config(id), 1, at(0), &Recovered::default(), &mut Vec::new());
+    let mut three = Three::of([0, 1, 2].map(|id| start(id).unwrap()));
+    three.step(2, Input::MayServe(MayServe::No));
+    let mut installs = 0;
+    while three.millis < 10_000 {
+        (0..3).for_each(|id| three.step(id, Input::Tick));
+        while let Some((id, output)) = three.outputs.pop_front() {
+            match output {
+                Output::Send { to, message } => {
+                    let (from, message) = (ReplicaId(id), &message);
+                    three.step(to.0, Input::Message { from, message });
+                }
+                Output::TakeSnapshot { log_index } => {
+                    let state = Vec::new().into();
+                    three.step(id, Input::SnapshotTaken { log_index, state });
+                }
+                Output::SaveSnapshot { write_sequence, .. } => {
+                    write_sequence.into_iter().for_each(|write_sequence| {
+                        three.step(id, Input::Durable { write_sequence })
+                    });
+                }
+                Output::Install { .. } => installs += 1,
+                other => three.perform(id, other),
+            }
+            assert!(installs < 10);
+        }
+        three.millis += 50;
+    }
+    assert!(installs > 1);
 }
