@@ -148,7 +148,11 @@ fn view(about: &ServerStatus, reports: &Placed<'_>) -> ServerView {
     let replicas: Vec<(HostId, ReplicaStatus)> = reports
         .iter()
         .flat_map(|(id, report)| report.replicas.iter().map(move |replica| (id, replica)))
-        .filter(|(id, replica)| replica.server == about.server && about.hosts.contains(id))
+        .filter(|(_, replica)| replica.server == about.server)
+        .filter(|(id, replica)| {
+            // Damage on the target of a move explains why the move does not end.
+            about.hosts.contains(id) || (about.coming.contains(id) && replica.damage().is_some())
+        })
         .map(|(id, replica)| (*id, replica.clone()))
         .collect();
     let leading = replicas
@@ -179,7 +183,14 @@ fn view(about: &ServerStatus, reports: &Placed<'_>) -> ServerView {
         let numbers = replicas.iter().map(|(_, replica)| number(replica));
         numbers.max().unwrap_or(0)
     };
-    let spare = counting.len().saturating_sub(quorum);
+    // A damaged replica may vote, but cannot take over.
+    let healthy = replicas
+        .iter()
+        .filter(|(id, it)| counting.contains(id) && it.damage().is_none());
+    let spare = counting
+        .len()
+        .saturating_sub(quorum)
+        .min(healthy.count().saturating_sub(1));
     ServerView {
         about: about.clone(),
         leader: leading.map(|(host, _)| *host),

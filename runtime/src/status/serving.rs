@@ -59,7 +59,9 @@ impl ClusterStatus {
         self.servers.iter().filter(is_here).find_map(|server| {
             if server.availability != Availability::Available {
                 // Waiting would not repair it, and the other servers of the host must stay in service.
-                let is_broken = server.replicas.iter().any(|(_, it)| it.damage().is_some());
+                let damaged = server.replicas.iter().filter_map(|(_, it)| it.damage());
+                let is_broken =
+                    damaged.count() > self.byzantine.as_ref().map_or(0, |it| it.tolerance.into());
                 return (!is_broken).then(|| format!("{} is not available", server.title()));
             }
             if server.replica(host).is_some_and(|it| it.damage().is_some()) {

@@ -150,12 +150,20 @@ fn view(
         |it| &mut it.interrupted,
         |it| it.request,
     );
+    // Damage concerns only the host that reports it, so its word suffices.
+    let damage = replicas
+        .iter_mut()
+        .map(|(_, it)| it.unreadable.take_if(|it| it.is_damage()));
+    let damage = Vec::from_iter(damage);
     drop_unconfirmed(
         &mut replicas,
         needed,
         |it| &mut it.unreadable,
         |it| it.surplus.clone(),
     );
+    for ((_, replica), damage) in replicas.iter_mut().zip(damage) {
+        replica.unreadable = damage.or(replica.unreadable.take());
+    }
     let vouched = |number: fn(&ReplicaStatus) -> u64| {
         let mut numbers: Vec<u64> = replicas.iter().map(|(_, it)| number(it)).collect();
         numbers.sort_unstable_by(|one, other| other.cmp(one));

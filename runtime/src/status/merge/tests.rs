@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::identity::Replication;
+use crate::status::Unreadable;
 use crate::transport::Carrier;
 
 const SERVER: ServerId = ServerId(3);
@@ -251,4 +252,38 @@ fn readiness_ignores_a_logical_replica_of_another_build() {
     assert!(ClusterStatus::merge(&two).lacks(HostId(1)).is_some());
     two[1].replicas[0].outdated = true;
     assert_eq!(ClusterStatus::merge(&two).lacks(HostId(1)), None);
+}
+
+pub(in crate::status) fn damage(report: &mut HostStatus) {
+    report.replicas[0].outdated = true;
+    report.replicas[0].unreadable = Some(Unreadable {
+        reason: Unreadable::damage("a bit"),
+        surplus: Vec::new(),
+        stored: 0,
+    });
+}
+
+#[test]
+fn server_with_one_healthy_replica_tolerates_no_failure() {
+    let mut all = [
+        report(0, &[1, 2], true),
+        report(1, &[0, 2], false),
+        report(2, &[0, 1], false),
+    ];
+    all[1..].iter_mut().for_each(damage);
+    assert_eq!(seen(&all), (Availability::Available, 0, vec![]));
+}
+
+#[test]
+fn damage_on_the_target_of_a_move_is_shown() {
+    let mut all = [report(0, &[1], true), report(1, &[0], false)];
+    for report in &mut all {
+        (report.servers[0].hosts, report.servers[0].coming) = (vec![HostId(0)], vec![HostId(1)]);
+    }
+    damage(&mut all[1]);
+    assert!(
+        ClusterStatus::merge(&all)
+            .to_text()
+            .contains("damaged on h2: a bit")
+    );
 }

@@ -3,7 +3,7 @@
 use super::super::{AuditStatus, Running, Unreadable};
 use super::*;
 use crate::identity::{RequestId, Secret};
-use crate::status::merge::tests::report;
+use crate::status::merge::tests::{damage, report};
 use std::time::Duration;
 
 fn merged(falsify: impl Fn(&mut HostStatus)) -> ClusterStatus {
@@ -118,4 +118,12 @@ fn repaired_host_stays_named_but_counts_again() {
         );
         assert_eq!(view.effective_tolerance, tolerance);
     }
+}
+
+#[test]
+fn host_that_reports_its_own_damage_is_not_ready() {
+    let status = merged(damage);
+    assert!(status.to_text().contains("damaged on h0: a bit"));
+    assert!(status.lacks(HostId(0)).unwrap().contains("repaired"));
+    assert_eq!(status.lacks(HostId(1)), None);
 }
