@@ -12,8 +12,9 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 pub const CALLS_MAX: usize = 256;
 /// A server that does not answer leaves the other half to the others.
 const CALLS_OF_ONE_MAX: usize = CALLS_MAX / 2;
-/// Maximum number of concurrent transfers of blobs, each of which buffers a few MiB.
-const TRANSFERS_MAX: usize = 16;
+/// Maximum number of concurrent transfers of one blob store, and of all stores. Each buffers a few MiB.
+const TRANSFERS_OF_ONE_MAX: usize = 16;
+const TRANSFERS_MAX: usize = 32;
 /// Maximum number of concurrent requests that use only the map of one blob store, and of all stores.
 /// Each takes a thread.
 const LOOKUPS_OF_ONE_MAX: usize = 16;
@@ -31,6 +32,7 @@ pub struct Capacity {
     calls: Arc<Semaphore>,
     servers: Shares,
     transfers: Arc<Semaphore>,
+    transferring: Shares,
     lookups: Arc<Semaphore>,
     stores: Shares,
     memory: Arc<Semaphore>,
@@ -85,6 +87,7 @@ impl Capacity {
             calls: Arc::new(Semaphore::new(CALLS_MAX)),
             servers: Shares::default(),
             transfers: Arc::new(Semaphore::new(TRANSFERS_MAX)),
+            transferring: Shares::default(),
             lookups: Arc::new(Semaphore::new(LOOKUPS_MAX)),
             stores: Shares::default(),
             memory: Arc::new(Semaphore::new(BODY_BYTES_MAX)),
@@ -100,7 +103,7 @@ impl Capacity {
         ])
     }
 
-    /// Admits a request that moves none of a blob's bytes, and so does not wait for transfers.
+    /// Admits a request that moves few or none of a blob's bytes, and so does not wait for transfers.
     pub async fn lookup(&self, store: ServerId) -> Result<[Permit; 2], Problem> {
         let share = self.stores.of(store, LOOKUPS_OF_ONE_MAX);
         let own = acquire(share, "lookups in this blob store").await?;
@@ -110,8 +113,13 @@ impl Capacity {
         ])
     }
 
-    pub async fn transfer(&self) -> Result<Permit, Problem> {
-        acquire(Arc::clone(&self.transfers), "transfers of blobs").await
+    pub async fn transfer(&self, store: ServerId) -> Result<[Permit; 2], Problem> {
+        let share = self.transferring.of(store, TRANSFERS_OF_ONE_MAX);
+        let own = acquire(share, "transfers of this blob store").await?;
+        Ok([
+            own,
+            acquire(Arc::clone(&self.transfers), "transfers of blobs").await?,
+        ])
     }
 
     /// Reserves the memory of a response body until it is sent.

@@ -29,6 +29,8 @@ pub const STORE_CLASS: &str = "blob_store";
 
 /// A transfer moves about this much at a time.
 const CHUNK_BYTES: usize = STREAM_READ_BYTES;
+/// A `GET` of a blob up to this size counts as a lookup, so slow transfers cannot delay it.
+const SMALL_BYTES: u64 = 16 << 10;
 /// Number of times that a `GET` starts again if its blob is replaced before the first chunk is read.
 const ATTEMPTS: u32 = 10;
 
@@ -96,13 +98,17 @@ pub async fn answer(gateway: &Gateway, [store, name]: [String; 2], request: Requ
     };
     if matches!(request.method, Method::GET | Method::PUT) {
         // Requests for a store that does not answer must not take the places of other transfers.
-        let find = Query::Find(name.clone());
-        store
-            .run(move |client, id| unless_removed(client.blob_query(id, &find)))
-            .await?;
-        // Waiting for a place must not hold up the store's lookups.
-        store.permits = Arc::default();
-        store.permits = Arc::new([gateway.capacity.transfer().await?]);
+        let wanted = name.clone();
+        let found = store.run(move |client, id| unless_removed(find(client, id, wanted)));
+        // The size is unknown if the blob was being replaced.
+        let is_small = found
+            .await?
+            .is_none_or(|it| it.is_some_and(|(_, size)| size <= SMALL_BYTES));
+        if request.method == Method::PUT || !is_small {
+            // Waiting for a place must not hold up the store's lookups.
+            store.permits = Arc::default();
+            store.permits = Arc::new(gateway.capacity.transfer(store.id).await?);
+        }
     }
     match request.method {
         Method::PUT => {
@@ -207,7 +213,7 @@ impl Store {
     }
 
     /// If the blob is replaced during the transfer, the response breaks off instead of mixing two versions.
-    async fn get(self, name: String, verb: &Method, headers: &HeaderMap) -> Answer {
+    async fn get(mut self, name: String, verb: &Method, headers: &HeaderMap) -> Answer {
         let mut attempts = 1..ATTEMPTS;
         let Opened {
             blob,
@@ -227,6 +233,9 @@ impl Store {
                 }
             }
         };
+        if size <= SMALL_BYTES {
+            self.permits = Arc::default();
+        }
         let range = asked.clone().unwrap_or(0..size);
         let status = if asked.is_some() {
             StatusCode::PARTIAL_CONTENT
@@ -272,15 +281,8 @@ impl Store {
         verb: &Method,
         headers: &HeaderMap,
     ) -> Result<Option<Opened>, Problem> {
-        let find = Query::Find(name.to_owned());
-        let found = self.run(move |client, store| {
-            let number = client
-                .blob_query(store, &find)?
-                .number()
-                .unwrap_or_default();
-            let blob = BlobId { store, number };
-            Ok(unless_removed(client.blob_size(blob))?.map(|size| (blob, size)))
-        });
+        let name = name.to_owned();
+        let found = self.run(move |client, store| find(client, store, name));
         let Some((blob, size)) = found.await? else {
             return Ok(None);
         };
@@ -318,6 +320,20 @@ struct Opened {
     /// The offset at which the body ends.
     end: u64,
     first: Bytes,
+}
+
+/// Returns a blob and its size, or `None` if it is replaced meanwhile.
+fn find(
+    client: &mut Client,
+    store: ServerId,
+    name: String,
+) -> Result<Option<(BlobId, u64)>, BlobError> {
+    let number = client
+        .blob_query(store, &Query::Find(name))?
+        .number()
+        .unwrap_or_default();
+    let blob = BlobId { store, number };
+    Ok(unless_removed(client.blob_size(blob))?.map(|size| (blob, size)))
 }
 
 fn unless_removed<T>(result: Result<T, BlobError>) -> Result<Option<T>, BlobError> {

@@ -174,5 +174,7 @@ fn slow_transfers_delay_only_other_transfers() {
     let call = zoo.post("echo/main/of_blob", json!({"value": blob}));
     assert_eq!(call.send().result(), blob);
     assert_eq!(zoo.at(0, "HEAD /blobs/files/a").send().status, 200);
+    assert_eq!(zoo.at(0, "GET /blobs/files/a").send().status, 200);
     assert_eq!(zoo.at(0, "DELETE /blobs/files/a").send().status, 204);
+    assert_eq!(zoo.at(0, "GET /blobs/files/a").send().status, 404);
 }
