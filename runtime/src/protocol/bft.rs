@@ -463,8 +463,7 @@ impl Protocol for Bft {
             }
             Input::WantSnapshot => self.want_checkpoint(out),
             Input::ClusterVersion(_) => {}
-            Input::Repair if self.checkpoints.wrong_at().is_some() => {}
-            Input::Repair => self.distrust_state(self.checkpoints.stable_index(), out),
+            Input::Repair => self.repair(out),
             Input::TrimHistory => self.chain.compact(self.checkpoints.stable_index(), 0),
             Input::Tick => {
                 self.wake = Time::NEVER;

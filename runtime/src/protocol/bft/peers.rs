@@ -225,7 +225,25 @@ impl Bft {
             mark.or(latest)
         });
         let differs = marks.filter(|mark| executor.contradicts(*mark)).count() > 0;
-        if differs && self.now >= self.next_audit {
+        if differs {
+            self.want_checkpoint_sparingly(out);
+        }
+    }
+
+    /// Asks for a checkpoint if a replica wants a snapshot although it does not lag behind the latest.
+    /// Its state is damaged, and that snapshot or an entry after it may be the cause.
+    pub(super) fn renew_checkpoint_for(&mut self, id: ReplicaId, out: &mut Vec<Output>) {
+        let progress = self
+            .peers
+            .get(&id)
+            .and_then(|it| it.progress_in(self.voting.epoch));
+        if progress.is_some_and(|it| it.executed.index >= self.checkpoints.stable_index()) {
+            self.want_checkpoint_sparingly(out);
+        }
+    }
+
+    fn want_checkpoint_sparingly(&mut self, out: &mut Vec<Output>) {
+        if self.now >= self.next_audit {
             let seconds = self.checkpoints.state_bytes() >> 20;
             self.next_audit = self.now + AUDIT_PAUSE + Duration::from_secs(seconds as u64);
             self.want_checkpoint(out);

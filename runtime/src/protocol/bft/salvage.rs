@@ -44,6 +44,8 @@ struct Held {
 
 struct Entries {
     config: Config,
+    /// Whether an earlier release executed the entries, whose rules then apply.
+    is_of_earlier_release: bool,
     base: Snapshot,
     entries: Vec<Entry>,
     pool: Arc<Pool>,
@@ -93,11 +95,13 @@ pub(crate) fn salvage(
         state: Part::default(),
     }));
     for base in bases {
+        let build = build(base.executed.configuration.build);
         salvage.histories.push(Box::new(Entries {
             config: Config {
-                build: build(base.executed.configuration.build),
+                build,
                 ..config.clone()
             },
+            is_of_earlier_release: build != config.build,
             entries: pool.certified_after(&base.executed, &notary),
             pool: Arc::clone(&pool),
             base,
@@ -257,6 +261,15 @@ impl History for Entries {
             let is_done = executor.index() >= limit;
             if is_done {
                 withhold_execution(&mut out);
+            }
+            for output in out.iter_mut().filter(|_| self.is_of_earlier_release) {
+                if let Output::Execute {
+                    stamped: Some(stamped),
+                    ..
+                } = output
+                {
+                    stamped.version = crate::identity::VERSION_MIN;
+                }
             }
             match driver.perform(&mut out)? {
                 Performed::Executed(ticket, execution) => {
