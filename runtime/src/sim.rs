@@ -156,20 +156,18 @@ impl Simulation {
         steps: Option<Steps>,
     ) -> Self {
         let mut simulation = Self::without_cluster(program, options, tell, steps);
-        simulation.start_members(options);
-        simulation
-    }
-
-    fn start_members(&mut self, options: &Options) {
-        for host in self
+        // The hosts skip the bootstrap, but must adopt the latest version as a new cluster does.
+        simulation.shared.inner().finalize_after = std::time::Duration::ZERO;
+        for host in simulation
             .hosts
             .iter_mut()
             .filter(|_| options.byzantine.is_none())
         {
             host.command = Command::Peers(options.hosts);
             host.folder.store(JoinState::Member(CLUSTER));
-            host.start(None, &self.shared);
+            host.start(None, &simulation.shared);
         }
+        simulation
     }
 
     /// Like `new`, but all data folders are empty and no kernel runs.

@@ -132,11 +132,16 @@ impl Job {
         self.priority
     }
 
+    /// Whether all replicas execute the call, so that this host must not influence its outcome.
+    pub(super) fn is_deterministic(&self) -> bool {
+        self.environment.limits == CallLimits::DETERMINISTIC
+    }
+
     /// Applies this host's call limits. Has no effect if all replicas execute the call, because
     /// they must all use the same limits.
     #[must_use]
     pub fn within(mut self, limits: CallLimits) -> Self {
-        if self.environment.limits != CallLimits::DETERMINISTIC {
+        if !self.is_deterministic() {
             self.environment.limits = limits;
             self.environment.limits.memory_bytes = limits.memory_bytes.min(self.spare_bytes);
         }
@@ -154,7 +159,7 @@ impl Job {
     }
 
     /// Like `run`, but a panic stops only the job's replica.
-    pub(super) fn run_contained(self) -> Finished {
+    pub(crate) fn run_contained(self) -> Finished {
         let (server, incarnation, ticket) = (self.server, self.incarnation.clone(), self.ticket);
         crate::thread::contain(|| self.run()).unwrap_or_else(|why| Finished {
             server,
@@ -235,7 +240,7 @@ impl Job {
             None => self.execute(call),
         });
         // Where all replicas execute, each is interrupted at another point, so nothing can be kept.
-        let is_alone = self.environment.limits != CallLimits::DETERMINISTIC;
+        let is_alone = !self.is_deterministic();
         if !self.interrupt.is_raised() || (is_alone && self.service.has_survived_interrupt()) {
             return execution;
         }

@@ -41,10 +41,7 @@ impl Directed {
         let (tell, started) = channel();
         let hosts = options.hosts;
         thread::spawn("director", move || {
-            let mut simulation = Simulation::without_cluster(program, &options, |_| {}, None);
-            // The hosts skip the bootstrap, but must adopt the latest version as a new cluster does.
-            simulation.shared.inner().finalize_after = std::time::Duration::ZERO;
-            simulation.start_members(&options);
+            let mut simulation = Simulation::new(program, &options, |_| {}, None);
             let started = simulation.start_byzantine();
             simulation.begin_fault();
             let _ = tell.send(started.map(|()| Arc::clone(&simulation.shared)));

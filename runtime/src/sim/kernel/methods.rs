@@ -18,7 +18,7 @@ impl SimulatedHost {
                 let mut inner = shared.inner();
                 (inner.slept, inner.inline) = (Duration::ZERO, here);
             }
-            let finished = Box::new(job.run());
+            let finished = Box::new(job.run_contained());
             let mut inner = shared.inner();
             inner.inline = None;
             let work = Duration::from_micros(2);
@@ -45,7 +45,7 @@ impl SimulatedHost {
         shared
             .start(here, move || {
                 let begun = after.inner().now;
-                let finished = Box::new(job.run());
+                let finished = Box::new(job.run_contained());
                 let mut inner = after.inner();
                 let now = inner.now;
                 let took = now.since(begun);
@@ -62,5 +62,76 @@ impl SimulatedHost {
         let mut inner = shared.inner();
         let done = inner.now + self.write_time(&mut inner);
         inner.for_kernel(done, (self.machine, self.incarnation), came);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::client::ServerSpec;
+    use crate::object::{
+        BLOB_STORE, Damaged, Environment, Execution, Program, ServerClass, Service,
+    };
+    use crate::sim::{Faults, Options, run};
+
+    struct Broken;
+
+    impl Service for Broken {
+        fn execute(&mut self, _: &[u8], _: &Environment) -> Execution {
+            panic!("on purpose")
+        }
+        fn apply(&mut self, _: &[u8]) -> Result<(), Damaged> {
+            Ok(())
+        }
+        fn undo(&mut self) {}
+        fn discard_undo(&mut self) {}
+        fn snapshot(&self) -> Vec<u8> {
+            Vec::new()
+        }
+        fn restore(&mut self, _: &[u8]) -> Result<(), Damaged> {
+            Ok(())
+        }
+        fn hash(&self) -> [u8; 32] {
+            [0; 32]
+        }
+    }
+
+    static PROGRAM: Program = Program {
+        name: "p",
+        fingerprint: "1",
+        classes: &[ServerClass {
+            name: "broken",
+            calls_servers: true,
+            blank: || Box::new(Broken),
+            ..BLOB_STORE
+        }],
+        main: |start| {
+            let spec = ServerSpec {
+                class: "broken".to_owned(),
+                ..ServerSpec::default()
+            };
+            start
+                .connector
+                .with(|client| client.create(&spec))
+                .is_err()
+                .into()
+        },
+    };
+
+    #[test]
+    fn panic_on_the_thread_of_a_method_ends_the_run_with_its_message() {
+        let options = Options {
+            seed: 1,
+            hosts: 1,
+            faults: Faults::None,
+            beyond: false,
+            at_most: std::time::Duration::from_secs(5),
+            arguments: Vec::new(),
+            draws_picture: false,
+            outside: Default::default(),
+            next: None,
+            byzantine: None,
+        };
+        let report = run(&PROGRAM, &options, |_| {}, None).to_string();
+        assert!(report.contains("internal error: on purpose"), "{report}");
     }
 }
