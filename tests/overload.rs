@@ -1,14 +1,16 @@
 //! A cluster recovers once an overload has ended. These tests have their own target and take turns,
 //! because other tests would distort the measurements.
 
-use cmsl_harness::{Signal, until, until_within};
+use cmsl_harness::{Hosts, Signal, until, until_within};
 use cmsl_runtime::client::{Client, ServerSpec};
 use cmsl_runtime::identity::{Replication, ServerId};
 use cmsl_runtime::status;
 use cmsl_tests::cluster::campaigns::slowness;
 use cmsl_tests::cluster::harness::{APPEND, Cluster, call, ledger};
+use cmsl_tests::{build, run};
 use rustix::process::Pid;
 use rustix::thread::{CpuSet, sched_getcpu, sched_setaffinity};
+use std::process::Command;
 use std::sync::Mutex;
 use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
@@ -26,7 +28,7 @@ fn throughput_recovers_after_an_overload() {
 }
 
 /// Runs `work` while three hosts share one core, and are paused for two thirds of the time.
-fn on_a_third_of_a_core(cluster: &Cluster, work: impl FnOnce()) {
+fn on_a_third_of_a_core(cluster: &Hosts, work: impl FnOnce()) {
     let mut core = CpuSet::new();
     core.set(sched_getcpu());
     for host in 0..3 {
@@ -49,17 +51,21 @@ fn on_a_third_of_a_core(cluster: &Cluster, work: impl FnOnce()) {
     });
 }
 
-/// Waits until all replicas are quiet. Returns the number of leader changes.
-fn await_quiet(cluster: &Cluster) -> u64 {
+/// Waits until all replicas are quiet and have no timers. Returns the number of leader changes.
+fn await_quiet(cluster: &Hosts) -> u64 {
     until("quiet servers", || {
         thread::sleep(Duration::from_secs(2));
-        let views = status::ask(&cluster.addresses).ok()?.servers.split_off(1);
+        let mut views = status::ask(&cluster.addresses).ok()?.servers;
+        views.retain(|view| view.about.server != ServerId::DIRECTORY);
         let is_quiet = |view: &status::ServerView| {
             view.replicas.len() == view.about.hosts.len()
-                && view.replicas.iter().all(|(_, it)| it.is_quiet)
+                && view
+                    .replicas
+                    .iter()
+                    .all(|(_, it)| it.is_quiet && it.timers == 0)
         };
         let changes = views.iter().map(|view| view.leader_changes).sum();
-        views.iter().all(is_quiet).then_some(changes)
+        (!views.is_empty() && views.iter().all(is_quiet)).then_some(changes)
     })
 }
 
@@ -117,4 +123,22 @@ fn thousand_executive_servers_recover_on_a_third_of_a_core() {
 #[ignore = "takes long"]
 fn thousand_logical_servers_recover_on_a_third_of_a_core() {
     thousand_busy_servers_recover(Replication::Logical);
+}
+
+#[test]
+#[ignore = "takes long"]
+fn timers_that_are_overdue_at_a_restart_all_run() {
+    let _alone = ALONE.lock();
+    let program = build("tests/cluster/alarms.cmsl");
+    let mut hosts = Hosts::running(3, &program, &[]);
+    let mut main = Command::new(&program);
+    main.env("CMSL_CLUSTER", hosts.address_list());
+    let _ = run(main).expect_status(0);
+    hosts.kill_all();
+    thread::sleep(Duration::from_secs(30));
+    hosts.start_all(&program);
+    (0..3).for_each(|host| hosts.wait_until_listening(host));
+    let began = Instant::now();
+    on_a_third_of_a_core(&hosts, || _ = await_quiet(&hosts));
+    eprintln!("all timers had run after {:.1?}", began.elapsed());
 }

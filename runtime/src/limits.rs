@@ -20,12 +20,13 @@
 
 mod interrupt;
 mod shortage;
+mod suspension;
 
 pub use interrupt::Interrupt;
 pub(crate) use interrupt::{ABANDONED, is_interrupted, sleep};
 pub(crate) use shortage::Shortage;
+pub(crate) use suspension::{SpareMemory, with_grants};
 
-use crate::output::log_line;
 use std::any::Any;
 use std::cell::Cell;
 use std::fmt;
@@ -114,9 +115,6 @@ impl fmt::Display for Exceeded {
 
 /// Granularity with which the total of allocated bytes is checked against the limit.
 const PORTION_BYTES: usize = 1 << 18;
-/// The most that a counted call may hold. Its total of made bytes leaves out the copies that a write
-/// to a shared value makes, so that alone would not protect the host.
-const COUNTED_HELD_BYTES_MAX: u64 = 4 << 30;
 /// Number of loop iterations between two reads of the clock.
 const ROUNDS: u32 = 64;
 
@@ -202,20 +200,15 @@ pub(crate) fn reserve(bytes: usize) {
     }
 }
 
-/// Aborts a call that holds too much. A counted call is suspended until it is interrupted instead,
-/// because it may hold less on another replica, and must have the same outcome on all.
+/// Aborts a call that holds too much. A counted call waits for more memory instead.
 #[cold]
-fn hold_too_much(bytes: usize, limit: usize) -> ! {
-    if METER.with(|meter| meter.made_max.get()) == u64::MAX {
-        end(Exceeded::Held { bytes, limit });
-    }
-    log_line(format_args!(
-        "a call holds more than {} MiB of memory and is suspended; its server is blocked until the method is abandoned",
-        limit >> 20
-    ));
-    loop {
-        sleep(Duration::MAX);
-    }
+fn hold_too_much(bytes: usize, limit: usize) {
+    METER.with(|meter| match meter.is_counted() {
+        true => meter
+            .held_max
+            .set(suspension::await_grant(meter.held.get(), bytes)),
+        false => end(Exceeded::Held { bytes, limit }),
+    });
 }
 
 #[cold]
@@ -259,8 +252,13 @@ pub(crate) fn allocated() -> u64 {
 
 /// Returns the number of bytes that the call may still hold, and its limit.
 pub(crate) fn room() -> (usize, usize) {
-    let (held, limit) = METER.with(|meter| (meter.held.get(), meter.held_max.get()));
-    (limit.saturating_sub(held), limit)
+    METER.with(|meter| {
+        let limit = match meter.is_counted() {
+            true => suspension::HELD_BYTES_MAX,
+            false => meter.held_max.get(),
+        };
+        (limit.saturating_sub(meter.held.get()), limit)
+    })
 }
 
 /// Aborts the call if it has timed out or was interrupted. Called at the start of each loop
@@ -334,6 +332,10 @@ pub(crate) fn end(why: Exceeded) -> ! {
 }
 
 impl Meter {
+    fn is_counted(&self) -> bool {
+        self.made_max.get() != u64::MAX
+    }
+
     fn begin(&self, limits: CallLimits) {
         self.was_exhausted.set(false);
         self.held.set(0);
@@ -341,8 +343,7 @@ impl Meter {
         self.made.set(0);
         if limits.is_counted {
             self.made_max.set(limits.memory_bytes);
-            let bytes = usize::try_from(COUNTED_HELD_BYTES_MAX);
-            self.held_max.set(bytes.unwrap_or(usize::MAX));
+            self.held_max.set(suspension::FIRST_GRANT_BYTES);
         } else {
             let bytes = usize::try_from(limits.memory_bytes);
             self.held_max.set(bytes.unwrap_or(usize::MAX));
@@ -368,6 +369,10 @@ impl Meter {
         let (bytes, limit) = (self.held.get(), self.held_max.get());
         if bytes > limit {
             hold_too_much(bytes, limit);
+        }
+        // Grants differ between hosts, so they must not shift the points at which the total is checked.
+        if self.fresh.get() < PORTION_BYTES {
+            return;
         }
         let made = self.made.get().saturating_add(self.fresh.take() as u64);
         self.made.set(made);

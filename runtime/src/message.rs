@@ -389,7 +389,17 @@ pub enum ToPeer<'a> {
         token: Option<u64>,
     },
     /// The sender's memory, after each measurement. Needs cluster version 4.
-    Memory(MemorySpace),
+    Memory(MemorySpace, Capacity),
+}
+
+/// The figures from which the directory's leader decides whether a replica fits on a host.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Capacity {
+    /// The memory that replicas may take which move to the sender.
+    pub room_bytes: u64,
+    /// The sender's largest replicas, each with the memory that it would need on another host.
+    pub needs: Vec<(ServerId, u64)>,
 }
 
 /// An idle replica's offer to stop its heartbeats.
@@ -471,9 +481,11 @@ impl<'a> ToPeer<'a> {
                 server.write(to);
                 token.write(to);
             }
-            Self::Memory(space) => {
+            Self::Memory(space, capacity) => {
                 to.u8(9);
                 space.write(to);
+                to.u64(capacity.room_bytes);
+                capacity.needs.write(to);
             }
         }
     }
@@ -536,7 +548,13 @@ impl<'a> ToPeer<'a> {
                 server: from.value()?,
                 token: from.value()?,
             },
-            9 => Self::Memory(from.value()?),
+            9 => Self::Memory(
+                from.value()?,
+                Capacity {
+                    room_bytes: from.u64()?,
+                    needs: from.value()?,
+                },
+            ),
             _ => return Err(WireError::BadTag("peer message")),
         };
         from.finish()?;

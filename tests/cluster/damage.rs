@@ -2,6 +2,8 @@
 
 use crate::harness::{APPEND, Cluster, all, append, ledger};
 use crate::members::kernel;
+use crate::rescue;
+use crate::scale::has_open_file;
 use cmsl_harness::{Process, Signal, free_addresses, until};
 use cmsl_runtime::client::{Client, ServerSpec};
 use cmsl_runtime::identity::{HostId, Replication, ServerId};
@@ -114,14 +116,16 @@ impl Scene {
         files.filter_map(|file| fs::read(file).ok()).collect()
     }
 
+    fn folder(&self, host: usize) -> PathBuf {
+        self.cluster
+            .data(host)
+            .join(format!("server-{}", self.server.0))
+    }
+
     /// Flips a bit in the snapshot of a stopped host. Returns the file and its new contents.
     fn corrupt_snapshot(&self, host: usize) -> (PathBuf, Vec<u8>) {
-        let folder = self
-            .cluster
-            .data(host)
-            .join(format!("server-{}", self.server.0));
         let is_snapshot = |file: &PathBuf| file.to_string_lossy().contains("/snapshot-");
-        let file = files(&folder)
+        let file = files(&self.folder(host))
             .into_iter()
             .filter(is_snapshot)
             .max()
@@ -321,4 +325,109 @@ fn replica_moves_to_a_host_whose_earlier_folder_is_corrupt() {
     });
     scene.cluster.restart(2);
     scene.assert_repaired();
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn assertion_that_fails_at_every_replay_is_repaired_from_a_peer() {
+    for (protocol, fault) in [
+        (Replication::Logical, "execute panics"),
+        (Replication::Executive, "commit panics"),
+    ] {
+        let mut scene = Scene::new(protocol, true);
+        let leader = until("the status", || scene.cluster.view(scene.server)).leader;
+        let host = leader.map_or(0, |it| usize::from(it.0 + 1) % 3);
+        scene.inject(host, fault);
+        append(&mut scene.client, scene.server, POISON);
+        scene.cluster.wait_for_log("has been repaired");
+        scene.inject(host, "");
+        scene.assert_repaired();
+    }
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn diverged_state_is_neither_served_after_a_restart_nor_rescued() {
+    let mut scene = Scene::new(Replication::Executive, true);
+    scene.cluster.kill(2);
+    scene.cluster.variables[2].push(("LEDGER_MISTAKES", "1".to_owned()));
+    append(&mut scene.client, scene.server, 1_234_567);
+    scene.cluster.restart(2);
+    scene.assert_bystander_works();
+    until("a wrong snapshot", || {
+        let view = scene.cluster.view(scene.server)?;
+        let is_level = view.replica(HostId(2))?.issued == view.issued;
+        (is_level && scene.operate(&["compact"]).status == Some(0)).then_some(())
+    });
+    scene.cluster.kill_all();
+    let report = rescue::operate(&scene.cluster, "rescue saved", &[2, 0, 1], 0);
+    assert_eq!(
+        rescue::restored(&scene.cluster, &[scene.server]),
+        [[1, 1_234_567]]
+    );
+    assert!(report.contains("different states"), "{report}");
+
+    // This file is in the way of the copy that precedes a repair.
+    let obstacle = scene.cluster.data(2).join("damaged");
+    fs::write(&obstacle, "").unwrap();
+    (0..3).for_each(|host| scene.cluster.restart(host));
+    until("the divergence", || {
+        (0..50).for_each(|number| append(&mut scene.client, scene.server, number));
+        scene.cluster.log(2).contains("set aside").then_some(())
+    });
+    scene.cluster.kill_all();
+    fs::remove_file(obstacle).unwrap();
+    rescue::operate(&scene.cluster, "rescue saved", &[2, 0], 0);
+    assert_eq!(
+        rescue::restored(&scene.cluster, &[scene.server])[0][1],
+        1_234_567
+    );
+    (0..3).for_each(|host| scene.cluster.restart(host));
+    scene.cluster.wait_for_log("has been repaired");
+    scene.cluster.converged(scene.server, 3);
+    until("no mark", || {
+        (!scene.folder(2).join("diverged").exists()).then_some(())
+    });
+}
+
+#[test]
+fn log_that_vanishes_under_a_running_host_stops_only_its_replica() {
+    let mut scene = Scene::new(Replication::Executive, true);
+    let _ = scene.operate(&["compact"]).expect_status(0);
+    until("closed files", || {
+        (!has_open_file(scene.cluster.pid(2), scene.server)).then_some(())
+    });
+    for file in files(&scene.folder(2)) {
+        if file.to_string_lossy().contains("/log-") {
+            fs::remove_file(file).unwrap();
+        }
+    }
+    append(&mut scene.client, scene.server, POISON);
+    // A compaction makes the host write to the log, if it has only used the shared one so far.
+    scene.operate(&["compact"]);
+    scene.cluster.wait_for_log("No such file");
+    scene.assert_repaired();
+    scene.cluster.kill(2);
+    scene.cluster.restart(2);
+    scene.cluster.converged(scene.server, 3);
+}
+
+#[test]
+fn stopped_replica_is_reported_by_compact_and_deleted_with_its_server() {
+    let mut scene = Scene::new(Replication::Executive, true);
+    scene.compact_with_poison();
+    scene.cluster.kill_all();
+    for host in 0..3 {
+        scene.corrupt_snapshot(host);
+        scene.cluster.restart(host);
+    }
+    (0..3).for_each(|host| scene.await_reason(host, "is damaged at byte"));
+    let said = scene.operate(&["compact"]).stderr;
+    assert!(said.contains(&format!("except {}", scene.server)), "{said}");
+    scene.client.delete(&[scene.server]).unwrap();
+    until("no folders", || {
+        (0..3)
+            .all(|host| !scene.folder(host).exists())
+            .then_some(())
+    });
 }

@@ -1,8 +1,12 @@
 //! Hosts that run low on memory refuse growth, and keep serving.
 
 use crate::compiled::CompiledCluster;
-use cmsl_harness::{Signal, until};
-use cmsl_runtime::identity::HostId;
+use crate::harness::{APPEND, Cluster, call, ledger};
+use crate::members::{invite, output, start_host};
+use cmsl_harness::{Signal, free_addresses, until};
+use cmsl_runtime::client::ServerSpec;
+use cmsl_runtime::identity::{HostId, Replication};
+use cmsl_runtime::status;
 use cmsl_tests::{build, run};
 use std::path::PathBuf;
 use std::sync::LazyLock;
@@ -92,6 +96,8 @@ fn every_way_to_grow_is_refused_until_the_operator_removes_the_reserve() {
         "clear logical",
         "nested logical",
         "put",
+        "add-blob",
+        "write-blob",
     ] {
         assert_refused(&hosts, words);
     }
@@ -103,6 +109,7 @@ fn every_way_to_grow_is_refused_until_the_operator_removes_the_reserve() {
         ("get", "0"),
         ("clear", ""),
         ("later", ""),
+        ("remove-blob", ""),
     ] {
         assert_eq!(says(&hosts, words), expected, "{words}");
     }
@@ -114,4 +121,69 @@ fn every_way_to_grow_is_refused_until_the_operator_removes_the_reserve() {
         (says(&hosts, "size") == "1").then_some(())
     });
     assert_eq!(says(&hosts, "clear logical") + &says(&hosts, "put"), "");
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn timer_of_a_class_that_calls_servers_waits_for_memory() {
+    let mut hosts = cluster();
+    restart_with_reserve(&mut hosts, "1000");
+    assert_eq!(says(&hosts, "note"), "");
+    hosts.wait_for_log("the timer for `");
+    assert_eq!(says(&hosts, "notes"), "0");
+    restart_with_reserve(&mut hosts, "0");
+    until("the timer", || (says(&hosts, "notes") == "1").then_some(()));
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn method_that_all_replicas_run_is_suspended_before_it_exhausts_the_memory() {
+    let mut hosts = cluster();
+    restart_with_reserve(&mut hosts, "8");
+    let mut client = cmsl_harness::Process::spawn(&mut hosts.client_of(&PROGRAM, "hoard logical"));
+    hosts.wait_for_log("is suspended");
+    assert_eq!(says(&hosts, "size"), "0");
+    let _ = hosts.operate(&PROGRAM, "abandon logical").expect_status(0);
+    assert!(!client.wait_for_exit().success());
+    assert_eq!(says(&hosts, "size logical"), "0");
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn replicas_move_only_to_a_host_with_memory_for_them() {
+    let cluster = Cluster::start(3);
+    cluster.wait_until_connected();
+    let mut client = cluster.client();
+    for protocol in [Replication::Executive, Replication::Logical] {
+        let spec = ServerSpec {
+            protocol,
+            ..ledger(3)
+        };
+        let server = client.create(&spec).unwrap()[0];
+        call(&mut client, server, APPEND, &[0; 8]).unwrap();
+    }
+    let at = |name| cluster.folder.path().join(name);
+    let file = invite(&cluster.data(0), &["new"], at("new.join"));
+    let address = free_addresses(1)[0];
+    let how = ["join", file.to_str().unwrap(), "--memory-mib", "2"];
+    let small = start_host(&how, &at("new"), address);
+    let moved = || {
+        let views = status::ask(&cluster.addresses).ok()?.servers.split_off(1);
+        Some(
+            views
+                .iter()
+                .filter(|it| it.about.hosts.contains(&HostId(3)))
+                .count(),
+        )
+    };
+    let data = cluster.data(0);
+    for words in [&["finalize"][..], &["remove", "host3"]] {
+        let words = [words, &["--data", data.to_str().unwrap()]].concat();
+        until(words[0], || output(&words).status.success().then_some(()));
+    }
+    cluster.wait_for_log("no host has the memory");
+    assert_eq!(until("status", moved), 0);
+    drop(small);
+    let _large = start_host(&["run"], &at("new"), address);
+    until("the moves", || moved().filter(|count| *count == 2));
 }

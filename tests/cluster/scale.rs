@@ -40,7 +40,7 @@ fn is_quiet(view: &ServerView, replicas: usize) -> bool {
         && view.replicas.iter().all(|it| it.1.is_quiet && is_level(it))
 }
 
-fn has_open_file(pid: u32, server: ServerId) -> bool {
+pub fn has_open_file(pid: u32, server: ServerId) -> bool {
     let folder = format!("server-{}", server.0);
     let descriptors = fs::read_dir(format!("/proc/{pid}/fd")).unwrap().flatten();
     let mut files = descriptors.filter_map(|it| fs::read_link(it.path()).ok());

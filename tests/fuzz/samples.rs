@@ -300,7 +300,10 @@ fn peers() -> Vec<Vec<u8>> {
     [heartbeat, state, offer, quiet]
         .into_iter()
         .chain(messages)
-        .chain([encoded(ToPeer::Memory(Default::default()))])
+        .chain([encoded(ToPeer::Memory(
+            Default::default(),
+            Default::default(),
+        ))])
         .collect()
 }
 

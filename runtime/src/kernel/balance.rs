@@ -67,9 +67,14 @@ impl<'a> Planner<'a> {
         self.busy.extend(moving);
     }
 
+    fn relocation(&self, entry: &Entry, (from, to): (HostId, HostId)) -> Option<DirectoryCall> {
+        let call = entry.policy().relocation(entry, (from, to));
+        call.filter(|_| self.cluster.room.fits_easily(entry.id, to))
+    }
+
     /// Plans a move unless one of the hosts is busy. Returns whether the server can make it at all.
     fn plan(&mut self, entry: &Entry, (from, to): (HostId, HostId)) -> bool {
-        let Some(call) = entry.policy().relocation(entry, (from, to)) else {
+        let Some(call) = self.relocation(entry, (from, to)) else {
             return false;
         };
         if !self.busy.contains(&from) && !self.busy.contains(&to) {
@@ -122,7 +127,7 @@ impl<'a> Planner<'a> {
         let is_possible = entry.hosts.contains(&from)
             && !entry.hosts.contains(&to)
             && !entry.preferred().contains(&from)
-            && entry.policy().relocation(entry, (from, to)).is_some();
+            && self.relocation(entry, (from, to)).is_some();
         let Some(array) = entry.array().filter(|_| is_possible) else {
             return is_possible;
         };

@@ -17,6 +17,7 @@
 mod announce;
 mod carriers;
 mod connections;
+mod damage;
 mod deferred;
 mod dialer;
 mod discard;
@@ -32,6 +33,7 @@ mod logger;
 mod memory;
 mod metrics;
 mod outbox;
+mod pool;
 mod process;
 mod replies;
 mod service;
@@ -129,6 +131,8 @@ pub(super) struct Driver {
     limits: CallLimits,
     /// The configured reserve of free disk space, in bytes. `None` selects the default.
     disk_reserve: Option<u64>,
+    pool: Arc<pool::Pool>,
+    gauge: Arc<memory::Gauge>,
     encodings: Arc<memory::Encodings>,
     /// Scheduler for methods that run on separate threads.
     turns: Arc<Turns<Job>>,
@@ -234,6 +238,11 @@ impl Driver {
         next
     }
 
+    fn tick(&self, host: &mut Host, now: Time, effects: &mut Vec<Effect>) {
+        host.set_lag(self.event_queue.lag(), now);
+        host.handle(Event::Tick, now, effects);
+    }
+
     /// Delivers ticks to the core. Runs on a dedicated thread, so that a hung method cannot delay
     /// heartbeats.
     fn run_timer(self: &Arc<Self>) {
@@ -255,7 +264,7 @@ impl Driver {
             let mut crowded_since = None;
             let ready = self.handle(|host, now, effects| {
                 crowded_since = host.is_crowded().then(Instant::now);
-                host.handle(Event::Tick, now, effects);
+                self.tick(host, now, effects);
             });
             let pause = crowded_since.map(|began| began.elapsed() * TICK_PAUSE_FACTOR);
             self.run_in_background(ready);
@@ -274,7 +283,7 @@ impl Driver {
     /// Runs blocking work on another thread, unless the kernel has stopped by then.
     fn in_background(&self, work: impl FnOnce() + Send + 'static) {
         let ending = Arc::clone(&self.ending);
-        self.runtime.spawn_blocking(move || {
+        self.pool.run(move || {
             let _guard = thread::PanicGuard;
             if !ending.is_over() {
                 work();
@@ -303,9 +312,7 @@ impl Driver {
         if crate::limits::take_exhaustion() {
             return self.serve_greedy(finished, took);
         }
-        self.dispatch_and_run(move |host, now, effects| {
-            host.handle(Event::Executed { finished, took }, now, effects);
-        });
+        self.dispatch_result(finished, took);
     }
 
     fn execute_blocking(self: &Arc<Self>, job: Job) -> (Finished, Duration) {
@@ -331,7 +338,12 @@ impl Driver {
     fn execute(&self, job: Job) -> (Finished, Duration) {
         let _guard = thread::PanicGuard;
         let start = Instant::now();
-        let finished = crate::output::in_host(|| job.within(self.limits).run_contained());
+        let finished = crate::output::in_host(|| match job.is_deterministic() {
+            true => {
+                crate::limits::with_grants(Arc::clone(&self.gauge) as _, || job.run_contained())
+            }
+            false => job.within(self.limits).run_contained(),
+        });
         (finished, start.elapsed())
     }
 

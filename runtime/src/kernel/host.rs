@@ -361,6 +361,15 @@ impl Host {
         self.schedule.wake().min(self.membership.due())
     }
 
+    pub(super) fn heartbeat_due(&self) -> Time {
+        self.membership.due()
+    }
+
+    /// Sets the time for which messages that have arrived may have been waiting in the driver.
+    pub(super) fn set_lag(&mut self, lag: std::time::Duration, now: Time) {
+        self.membership.lag = lag + self.schedule.patience(now);
+    }
+
     /// Whether so many replicas are awake that the driver must limit the time that it spends on ticks.
     pub(super) fn is_crowded(&self) -> bool {
         self.schedule.is_crowded()

@@ -81,6 +81,8 @@ pub struct FailureDetector {
     me: HostId,
     peers: BTreeMap<HostId, Peer>,
     beat_due: Time,
+    /// The delay of messages that an overload explains. It does not count as silence.
+    pub(super) lag: Duration,
 }
 
 impl FailureDetector {
@@ -104,6 +106,7 @@ impl FailureDetector {
             me,
             peers: BTreeMap::from([(me, own)]),
             beat_due: now,
+            lag: Duration::ZERO,
         };
         membership.follow(&hosts.into_iter().collect(), now);
         membership
@@ -222,7 +225,7 @@ impl FailureDetector {
             let Some(heard) = peer.heard else { continue };
             if late > HEARTBEAT {
                 peer.heard = Some(heard + late);
-            } else if peer.is_suspect(now) {
+            } else if peer.is_suspect(now - self.lag) {
                 peer.alive = false;
                 changed = true;
             }
@@ -306,6 +309,16 @@ mod tests {
         membership.heard(HostId(1), at(40));
         assert_eq!(membership.tick(at(5000)), (true, false));
         assert!(membership.is_alive(HostId(1)));
+    }
+
+    #[test]
+    fn time_that_messages_spend_in_the_own_queue_is_no_silence() {
+        let mut membership =
+            FailureDetector::new(HostId(0), (0..2).map(HostId), (1, program(0)), at(0));
+        membership.heard(HostId(1), at(0));
+        membership.lag = Duration::from_secs(1);
+        let suspected = (0..2000).step_by(50).find(|ms| membership.tick(at(*ms)).1);
+        assert_eq!(suspected, Some(1300));
     }
 
     #[test]

@@ -7,17 +7,26 @@
 //! Every replica must apply every committed command, so a server is affected as soon as one of its
 //! reachable hosts is short. The totals are updated incrementally, and nothing here visits replicas.
 
+mod room;
 #[cfg(test)]
 mod tests;
 
+pub(super) use room::Room;
+
+use super::directory::Catalogue;
 use super::host::Effect;
 use super::log::Level;
 use super::membership::FailureDetector;
 use crate::identity::{HostId, ServerId};
-use crate::message::{Sender, ToPeer};
+use crate::message::{Capacity, Sender, ToPeer};
 use crate::status::{MemoryPressure, MemorySource, MemorySpace, size_text};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// The limit of a host that knows none. Such a host still reports the sizes of its replicas.
+pub(super) const UNLIMITED: u64 = 1 << 60;
+/// A report lists up to this many replicas, of at least this size.
+const LISTED_MAX: usize = 1024;
+const LISTED_BYTES_MIN: u64 = 64 << 10;
 /// Approximate memory of a replica with an empty state. As much again is reserved for it.
 const REPLICA_BYTES: u64 = 16 << 10;
 /// The memory that a call may hold however little is free.
@@ -76,10 +85,11 @@ pub(super) enum Response {
 }
 
 /// The latest report of a host.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Report {
     pub name: String,
     pub space: MemorySpace,
+    pub capacity: Capacity,
 }
 
 impl Report {
@@ -132,7 +142,7 @@ pub(super) struct Memory {
 impl Memory {
     /// Returns this host's memory, or `None` if it knows no limit.
     pub fn own(&self) -> Option<MemorySpace> {
-        Some(self.reports.get(&self.reading?.0)?.space)
+        Some(self.reports.get(&self.reading?.0)?.space).filter(|it| it.limit_bytes < UNLIMITED)
     }
 
     pub fn is_low(&self) -> bool {
@@ -183,8 +193,13 @@ impl Memory {
             self.calm_free_bytes = reading.free_bytes;
         }
         self.resident_bytes_peak = self.resident_bytes_peak.max(reading.resident_bytes);
-        let space = MemorySpace::default();
-        self.reports.insert(me, Report { name, space });
+        self.reports.insert(
+            me,
+            Report {
+                name,
+                ..Report::default()
+            },
+        );
         self.assess(effects);
         self.report(effects);
     }
@@ -221,10 +236,48 @@ impl Memory {
         self.response != Response::None && self.reading.is_some_and(|it| it.1.margin_bytes > 0)
     }
 
-    fn report(&self, effects: &mut Vec<Effect>) {
-        if let (Response::RefuseAndReport(sender), Some(own)) = (self.response, self.own()) {
-            effects.push(Effect::Heartbeat(ToPeer::Memory(own).sent_by(sender)));
+    /// Returns the estimated ratio of a decoded state to its snapshot.
+    fn expansion(&self) -> u64 {
+        let ratio = self.resident_bytes_peak / self.state_bytes_peak.max(1);
+        ratio.saturating_sub(ENCODED_COPIES).clamp(1, EXPANSION_MAX)
+    }
+
+    /// Completes this host's report, and sends it.
+    fn report(&mut self, effects: &mut Vec<Effect>) {
+        let (refuses, copies) = (self.refuses(), 2 + self.expansion());
+        let Some((me, reading)) = self.reading else {
+            return;
+        };
+        let own = self.reports.entry(me).or_default();
+        let largest = self
+            .by_size
+            .range((LISTED_BYTES_MIN, ServerId(0))..)
+            .rev()
+            .take(LISTED_MAX);
+        // Half of the margin counts as room, so that a full host can be replaced by one of the same size.
+        let room = (own.space.free_bytes + reading.margin_bytes / 2)
+            .saturating_sub(own.space.reserve_bytes);
+        own.capacity = Capacity {
+            room_bytes: if refuses { room } else { UNLIMITED },
+            needs: largest
+                .map(|(bytes, server)| (*server, bytes * copies))
+                .collect(),
+        };
+        if let Response::RefuseAndReport(sender) = self.response {
+            let message = ToPeer::Memory(own.space, own.capacity.clone());
+            effects.push(Effect::Heartbeat(message.sent_by(sender)));
         }
+    }
+
+    /// Returns the room that these hosts have for replicas that move.
+    pub fn room(&self, hosts: impl Iterator<Item = HostId>, catalogue: &Catalogue) -> Room {
+        let unreported = match self.response {
+            // A host that has just joined reports within a second.
+            Response::RefuseAndReport(_) => 0,
+            Response::None | Response::Refuse => UNLIMITED,
+        };
+        let capacity = |host| (host, self.reports.get(&host).map(|it| &it.capacity));
+        Room::new(&Vec::from_iter(hosts.map(capacity)), unreported, catalogue)
     }
 
     /// Updates this host's own report, and logs a change of its pressure.
@@ -253,8 +306,7 @@ impl Memory {
         };
         // A replica that installs a snapshot holds it and its decoded state beside the old ones.
         let largest = self.by_size.last().map_or(0, |it| it.0);
-        let ratio = self.resident_bytes_peak / self.state_bytes_peak.max(1);
-        let copies = largest * (1 + ratio.saturating_sub(ENCODED_COPIES).clamp(1, EXPANSION_MAX));
+        let copies = largest * (1 + self.expansion());
         // An rlimit also counts the unused parts of the stacks and buffers that encode large states. It
         // never counts freed heap memory as returned, so this part must vanish with the states too.
         let buffers = match reading.source {

@@ -20,6 +20,7 @@ pub(super) use salvage::Salvager;
 use super::directory::{Catalogue, Entry, PendingMove};
 use super::fatal::Fatal;
 use super::membership::FailureDetector;
+use super::memory::Room;
 use crate::call::directory::{DirectoryCall, DirectoryReply, Model, ServerSpec};
 use crate::clock::Time;
 use crate::identity::{Configuration, HostId, Replication, ServerId, Signer};
@@ -314,6 +315,7 @@ pub(super) struct ClusterView<'a> {
     pub hosts: Vec<HostId>,
     pub detector: &'a FailureDetector,
     pub classes: &'static [ServerClass],
+    pub room: &'a Room,
     pub replace_after: Duration,
     pub now: Time,
 }
@@ -321,6 +323,13 @@ pub(super) struct ClusterView<'a> {
 impl ClusterView<'_> {
     fn is_reachable(&self, host: HostId) -> bool {
         self.detector.is_alive(host)
+    }
+
+    /// Whether `host` can take a new replica of a server.
+    fn is_spare(&self, entry: &Entry, host: HostId) -> bool {
+        self.stays(host) && self.is_reachable(host) && !entry.hosts.contains(&host)
+            // A replica that is on its way out needs no more memory to stay.
+            && (self.room.fits(entry.id, host) || entry.all_hosts().contains(&host))
     }
 
     fn silent_for(&self, host: HostId) -> Duration {

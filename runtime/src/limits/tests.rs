@@ -158,7 +158,7 @@ fn counted_call_that_holds_too_much_ends_only_by_an_interrupt() {
     interrupt.raise();
     let outcome = interrupt.watch(|| {
         within(CallLimits::DETERMINISTIC, || {
-            hold(COUNTED_HELD_BYTES_MAX as usize + 1);
+            hold(suspension::HELD_BYTES_MAX + 1);
             make(0);
         })
     });

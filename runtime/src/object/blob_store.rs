@@ -7,7 +7,7 @@ mod methods;
 
 pub use methods::{NEW as DEFAULT_CONSTRUCTOR, layout_of};
 
-use super::call::encode_raised;
+use super::call::{encode_raised, exhausted};
 use super::context::{Code, Context};
 use super::observe::{self, Executions};
 use super::replies::{Replies, Reply as StoredReply, identify};
@@ -16,9 +16,10 @@ use super::{Damaged, Environment, Execution, Frozen, ServerClass, Service, Summa
 use crate::blob::{
     COMMAND, Census, Coder, Command, Map, QUERY, Query, REED_SOLOMON, Update, wire_enum,
 };
-use crate::call::{RESET_CLOCK, ROLL_BACK, SET_REQUEST_IDS};
+use crate::call::{NO_SPACE, RESET_CLOCK, ROLL_BACK, SET_REQUEST_IDS};
 use crate::client::BlobError;
 use crate::clock::Time;
+use crate::limits::Shortage;
 use crate::wire::{Wire, Writer};
 use std::collections::VecDeque;
 
@@ -144,6 +145,24 @@ impl BlobStore {
         self.states.front().cloned().flatten()
     }
 
+    /// Returns the refusal of a command that would enlarge the map during a shortage of memory.
+    fn refusal_of_growth(&self, after: Option<&Map>) -> Option<Execution> {
+        let shortage = Shortage::current()?;
+        let verb = if shortage.is_nested {
+            "was refused, because host"
+        } else {
+            NO_SPACE
+        };
+        (after?.size() > self.live()?.size()).then(|| Execution {
+            delta: Vec::new(),
+            reply: exhausted(&format!(
+                "a call of a blob store {verb} {}",
+                shortage.reason
+            )),
+            verdict: Verdict::Raised,
+        })
+    }
+
     /// Runs a call without changing the state.
     fn run(&mut self, call: &[u8], environment: &Environment) -> Execution {
         let (number, body) = call
@@ -206,15 +225,18 @@ impl Service for BlobStore {
             Executions::start(call, (environment.server, "blob_store", 0), &self.context);
         let id = environment.request_id.map(|id| (id, identify(call)));
         let repeated = id.and_then(|(id, call)| self.replies.repeated(id, call));
-        let id = id.filter(|_| repeated.is_none());
+        let mut id = id.filter(|_| repeated.is_none());
         let mut execution;
         if call.starts_with(&SET_REQUEST_IDS.to_le_bytes()) {
             self.states.push_back(self.live());
             execution = self.replies.set_budget(call);
         } else {
             execution = repeated.unwrap_or_else(|| self.run(call, environment));
-            let state = apply(self.live(), &execution.delta)
+            let mut state = apply(self.live(), &execution.delta)
                 .expect("the delta was just encoded for this state");
+            if let Some(refusal) = self.refusal_of_growth(state.as_ref()) {
+                (execution, state, id) = (refusal, self.live(), None);
+            }
             self.states.push_back(state);
             self.replies
                 .push(id.map(|id| StoredReply::add_to(&mut execution, id)));

@@ -110,6 +110,7 @@ impl GroupCommit {
         let mut writer = Writer {
             shared: Arc::clone(&shared),
             stores: BTreeMap::new(),
+            failed: BTreeMap::new(),
             saving: BTreeMap::new(),
             shared_log: None,
             after_compactions: Vec::new(),
@@ -176,6 +177,11 @@ impl GroupCommit {
     /// Runs `write` on the commit thread, before any later request is reported as durable.
     pub fn before_later_writes(&self, write: impl FnOnce() + Send + 'static) {
         self.shared.push(SHARED, Request::Run(Box::new(write)));
+    }
+
+    /// Runs `write` on the commit thread once the earlier snapshots of a store are durable, if they ever are.
+    pub(crate) fn after_snapshots(&self, store: StoreId, write: impl FnOnce() + Send + 'static) {
+        self.shared.push(store, Request::Run(Box::new(write)));
     }
 
     /// Closes the files of an idle store. They are reopened on demand.
@@ -251,6 +257,8 @@ struct Writer<F> {
     shared: Arc<Shared>,
     /// Each store, with the replica that it belongs to.
     stores: BTreeMap<StoreId, (u128, Box<dyn Store>)>,
+    /// The replica of each store that has failed. The shared log keeps its records until it is removed.
+    failed: BTreeMap<StoreId, u128>,
     /// The stores that have a snapshot in progress.
     saving: BTreeMap<StoreId, Saving>,
     shared_log: Option<SharedLog>,
@@ -311,7 +319,9 @@ impl<F: FnMut(Completed)> Writer<F> {
                     continue;
                 }
                 Request::Run(write) => {
-                    write();
+                    if id == SHARED || self.stores.contains_key(&id) {
+                        write();
+                    }
                     continue;
                 }
                 Request::CloseFiles => self.store(id, |store| {
@@ -429,8 +439,9 @@ impl<F: FnMut(Completed)> Writer<F> {
         if let Some(touched) = touched {
             completed.durable.push((id, touched.write_sequence));
         }
-        match (self.stores.remove(&id), &mut self.shared_log) {
-            (Some((replica, _)), Some(shared)) => shared.forget(replica),
+        let replica = self.stores.remove(&id).map(|(replica, _)| replica);
+        match (replica.or(self.failed.remove(&id)), &mut self.shared_log) {
+            (Some(replica), Some(shared)) => shared.forget(replica),
             _ => Ok(()),
         }
     }
@@ -447,18 +458,16 @@ impl<F: FnMut(Completed)> Writer<F> {
                 self.fail(id, error, &mut completed);
             }
         }
-        if completed.failed.is_empty() {
-            if let Err(error) = shared.empty() {
-                completed.failed.push((SHARED, error));
-            } else {
-                self.shared_log = Some(shared);
-            }
+        match self.failed.is_empty().then(|| shared.empty()) {
+            Some(Err(error)) => completed.failed.push((SHARED, error)),
+            Some(Ok(())) | None => self.shared_log = Some(shared),
         }
         self.report(completed);
     }
 
     fn fail(&mut self, id: StoreId, error: StorageError, completed: &mut Completed) {
-        self.stores.remove(&id);
+        self.failed
+            .extend(self.stores.remove(&id).map(|(replica, _)| (id, replica)));
         completed.failed.push((id, error));
     }
 }

@@ -125,6 +125,12 @@ fn idle_servers_become_quiet_and_wake_under_every_protocol() {
 
 #[test]
 #[ignore = "takes long"]
+fn broken_replicas_are_repaired_under_every_protocol() {
+    assert_episode_conforms("replicas broken", |_| true);
+}
+
+#[test]
+#[ignore = "takes long"]
 fn hosts_are_balanced_under_every_protocol() {
     assert_episode_conforms("hosts balanced", |it| !it.is_byzantine());
 }

@@ -97,7 +97,7 @@ impl Map {
     }
 
     /// Returns an upper bound on the encoded size.
-    fn size(&self) -> usize {
+    pub(crate) fn size(&self) -> usize {
         let entry_bytes = 12 + 14 * self.layout.width();
         self.stripes.len() * entry_bytes + self.blobs.len() * 32 + self.name_bytes
     }

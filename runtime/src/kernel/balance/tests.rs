@@ -6,6 +6,7 @@ use crate::clock::Time;
 use crate::identity::{Reads, Replication};
 use crate::kernel::directory::{Affinity, Array, Change};
 use crate::kernel::membership::{FailureDetector, ProgramId};
+use crate::kernel::memory::Room;
 use crate::kernel::replication::ProtocolRecord;
 use crate::object::ServerClass;
 use std::sync::Arc;
@@ -86,12 +87,17 @@ fn catalogue(servers: Vec<Entry>) -> Catalogue {
 }
 
 fn moves(catalogue: &Catalogue, hosts: u16) -> Vec<DirectoryCall> {
+    moves_within(Room::unlimited(), catalogue, hosts)
+}
+
+fn moves_within(room: &Room, catalogue: &Catalogue, hosts: u16) -> Vec<DirectoryCall> {
     let hosts: Vec<HostId> = (0..hosts).map(HostId).collect();
     let incarnation = (1, ProgramId::default());
     next_moves(&ClusterView {
         detector: &FailureDetector::new(HostId(0), hosts.clone(), incarnation, Time::ZERO),
         catalogue,
         hosts,
+        room,
         classes: CLASSES,
         replace_after: Duration::MAX,
         now: Time::ZERO,
@@ -240,4 +246,13 @@ fn host_waits_for_its_current_move() {
     assert_eq!(moves(&catalogue(servers.clone()), 2), [expected]);
     servers[0].hosts = ids(&[1]);
     assert_eq!(moves(&catalogue(servers), 2), []);
+}
+
+#[test]
+fn host_with_little_memory_gets_no_replica() {
+    let catalogue = catalogue(vec![server(&[0]); 4]);
+    for (bytes, count) in [(100 << 10, 0), (1 << 20, 1)] {
+        let room = Room::new(&[(HostId(1), None)], bytes, &catalogue);
+        assert_eq!(moves_within(&room, &catalogue, 2).len(), count);
+    }
 }

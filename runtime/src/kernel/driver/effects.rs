@@ -13,7 +13,7 @@ use crate::kernel::replica::BackgroundTask;
 use crate::message::{BETWEEN_KERNELS, Offer, ToPeer};
 use crate::protocol::{Bytes, WriteSequence};
 use crate::storage::{
-    self, Completed, Folder, GroupCommit, Kept, LOG_PREFIX, SetAside, StorageError, StoreId,
+    self, Completed, Folder, GroupCommit, Kept, LOG_PREFIX, StorageError, StoreId,
 };
 use crate::thread;
 use crate::transport::{Connection, Listed, Rights};
@@ -118,6 +118,8 @@ impl Driver {
                 Effect::Compacted { to, skipped } => self.answer_compaction(to, skipped),
                 Effect::Open(server) => self.open_in_background(core, server),
                 Effect::Reopen(server, how) => self.reopen(core, server, how),
+                Effect::MarkDiverged(server) => self.mark_diverged(core, server),
+                Effect::UnmarkDiverged(server) => self.unmark_diverged(core, server),
                 Effect::Remove(server) => self.remove(core, server),
                 Effect::Close(server) => self.close(core, server),
                 Effect::Discard(servers) => self.discard(core, servers),
@@ -196,36 +198,7 @@ impl Driver {
         self.in_background(move || driver.open(server, in_memory));
     }
 
-    fn reopen(self: &Arc<Self>, core: &Core, server: ServerId, how: SetAside) {
-        let in_memory = core.host.keeps_in_memory(server);
-        let driver = Arc::clone(self);
-        self.in_background(move || {
-            driver.await_closed(server);
-            if let Some(folder) = driver.folder.as_ref().filter(|_| !in_memory) {
-                let space = driver.disk_space();
-                let room = space.map_or(u64::MAX, |it| {
-                    it.free_bytes.saturating_sub(it.reserve_bytes)
-                });
-                match folder.keep_files(&log_name(server), how, room) {
-                    Ok(Some(path)) => driver.note(format_args!(
-                        "{server}: the files of the damaged replica are kept in {}",
-                        path.display()
-                    )),
-                    Ok(None) => {}
-                    Err(why) => return driver.not_opened(server, why),
-                }
-            }
-            driver.open(server, in_memory);
-        });
-    }
-
-    fn not_opened(self: &Arc<Self>, server: ServerId, why: StorageError) {
-        self.dispatch(move |host, now, effects| {
-            host.handle(Event::NotOpened { server, why }, now, effects)
-        });
-    }
-
-    fn await_closed(&self, server: ServerId) {
+    pub(super) fn await_closed(&self, server: ServerId) {
         while self.core().is_folder_busy(server) && !self.ending.is_over() {
             std::thread::sleep(CLOSING);
         }
@@ -401,7 +374,14 @@ impl Driver {
             }
             Some(_) | None => (Stored::default(), Kept::All),
         };
+        let has_diverged = self
+            .folder
+            .as_ref()
+            .is_some_and(|it| it.has_diverged(&log_name(server)));
         self.dispatch(move |host, now, effects| {
+            if has_diverged && !host.admits_diverged(server, effects) {
+                return;
+            }
             let event = Event::Opened {
                 server,
                 stored,
@@ -463,7 +443,7 @@ impl Driver {
 
     fn remove(self: &Arc<Self>, core: &mut Core, server: ServerId) {
         let Some(store) = core.take_store(server) else {
-            return;
+            return self.remove_closed(server);
         };
         let Some(commit) = self.commit.get() else {
             return;
@@ -485,8 +465,10 @@ impl Driver {
     /// Handles a batch of writes that the commit thread has completed, and reports the durable ones
     /// to the core.
     pub(super) fn committed(self: &Arc<Self>, completed: Completed) {
-        if let Some((_, error)) = completed.failed.first() {
-            return self.fail(&error.to_string());
+        for (store, error) in completed.failed {
+            if let Err(error) = self.contain_failure(store, error) {
+                return self.fail(&error.to_string());
+            }
         }
         if !completed.without_room.is_empty() {
             self.lacks_room(&completed.without_room);

@@ -7,6 +7,10 @@
 //! lock would sleep and wake for each reply. Instead, a thread queues its events for the serving
 //! thread and returns to its connection.
 //!
+//! A long queue must not make hosts suspect each other, which would cause still more work. So rounds
+//! are short, the serving thread sends a heartbeat that is overdue, and the failure detector is told the
+//! age of the oldest event.
+//!
 //! A round may yield a *quick* method: one that cannot block and whose last few runs each took less
 //! than `job::QUICK`. Where it is safe, the serving thread runs such a method itself, which saves a
 //! thread switch.
@@ -14,13 +18,15 @@
 use super::Driver;
 use crate::clock::Time;
 use crate::kernel::host::{Effect, Event, Host};
-use crate::kernel::job::Job;
+use crate::kernel::job::{Finished, Job};
+use crate::kernel::membership::HEARTBEAT;
 use crate::kernel::replica::ClientId;
 use crate::thread;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 
-/// Queue capacity. Producers block while the queue is full.
+/// A producer that finds this many batches in the queue blocks until its own has been taken.
 const WAITING_MAX: usize = 64;
 /// Once this many bytes of messages are queued, producers of large batches wait for the next round.
 /// Batches smaller than [`LARGE_BYTES`] are not counted.
@@ -29,6 +35,8 @@ const LARGE_BYTES: usize = 64 << 10;
 /// After this many rounds, a thread leaves the queue to a background thread. It has work of its own:
 /// syncing the logs, reading a connection, or running the quick methods that it has collected.
 const ROUNDS_MAX: usize = 8;
+/// A round begins no further batch after this long.
+const ROUND_MAX: Duration = Duration::from_millis(10);
 
 /// A batch of events that is handled in one round.
 type Events = Box<dyn FnOnce(&mut Host, Time, &mut Vec<Effect>) + Send>;
@@ -40,16 +48,33 @@ struct State {
     waiting: Vec<Events>,
     /// Bytes reserved by `wait_for_room` since the last round.
     bytes: usize,
+    /// The arrival of the oldest batch in `waiting`, and of the oldest that is being handled.
+    waiting_since: Option<Instant>,
+    taken_since: Option<Instant>,
+    /// The number of times that `waiting` has been taken.
+    takes: u64,
+    has_blocked: bool,
+}
+
+/// The behaviour of a producer if the queue is full.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum IfFull {
+    Block,
+    /// For the results of methods. Each replica has at most one, and blocking would hold a thread for it.
+    Continue,
 }
 
 /// Events queued for the thread that is serving the core.
 #[derive(Default)]
-pub(super) struct EventQueue(Mutex<State>);
+pub(super) struct EventQueue {
+    state: Mutex<State>,
+    taken: Condvar,
+}
 
 impl EventQueue {
     fn state(&self) -> MutexGuard<'_, State> {
         // No code that can panic runs under the lock.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Takes the queued events. If there are none, the calling thread stops serving the core.
@@ -59,7 +84,19 @@ impl EventQueue {
             state.is_being_served = false;
         }
         state.bytes = 0;
+        state.takes += 1;
+        state.taken_since = state.waiting_since.take();
+        if std::mem::take(&mut state.has_blocked) {
+            self.taken.notify_all();
+        }
         std::mem::take(&mut state.waiting)
+    }
+
+    /// Returns the age of the oldest event that may not have been handled.
+    pub(super) fn lag(&self) -> Duration {
+        let state = self.state();
+        let oldest = state.taken_since.or(state.waiting_since);
+        oldest.map_or(Duration::ZERO, |it| it.elapsed())
     }
 }
 
@@ -73,10 +110,21 @@ impl Driver {
                 state.bytes += bytes;
                 return;
             }
-            drop(state);
-            // Block until the current round is over.
-            drop(self.core());
-            std::thread::yield_now();
+            self.await_take(state);
+        }
+    }
+
+    /// Blocks until the queued events are taken.
+    fn await_take(&self, mut state: MutexGuard<'_, State>) {
+        let takes = state.takes;
+        state.has_blocked = true;
+        // If the serving thread has panicked, the kernel has stopped and nobody takes them.
+        while state.takes == takes && !self.ending.is_over() {
+            let waited = self
+                .event_queue
+                .taken
+                .wait_timeout(state, Duration::from_secs(1));
+            state = waited.unwrap_or_else(PoisonError::into_inner).0;
         }
     }
 
@@ -87,7 +135,7 @@ impl Driver {
         self: &Arc<Self>,
         events: impl FnOnce(&mut Host, Time, &mut Vec<Effect>) + Send + 'static,
     ) {
-        self.run_in_background(self.enqueue_or_handle(events));
+        self.run_in_background(self.enqueue_or_handle(IfFull::Block, events));
     }
 
     /// Like `dispatch`, but runs quick methods on the calling thread. Call this only from a thread
@@ -96,7 +144,7 @@ impl Driver {
         self: &Arc<Self>,
         events: impl FnOnce(&mut Host, Time, &mut Vec<Effect>) + Send + 'static,
     ) {
-        self.run_one_here(self.enqueue_or_handle(events), None);
+        self.run_one_here(self.enqueue_or_handle(IfFull::Block, events), None);
     }
 
     /// Like `dispatch_and_run`, for a client connection, which is either a dedicated thread or a
@@ -106,7 +154,7 @@ impl Driver {
         client: ClientId,
         events: impl FnOnce(&mut Host, Time, &mut Vec<Effect>) + Send + 'static,
     ) {
-        let ready = self.enqueue_or_handle(events);
+        let ready = self.enqueue_or_handle(IfFull::Block, events);
         if ready.is_empty() || tokio::task::try_id().is_none() {
             self.run_one_here(ready, Some(client));
         } else if self.worker_runs_methods.swap(true, Ordering::Relaxed) {
@@ -141,7 +189,16 @@ impl Driver {
 
     fn run_inline(self: &Arc<Self>, job: Job) -> Vec<Job> {
         let (finished, took) = self.execute(job);
-        self.enqueue_or_handle(move |host, now, effects| {
+        self.enqueue_result(finished, took)
+    }
+
+    /// Like `dispatch_and_run`, for the result of a method.
+    pub(super) fn dispatch_result(self: &Arc<Self>, finished: Finished, took: Duration) {
+        self.run_one_here(self.enqueue_result(finished, took), None);
+    }
+
+    fn enqueue_result(self: &Arc<Self>, finished: Finished, took: Duration) -> Vec<Job> {
+        self.enqueue_or_handle(IfFull::Continue, move |host, now, effects| {
             host.handle(Event::Executed { finished, took }, now, effects);
         })
     }
@@ -149,28 +206,19 @@ impl Driver {
     /// Handles or queues `events`. Returns the methods that are ready to run on the calling thread.
     fn enqueue_or_handle(
         self: &Arc<Self>,
+        if_full: IfFull,
         events: impl FnOnce(&mut Host, Time, &mut Vec<Effect>) + Send + 'static,
     ) -> Vec<Job> {
-        loop {
-            let mut state = self.event_queue.state();
-            if !state.is_being_served {
-                state.is_being_served = true;
-                break;
+        let mut state = self.event_queue.state();
+        if std::mem::replace(&mut state.is_being_served, true) {
+            state.waiting.push(Box::new(events));
+            state.waiting_since.get_or_insert_with(Instant::now);
+            if if_full == IfFull::Block && state.waiting.len() > WAITING_MAX {
+                self.await_take(state);
             }
-            if state.waiting.len() < WAITING_MAX {
-                state.waiting.push(Box::new(events));
-                return Vec::new();
-            }
-            drop(state);
-            // If the serving thread has panicked, the kernel has stopped and the queue will never
-            // have room.
-            if self.ending.is_over() {
-                return Vec::new();
-            }
-            // Block until the current round is over.
-            drop(self.core());
-            std::thread::yield_now();
+            return Vec::new();
         }
+        drop(state);
         let mut ready = Vec::from_iter(self.handle(events));
         if (0..ROUNDS_MAX).all(|_| self.serve_round(&mut ready)) {
             let driver = Arc::clone(self);
@@ -187,11 +235,21 @@ impl Driver {
         if waiting.is_empty() {
             return false;
         }
-        ready.extend(self.handle(|host, now, effects| {
-            for events in waiting {
-                events(host, now, effects);
-            }
-        }));
+        let mut waiting = waiting.into_iter();
+        while waiting.len() > 0 && !self.ending.is_over() {
+            ready.extend(self.handle(|host, now, effects| {
+                // The lock is not fair, so the timer thread may be waiting for it.
+                if now.since(host.heartbeat_due()) > HEARTBEAT / 2 {
+                    self.tick(host, now, effects);
+                }
+                while let Some(events) = waiting.next() {
+                    events(host, now, effects);
+                    if waiting.len() > 0 && self.clock.now().since(now) > ROUND_MAX {
+                        break;
+                    }
+                }
+            }));
+        }
         true
     }
 

@@ -5,8 +5,9 @@ mod system;
 
 use super::Driver;
 use crate::kernel::host::Event;
-use crate::kernel::memory::MemoryReading;
+use crate::kernel::memory::{MemoryReading, UNLIMITED};
 use crate::kernel::options::KernelOptions;
+use crate::limits::SpareMemory;
 use crate::status::{MemorySource, MemorySpace};
 use crate::thread;
 use std::collections::VecDeque;
@@ -31,7 +32,7 @@ pub(super) struct Gauge {
     limit_bytes: Option<u64>,
     margin_bytes: Option<u64>,
     /// `None` in an embedded host, whose process belongs to its application.
-    system: Option<System>,
+    system: Option<Mutex<System>>,
 }
 
 /// The tasks that wait to encode a state. Each replica has at most one of each kind.
@@ -58,7 +59,9 @@ impl Encodings {
     }
 
     fn interval(&self) -> Duration {
-        let space = self.queue().space.unwrap_or_default();
+        let Some(space) = self.queue().space else {
+            return INTERVAL_MAX;
+        };
         let room = space.free_bytes.saturating_sub(space.reserve_bytes);
         Duration::from_millis(room / GROWTH_BYTES_PER_MILLISECOND).clamp(INTERVAL_MIN, INTERVAL_MAX)
     }
@@ -98,27 +101,47 @@ impl Gauge {
             margin_bytes: variable(MARGIN_VARIABLE)?,
             system: (!ending.is_embedded())
                 .then(|| System::open(Path::new("/")))
-                .flatten(),
+                .flatten()
+                .map(Mutex::new),
         })
     }
 
-    fn read(&mut self) -> Option<MemoryReading> {
-        let limits = match &mut self.system {
+    fn read(&self) -> Option<MemoryReading> {
+        let system = self.system.as_ref();
+        let mut system = system.map(|it| it.lock().unwrap_or_else(PoisonError::into_inner));
+        let limits = match &mut system {
             Some(system) => system.limits(self.limit_bytes)?,
-            None => vec![Limit::own(MemorySource::Setting, self.limit_bytes?, 0)],
+            None => vec![Limit::own(
+                MemorySource::Setting,
+                self.limit_bytes.unwrap_or(UNLIMITED),
+                0,
+            )],
         };
         let readings = limits.into_iter().map(|limit| MemoryReading {
             source: limit.source,
             limit_bytes: limit.bytes,
             used_bytes: self.system.is_some().then_some(limit.used_bytes),
             free_bytes: limit.free_bytes,
-            resident_bytes: self.system.as_ref().map_or(0, |it| it.resident_bytes),
+            resident_bytes: system.as_ref().map_or(0, |it| it.resident_bytes),
             margin_bytes: self
                 .margin_bytes
                 .unwrap_or((limit.bytes / 8).min(MARGIN_BYTES_MAX)),
             is_encoding: false,
         });
         readings.min_by_key(|it| i128::from(it.free_bytes) - i128::from(it.margin_bytes))
+    }
+}
+
+impl SpareMemory for Gauge {
+    fn spare_bytes(&self, held: usize) -> usize {
+        let Some(reading) = self.read().filter(|it| it.margin_bytes > 0) else {
+            return usize::MAX;
+        };
+        let unmeasured = reading.used_bytes.map_or(held as u64, |_| 0);
+        let spare = reading
+            .free_bytes
+            .saturating_sub(unmeasured + reading.margin_bytes / 2);
+        usize::try_from(spare).unwrap_or(usize::MAX)
     }
 }
 
@@ -135,11 +158,8 @@ fn variable(name: &str) -> Result<Option<u64>, String> {
 
 impl Driver {
     /// Reports the memory to the `Host` state machine, now and then periodically.
-    pub(super) fn watch_memory(self: &Arc<Self>, mut gauge: Gauge) {
-        if gauge.system.is_none() && gauge.limit_bytes.is_none() {
-            return;
-        }
-        let mut pause = self.measure_memory(&mut gauge);
+    pub(super) fn watch_memory(self: &Arc<Self>) {
+        let mut pause = self.measure_memory();
         let driver = Arc::downgrade(self);
         self.runtime.spawn(async move {
             loop {
@@ -147,7 +167,7 @@ impl Driver {
                 let Some(driver) = driver.upgrade() else {
                     return;
                 };
-                pause = driver.measure_memory(&mut gauge);
+                pause = driver.measure_memory();
             }
         });
     }
@@ -172,10 +192,10 @@ impl Driver {
     }
 
     /// Returns the time until the next measurement.
-    fn measure_memory(self: &Arc<Self>, gauge: &mut Gauge) -> Duration {
+    fn measure_memory(self: &Arc<Self>) -> Duration {
         let _guard = thread::PanicGuard;
         let was_encoding = self.encodings.queue().is_running;
-        if let Some(mut reading) = gauge.read() {
+        if let Some(mut reading) = self.gauge.read() {
             reading.is_encoding = was_encoding || self.encodings.queue().is_running;
             let encodings = Arc::clone(&self.encodings);
             self.dispatch(move |host, now, effects| {

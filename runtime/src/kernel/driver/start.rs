@@ -205,7 +205,6 @@ fn start(
     runtime: &Runtime,
     (ending, limits): (Arc<Ending>, CallLimits),
 ) -> Result<Running, StartError> {
-    let gauge = Gauge::new(options, &ending).map_err(StartError::Setting)?;
     let tcp = Tcp::new(runtime.handle().clone());
     let bootstrapped = Arc::default();
     let access = Access::new(options.key.clone(), listed(options), None);
@@ -239,7 +238,7 @@ fn start(
     let _ = driver.dialer.set(Dialer::new(tcp, identity, options.me));
     driver.introduce(program, options)?;
     driver.measure_disk();
-    driver.watch_memory(gauge);
+    driver.watch_memory();
     late.set(Arc::new(Connections(Arc::clone(&driver))));
     if let JoinState::Member(_) = join_state {
         driver.open(ServerId::DIRECTORY, options.data.is_none());
@@ -345,6 +344,7 @@ fn driver(
     runtime: &Runtime,
     (ending, limits): (Arc<Ending>, CallLimits),
 ) -> Result<Arc<Driver>, StartError> {
+    let gauge = Gauge::new(options, &ending).map_err(StartError::Setting)?;
     let clock = WallClock::new();
     let host = host(
         program,
@@ -379,6 +379,8 @@ fn driver(
         runtime: runtime.handle().clone(),
         limits,
         disk_reserve,
+        pool: super::pool::Pool::new(runtime.handle().clone()),
+        gauge: Arc::new(gauge),
         encodings: Arc::default(),
         turns: Turns::new(available_parallelism().map_or(1, NonZero::get)),
         greedy: Greedy::default(),

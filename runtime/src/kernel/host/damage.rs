@@ -27,15 +27,24 @@ const PAUSE_MAX: Duration = Duration::from_secs(60);
 /// Time for which a replica must be healthy before its earlier attempts are forgotten.
 const FORGET_AFTER: Duration = Duration::from_secs(120);
 
+/// The number of failed replays that make a [`Fault::Replay`].
+const REPLAYS_MAX: u32 = 3;
+/// Time for which such a replica waits for a peer's state, for each failed replay.
+const PATIENCE_PER_REPLAY: Duration = Duration::from_secs(5);
+
 /// The reason why a replica was stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fault {
     /// An assertion has failed. The files are presumed to be intact.
     Assertion,
+    /// An assertion fails whenever the log is replayed. The state is replaced as for `Divergence`, but if
+    /// no peer supplies one, the replica goes back to its own.
+    Replay,
     /// The state cannot be decoded. The files are copied. If the restarted replica finds the same
     /// damage, it keeps voting while its protocol fetches the state of a peer.
     State,
-    /// Like `State`, for a state that can be read but differs from that of the majority.
+    /// Like `State`, for a state that can be read but differs from that of the majority. Only a mark in the
+    /// folder shows that to the next process.
     Divergence,
     /// The votes cannot be read. Once enough peers prove to be running, the files are moved away and
     /// the replica recovers as if it had lost them.
@@ -63,6 +72,9 @@ struct Incident {
     heard: Option<BTreeSet<HostId>>,
     /// Whether the files have been moved away. Repeating that could fill the disk.
     has_moved: bool,
+    failed_replays: u32,
+    /// The time of the last restart.
+    started: Time,
 }
 
 impl Incident {
@@ -93,12 +105,17 @@ impl Incidents {
             pause: PAUSE_MIN,
             heard: None,
             has_moved: false,
+            failed_replays: 0,
+            started: Time::ZERO,
         });
         let is_healthy = incident.phase == Phase::Healthy;
         // Nothing in the files shows a divergence, so another fault must not hide it.
         if is_healthy || incident.fault != Fault::Divergence || fault == Fault::Files {
             incident.fault = fault;
         }
+        incident
+            .heard
+            .take_if(|_| is_healthy && fault != Fault::Assertion);
         let is_new = is_healthy || incident.why != why;
         incident.why = why;
         (incident, is_new)
@@ -110,11 +127,16 @@ impl Incidents {
             .is_some_and(|it| it.phase == Phase::Stopped)
     }
 
-    pub fn unrepaired(&self) -> usize {
+    /// Returns the servers whose replicas are stopped or being repaired.
+    pub fn servers(&self) -> impl Iterator<Item = ServerId> {
         self.open
-            .values()
-            .filter(|it| it.phase != Phase::Healthy)
-            .count()
+            .iter()
+            .filter(|(_, it)| it.phase != Phase::Healthy)
+            .map(|(server, _)| *server)
+    }
+
+    pub fn unrepaired(&self) -> usize {
+        self.servers().count()
     }
 
     pub fn has_restarted(&self, server: ServerId) -> bool {
@@ -133,7 +155,7 @@ impl Incidents {
         if let Some(incident) = incident.filter(|it| it.phase == Phase::Opening && has_data) {
             match incident.fault {
                 Fault::State => replica.allow_repair(None),
-                Fault::Divergence => replica.allow_repair(Some(&incident.why)),
+                Fault::Divergence | Fault::Replay => replica.allow_repair(Some(&incident.why)),
                 Fault::Assertion | Fault::Files => {}
             }
         }
@@ -144,15 +166,15 @@ impl Host {
     /// The reason given for an injected fault.
     pub(crate) const INJECTED: &str = "the simulation has injected a fault";
 
-    /// Makes a replica fail an assertion or, if its protocol compares states, sometimes diverge.
+    /// Makes a replica fail an assertion, and sometimes need the state of a peer.
     #[cfg(feature = "sim")]
     pub(crate) fn break_replica(&mut self, server: ServerId) {
         if let Some(replica) = self.replicas.get(&server) {
-            let diverges = replica.entry.properties().needs_comparison && self.seeds.one_in(2);
-            let fault = if diverges {
-                Fault::Divergence
-            } else {
-                Fault::Assertion
+            let properties = replica.entry.properties();
+            let fault = match self.seeds.one_in(2) {
+                true if properties.needs_comparison => Fault::Divergence,
+                true if properties.has_log => Fault::Replay,
+                true | false => Fault::Assertion,
             };
             self.incidents.injected.push((server, fault));
         }
@@ -185,6 +207,34 @@ impl Host {
         Ok(())
     }
 
+    /// Handles an opened store whose state is marked as diverged. Returns whether its replica may start.
+    pub(in crate::kernel) fn admits_diverged(
+        &mut self,
+        server: ServerId,
+        effects: &mut Vec<Effect>,
+    ) -> bool {
+        let incident = self.incidents.open.get(&server);
+        let is_known =
+            incident.is_some_and(|it| (it.fault, it.phase) == (Fault::Divergence, Phase::Opening));
+        if !is_known {
+            self.opening.remove(&server);
+            let why =
+                "the state of this replica had diverged from the majority before its host stopped";
+            self.stop_replica(server, Fault::Divergence, why.to_owned(), effects);
+        }
+        is_known
+    }
+
+    /// Stops a replica whose files have vanished while it was running.
+    pub(in crate::kernel) fn lost_files(
+        &mut self,
+        server: ServerId,
+        why: &StorageError,
+        effects: &mut Vec<Effect>,
+    ) {
+        self.stop_replica(server, Fault::Files, why.to_string(), effects);
+    }
+
     pub(super) fn not_opened(
         &mut self,
         server: ServerId,
@@ -209,10 +259,13 @@ impl Host {
         why: String,
         effects: &mut Vec<Effect>,
     ) {
+        // Where all replicas execute, a replay goes on after the replica has started.
+        let all_execute = self.listed_entry(server).is_some_and(|it| it.all_execute());
         if let Some(replica) = self.remove_replica(server) {
             // If this fails too, the replica's clients find out with their next probe.
             let _ = thread::contain(|| replica.leave(effects));
         }
+        effects.extend((fault == Fault::Divergence).then_some(Effect::MarkDiverged(server)));
         effects.push(Effect::Close(server));
         self.for_host.retain(|(of, _)| *of != server);
         self.seen.agreement.forget(server);
@@ -221,12 +274,15 @@ impl Host {
             Fault::Assertion => {
                 "This is a bug in CMSL. The replica has stopped, and will be restarted"
             }
-            Fault::State | Fault::Divergence | Fault::Files => {
+            Fault::State | Fault::Divergence | Fault::Replay | Fault::Files => {
                 "The replica has stopped, and will be repaired if another replica is healthy"
             }
         };
         let line = format!("{}: {why}. {next}", self.title_of(server));
         let (incident, is_new) = self.incidents.record(server, fault, why);
+        let is_replay =
+            fault == Fault::Assertion && (all_execute || incident.phase == Phase::Opening);
+        incident.failed_replays += u32::from(is_replay);
         incident.schedule(Phase::Stopped, self.seen.now);
         effects.extend(is_new.then_some(Effect::Damaged(line)));
     }
@@ -253,6 +309,9 @@ impl Host {
         for server in Vec::from_iter(self.incidents.open.keys().copied()) {
             let entry = self.listed_entry(server).filter(|it| self.belongs_here(it));
             let Some((incident, entry)) = self.incidents.open.get_mut(&server).zip(entry) else {
+                // The files of any other replica are removed when it ends, or has been opened.
+                let is_left = self.incidents.is_stopped(server) && self.is_gone(server);
+                effects.extend(is_left.then_some(Effect::Remove(server)));
                 self.incidents.open.remove(&server);
                 continue;
             };
@@ -262,7 +321,13 @@ impl Host {
                 (Phase::Healthy, _) if is_due => drop(self.incidents.open.remove(&server)),
                 (Phase::Stopped | Phase::Healthy, _) | (_, None) => {}
                 (Phase::Opening | Phase::Repairing, Some(replica)) if replica.is_damaged() => {
-                    if is_due && !replica.is_reading() {
+                    let patience = PATIENCE_PER_REPLAY * incident.failed_replays.max(REPLAYS_MAX);
+                    if incident.fault == Fault::Replay && now.since(incident.started) > patience {
+                        // Having heard from no peer, the next attempt uses the replica's own state.
+                        incident.heard = None;
+                        let why = incident.why.clone();
+                        self.stop_replica(server, Fault::Assertion, why, effects);
+                    } else if is_due && !replica.is_reading() {
                         incident.schedule(Phase::Repairing, now);
                         self.with_replica(server, now, effects, |it, cx| {
                             it.step(Input::Repair, cx)
@@ -271,7 +336,10 @@ impl Host {
                 }
                 (phase, Some(replica)) if replica.has_read_its_data() => {
                     (incident.phase, incident.next) = (Phase::Healthy, now + FORGET_AFTER);
-                    incident.heard = None;
+                    effects.extend(
+                        (incident.fault == Fault::Divergence)
+                            .then_some(Effect::UnmarkDiverged(server)),
+                    );
                     let done = if phase == Phase::Repairing {
                         "repaired"
                     } else {
@@ -304,14 +372,22 @@ impl Host {
             heard.contains(host) || (!is_member && self.membership.is_alive(**host))
         };
         let are_running = 2 * others.iter().filter(runs).count() > others.len();
+        let has_source = entry.durable && entry.properties().has_log && !heard.is_empty();
+        if incident.fault == Fault::Assertion
+            && incident.failed_replays >= REPLAYS_MAX
+            && has_source
+        {
+            incident.fault = Fault::Replay;
+        }
         let open = match incident.fault {
-            Fault::Assertion => Effect::Open(server),
-            Fault::State | Fault::Divergence => Effect::Reopen(server, SetAside::Copy),
+            Fault::State | Fault::Divergence | Fault::Replay => {
+                Effect::Reopen(server, SetAside::Copy)
+            }
             Fault::Files if are_running && !incident.has_moved => {
                 incident.has_moved = true;
                 Effect::Reopen(server, SetAside::Move)
             }
-            Fault::Files => {
+            Fault::Assertion | Fault::Files => {
                 // Any message wakes a quiet replica, which then sends heartbeats.
                 effects.extend(others.into_iter().map(|to| Effect::ToPeer {
                     to,
@@ -322,7 +398,7 @@ impl Host {
                 Effect::Open(server)
             }
         };
-        incident.phase = Phase::Opening;
+        (incident.phase, incident.started) = (Phase::Opening, self.seen.now);
         self.opening.insert(server);
         effects.push(open);
     }
@@ -347,7 +423,7 @@ impl Host {
         self.shared().committed.entry(server).cloned()
     }
 
-    fn title_of(&self, server: ServerId) -> String {
+    pub(super) fn title_of(&self, server: ServerId) -> String {
         let entry = self.listed_entry(server);
         entry.map_or_else(
             || server.to_string(),

@@ -168,6 +168,10 @@ pub enum Effect {
     /// Log that a replica is damaged or has failed an assertion. A simulation fails unless it has
     /// injected that fault.
     Damaged(String),
+    /// Mark the state in a replica's store as wrong, for the case that the host stops before the repair.
+    MarkDiverged(ServerId),
+    /// Remove that mark, once the snapshots of the store are durable.
+    UnmarkDiverged(ServerId),
     /// Delete a replica's store.
     Remove(ServerId),
     /// Close a replica's store but keep its contents, because the replica may return to this host.

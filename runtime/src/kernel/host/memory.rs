@@ -5,6 +5,7 @@ use super::{Effect, Host};
 use crate::call::{Call, NO_SPACE, is_read_only, is_reserved_method};
 use crate::identity::{HostId, ServerId};
 use crate::kernel::memory::{MemoryReading, Report, Response};
+use crate::message::Capacity;
 use crate::object::{encode_refusal, method_name};
 use crate::status::{MEMORY_VERSION, MemoryPressure, MemorySpace, MemoryStatus};
 
@@ -37,10 +38,17 @@ impl Host {
         self.publish_room();
     }
 
-    pub(super) fn heard_memory(&mut self, host: HostId, space: MemorySpace) {
+    pub(super) fn heard_memory(&mut self, host: HostId, space: MemorySpace, capacity: Capacity) {
         if self.byzantine.is_none() {
             let name = self.peer_text(host, |it| &it.name);
-            self.memory.heard(host, Report { name, space });
+            self.memory.heard(
+                host,
+                Report {
+                    name,
+                    space,
+                    capacity,
+                },
+            );
             self.publish_room();
         }
     }

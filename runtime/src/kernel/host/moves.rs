@@ -13,6 +13,7 @@ use crate::identity::{HostId, ServerId};
 use crate::kernel::balance;
 use crate::kernel::directory::{Catalogue, Entry};
 use crate::kernel::fatal::Fatal;
+use crate::kernel::memory::Room;
 use crate::kernel::replica::Replica;
 use crate::kernel::replication::{ClusterView, directory_voters};
 use crate::protocol::{Input, MoveStage, ReplicaId};
@@ -24,6 +25,8 @@ use std::time::Duration;
 pub(super) const TEND_AGAIN: Duration = Duration::from_millis(500);
 /// Maximum number of moves that begin in one interval. Each wakes a server and copies its state.
 const MOVES_MAX: usize = 32;
+/// Time after which a move that waits for memory is logged. All hosts have reported theirs by then.
+const STARVED_AFTER: Duration = Duration::from_secs(3);
 
 /// The state of the directory leader's search for replicas that must move.
 #[derive(Debug)]
@@ -39,6 +42,8 @@ pub(super) struct Planning {
     awaited: Option<Time>,
     /// The server after which the next search begins.
     last: ServerId,
+    /// While a move waits for memory: the time at which that is logged.
+    starved: Option<Time>,
 }
 
 impl Planning {
@@ -50,6 +55,7 @@ impl Planning {
             balanced: false,
             awaited: None,
             last: ServerId::DIRECTORY,
+            starved: None,
         }
     }
 
@@ -71,7 +77,7 @@ impl Host {
         let (mut calls, leads) = (Vec::new(), self.leads_directory());
         if leads && now.since(self.planning.requested) >= TEND_AGAIN {
             calls.extend(self.next_version_call());
-            calls.extend(self.next_moves(now));
+            calls.extend(self.next_moves(now, effects));
             calls.extend(self.member_calls(now));
             if !calls.is_empty() {
                 self.planning.requested = now;
@@ -180,23 +186,23 @@ impl Host {
     }
 
     /// Returns the calls that begin the next moves.
-    fn next_moves(&mut self, now: Time) -> Vec<DirectoryCall> {
-        // Unless something changes, only the time for which a host has been silent can call for a move.
+    fn next_moves(&mut self, now: Time, effects: &mut Vec<Effect>) -> Vec<DirectoryCall> {
+        // Unless something changes, only the silence of a host or freed memory can call for a move.
         let are_all_up = self.peers.keys().all(|it| self.membership.is_alive(*it));
-        let is_recent = |at| are_all_up || now.since(at) < TEND_AGAIN;
+        let is_recent =
+            |at| (are_all_up && self.planning.starved.is_none()) || now.since(at) < TEND_AGAIN;
         if self.planning.searched.is_some_and(is_recent) {
             return Vec::new();
         }
-        let moves: Vec<(ServerId, DirectoryCall)> = {
-            let shared = self.shared();
-            let (catalogue, last) = (&shared.committed, self.planning.last);
-            let cluster = self.cluster_view(catalogue, now);
-            let later = catalogue.entries().filter(|entry| entry.id > last);
-            let entries = later.chain(catalogue.entries().take_while(|entry| entry.id <= last));
-            let moves =
-                entries.filter_map(|it| Some((it.id, it.policy().next_move(it, &cluster)?)));
-            moves.take(MOVES_MAX).collect()
-        };
+        let (moves, starved) = self.search(now);
+        let due = self.planning.starved.unwrap_or(now + STARVED_AFTER);
+        self.planning.starved = starved.map(|_| if due <= now { Time::NEVER } else { due });
+        effects.extend(starved.filter(|_| due <= now).map(|server| {
+            Effect::Note(format!(
+                "{} needs a new replica, but no host has the memory for it; add memory or a host",
+                self.title_of(server)
+            ))
+        }));
         match moves.last() {
             Some((server, _)) => (self.planning.last, self.planning.searched) = (*server, None),
             None => self.planning.searched = Some(now),
@@ -204,12 +210,42 @@ impl Host {
         moves.into_iter().map(|(_, call)| call).collect()
     }
 
+    /// Returns the next moves, and a server whose move must wait for memory.
+    fn search(&self, now: Time) -> (Vec<(ServerId, DirectoryCall)>, Option<ServerId>) {
+        let (catalogue, last) = (&self.shared().committed, self.planning.last);
+        let (cluster, mut room) = (self.cluster_view(catalogue, now), self.room(catalogue));
+        let later = catalogue.entries().filter(|entry| entry.id > last);
+        let entries = later.chain(catalogue.entries().take_while(|entry| entry.id <= last));
+        let mut starved = None;
+        let moves = entries.filter_map(|entry| {
+            entry.policy().next_move(entry, &cluster)?;
+            let limited = ClusterView {
+                room: &room,
+                ..self.cluster_view(catalogue, now)
+            };
+            let Some(call) = entry.policy().next_move(entry, &limited) else {
+                starved = Some(entry.id);
+                return None;
+            };
+            room.plan(entry, &call);
+            Some((entry.id, call))
+        });
+        (moves.take(MOVES_MAX).collect(), starved)
+    }
+
     fn balancing_moves(&mut self, now: Time) -> Vec<DirectoryCall> {
         let needs_no_other = self.planning.searched.is_some();
         if self.planning.balanced || !needs_no_other || !self.may_balance(now) {
             return Vec::new();
         }
-        let calls = balance::next_moves(&self.cluster_view(&self.shared().committed, now));
+        let calls = {
+            let catalogue = &self.shared().committed;
+            let room = &self.room(catalogue);
+            balance::next_moves(&ClusterView {
+                room,
+                ..self.cluster_view(catalogue, now)
+            })
+        };
         self.planning.balanced = calls.is_empty();
         calls
     }
@@ -249,12 +285,18 @@ impl Host {
         calls
     }
 
+    fn room(&self, catalogue: &Catalogue) -> Room {
+        self.memory.room(self.peers.keys().copied(), catalogue)
+    }
+
+    /// Returns a view that disregards memory.
     fn cluster_view<'a>(&'a self, catalogue: &'a Catalogue, now: Time) -> ClusterView<'a> {
         ClusterView {
             catalogue,
             hosts: self.peers.keys().copied().collect(),
             detector: &self.membership,
             classes: self.options.classes,
+            room: Room::unlimited(),
             replace_after: self.options.replace_after,
             now,
         }

@@ -53,13 +53,13 @@ impl Host {
             ToPeer::Group { .. }
             | ToPeer::Quiet { .. }
             | ToPeer::Directory(_)
-            | ToPeer::Memory(_)
+            | ToPeer::Memory(..)
             | ToPeer::State(_)
                 if !belongs => {}
             ToPeer::Group { .. } if self.space.is_disk_behind() => {}
             ToPeer::Directory(call) => self.ask_directory(call, now, effects)?,
             ToPeer::State(mark) => self.compare(from, *mark, effects)?,
-            ToPeer::Memory(space) => self.heard_memory(from, space),
+            ToPeer::Memory(space, capacity) => self.heard_memory(from, space, capacity),
             ToPeer::Heartbeat {
                 incarnation,
                 owners,

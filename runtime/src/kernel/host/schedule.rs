@@ -21,6 +21,9 @@ pub(super) const TURNS_MAX: usize = 64;
 const TURN: Duration = Duration::from_secs(2);
 /// Replaces [`TURN`] while the host is behind with its ticks.
 const LONG_TURN: Duration = Duration::from_secs(10);
+/// The additional silence that a host which is behind allows its peers. They probably have the same load,
+/// and a wrong suspicion would make all servers change their leaders or members at once.
+const PATIENCE: Duration = Duration::from_secs(2);
 /// Maximum number of replicas that one round ticks.
 pub(super) const TICKS_MAX: usize = 64;
 
@@ -105,6 +108,14 @@ impl Schedule {
     /// Whether the host is crowded, and a tick is more than a heartbeat late.
     pub fn is_behind(&self, now: Time) -> bool {
         self.is_crowded() && now.since(self.wake()) > HEARTBEAT
+    }
+
+    pub fn patience(&self, now: Time) -> Duration {
+        if self.is_behind(now) {
+            PATIENCE
+        } else {
+            Duration::ZERO
+        }
     }
 
     /// Returns the replicas that this round ticks: those whose timers have expired first.

@@ -167,7 +167,11 @@ impl Host {
                 let is_over = !pending
                     .clone()
                     .any(|(_, replica)| replica.can_take_snapshot());
-                let skipped: Vec<ServerId> = pending.map(|(server, _)| *server).collect();
+                let stopped = self
+                    .incidents
+                    .servers()
+                    .filter(|it| !self.replicas.contains_key(it));
+                let skipped = Vec::from_iter(pending.map(|(server, _)| *server).chain(stopped));
                 if is_over || (now >= deadline && self.schedule.is_calm()) {
                     self.space.compaction = None;
                     for to in std::mem::take(&mut self.space.clients) {

@@ -191,8 +191,10 @@ impl Policy for Record {
             // Without a quorum the membership change could not commit.
             return None;
         }
-        let spares = cluster.hosts.iter().filter(is_reachable);
-        let spares = spares.filter(|host| !is_gone(host) && !entry.hosts.contains(host));
+        let spares = cluster
+            .hosts
+            .iter()
+            .filter(|host| !is_gone(host) && cluster.is_spare(entry, **host));
         let mut hosts: Vec<HostId> = spares.copied().collect();
         hosts.sort_by_cached_key(|host| cluster.rank(entry, *host));
         if instead_of.is_none() && hosts.len() < wanted {

@@ -198,9 +198,11 @@ impl Policy for Record {
         if hosts.len() >= usize::from(catalogue.replicas(entry)) {
             hosts.remove(hosts.iter().position(is_gone)?);
         }
-        let spares = cluster.hosts.iter().copied().filter(|&host| {
-            cluster.stays(host) && cluster.is_reachable(host) && !entry.hosts.contains(&host)
-        });
+        let spares = cluster
+            .hosts
+            .iter()
+            .copied()
+            .filter(|&host| cluster.is_spare(entry, host));
         hosts
             .push(spares.min_by_key(|host| (!members.contains(host), cluster.rank(entry, *host)))?);
         Some(DirectoryCall::Place(entry.id, hosts))

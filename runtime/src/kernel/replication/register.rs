@@ -144,9 +144,7 @@ impl Policy for Record {
         }
         let catalogue = cluster.catalogue;
         let is_gone = |host: &HostId| !cluster.stays(*host) || cluster.is_lost(*host);
-        let is_spare = |host: &HostId| {
-            !is_gone(host) && cluster.is_reachable(*host) && !entry.hosts.contains(host)
-        };
+        let is_spare = |host: &HostId| !is_gone(host) && cluster.is_spare(entry, *host);
         let mut spares: Vec<HostId> = cluster.hosts.iter().copied().filter(is_spare).collect();
         let (mut hosts, wanted) = (entry.hosts.clone(), usize::from(catalogue.replicas(entry)));
         if hosts.len() == wanted && !hosts.iter().any(is_gone) {

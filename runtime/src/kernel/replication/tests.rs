@@ -3,6 +3,7 @@
 use super::*;
 use crate::kernel::directory::Change;
 use crate::kernel::membership::ProgramId;
+use crate::message::Capacity;
 use crate::wire::Wire;
 use std::sync::Arc;
 
@@ -48,6 +49,15 @@ fn entry(protocol: Replication, durable: bool) -> Entry {
 /// Returns the next move of a server in a cluster of `hosts`, of which only `reachable` have been
 /// in contact during the last hour.
 fn next_move(entry: Entry, hosts: &[u16], reachable: &[u16]) -> Option<DirectoryCall> {
+    next_move_within(Room::unlimited(), entry, hosts, reachable)
+}
+
+fn next_move_within(
+    room: &Room,
+    entry: Entry,
+    hosts: &[u16],
+    reachable: &[u16],
+) -> Option<DirectoryCall> {
     let hosts: Vec<HostId> = hosts.iter().copied().map(HostId).collect();
     let program = ProgramId {
         fingerprint: String::new(),
@@ -68,6 +78,7 @@ fn next_move(entry: Entry, hosts: &[u16], reachable: &[u16]) -> Option<Directory
         catalogue: &catalogue,
         hosts,
         detector: &detector,
+        room,
         classes: CLASSES,
         replace_after: Duration::from_secs(60),
         now,
@@ -126,4 +137,38 @@ fn removed_host_is_replaced_by_a_reachable_one() {
 fn executive_replica_does_not_move_without_a_quorum() {
     let entry = entry(Replication::Executive, true);
     assert_eq!(next_move(entry, &[0, 1, 2, 3], &[3]), None);
+}
+
+#[test]
+fn replacement_goes_to_a_host_that_has_reported_enough_memory() {
+    let capacity = |room_bytes, needs| Capacity { room_bytes, needs };
+    let source = capacity(0, vec![(ServerId(1), 100 << 20)]);
+    let [small, large] = [99 << 20, 199 << 20].map(|bytes| capacity(bytes, Vec::new()));
+    let reports = [
+        (0, Some(&source)),
+        (3, None),
+        (4, Some(&small)),
+        (5, Some(&large)),
+    ];
+    for protocol in [
+        Replication::Executive,
+        Replication::Logical,
+        Replication::Register,
+    ] {
+        let mut room = Room::new(
+            &reports.map(|(id, it)| (HostId(id), it)),
+            0,
+            &Catalogue::default(),
+        );
+        let next = |room: &Room| {
+            next_move_within(room, entry(protocol, true), &[0, 1, 3, 4, 5], &[1, 3, 4, 5])
+        };
+        let call = next(&room).unwrap();
+        let (DirectoryCall::Move { hosts, .. } | DirectoryCall::Place(_, hosts)) = &call else {
+            panic!("{call:?}");
+        };
+        assert_eq!(hosts.last(), Some(&HostId(5)));
+        room.plan(&entry(protocol, true), &call);
+        assert_eq!(next(&room), None, "a second such replica does not fit");
+    }
 }

@@ -210,6 +210,7 @@ impl Replica {
         while !command.is_full()
             && let Some(timer) = self.agendas.live().and_then(|it| it.first_timer()).cloned()
             && timer.due <= now
+            && !self.postpones(&timer, command)
         {
             self.agendas.change(
                 match now.saturating_sub(timer.due).checked_div(timer.period) {

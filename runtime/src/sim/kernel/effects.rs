@@ -102,6 +102,8 @@ impl SimulatedHost {
             Effect::Discard(servers) => {
                 servers.iter().for_each(|it| self.folder.drives.remove(*it))
             }
+            // An injected divergence leaves the state intact, and any other ends the run.
+            Effect::MarkDiverged(_) | Effect::UnmarkDiverged(_) => {}
             // A simulated disk has no descriptors.
             Effect::CloseFiles(_) => {}
             Effect::Peers(peers) => self.follow(&peers, inner),

@@ -73,9 +73,8 @@ impl Saving {
             Request::Saved(_)
             | Request::NoRoom(_)
             | Request::AfterCompactions(_)
-            | Request::Run(_)
             | Request::CloseFiles => true,
-            Request::Add { .. } | Request::Remove(_) | Request::Share(_) => false,
+            Request::Add { .. } | Request::Remove(_) | Request::Share(_) | Request::Run(_) => false,
         };
         !is_free
             || (!self.held.is_empty() && !matches!(request, Request::Saved(_) | Request::NoRoom(_)))

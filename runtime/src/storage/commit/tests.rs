@@ -105,6 +105,27 @@ fn appends_and_snapshots_of_several_stores_become_durable() {
     assert_eq!(found.records, [record("c")]);
 }
 
+#[test]
+fn write_to_the_folder_precedes_the_completion_of_later_appends() {
+    let (events, order) = channel();
+    let done = events.clone();
+    let commit = GroupCommit::start(move |completed| {
+        completed
+            .durable
+            .iter()
+            .for_each(|_| done.send("append").unwrap());
+    })
+    .unwrap();
+    let (log, _) = Log::open(Box::new(Simulated::new()), OWNER).unwrap();
+    let id = commit.add(2, Box::new(log));
+    commit.before_later_writes(move || events.send("folder").unwrap());
+    commit.append(id, 1, vec![record("vote")]);
+    assert_eq!(
+        [(); 2].map(|()| order.recv_timeout(TIMEOUT).unwrap()),
+        ["folder", "append"]
+    );
+}
+
 /// A store whose first snapshot waits for permission to be written.
 struct GatedSnapshots {
     log: Log,
@@ -387,6 +408,7 @@ fn write_rounds(
         shared: Arc::default(),
         stores: BTreeMap::new(),
         saving: BTreeMap::new(),
+        failed: BTreeMap::new(),
         after_compactions: Vec::new(),
         shared_log: Some(SharedLog::new(Box::new(shared))),
         completed: |_| (),
@@ -497,6 +519,7 @@ fn concurrent_writes_to_several_stores_need_one_sync() {
         shared: Arc::default(),
         stores: BTreeMap::new(),
         saving: BTreeMap::new(),
+        failed: BTreeMap::new(),
         after_compactions: Vec::new(),
         shared_log: Some(SharedLog::new(Box::new(shared))),
         completed: |_| (),

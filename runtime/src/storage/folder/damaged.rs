@@ -11,6 +11,9 @@ use std::path::{Path, PathBuf};
 /// The folder of the files that have been set aside. Each set is named `server-N.K`, with K from 1.
 pub(super) const DAMAGED: &str = "damaged";
 
+/// An empty file in the folder of a replica whose state differs from that of the majority.
+pub(super) const DIVERGED: &str = "diverged";
+
 /// How the files of a damaged replica are kept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -58,6 +61,31 @@ impl Folder {
         };
         let failed = |error| StorageError::io("set aside", log.display().to_string(), &error);
         log.is_dir().then(keep).transpose().map_err(failed)
+    }
+
+    pub(crate) fn has_diverged(&self, name: &str) -> bool {
+        self.path.join(name).join(DIVERGED).exists()
+    }
+
+    pub(crate) fn mark_diverged(&self, name: &str) -> Result<(), StorageError> {
+        let mut disk = self.disk(self.path.join(name));
+        let created = disk.create(DIVERGED).and_then(|_| disk.sync_folder());
+        created.map_err(|error| StorageError::io("create", disk.describe(DIVERGED), &error))
+    }
+
+    pub(crate) fn unmark_diverged(&self, name: &str) -> Result<(), StorageError> {
+        let mut disk = self.disk(self.path.join(name));
+        let removed = disk.remove(DIVERGED).and_then(|()| disk.sync_folder());
+        removed.map_err(|error| StorageError::io("remove", disk.describe(DIVERGED), &error))
+    }
+
+    /// Saves the records that a failed log has only in the shared log, in case its files come back. If
+    /// there is no place for them, the replica's data is recorded as stale.
+    pub(crate) fn keep_shared_records(&self, name: &str) -> Result<(), StorageError> {
+        match self.path.join(name).is_dir() {
+            true => self.postpone_replay(name),
+            false => self.votes(name, false),
+        }
     }
 
     /// Copies the shared log into the folder of a replica whose own log is too damaged to take its

@@ -36,6 +36,8 @@ pub(crate) struct LogCopy {
     pub damage: Option<StorageError>,
     /// Whether it has everything that the replica had acknowledged when the host stopped.
     pub is_whole: bool,
+    /// Whether its state was found to differ from that of the majority.
+    pub has_diverged: bool,
 }
 
 impl StoppedFolder {
@@ -119,6 +121,7 @@ impl StoppedFolder {
                     recovered,
                     damage,
                     is_whole,
+                    has_diverged: path.join(super::damaged::DIVERGED).exists(),
                 }
             })
     }

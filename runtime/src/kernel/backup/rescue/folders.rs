@@ -97,7 +97,16 @@ impl Folders {
             );
         }
         copies.sort_by_key(|(_, copy)| !copy.is_whole);
+        if copies.iter().any(|(_, it)| it.is_whole && !it.has_diverged) {
+            copies.retain(|(_, it)| !it.has_diverged);
+        }
         for (host, copy) in copies {
+            found.damage.extend(copy.has_diverged.then(|| {
+                format!(
+                    "may be wrong: the state in {} had diverged from the majority",
+                    copy.path.display()
+                )
+            }));
             found.whole.extend(copy.is_whole.then_some(HostId(host)));
             found.damage.extend(copy.damage.map(|why| why.to_string()));
             found.remnants.push(Remnant {

@@ -17,6 +17,9 @@ use crate::wire::Part;
 use std::cmp::Reverse;
 use std::sync::{Arc, Mutex};
 
+/// The hash of a state, if the protocol does not compare the results of its replicas itself.
+type Hash = Option<[u8; 32]>;
+
 pub(super) struct Replayer {
     pub salvager: Salvager,
     pub offline: Offline,
@@ -34,6 +37,7 @@ struct Attempt<'a> {
     service: Option<Box<dyn Service>>,
     /// The last command that was performed without an error.
     reached: LogIndex,
+    hash: Hash,
 }
 
 impl Replayer {
@@ -55,16 +59,34 @@ impl Replayer {
             .histories
             .first()
             .map_or(LogIndex(0), |it| it.span().1);
-        let (mut best, mut first_obstacle) = (nothing(), None);
+        // The states that reach furthest, each with its hash and the number of histories that lead to it.
+        let (mut states, mut first_obstacle) = (Vec::<(Replayed, Hash, usize)>::new(), None);
         for history in &salvage.histories {
-            if history.span().1 > best.log_index {
-                let replayed = self.last_readable(entry, class, history.as_ref());
-                first_obstacle = first_obstacle.or_else(|| replayed.obstacle.clone());
-                if replayed.log_index > best.log_index {
-                    best = replayed;
+            let (reached, end) = (
+                states.first().map_or(LogIndex(0), |it| it.0.log_index),
+                history.span().1,
+            );
+            if end < reached || (end == reached && !entry.properties().needs_comparison) {
+                continue;
+            }
+            let (replayed, hash) = self.last_readable(entry, class, history.as_ref());
+            first_obstacle = first_obstacle.or_else(|| replayed.obstacle.clone());
+            if replayed.log_index > reached {
+                states = vec![(replayed, hash, 1)];
+            } else if replayed.log_index == reached && reached.0 > 0 {
+                match states.iter_mut().find(|it| it.1 == hash) {
+                    Some((.., count)) => *count += 1,
+                    None => states.push((replayed, hash, 1)),
                 }
             }
         }
+        if states.len() > 1 {
+            report.add(entry, "may be wrong: the folders have different states, and the most common was taken; rescue each folder alone to get the others");
+        }
+        let best = states
+            .into_iter()
+            .min_by_key(|it| Reverse(it.2))
+            .map_or_else(nothing, |it| it.0);
         let last = best.log_index;
         match best.obstacle.or(first_obstacle.filter(|_| last < end)) {
             why if last.0 == 0 => {
@@ -90,7 +112,8 @@ impl Replayer {
         entry: &Entry,
         class: Option<&ServerClass>,
         history: &dyn History,
-    ) -> Replayed {
+    ) -> (Replayed, Hash) {
+        let mut hash = None;
         let (LogIndex(first), LogIndex(mut high)) = history.span();
         let (mut low, mut limit, mut best, mut failure) = (first.max(1), high, nothing(), None);
         while low <= high {
@@ -100,9 +123,10 @@ impl Replayer {
                 class,
                 service: None,
                 reached: LogIndex(0),
+                hash: None,
             };
             match thread::contain(|| history.replay(LogIndex(limit), &mut attempt)).flatten() {
-                Ok(replayed) => (best, low) = (replayed, limit + 1),
+                Ok(replayed) => (best, hash, low) = (replayed, attempt.hash, limit + 1),
                 Err(why) => (failure, high) = (Some(why), attempt.reached.0.min(limit - 1)),
             }
             limit = if attempt.reached.0 < limit {
@@ -112,7 +136,7 @@ impl Replayer {
             };
         }
         best.obstacle = best.obstacle.or(failure);
-        best
+        (best, hash)
     }
 }
 
@@ -217,6 +241,11 @@ impl Driver for Attempt<'_> {
         copy.restore(&state)
             .and_then(|()| copy.review())
             .map_err(text)?;
+        self.hash = self
+            .entry
+            .properties()
+            .needs_comparison
+            .then(|| copy.hash());
         Ok(state.into())
     }
 }

@@ -28,6 +28,12 @@ fn timer_bytes(timer: &Entry) -> i64 {
     TIMER_BYTES + timer.bytes.len() as i64
 }
 
+/// Whether a refusal would lose a timer: it runs only once, and a second run could repeat its calls to
+/// other servers.
+fn is_irrevocable(timer: &Entry, command: &Command<'_>) -> bool {
+    timer.period == 0 && command.environment.connector.is_some()
+}
+
 impl Replica {
     /// Returns the result of `attempt` for a call that has just arrived, or a refusal in its place.
     pub(super) fn admit(
@@ -60,6 +66,18 @@ impl Replica {
         Some(self.refusal(call, verb, &shortage, environment))
     }
 
+    /// Whether a due timer must wait for memory, because it could not be refused after it has run.
+    pub(super) fn postpones(&mut self, timer: &Entry, command: &Command<'_>) -> bool {
+        let shortage = Shortage::current().filter(|it| it.is_critical);
+        let Some(shortage) = shortage.filter(|_| is_irrevocable(timer, command)) else {
+            return false;
+        };
+        let (name, reason) = (&timer.name, shortage.reason);
+        let warning = format!("the timer for `{name}` is postponed, because host {reason}");
+        self.heap_mut().warnings.add(&warning);
+        true
+    }
+
     /// Like `admit`, for a timer or a call that has waited.
     pub(super) fn admit_later(
         &mut self,
@@ -77,7 +95,9 @@ impl Replica {
         } else {
             0
         };
-        if !self.has_grown(&execution, grace(&shortage) + freed) {
+        if (is_spent_timer && is_irrevocable(entry, command))
+            || !self.has_grown(&execution, grace(&shortage) + freed)
+        {
             return execution;
         }
         self.heap_mut().undo_newest();

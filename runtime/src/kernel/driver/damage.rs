@@ -1,0 +1,110 @@
+//! The work on the files of damaged replicas.
+
+use super::effects::log_name;
+use super::{Core, Driver};
+use crate::identity::ServerId;
+use crate::kernel::host::Event;
+use crate::storage::{Folder, SetAside, StorageError, StoreId};
+use std::sync::Arc;
+
+impl Driver {
+    pub(super) fn reopen(self: &Arc<Self>, core: &Core, server: ServerId, how: SetAside) {
+        let in_memory = core.host.keeps_in_memory(server);
+        let driver = Arc::clone(self);
+        self.in_background(move || {
+            driver.await_closed(server);
+            if let Some(folder) = driver.folder.as_ref().filter(|_| !in_memory) {
+                let space = driver.disk_space();
+                let room = space.map_or(u64::MAX, |it| {
+                    it.free_bytes.saturating_sub(it.reserve_bytes)
+                });
+                match folder.keep_files(&log_name(server), how, room) {
+                    Ok(Some(path)) => driver.note(format_args!(
+                        "{server}: the files of the damaged replica are kept in {}",
+                        path.display()
+                    )),
+                    Ok(None) => {}
+                    Err(why) => return driver.not_opened(server, why),
+                }
+            }
+            driver.open(server, in_memory);
+        });
+    }
+
+    pub(super) fn not_opened(self: &Arc<Self>, server: ServerId, why: StorageError) {
+        self.dispatch(move |host, now, effects| {
+            host.handle(Event::NotOpened { server, why }, now, effects)
+        });
+    }
+
+    pub(super) fn mark_diverged(self: &Arc<Self>, core: &Core, server: ServerId) {
+        if let Some((commit, _)) = self.store_of(core, server) {
+            commit.before_later_writes(self.on_log(server, Folder::mark_diverged));
+        }
+    }
+
+    pub(super) fn unmark_diverged(self: &Arc<Self>, core: &Core, server: ServerId) {
+        if let Some((commit, store)) = self.store_of(core, server) {
+            commit.after_snapshots(store, self.on_log(server, Folder::unmark_diverged));
+        }
+    }
+
+    /// Removes the files of a deleted server whose replica was not running, if it has any.
+    pub(super) fn remove_closed(self: &Arc<Self>, server: ServerId) {
+        let has_files = |folder: &Folder| folder.path().join(log_name(server)).is_dir();
+        if self.folder.as_ref().is_some_and(has_files) {
+            let (driver, remove) = (Arc::clone(self), self.on_log(server, Folder::remove_log));
+            self.in_background(move || {
+                driver.await_closed(server);
+                remove();
+            });
+        }
+    }
+
+    /// Stops the replica of a store whose files have vanished. Returns any other error, which must stop
+    /// the host. Runs on the commit thread, so the shared log does not change meanwhile.
+    pub(super) fn contain_failure(
+        self: &Arc<Self>,
+        store: StoreId,
+        error: StorageError,
+    ) -> Result<(), StorageError> {
+        let is_missing = matches!(
+            error,
+            StorageError::Io {
+                kind: std::io::ErrorKind::NotFound,
+                ..
+            }
+        );
+        let server = self.core().store_owners.get(&store).copied();
+        let server = server.filter(|it| is_missing && *it != ServerId::DIRECTORY);
+        // The whole data folder may be gone.
+        let folder = self
+            .folder
+            .as_ref()
+            .filter(|it| it.path().join(log_name(ServerId::DIRECTORY)).is_dir());
+        let Some((server, folder)) = server.zip(folder) else {
+            return Err(error);
+        };
+        folder.keep_shared_records(&log_name(server))?;
+        self.dispatch(move |host, _, effects| host.lost_files(server, &error, effects));
+        Ok(())
+    }
+
+    /// Returns a task that changes the folder of a replica, and logs a failure.
+    fn on_log(
+        self: &Arc<Self>,
+        server: ServerId,
+        change: fn(&Folder, &str) -> Result<(), StorageError>,
+    ) -> impl FnOnce() + Send + use<> {
+        let driver = Arc::clone(self);
+        move || {
+            if let Some(Err(error)) = driver
+                .folder
+                .as_ref()
+                .map(|it| change(it, &log_name(server)))
+            {
+                driver.note(error);
+            }
+        }
+    }
+}
