@@ -41,6 +41,7 @@ mod shutdown;
 mod space;
 mod start;
 mod states;
+mod timer;
 mod turns;
 mod unconfigured;
 mod writes;
@@ -67,7 +68,6 @@ use super::host::{Effect, Event, Host};
 use super::job::{Finished, Job};
 use super::keeper::Keeper;
 use super::log::Level;
-use super::membership::HEARTBEAT;
 use super::replica::ClientId;
 use crate::clock::Time;
 use crate::identity::{HostId, Known, ServerId};
@@ -85,7 +85,7 @@ use logger::Logger;
 use replies::Replies;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, Once, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::runtime::Handle;
@@ -132,6 +132,7 @@ pub(super) struct Driver {
     /// The configured reserve of free disk space, in bytes. `None` selects the default.
     disk_reserve: Option<u64>,
     pool: Arc<pool::Pool>,
+    rest: timer::Rest,
     gauge: Arc<memory::Gauge>,
     encodings: Arc<memory::Encodings>,
     /// Scheduler for methods that run on separate threads.
@@ -196,9 +197,6 @@ impl Core {
 
 /// Maximum number of threads for blocking methods and other blocking work.
 const BLOCKING_THREADS_MAX: usize = 4096;
-/// On a crowded host, a round of ticks is followed by a pause of this multiple of its duration. That
-/// leaves time for the heartbeats of the other hosts, and for calls.
-const TICK_PAUSE_FACTOR: u32 = 3;
 
 impl Driver {
     fn core(&self) -> MutexGuard<'_, Core> {
@@ -236,48 +234,6 @@ impl Driver {
         core.replies.end_round(caller, now);
         self.writes.queue(&mut core.replies.ready);
         next
-    }
-
-    fn tick(&self, host: &mut Host, now: Time, effects: &mut Vec<Effect>) {
-        host.set_lag(self.event_queue.lag(), now);
-        host.handle(Event::Tick, now, effects);
-    }
-
-    /// Delivers ticks to the core. Runs on a dedicated thread, so that a hung method cannot delay
-    /// heartbeats.
-    fn run_timer(self: &Arc<Self>) {
-        loop {
-            let mut core = self.core();
-            if self.ending.is_over() {
-                return;
-            }
-            let wake = core.host.wake();
-            let now = self.clock.now();
-            if now < wake {
-                core.scheduled = wake;
-                let pause = wake.since(now);
-                // The loop recomputes the deadline, so spurious wakeups are harmless.
-                drop(self.timer.wait_timeout(core, pause));
-                continue;
-            }
-            drop(core);
-            let mut crowded_since = None;
-            let ready = self.handle(|host, now, effects| {
-                crowded_since = host.is_crowded().then(Instant::now);
-                self.tick(host, now, effects);
-            });
-            let pause = crowded_since.map(|began| began.elapsed() * TICK_PAUSE_FACTOR);
-            self.run_in_background(ready);
-            self.flush_writes();
-            if self.worker_runs_methods.load(Ordering::Relaxed) {
-                // The worker that runs a method may be the one that was polling the network for all
-                // tasks. Spawning a task wakes another worker, which takes over the polling.
-                self.runtime.spawn(std::future::ready(()));
-            }
-            if let Some(pause) = pause {
-                std::thread::sleep(pause.min(HEARTBEAT));
-            }
-        }
     }
 
     /// Runs blocking work on another thread, unless the kernel has stopped by then.

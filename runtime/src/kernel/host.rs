@@ -296,6 +296,10 @@ impl Host {
             }
             Event::HandOver => self.hand_over(now, effects),
             Event::Tick => self.tick(now, effects),
+            Event::BriefTick => {
+                let changed = self.beat(now, effects);
+                self.tick_essentials(changed, now, effects)
+            }
             Event::Disk(space) => self.disk_measured(space, now, effects),
             Event::Memory(reading) => {
                 self.memory_measured(reading, effects);
@@ -375,10 +379,17 @@ impl Host {
         self.schedule.is_crowded()
     }
 
+    /// Sends the heartbeat if it is due. Returns whether a host has become unreachable.
+    fn beat(&mut self, now: Time, effects: &mut Vec<Effect>) -> bool {
+        let (is_due, changed) = self.membership.tick(now);
+        effects.extend(is_due.then(|| Effect::Heartbeat(self.heartbeat())));
+        self.schedule.has_chores |= is_due;
+        changed
+    }
+
     fn tick(&mut self, now: Time, effects: &mut Vec<Effect>) -> Result<(), Fatal> {
-        let (beat, changed) = self.membership.tick(now);
-        if beat {
-            effects.push(Effect::Heartbeat(self.heartbeat()));
+        let changed = self.beat(now, effects);
+        if std::mem::take(&mut self.schedule.has_chores) {
             self.follow_version(effects)?;
             self.end_orphans(now, effects)?;
             let attended = self.next_attended(now);
@@ -394,15 +405,25 @@ impl Host {
             self.tend_leaders(&attended, now, effects)?;
             self.tend_stores(now, effects);
         }
+        self.tick_essentials(changed, now, effects)?;
+        for server in self.schedule.due(now) {
+            self.visit(server, now, effects, Replica::tick)?;
+        }
+        Ok(())
+    }
+
+    fn tick_essentials(
+        &mut self,
+        changed: bool,
+        now: Time,
+        effects: &mut Vec<Effect>,
+    ) -> Result<(), Fatal> {
         if changed {
             self.hosts_changed(now, effects)?;
         }
         if self.is_crowded() {
             // Every membership change depends on the directory, so it does not queue for its ticks.
             self.visit(ServerId::DIRECTORY, now, effects, Replica::tick)?;
-        }
-        for server in self.schedule.due(now) {
-            self.visit(server, now, effects, Replica::tick)?;
         }
         Ok(())
     }

@@ -237,11 +237,9 @@ impl Driver {
         }
         let mut waiting = waiting.into_iter();
         while waiting.len() > 0 && !self.ending.is_over() {
+            let mut is_overdue = false;
             ready.extend(self.handle(|host, now, effects| {
-                // The lock is not fair, so the timer thread may be waiting for it.
-                if now.since(host.heartbeat_due()) > HEARTBEAT / 2 {
-                    self.tick(host, now, effects);
-                }
+                is_overdue = now.since(host.heartbeat_due()) > HEARTBEAT / 2;
                 while let Some(events) = waiting.next() {
                     events(host, now, effects);
                     if waiting.len() > 0 && self.clock.now().since(now) > ROUND_MAX {
@@ -249,6 +247,10 @@ impl Driver {
                     }
                 }
             }));
+            if is_overdue {
+                // The lock is not fair, so the timer thread may be waiting for it.
+                ready.extend(self.tick());
+            }
         }
         true
     }

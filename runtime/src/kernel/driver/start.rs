@@ -380,6 +380,7 @@ fn driver(
         limits,
         disk_reserve,
         pool: super::pool::Pool::new(runtime.handle().clone()),
+        rest: Default::default(),
         gauge: Arc::new(gauge),
         encodings: Arc::default(),
         turns: Turns::new(available_parallelism().map_or(1, NonZero::get)),

@@ -54,6 +54,8 @@ pub enum Event<'a> {
     ClientLeft(ClientId),
     /// The time returned by [`Host::wake`](super::Host::wake) has been reached.
     Tick,
+    /// Like `Tick`, but only for the heartbeats between hosts and for the directory.
+    BriefTick,
     /// The space on the data folder's disk was measured.
     Disk(DiskSpace),
     /// The host's memory was measured.

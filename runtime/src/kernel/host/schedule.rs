@@ -67,6 +67,8 @@ pub(super) struct Schedule {
     disturbed: BTreeSet<(Urgency, ServerId)>,
     /// The start of each turn.
     turns: BTreeMap<ServerId, Time>,
+    /// Whether the periodic work of the last heartbeat has yet to be done.
+    pub has_chores: bool,
 }
 
 impl Schedule {
