@@ -1,7 +1,7 @@
 //! A cluster recovers once an overload has ended. These tests have their own target and take turns,
 //! because other tests would distort the measurements.
 
-use cmsl_harness::{Hosts, Signal, until, until_within};
+use cmsl_harness::{Hosts, Signal, until_within};
 use cmsl_runtime::client::{Client, ServerSpec};
 use cmsl_runtime::identity::{Replication, ServerId};
 use cmsl_runtime::status;
@@ -15,6 +15,8 @@ use std::sync::Mutex;
 use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
 use std::{fs, thread};
+
+const MINUTE: Duration = Duration::from_secs(60);
 
 static ALONE: Mutex<()> = Mutex::new(());
 
@@ -52,8 +54,8 @@ fn on_a_third_of_a_core(cluster: &Hosts, work: impl FnOnce()) {
 }
 
 /// Waits until all replicas are quiet and have no timers. Returns the number of leader changes.
-fn await_quiet(cluster: &Hosts) -> u64 {
-    until("quiet servers", || {
+fn await_quiet(cluster: &Hosts, patience: Duration) -> u64 {
+    until_within(patience, "quiet servers", || {
         thread::sleep(Duration::from_secs(2));
         let mut views = status::ask(&cluster.addresses).ok()?.servers;
         views.retain(|view| view.about.server != ServerId::DIRECTORY);
@@ -91,7 +93,7 @@ fn thousand_busy_servers_recover(protocol: Replication) {
         servers.extend(client.create(&spec).unwrap());
         thread::sleep(Duration::from_millis(400));
     }
-    let before = await_quiet(&cluster);
+    let before = await_quiet(&cluster, MINUTE);
     on_a_third_of_a_core(&cluster, || {
         let (began, mut calls) = (Instant::now(), 0);
         while began.elapsed() < Duration::from_secs(10) {
@@ -105,7 +107,7 @@ fn thousand_busy_servers_recover(protocol: Replication) {
             });
         }
         eprintln!("ten more calls took {:.1?}", ended.elapsed());
-        let changes = await_quiet(&cluster) - before;
+        let changes = await_quiet(&cluster, MINUTE) - before;
         eprintln!(
             "quiet after {:.1?}, {changes} leader changes",
             ended.elapsed()
@@ -139,6 +141,7 @@ fn timers_that_are_overdue_at_a_restart_all_run() {
     hosts.start_all(&program);
     (0..3).for_each(|host| hosts.wait_until_listening(host));
     let began = Instant::now();
-    on_a_third_of_a_core(&hosts, || _ = await_quiet(&hosts));
+    // Unlike `cluster-program`, this program is never optimised, which makes the hosts far slower still.
+    on_a_third_of_a_core(&hosts, || _ = await_quiet(&hosts, 5 * MINUTE));
     eprintln!("all timers had run after {:.1?}", began.elapsed());
 }

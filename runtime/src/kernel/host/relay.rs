@@ -37,7 +37,6 @@ impl Host {
         effects: &mut Vec<Effect>,
     ) -> Result<(), Fatal> {
         for (server, what) in std::mem::take(&mut self.for_host) {
-            let is_damaged = self.incidents.servers().any(|it| it == server);
             match what {
                 ForHost::Proposal(proposal) => {
                     let call = DirectoryCall::Regroup(server, proposal.to_vec());
@@ -45,9 +44,6 @@ impl Host {
                 }
                 ForHost::Damaged(why) => self.note_damage(server, why, effects),
                 ForHost::DirectoryVotes { again } => self.has_directory_recovered = again,
-                // A damaged replica has logged its own reason, and is repaired only once it has read the state.
-                ForHost::Wrong(host, _) if host == self.options.me && is_damaged => {}
-                ForHost::Repaired(_) if is_damaged => {}
                 ForHost::Wrong(host, log_index) => {
                     let name = self.name_of(host).to_owned();
                     let (whose, advice) = match host == self.options.me {

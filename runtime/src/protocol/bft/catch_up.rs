@@ -220,15 +220,6 @@ impl Bft {
             .is_some_and(|at| self.now.since(at) < IN_USE)
     }
 
-    /// Replaces a state that the host has found to be damaged.
-    pub(super) fn repair(&mut self, out: &mut Vec<Output>) {
-        if self.checkpoints.wrong_at().is_none() {
-            self.distrust_state(self.checkpoints.stable_index(), out);
-        }
-        // All replicas are asked, because a new checkpoint needs the request of t + 1.
-        self.send(self.others(), Payload::WantManifest, out);
-    }
-
     pub(super) fn send_manifest(&mut self, to: ReplicaId, out: &mut Vec<Output>) {
         self.renew_checkpoint_for(to, out);
         if let Some(stable) = &self.checkpoints.stable {
@@ -341,7 +332,7 @@ impl Bft {
         let summary = checkpoint.summary;
         let signature = self.sign(Subject::Checkpoint(summary));
         checkpoint.signatures.insert(0, (me, signature));
-        if self.checkpoints.wrong_at().is_some() {
+        if self.checkpoints.finding.is_some_and(|it| !it.is_repaired) {
             out.push(Output::Repaired { log_index });
         }
         let configuration = snapshot.executed.configuration.clone();

@@ -46,6 +46,8 @@ pub(super) struct Checkpoints {
     pub former: Option<Own>,
     /// The latest checkpoint at which this replica's state was wrong.
     pub finding: Option<Finding>,
+    /// While the host reports the state as damaged: the earliest checkpoint that can replace it.
+    pub damaged_at: Option<LogIndex>,
 }
 
 impl Own {
@@ -73,7 +75,7 @@ impl Checkpoints {
     /// Returns the log index at which this replica's state was wrong, until it is repaired.
     pub fn wrong_at(&self) -> Option<LogIndex> {
         let open = self.finding.filter(|it| !it.is_repaired);
-        open.map(|it| LogIndex(it.log_index))
+        open.map(|it| LogIndex(it.log_index)).or(self.damaged_at)
     }
 
     pub fn is_hashing(&self) -> bool {
@@ -93,7 +95,7 @@ impl Checkpoints {
             self.certified = Some(stable.checkpoint.clone());
         }
         (self.hashing, self.stable) = (None, Some(stable));
-        self.finding = self.finding.map(Finding::repaired);
+        (self.finding, self.damaged_at) = (self.finding.map(Finding::repaired), None);
         self.pending.clear();
     }
 }
@@ -318,6 +320,18 @@ impl Bft {
             replica_id,
             log_index,
         });
+    }
+
+    /// Like `distrust_state`, for a state that the host has found to be damaged. That is no finding,
+    /// because the replica has signed nothing wrong.
+    pub(super) fn repair(&mut self, out: &mut Vec<Output>) {
+        if self.checkpoints.wrong_at().is_none() {
+            self.checkpoints.damaged_at = Some(self.checkpoints.stable_index());
+            self.checkpoints.pending.clear();
+            self.executor.cancel(out);
+        }
+        // All replicas are asked, because a new checkpoint needs the request of t + 1.
+        self.send(self.others(), Payload::WantManifest, out);
     }
 
     /// Replaces the log with a certified snapshot of this replica.
