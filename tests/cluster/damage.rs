@@ -431,3 +431,22 @@ fn stopped_replica_is_reported_by_compact_and_deleted_with_its_server() {
             .then_some(())
     });
 }
+
+#[test]
+fn folder_that_is_moved_away_from_running_hosts_can_be_put_back() {
+    let mut scene = Scene::new(Replication::Executive, true);
+    append(&mut scene.client, scene.server, POISON);
+    let away = |scene: &Scene, host| scene.cluster.data(host).with_extension("away");
+    (0..3).for_each(|host| fs::rename(scene.folder(host), away(&scene, host)).unwrap());
+    let compaction = scene.begin(&["compact"]);
+    until("a host to exit", || {
+        (0..3).find(|host| !scene.cluster.is_running(*host))
+    });
+    drop(compaction);
+    scene.cluster.kill_all();
+    for host in 0..3 {
+        fs::rename(away(&scene, host), scene.folder(host)).unwrap();
+        scene.cluster.restart(host);
+    }
+    scene.assert_repaired();
+}

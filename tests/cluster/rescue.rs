@@ -187,3 +187,26 @@ fn restored_cluster_keeps_its_cluster_version() {
         (versions.active == versions.supported).then_some(())
     });
 }
+
+#[test]
+fn rescue_takes_the_log_of_a_diverged_replica() {
+    let (mut cluster, mut client, server) = with_ledger();
+    append(&mut client, server, 1);
+    cluster.converged(server, 3);
+    operate(&cluster, "compact", &[0], 0);
+    cluster.kill(1);
+    append(&mut client, server, 2);
+    cluster.kill_all();
+    fs::write(
+        cluster
+            .data(2)
+            .join(format!("server-{}/diverged", server.0)),
+        "",
+    )
+    .unwrap();
+    assert_has(
+        &operate(&cluster, "rescue saved", &[1, 2], 0),
+        "only the log",
+    );
+    assert_eq!(restored(&cluster, &[server]), [[1, 2]]);
+}

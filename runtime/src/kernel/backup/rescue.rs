@@ -66,6 +66,7 @@ fn write(
         salvager: Salvager {
             program,
             authority: None,
+            version: folders.version(),
             assumes_unchanged,
         },
         offline: Offline {

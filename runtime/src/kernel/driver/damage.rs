@@ -61,7 +61,7 @@ impl Driver {
         }
     }
 
-    /// Stops the replica of a store whose files have vanished. Returns any other error, which must stop
+    /// Stops the replica of a store that has lost one of its files. Returns any other error, which must stop
     /// the host. Runs on the commit thread, so the shared log does not change meanwhile.
     pub(super) fn contain_failure(
         self: &Arc<Self>,
@@ -77,15 +77,13 @@ impl Driver {
         );
         let server = self.core().store_owners.get(&store).copied();
         let server = server.filter(|it| is_missing && *it != ServerId::DIRECTORY);
-        // The whole data folder may be gone.
-        let folder = self
-            .folder
-            .as_ref()
-            .filter(|it| it.path().join(log_name(ServerId::DIRECTORY)).is_dir());
-        let Some((server, folder)) = server.zip(folder) else {
+        let found = server.zip(self.folder.as_ref());
+        let Some((server, folder)) =
+            found.filter(|(it, folder)| folder.has_remains(&log_name(*it)))
+        else {
             return Err(error);
         };
-        folder.keep_shared_records(&log_name(server))?;
+        folder.postpone_replay(&log_name(server))?;
         self.dispatch(move |host, _, effects| host.lost_files(server, &error, effects));
         Ok(())
     }

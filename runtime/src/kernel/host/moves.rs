@@ -25,7 +25,8 @@ use std::time::Duration;
 pub(super) const TEND_AGAIN: Duration = Duration::from_millis(500);
 /// Maximum number of moves that begin in one interval. Each wakes a server and copies its state.
 const MOVES_MAX: usize = 32;
-/// Time after which a move that waits for memory is logged. All hosts have reported theirs by then.
+/// Time after which a move that waits for memory is logged, or tried again for balance.
+/// All hosts have reported their memory by then.
 const STARVED_AFTER: Duration = Duration::from_secs(3);
 
 /// The state of the directory leader's search for replicas that must move.
@@ -35,8 +36,8 @@ pub(super) struct Planning {
     requested: Time,
     /// Time of the last search, if it found nothing and neither the catalogue nor the hosts have changed.
     searched: Option<Time>,
-    /// Whether the hosts have been found to be as balanced as they can be, since the last change.
-    balanced: bool,
+    /// The time until which the hosts count as balanced, unless something changes.
+    balanced: Time,
     /// Time of the last report of a move, or request for a balancing one, unless the catalogue has changed
     /// since.
     awaited: Option<Time>,
@@ -52,7 +53,7 @@ impl Planning {
             // A new cluster must finalize its version before another host can join.
             requested: now - TEND_AGAIN,
             searched: None,
-            balanced: false,
+            balanced: Time::ZERO,
             awaited: None,
             last: ServerId::DIRECTORY,
             starved: None,
@@ -60,7 +61,7 @@ impl Planning {
     }
 
     pub fn invalidate(&mut self) {
-        (self.searched, self.balanced, self.awaited) = (None, false, None);
+        (self.searched, self.balanced, self.awaited) = (None, Time::ZERO, None);
     }
 }
 
@@ -235,7 +236,7 @@ impl Host {
 
     fn balancing_moves(&mut self, now: Time) -> Vec<DirectoryCall> {
         let needs_no_other = self.planning.searched.is_some();
-        if self.planning.balanced || !needs_no_other || !self.may_balance(now) {
+        if now < self.planning.balanced || !needs_no_other || !self.may_balance(now) {
             return Vec::new();
         }
         let calls = {
@@ -246,7 +247,14 @@ impl Host {
                 ..self.cluster_view(catalogue, now)
             })
         };
-        self.planning.balanced = calls.is_empty();
+        if calls.is_empty() {
+            let wanted = balance::next_moves(&self.cluster_view(&self.shared().committed, now));
+            self.planning.balanced = if wanted.is_empty() {
+                Time::NEVER
+            } else {
+                now + STARVED_AFTER
+            };
+        }
         calls
     }
 

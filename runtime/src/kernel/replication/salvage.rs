@@ -18,6 +18,8 @@ pub(in crate::kernel) struct Salvager {
     pub authority: Option<Arc<Authority>>,
     /// Whether the operator has declared that this program has the source code that the hosts ran.
     pub assumes_unchanged: bool,
+    /// The finalized cluster version.
+    pub version: u16,
 }
 
 impl Salvager {
@@ -50,13 +52,14 @@ impl Salvager {
                     has_terms: record.has_terms,
                     settings: Settings::default(),
                 };
-                bft::salvage(remnants, &config, |named| {
+                let build = |named| {
                     if self.assumes_unchanged {
                         named
                     } else {
                         config.build
                     }
-                })
+                };
+                bft::salvage(remnants, &config, build, self.version)
             }
         }
     }

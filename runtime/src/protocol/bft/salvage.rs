@@ -44,8 +44,8 @@ struct Held {
 
 struct Entries {
     config: Config,
-    /// Whether an earlier release executed the entries, whose rules then apply.
-    is_of_earlier_release: bool,
+    /// If another build executed the entries: the cluster version whose rules it presumably followed.
+    version: Option<u16>,
     base: Snapshot,
     entries: Vec<Entry>,
     pool: Arc<Pool>,
@@ -57,11 +57,12 @@ pub(crate) fn unverified_state(snapshot: &Part) -> Option<Part> {
 }
 
 /// `config.authority` must have only configurations that the operator has signed. `build` returns the id
-/// of this build, given the one that a configuration names.
+/// of this build, given the one that a configuration names. `version` is that of the data folders.
 pub(crate) fn salvage(
     remnants: &[Remnant],
     config: &Config,
     build: impl Fn(u64) -> u64,
+    version: u16,
 ) -> Salvage {
     let (mut salvage, mut pool, mut snapshots) = (Salvage::default(), Pool::default(), Vec::new());
     for remnant in remnants {
@@ -101,7 +102,7 @@ pub(crate) fn salvage(
                 build,
                 ..config.clone()
             },
-            is_of_earlier_release: build != config.build,
+            version: (build != config.build).then_some(version),
             entries: pool.certified_after(&base.executed, &notary),
             pool: Arc::clone(&pool),
             base,
@@ -262,13 +263,13 @@ impl History for Entries {
             if is_done {
                 withhold_execution(&mut out);
             }
-            for output in out.iter_mut().filter(|_| self.is_of_earlier_release) {
+            for output in &mut out {
                 if let Output::Execute {
                     stamped: Some(stamped),
                     ..
                 } = output
                 {
-                    stamped.version = crate::identity::VERSION_MIN;
+                    stamped.version = self.version.unwrap_or(stamped.version);
                 }
             }
             match driver.perform(&mut out)? {

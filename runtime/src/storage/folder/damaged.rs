@@ -79,18 +79,15 @@ impl Folder {
         removed.map_err(|error| StorageError::io("remove", disk.describe(DIVERGED), &error))
     }
 
-    /// Saves the records that a failed log has only in the shared log, in case its files come back. If
-    /// there is no place for them, the replica's data is recorded as stale.
-    pub(crate) fn keep_shared_records(&self, name: &str) -> Result<(), StorageError> {
-        match self.path.join(name).is_dir() {
-            true => self.postpone_replay(name),
-            false => self.votes(name, false),
-        }
+    /// Whether enough of a log remains that opening it reports damage. Otherwise the replica would be
+    /// recorded as lost, and putting its files back would not help.
+    pub(crate) fn has_remains(&self, name: &str) -> bool {
+        super::has_log(&self.path.join(name), &self.descriptors) == Ok(true)
     }
 
     /// Copies the shared log into the folder of a replica whose own log is too damaged to take its
     /// records. The shared log can then be emptied for the other replicas.
-    pub(super) fn postpone_replay(&self, name: &str) -> Result<(), StorageError> {
+    pub(crate) fn postpone_replay(&self, name: &str) -> Result<(), StorageError> {
         let (log, from) = (self.path.join(name), self.path.join(SHARED));
         let to = log.join(SHARED);
         let copied = if to.exists() {

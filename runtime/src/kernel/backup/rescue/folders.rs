@@ -82,6 +82,13 @@ impl Folders {
         errors.map(ToString::to_string).collect()
     }
 
+    pub fn version(&self) -> u16 {
+        self.hosts
+            .iter()
+            .map(|(it, _)| it.version)
+            .fold(crate::identity::VERSION_MIN, u16::max)
+    }
+
     pub fn servers(&self) -> BTreeSet<ServerId> {
         let replicas = self.hosts.iter().flat_map(|(_, it)| it.replicas());
         replicas.flat_map(u64::try_from).map(ServerId).collect()
@@ -97,16 +104,22 @@ impl Folders {
             );
         }
         copies.sort_by_key(|(_, copy)| !copy.is_whole);
-        if copies.iter().any(|(_, it)| it.is_whole && !it.has_diverged) {
-            copies.retain(|(_, it)| !it.has_diverged);
-        }
-        for (host, copy) in copies {
-            found.damage.extend(copy.has_diverged.then(|| {
-                format!(
-                    "may be wrong: the state in {} had diverged from the majority",
-                    copy.path.display()
-                )
-            }));
+        let has_healthy = copies.iter().any(|(_, it)| it.is_whole && !it.has_diverged);
+        for (host, mut copy) in copies {
+            let what = format!(
+                "the state in {} had diverged from the majority",
+                copy.path.display()
+            );
+            if copy.has_diverged && !has_healthy {
+                found.damage.push(format!("may be wrong: {what}"));
+            } else if copy.has_diverged && copy.recovered.snapshot.take().is_some() && copy.is_whole
+            {
+                // The commands are right, and may be the only trace of an answered call.
+                found.damage.push(format!(
+                    "{what}, so only the log after its snapshot was used"
+                ));
+                copy.is_whole = false;
+            }
             found.whole.extend(copy.is_whole.then_some(HostId(host)));
             found.damage.extend(copy.damage.map(|why| why.to_string()));
             found.remnants.push(Remnant {
