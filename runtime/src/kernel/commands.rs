@@ -32,6 +32,7 @@ use arguments::{NotRun, is_set, required, value, values};
 pub use blob::{BlobAction, BlobCommand, blob};
 use clap::ArgMatches;
 pub use configure::{Configure, Introduced, configure, first_configuration};
+pub(crate) use discard::obstacles_to_removal;
 pub use discard::{Discard, discard};
 pub use error::CommandError;
 pub use finalize::finalize;

@@ -345,7 +345,10 @@ impl Memory {
                 "memory is nearly full, and this host will be killed if its servers keep growing",
             ),
         };
-        let largest = self.by_size.last().filter(|_| self.pressure > before);
+        let largest = self
+            .by_size
+            .last()
+            .filter(|it| self.pressure > before && it.0 >= LISTED_BYTES_MIN);
         let advice = largest.map_or_else(String::new, |(bytes, server)| {
             let size = size_text(*bytes);
             format!(

@@ -175,7 +175,9 @@ fn kernel(program: &'static Program, arguments: &[String]) -> i32 {
             finish("kernel remove", commands::discard(&data, &what).map(line))
         }
         Command::Remove { name, data } => {
-            finish("kernel remove", commands::remove(&data, &name).map(|()| 0))
+            let advise =
+                |()| help::print(&commands::obstacles_to_removal(&data, &name).unwrap_or_default());
+            finish("kernel remove", commands::remove(&data, &name).map(advise))
         }
         Command::Status { data, shown } => {
             let status = commands::status(&data, shown);

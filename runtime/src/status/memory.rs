@@ -111,7 +111,10 @@ impl MemorySpace {
         match self.pressure {
             MemoryPressure::Normal => format!(", memory {used} of {limit}"),
             MemoryPressure::Low => format!(", low on memory: {self}"),
-            MemoryPressure::Short | MemoryPressure::Critical => {
+            MemoryPressure::Critical => {
+                format!(", refuses growth and postpones timers for lack of memory: {self}")
+            }
+            MemoryPressure::Short => {
                 format!(", refuses growth for lack of memory: {self}")
             }
         }

@@ -1,4 +1,4 @@
-//! The forms of `kernel remove` that delete data.
+//! The forms of `kernel remove` that delete data, and the advice to use them.
 
 use super::arguments::is_set;
 use super::running::{ask, contact};
@@ -6,6 +6,7 @@ use super::{CommandError, owner_here, positional};
 use crate::call::directory::DirectoryCall;
 use crate::kernel::directory::NUMBERED_MOVES;
 use crate::kernel::remedies::status_of;
+use crate::status::Availability;
 use clap::ArgMatches;
 use std::path::Path;
 
@@ -72,4 +73,25 @@ pub fn discard(data: &Path, what: &Discard) -> Result<String, CommandError> {
             )
         }
     }
+}
+
+/// Returns a line for each unavailable server that keeps this host from leaving.
+pub(crate) fn obstacles_to_removal(data: &Path, name: &str) -> Option<String> {
+    let cluster = contact(&owner_here(data).ok()?.0).ok()?;
+    let status = status_of(&cluster, &cluster.access()).ok()?;
+    let host = status.hosts.iter().find(|host| host.name == name)?.id;
+    let views = status.servers.iter().filter(|it| {
+        it.availability == Availability::Unavailable && it.about.hosts.contains(&host)
+    });
+    let lines = views.map(|view| {
+        let advice = match view.about.durable {
+            true => "start its hosts, or delete it",
+            false => "if its state is lost, delete it or use --discard-in-memory",
+        };
+        format!(
+            "{name} cannot leave while {} is unavailable; {advice}\n",
+            view.title()
+        )
+    });
+    Some(lines.collect())
 }

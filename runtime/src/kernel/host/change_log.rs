@@ -132,7 +132,9 @@ impl Host {
             .copied()
             .collect();
         let before = std::mem::replace(&mut noticed.heard, heard);
-        let lost = before.difference(&noticed.heard);
+        let lost = before
+            .difference(&noticed.heard)
+            .filter(|it| self.peers.contains_key(it));
         let lost = lost.map(|host| format!("host {} is unreachable", self.name_of(*host)));
         let found = noticed.heard.difference(&before);
         let found = found.map(|host| {
