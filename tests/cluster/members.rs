@@ -264,10 +264,48 @@ fn servers_in_memory_leave_a_removed_host_or_are_discarded() {
     cluster.kill(2);
     cluster.kill(1);
     cluster.restart(1);
+    let blocked = cmsl_tests::run(kernel(&[
+        "remove",
+        "host2",
+        "--data",
+        data.to_str().unwrap(),
+    ]));
+    assert!(
+        blocked.stdout.contains("--discard-in-memory"),
+        "{}",
+        blocked.stderr
+    );
     remove(&["host2", "--discard-in-memory"], 1);
     assert!(view(&first, lost).is_none());
     remove(&["--moved-replicas"], 1);
     assert_eq!(all(&mut Client::connect(&first).unwrap(), moved), [7]);
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn server_in_memory_survives_a_rolling_restart() {
+    for hosts in [3, 4] {
+        let mut cluster = Cluster::start(hosts);
+        cluster.wait_until_connected();
+        let mut client = cluster.client();
+        let spec = ServerSpec {
+            durable: false,
+            ..ledger(3)
+        };
+        let server = client.create(&spec).unwrap()[0];
+        crate::rescue::operate(&cluster, "finalize", &[0], 0);
+        for round in 0..6 {
+            let host = round % hosts;
+            append(&mut client, server, round as u64);
+            cluster.kill(host);
+            cluster.restart(host);
+            until("a ready host", || {
+                let status = status::ask(&cluster.addresses).ok()?;
+                status.lacks(HostId(host as u16)).is_none().then_some(())
+            });
+        }
+        assert_eq!(all(&mut client, server), [0, 1, 2, 3, 4, 5]);
+    }
 }
 
 /// A peer whose name does not resolve yet must not prevent other hosts from starting.

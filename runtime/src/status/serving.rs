@@ -50,7 +50,10 @@ impl ClusterStatus {
         // the only one: a restart has lost those for good.
         let is_here = |server: &&ServerView| {
             let ServerStatus { hosts, durable, .. } = &server.about;
-            let rejoins = hosts.len() > 1 && server.about.protocol.quorum() != Quorum::Majority;
+            let is_replaced = server.availability != Availability::Unavailable
+                && self.cluster_version() >= Some(4);
+            let rejoins = hosts.len() > 1
+                && (server.about.protocol.quorum() != Quorum::Majority || is_replaced);
             hosts.contains(&host) && (*durable || rejoins)
         };
         if self.byzantine.is_some() && self.servers.is_empty() {

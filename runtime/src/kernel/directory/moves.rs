@@ -29,8 +29,14 @@ impl Directory {
         let mut moves = self.live.moves_or_first(entry);
         let is_free = |it: &HostId| !entry.hosts.contains(it) && self.live.members().stays(*it);
         let goes = instead_of.is_none_or(|host| entry.hosts.contains(&host));
+        let has_forgotten = |host| {
+            let incarnation = self.incarnation(host).filter(|_| self.live.numbers_moves());
+            entry.hosts.len() > 2
+                && incarnation.is_some_and(|it| !entry.policy().has_replica(entry, host, it))
+        };
+        let has_surplus = entry.hosts.len() > moves.replicas.into();
         let comes = match hosts {
-            [] => instead_of.is_some() && entry.hosts.len() > moves.replicas.into(),
+            [] => instead_of.is_some_and(|host| has_surplus || has_forgotten(host)),
             _ => hosts.iter().all(is_free),
         };
         if !goes || !comes || self.live.must_await_move(entry) {

@@ -1,7 +1,7 @@
 //! The responses of a host that has no replica of the server that a client asks for.
 
 use super::Host;
-use crate::identity::HostId;
+use crate::identity::{HostId, ServerId};
 use crate::kernel::directory::Entry;
 use crate::message::{Refusal, ServerRequest, ToClient};
 
@@ -23,6 +23,13 @@ impl Host {
         let shared = self.shared();
         let entry = shared.committed.entry(server);
         let refusal = match entry {
+            // A replica that is being added may already have the state.
+            Some(entry)
+                if entry.hosts.len() < shared.committed.replicas(entry).into()
+                    && !entry.durable =>
+            {
+                None
+            }
             Some(entry) => self.is_lost(entry).then_some(Refusal::StateLost),
             None => shared.committed.is_gone(server).then_some(Refusal::Deleted),
         };
@@ -48,9 +55,16 @@ impl Host {
             _ => 0,
         };
         let has_restarted = entry.hosts.contains(&me) && !self.has_replica(entry);
+        // An outdated entry may list replicas that have been replaced since.
+        let is_current = self
+            .replicas
+            .get(&ServerId::DIRECTORY)
+            .is_none_or(|directory| {
+                directory.serving_host().is_some() && directory.protocol_status().behind == 0
+            });
         match entry.hosts == [me] {
             true => has_restarted || self.lost.contains(&entry.id),
-            false => has_restarted && entry.policy().is_lost(entry, &incarnation),
+            false => has_restarted && is_current && entry.policy().is_lost(entry, &incarnation),
         }
     }
 }
@@ -60,7 +74,7 @@ mod tests {
     use super::*;
     use crate::call::directory::ServerSpec;
     use crate::clock::Time;
-    use crate::identity::{RequestId, ServerId};
+    use crate::identity::RequestId;
     use crate::kernel::directory::Change;
     use crate::kernel::host::testing::first_of_four;
     use crate::kernel::membership::ProgramId;

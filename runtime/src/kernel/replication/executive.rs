@@ -68,6 +68,14 @@ impl Record {
     }
 }
 
+/// Whether a host has lost its replica of a server in memory by a restart.
+fn has_forgotten(host: HostId, entry: &Entry, cluster: &ClusterView<'_>) -> bool {
+    let incarnation = cluster.detector.incarnation(host);
+    cluster.is_reachable(host)
+        && incarnation != 0
+        && !entry.policy().has_replica(entry, host, incarnation)
+}
+
 pub(super) fn requirements(spec: &ServerSpec) -> Requirements {
     let least = spec.tolerance.saturating_mul(2).saturating_add(1);
     Requirements {
@@ -170,11 +178,12 @@ impl Policy for Record {
                 instead_of,
             });
         }
-        let must_move = |host: &HostId| match entry.durable {
-            true => is_gone(host),
-            false => catalogue.numbers_moves() && catalogue.members().is_leaving(*host),
-        };
-        let instead_of = entry.hosts.iter().copied().find(must_move);
+        let hosts = entry.hosts.iter().copied();
+        let mut movable = hosts.filter(|_| entry.durable || catalogue.numbers_moves());
+        let forgotten = movable
+            .clone()
+            .find(|it| has_forgotten(*it, entry, cluster));
+        let instead_of = forgotten.or_else(|| movable.find(is_gone));
         let wanted = match instead_of {
             Some(_) => 1,
             None => usize::from(catalogue.replicas(entry)) - entry.hosts.len(),
@@ -207,7 +216,8 @@ impl Policy for Record {
             }
         }
         hosts.truncate(wanted);
-        (!hosts.is_empty()).then_some(DirectoryCall::Move {
+        // Without a spare host, a forgotten replica is removed, and the next move adds it again.
+        (!hosts.is_empty() || forgotten.is_some()).then_some(DirectoryCall::Move {
             server: entry.id,
             hosts,
             instead_of,
@@ -284,7 +294,7 @@ fn is_futile(pending: &PendingMove, entry: &Entry, cluster: &ClusterView<'_>) ->
         !cluster.stays(host) || cluster.is_lost(host) || has_restarted
     };
     match pending.hosts[..] {
-        [] => cluster.surplus(entry) != pending.instead_of,
+        [] => entry.durable && cluster.surplus(entry) != pending.instead_of,
         _ => pending.hosts.iter().any(is_gone),
     }
 }

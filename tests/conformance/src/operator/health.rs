@@ -23,8 +23,7 @@ fn exercise(server: &str) -> Request {
 }
 
 impl Operator {
-    /// Returns the status of the cluster without the volatile servers, whose lost replicas never
-    /// return.
+    /// Returns the status of the cluster without the volatile servers, which may have lost their state.
     pub(crate) fn status(&self) -> ClusterStatus {
         let mut status = self.cluster.status();
         status.servers.retain(|view| view.about.durable);

@@ -147,7 +147,7 @@ impl Operator {
         })
     }
 
-    /// Replaces the volatile server with a new one, because lost replicas of it never return.
+    /// Replaces the volatile server with a new one, because it may have lost its state.
     pub(crate) fn renew_volatile(&mut self) -> Step {
         if self.protocol.is_byzantine() {
             return Ok(());
