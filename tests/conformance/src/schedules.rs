@@ -94,6 +94,6 @@ fn hosts_can_be_stopped_in_turn() {
 }
 
 #[test]
-fn replicas_lost_from_memory_count_against_the_tolerance() {
-    assert_eq!(injected(STOPPED, "volatile"), 1);
+fn server_in_memory_regains_its_tolerance_after_each_restart() {
+    assert_eq!(injected(STOPPED, "volatile"), 3);
 }
