@@ -186,7 +186,11 @@ fn plan<'a>(
     let (mut losses, mut obstacles, mut advice) = (Vec::new(), String::new(), BTreeSet::new());
     let servers = status.servers.iter();
     for view in servers.filter(|view| view.about.server != ServerId::DIRECTORY) {
-        let reports = reports(view);
+        // The remaining replicas of a lost server in memory could never drop anything.
+        let is_lost = !view.about.durable
+            && !view.about.protocol.all_execute()
+            && 2 * view.replicas.len() <= view.about.hosts.len();
+        let reports = if is_lost { Vec::new() } else { reports(view) };
         if program.class(&view.about.class).is_none() {
             losses.push((view, Loss::Server));
         } else if let Some(obstacle) = reports.iter().find(|it| it.surplus.is_empty()) {
