@@ -339,15 +339,15 @@ fn debugger_steps_forwards_and_backwards() {
         "{forwards}"
     );
     assert!(
-        moments[1].contains("shop 1, log index 1: shop, request 1 of session"),
+        moments[2].contains("shop 1, log index 1: shop, request 1 of session"),
         "{forwards}"
     );
     assert!(
-        moments[4].contains("shop 1, log index 4: offer, request 3 of session"),
+        moments[4].contains("shop 1, log index 3: offer, request 2 of session"),
         "{forwards}"
     );
     let call = "main → shop 1: offer (1.5) returns; sold = {1: false, 2: true} (was {1: false})";
-    assert!(views(&forwards, 4)[0].contains(call), "{forwards}");
+    assert!(views(&forwards, 5)[0].contains(call), "{forwards}");
     // The state is shown with the names from the source. The leader has it first, and the followers
     // apply it later.
     let state = "{ name = \"x & y\", first = #2, sold = {1: false, 2: true}, is = CLOSED }";
@@ -394,9 +394,9 @@ fn debugger_stops_at_the_end_of_the_run() {
         over.contains("unknown command \"what\"; the commands are:"),
         "{over}"
     );
-    assert_eq!(views(&over, 8).len(), 1, "{over}");
+    assert_eq!(views(&over, 10).len(), 1, "{over}");
     assert!(
-        views(&over, 9)[0].contains("the run has finished"),
+        views(&over, 11)[0].contains("the run has finished"),
         "{over}"
     );
 }

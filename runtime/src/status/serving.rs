@@ -51,7 +51,7 @@ impl ClusterStatus {
         let is_here = |server: &&ServerView| {
             let ServerStatus { hosts, durable, .. } = &server.about;
             let is_replaced = server.availability != Availability::Unavailable
-                && self.cluster_version() >= Some(4);
+                && self.answered.iter().any(|(_, it)| it.versions.active >= 4);
             let rejoins = hosts.len() > 1
                 && (server.about.protocol.quorum() != Quorum::Majority || is_replaced);
             hosts.contains(&host) && (*durable || rejoins)

@@ -205,7 +205,18 @@ impl Policy for Record {
             .iter()
             .filter(|host| !is_gone(host) && cluster.is_spare(entry, **host));
         let mut hosts: Vec<HostId> = spares.copied().collect();
-        hosts.sort_by_cached_key(|host| cluster.rank(entry, *host));
+        // A forgotten replica is removed, and the next move adds it to the same host. That host is thus
+        // not ready until the server can survive the restart of another.
+        hosts.retain(|_| forgotten.is_none());
+        let returns = |host| !entry.durable && catalogue.is_former(entry.id, host);
+        let returning = cluster.hosts.iter().filter(is_reachable);
+        let returning =
+            returning.filter(|it| returns(**it) && !is_gone(it) && !entry.hosts.contains(it));
+        if instead_of.is_none() && returning.count() >= wanted {
+            // Such a host is no spare until it has reported its memory.
+            hosts.retain(|host| returns(*host));
+        }
+        hosts.sort_by_cached_key(|host| (!returns(*host), cluster.rank(entry, *host)));
         if instead_of.is_none() && hosts.len() < wanted {
             // There are too few hosts to add all missing replicas, so keep the total odd. An even
             // total, such as 4, tolerates no more failures than 3, but has more hosts that can
@@ -216,7 +227,6 @@ impl Policy for Record {
             }
         }
         hosts.truncate(wanted);
-        // Without a spare host, a forgotten replica is removed, and the next move adds it again.
         (!hosts.is_empty() || forgotten.is_some()).then_some(DirectoryCall::Move {
             server: entry.id,
             hosts,
