@@ -29,27 +29,47 @@ const PATIENCE: Duration = Duration::from_secs(2);
 pub type Permit = OwnedSemaphorePermit;
 
 pub struct Capacity {
-    calls: Arc<Semaphore>,
-    servers: Shares,
-    transfers: Arc<Semaphore>,
-    transferring: Shares,
-    lookups: Arc<Semaphore>,
-    stores: Shares,
+    calls: Limit,
+    transfers: Limit,
+    lookups: Limit,
     memory: Arc<Semaphore>,
 }
 
-/// A semaphore for each server that is in use.
-#[derive(Default)]
-struct Shares(Mutex<BTreeMap<ServerId, Arc<Semaphore>>>);
+/// Limits the concurrent requests of one kind, in total and for each server.
+struct Limit {
+    total: Arc<Semaphore>,
+    /// A semaphore for each server that is in use.
+    shares: Mutex<BTreeMap<ServerId, Arc<Semaphore>>>,
+    share_max: usize,
+}
 
-impl Shares {
-    fn of(&self, server: ServerId, permits: usize) -> Arc<Semaphore> {
-        let mut servers = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if servers.len() >= 4 * CALLS_MAX && !servers.contains_key(&server) {
-            servers.retain(|_, it| Arc::strong_count(it) > 1);
+impl Limit {
+    fn new(total_max: usize, share_max: usize) -> Self {
+        Self {
+            total: Arc::new(Semaphore::new(total_max)),
+            shares: Mutex::default(),
+            share_max,
         }
-        let new = || Arc::new(Semaphore::new(permits));
-        Arc::clone(servers.entry(server).or_insert_with(new))
+    }
+
+    fn share(&self, server: ServerId) -> Arc<Semaphore> {
+        let mut shares = self.shares.lock().unwrap_or_else(PoisonError::into_inner);
+        if shares.len() >= 4 * CALLS_MAX && !shares.contains_key(&server) {
+            shares.retain(|_, it| Arc::strong_count(it) > 1);
+        }
+        let new = || Arc::new(Semaphore::new(self.share_max));
+        Arc::clone(shares.entry(server).or_insert_with(new))
+    }
+
+    /// `of_one` and `of_all` name the requests in a refusal.
+    async fn admit(
+        &self,
+        server: ServerId,
+        of_one: &str,
+        of_all: &str,
+    ) -> Result<[Permit; 2], Problem> {
+        let own = acquire(self.share(server), of_one).await?;
+        Ok([own, acquire(Arc::clone(&self.total), of_all).await?])
     }
 }
 
@@ -84,42 +104,30 @@ async fn acquire(semaphore: Arc<Semaphore>, what: &str) -> Result<Permit, Proble
 impl Capacity {
     pub fn new() -> Self {
         Self {
-            calls: Arc::new(Semaphore::new(CALLS_MAX)),
-            servers: Shares::default(),
-            transfers: Arc::new(Semaphore::new(TRANSFERS_MAX)),
-            transferring: Shares::default(),
-            lookups: Arc::new(Semaphore::new(LOOKUPS_MAX)),
-            stores: Shares::default(),
+            calls: Limit::new(CALLS_MAX, CALLS_OF_ONE_MAX),
+            transfers: Limit::new(TRANSFERS_MAX, TRANSFERS_OF_ONE_MAX),
+            lookups: Limit::new(LOOKUPS_MAX, LOOKUPS_OF_ONE_MAX),
             memory: Arc::new(Semaphore::new(BODY_BYTES_MAX)),
         }
     }
 
     pub async fn call(&self, server: ServerId) -> Result<[Permit; 2], Problem> {
-        let share = self.servers.of(server, CALLS_OF_ONE_MAX);
-        let own = acquire(share, "running calls of this server").await?;
-        Ok([
-            own,
-            acquire(Arc::clone(&self.calls), "running calls").await?,
-        ])
+        self.calls
+            .admit(server, "running calls of this server", "running calls")
+            .await
     }
 
     /// Admits a request that moves few or none of a blob's bytes, and so does not wait for transfers.
     pub async fn lookup(&self, store: ServerId) -> Result<[Permit; 2], Problem> {
-        let share = self.stores.of(store, LOOKUPS_OF_ONE_MAX);
-        let own = acquire(share, "lookups in this blob store").await?;
-        Ok([
-            own,
-            acquire(Arc::clone(&self.lookups), "lookups of blobs").await?,
-        ])
+        self.lookups
+            .admit(store, "lookups in this blob store", "lookups of blobs")
+            .await
     }
 
     pub async fn transfer(&self, store: ServerId) -> Result<[Permit; 2], Problem> {
-        let share = self.transferring.of(store, TRANSFERS_OF_ONE_MAX);
-        let own = acquire(share, "transfers of this blob store").await?;
-        Ok([
-            own,
-            acquire(Arc::clone(&self.transfers), "transfers of blobs").await?,
-        ])
+        self.transfers
+            .admit(store, "transfers of this blob store", "transfers of blobs")
+            .await
     }
 
     /// Reserves the memory of a response body until it is sent.
