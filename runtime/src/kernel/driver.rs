@@ -132,6 +132,8 @@ pub(super) struct Driver {
     /// The configured reserve of free disk space, in bytes. `None` selects the default.
     disk_reserve: Option<u64>,
     pool: Arc<pool::Pool>,
+    /// The threads that open logs.
+    openers: Arc<pool::Pool>,
     rest: timer::Rest,
     gauge: Arc<memory::Gauge>,
     encodings: Arc<memory::Encodings>,
@@ -238,8 +240,12 @@ impl Driver {
 
     /// Runs blocking work on another thread, unless the kernel has stopped by then.
     fn in_background(&self, work: impl FnOnce() + Send + 'static) {
+        self.run_in(&self.pool, work);
+    }
+
+    fn run_in(&self, pool: &Arc<pool::Pool>, work: impl FnOnce() + Send + 'static) {
         let ending = Arc::clone(&self.ending);
-        self.pool.run(move || {
+        pool.run(move || {
             let _guard = thread::PanicGuard;
             if !ending.is_over() {
                 work();

@@ -195,7 +195,9 @@ impl Driver {
     fn open_in_background(self: &Arc<Self>, core: &Core, server: ServerId) {
         let in_memory = core.host.keeps_in_memory(server);
         let driver = Arc::clone(self);
-        self.in_background(move || driver.open(server, in_memory));
+        // The openers may all be waiting for room on the disk.
+        let pool = if in_memory { &self.pool } else { &self.openers };
+        self.run_in(pool, move || driver.open(server, in_memory));
     }
 
     pub(super) fn await_closed(&self, server: ServerId) {
@@ -259,7 +261,7 @@ impl Driver {
                 background.run()
             };
             let done = Box::new(done);
-            driver.dispatch(move |host, now, effects| {
+            driver.dispatch_outcome(move |host, now, effects| {
                 host.handle(Event::BackgroundTask(done), now, effects);
             });
         };

@@ -60,7 +60,7 @@ struct State {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum IfFull {
     Block,
-    /// For the results of methods. Each replica has at most one, and blocking would hold a thread for it.
+    /// For the results of methods and tasks. Each replica has few, and blocking would hold a thread for each.
     Continue,
 }
 
@@ -138,6 +138,14 @@ impl Driver {
         self.run_in_background(self.enqueue_or_handle(IfFull::Block, events));
     }
 
+    /// Like `dispatch`, for the outcome of a task that the core has requested. Never blocks on a full queue.
+    pub(super) fn dispatch_outcome(
+        self: &Arc<Self>,
+        events: impl FnOnce(&mut Host, Time, &mut Vec<Effect>) + Send + 'static,
+    ) {
+        self.run_in_background(self.enqueue_or_handle(IfFull::Continue, events));
+    }
+
     /// Like `dispatch`, but runs quick methods on the calling thread. Call this only from a thread
     /// that could hang in a method without stalling the host.
     pub(super) fn dispatch_and_run(
@@ -209,6 +217,10 @@ impl Driver {
         if_full: IfFull,
         events: impl FnOnce(&mut Host, Time, &mut Vec<Effect>) + Send + 'static,
     ) -> Vec<Job> {
+        debug_assert!(
+            !thread::is_low_priority(),
+            "the core must run at full priority"
+        );
         let mut state = self.event_queue.state();
         if std::mem::replace(&mut state.is_being_served, true) {
             state.waiting.push(Box::new(events));

@@ -9,23 +9,52 @@ use crate::message::ToClient;
 use crate::status::{HostStatus, MEMORY_VERSION};
 use crate::thread;
 use std::sync::Arc;
-use std::sync::mpsc::channel;
+use std::sync::mpsc::{Sender, channel};
 use std::time::{Duration, Instant};
 
 /// Time after which a status is sent without the missing hashes. Clients treat a host as dead if it
 /// does not respond within a second.
 const PATIENCE: Duration = Duration::from_millis(500);
+/// Interval at which finished hashes are cached, so that further requests do not repeat them.
+const BATCH: Duration = Duration::from_millis(50);
 
 impl Driver {
     pub(super) fn hash(self: &Arc<Self>, job: HashJob) {
         let driver = Arc::clone(self);
         self.encode_in_background(move || {
-            driver.report_hash(thread::at_low_priority(|| job.run()))
+            driver.report_hashes(vec![thread::at_low_priority(|| job.run())])
         });
     }
 
-    fn report_hash(self: &Arc<Self>, hashed: Hashed) {
-        self.dispatch(move |host, now, effects| host.handle(Event::Hashed(hashed), now, effects));
+    fn hash_all(self: &Arc<Self>, jobs: Vec<HashJob>, results: &Sender<Hashed>) {
+        let mut jobs = jobs.into_iter();
+        while jobs.len() > 0 {
+            let results = results.clone();
+            let (rest, batch) = thread::at_low_priority(move || {
+                let (began, mut batch) = (Instant::now(), Vec::new());
+                while began.elapsed() < BATCH
+                    && let Some(job) = jobs.next()
+                {
+                    let hashed = job.run();
+                    // The receiver may have timed out.
+                    let _ = results.send(hashed.clone());
+                    batch.push(hashed);
+                }
+                (jobs, batch)
+            });
+            jobs = rest;
+            self.report_hashes(batch);
+        }
+    }
+
+    /// Must not be called at low priority. The caller may come to serve the core, and the threads that it
+    /// starts would inherit its priority for good.
+    fn report_hashes(self: &Arc<Self>, hashes: Vec<Hashed>) {
+        self.dispatch_outcome(move |host, now, effects| {
+            for hashed in hashes {
+                host.handle(Event::Hashed(hashed), now, effects);
+            }
+        });
     }
 
     /// Sends the status with the hashes that finish in time. The remaining hashes are cached for
@@ -41,16 +70,7 @@ impl Driver {
         let hashing = Arc::clone(self);
         let has_jobs = !jobs.is_empty();
         // Without jobs, the sender is dropped here, and the answer waits for no other encoding.
-        let task = has_jobs.then_some(move || {
-            thread::at_low_priority(move || {
-                for job in jobs {
-                    let hashed = job.run();
-                    // The receiver may have timed out.
-                    let _ = sender.send(hashed.clone());
-                    hashing.report_hash(hashed);
-                }
-            });
-        });
+        let task = has_jobs.then_some(move || hashing.hash_all(jobs, &sender));
         if let Some(task) = task {
             self.encode_in_background(task);
         }

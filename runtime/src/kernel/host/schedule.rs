@@ -19,8 +19,9 @@ use std::time::Duration;
 pub(super) const TURNS_MAX: usize = 64;
 /// A turn ends when its replica is quiet again, or after this long.
 const TURN: Duration = Duration::from_secs(2);
-/// Replaces [`TURN`] while the host is behind with its ticks.
-const LONG_TURN: Duration = Duration::from_secs(10);
+/// While the host is behind with its ticks, a turn grows by this multiple of their delay. The clocks of
+/// the replicas are that much slower, and waking further ones would slow them down even more.
+const TURN_PER_DELAY: u32 = 160;
 /// The additional silence that a host which is behind allows its peers. They probably have the same load,
 /// and a wrong suspicion would make all servers change their leaders or members at once.
 const PATIENCE: Duration = Duration::from_secs(2);
@@ -139,7 +140,10 @@ impl Schedule {
     pub fn next_turn(&mut self, now: Time) -> Option<ServerId> {
         let (_, server) = *self.disturbed.first()?;
         if self.turns.len() >= TURNS_MAX {
-            let turn = if self.is_behind(now) { LONG_TURN } else { TURN };
+            let turn = match self.is_behind(now) {
+                true => TURN + now.since(self.wake()) * TURN_PER_DELAY,
+                false => TURN,
+            };
             self.turns.retain(|_, start| now.since(*start) < turn);
         }
         (self.turns.len() < TURNS_MAX).then(|| {
@@ -172,6 +176,25 @@ mod tests {
         assert!(!schedule.is_behind(at(50)));
         let expected = Vec::from_iter((37..=100).rev().map(ServerId));
         assert_eq!(schedule.due(at(1000)), expected);
+    }
+
+    #[test]
+    fn turns_last_longer_while_ticks_are_late() {
+        let mut schedule = Schedule::default();
+        let at = |seconds| Time::ZERO + Duration::from_secs(seconds);
+        let disturbed = slot(Activity::Disturbed(Urgency::Available));
+        (1..=200).for_each(|it| schedule.update(ServerId(it), Slot::NONE, disturbed));
+        while let Some(server) = schedule.next_turn(Time::ZERO) {
+            schedule.update(server, disturbed, slot(Activity::Awake));
+        }
+        let ticks_at = |seconds| Slot {
+            wake: at(seconds),
+            activity: Activity::Awake,
+        };
+        schedule.update(ServerId::DIRECTORY, Slot::NONE, ticks_at(59));
+        assert_eq!(schedule.next_turn(at(60)), None);
+        schedule.update(ServerId::DIRECTORY, ticks_at(59), ticks_at(199));
+        assert_eq!(schedule.next_turn(at(200)), Some(ServerId(65)));
     }
 
     #[test]
