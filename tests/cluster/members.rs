@@ -308,6 +308,35 @@ fn server_in_memory_survives_a_rolling_restart() {
     }
 }
 
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn restarted_host_is_not_ready_while_a_silent_peer_may_have_a_state_in_memory() {
+    let mut cluster = Cluster::start(3);
+    cluster.wait_until_connected();
+    let mut client = cluster.client();
+    let server = client
+        .create(&ServerSpec {
+            durable: false,
+            ..ledger(3)
+        })
+        .unwrap()[0];
+    crate::rescue::operate(&cluster, "finalize", &[0], 0);
+    append(&mut client, server, 7);
+    cluster.converged(server, 3);
+    cluster.kill(2);
+    cluster.signal(1, cmsl_harness::Signal::STOP);
+    cluster.restart(2);
+    let lacks = || Some(status::ask(&cluster.addresses).ok()?.lacks(HostId(2)));
+    until("an unavailable ledger", || {
+        let reason = lacks()?.expect("the host is not ready");
+        (reason.contains("ledger") && reason.contains("not available")).then_some(())
+    });
+    cluster.signal(1, cmsl_harness::Signal::CONT);
+    until("a ready host", || lacks()?.is_none().then_some(()));
+    cluster.kill(0);
+    assert_eq!(all(&mut client, server), [7]);
+}
+
 /// A peer whose name does not resolve yet must not prevent other hosts from starting.
 #[test]
 fn a_host_starts_although_a_peer_name_does_not_resolve() {

@@ -33,6 +33,7 @@ use super::{
     Surplus, Verdict,
 };
 use crate::call::{RESET_CLOCK, ROLL_BACK, SET_REQUEST_IDS, is_read_only, read_only};
+use crate::identity::CONTAINMENT_VERSION;
 use crate::limits::{self, Exceeded};
 use crate::wire::Wire;
 use second_copy::SecondCopy;
@@ -398,7 +399,12 @@ fn retention(environment: &Environment) -> Retention {
     let all_execute = matches!(environment.timing.executors, Executors::All { .. });
     match &environment.connector {
         // Earlier releases kept the results, and may have acknowledged calls that used them.
-        _ if environment.logged_version.is_some_and(|it| it < 4) => Retention::Results,
+        _ if environment
+            .logged_version
+            .is_some_and(|it| it < CONTAINMENT_VERSION) =>
+        {
+            Retention::Results
+        }
         _ if environment.is_replicated || all_execute => Retention::Nothing,
         Some(connector) if connector.is_journaled() => Retention::Results,
         Some(_) | None => Retention::Everything,

@@ -2,7 +2,7 @@
 //! the restarted host to be ready before it stops the next one.
 
 use super::{Availability, ClusterStatus, ServerStatus, ServerView};
-use crate::identity::{HostId, ServerId};
+use crate::identity::{CONTAINMENT_VERSION, HostId, ServerId};
 use crate::protocol::Quorum;
 
 impl ClusterStatus {
@@ -26,12 +26,22 @@ impl ClusterStatus {
         }
         let server = servers().find(|server| {
             let coming = &server.about.coming;
-            coming.contains(&host) && coming.iter().all(takes_part) && !is_down(server)
+            coming.contains(&host)
+                && coming.iter().all(takes_part)
+                && (!is_down(server) || self.may_recover_in_memory(server))
         })?;
         Some(format!(
             "its replica of {} has not arrived yet",
             server.title()
         ))
+    }
+
+    /// Whether most replicas of a server in memory may still have its state, if only on hosts that are silent.
+    fn may_recover_in_memory(&self, server: &ServerView) -> bool {
+        let ServerStatus { hosts, durable, .. } = &server.about;
+        let has_forgotten =
+            |it: &&HostId| self.answer(**it).is_some() && server.replica(**it).is_none();
+        !durable && 2 * hosts.iter().filter(has_forgotten).count() < hosts.len()
     }
 
     /// Like `lacks`, but ignores replicas that are still moving to `host`.
@@ -50,8 +60,12 @@ impl ClusterStatus {
         // the only one: a restart has lost those for good.
         let is_here = |server: &&ServerView| {
             let ServerStatus { hosts, durable, .. } = &server.about;
-            let is_replaced = server.availability != Availability::Unavailable
-                && self.answered.iter().any(|(_, it)| it.versions.active >= 4);
+            let is_replaced = (server.availability != Availability::Unavailable
+                || (server.replica(host).is_none() && self.may_recover_in_memory(server)))
+                && self
+                    .answered
+                    .iter()
+                    .any(|(_, it)| it.versions.active >= CONTAINMENT_VERSION);
             let rejoins = hosts.len() > 1
                 && (server.about.protocol.quorum() != Quorum::Majority || is_replaced);
             hosts.contains(&host) && (*durable || rejoins)

@@ -5,12 +5,14 @@ use crate::call::directory::DirectoryCall;
 use crate::identity::{HostId, ServerId};
 use crate::kernel::directory::{Catalogue, Entry};
 use crate::message::Capacity;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The memory that the hosts have left once the pending moves are complete.
 #[derive(Debug, Default)]
 pub(in crate::kernel) struct Room {
     free: BTreeMap<HostId, u64>,
+    /// The hosts whose first report is still expected.
+    awaited: BTreeSet<HostId>,
     /// The memory that a replica of each large server needs.
     needs: BTreeMap<ServerId, u64>,
 }
@@ -19,6 +21,7 @@ impl Room {
     pub fn unlimited() -> &'static Self {
         static UNLIMITED: Room = Room {
             free: BTreeMap::new(),
+            awaited: BTreeSet::new(),
             needs: BTreeMap::new(),
         };
         &UNLIMITED
@@ -34,6 +37,7 @@ impl Room {
         for (host, capacity) in hosts {
             room.free
                 .insert(*host, capacity.map_or(unreported, |it| it.room_bytes));
+            room.awaited.extend(capacity.is_none().then_some(*host));
             for (server, bytes) in capacity.iter().flat_map(|it| &it.needs) {
                 let need = room.needs.entry(*server).or_default();
                 *need = (*need).max(*bytes);
@@ -57,6 +61,11 @@ impl Room {
         self.free
             .get(&host)
             .is_none_or(|free| *free >= self.need(server))
+    }
+
+    /// Like `fits`, but gives a host that has not reported yet the benefit of the doubt.
+    pub fn may_fit(&self, server: ServerId, host: HostId) -> bool {
+        self.awaited.contains(&host) || self.fits(server, host)
     }
 
     /// Whether a host can take a replica, and keep the reserve that this replica calls for.

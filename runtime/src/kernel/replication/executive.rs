@@ -156,7 +156,7 @@ impl Policy for Record {
 
     fn next_move(&self, entry: &Entry, cluster: &ClusterView<'_>) -> Option<DirectoryCall> {
         let catalogue = cluster.catalogue;
-        let is_gone = |host: &HostId| !cluster.stays(*host) || cluster.is_lost(*host);
+        let is_gone = |host: &HostId| is_gone(*host, cluster);
         let comes =
             |coming: &PendingMove| !coming.hosts.is_empty() && !coming.hosts.iter().any(is_gone);
         let pending = catalogue.coming(entry.id);
@@ -191,42 +191,20 @@ impl Policy for Record {
         if wanted == 0 || cluster.is_bound(entry) {
             return None;
         }
-        let is_reachable = |host: &&HostId| cluster.is_reachable(**host);
         let runs = |host: &&HostId| {
-            is_reachable(host)
+            cluster.is_reachable(**host)
                 && self.has_replica(entry, **host, cluster.detector.incarnation(**host))
         };
         if entry.hosts.iter().filter(runs).count() <= entry.hosts.len() / 2 {
             // Without a quorum the membership change could not commit.
             return None;
         }
-        let spares = cluster
-            .hosts
-            .iter()
-            .filter(|host| !is_gone(host) && cluster.is_spare(entry, **host));
-        let mut hosts: Vec<HostId> = spares.copied().collect();
-        // A forgotten replica is removed, and the next move adds it to the same host. That host is thus
-        // not ready until the server can survive the restart of another.
-        hosts.retain(|_| forgotten.is_none());
-        let returns = |host| !entry.durable && catalogue.is_former(entry.id, host);
-        let returning = cluster.hosts.iter().filter(is_reachable);
-        let returning =
-            returning.filter(|it| returns(**it) && !is_gone(it) && !entry.hosts.contains(it));
-        if instead_of.is_none() && returning.count() >= wanted {
-            // Such a host is no spare until it has reported its memory.
-            hosts.retain(|host| returns(*host));
-        }
-        hosts.sort_by_cached_key(|host| (!returns(*host), cluster.rank(entry, *host)));
-        if instead_of.is_none() && hosts.len() < wanted {
-            // There are too few hosts to add all missing replicas, so keep the total odd. An even
-            // total, such as 4, tolerates no more failures than 3, but has more hosts that can
-            // fail.
-            let count = entry.hosts.len() + hosts.len();
-            if count.is_multiple_of(2) {
-                hosts.pop();
-            }
-        }
-        hosts.truncate(wanted);
+        let hosts = match forgotten {
+            // A forgotten replica is removed, and the next move adds it to the same host. That host is thus
+            // not ready until the server can survive the restart of another.
+            Some(_) => Vec::new(),
+            None => choose_targets(entry, cluster, wanted, instead_of),
+        };
         (!hosts.is_empty() || forgotten.is_some()).then_some(DirectoryCall::Move {
             server: entry.id,
             hosts,
@@ -294,6 +272,47 @@ impl Policy for Record {
     ) -> Result<Vec<Part>, WireError> {
         Ok(Backup::read(backup)?.bootstraps(ReplicaId(host.0), generation))
     }
+}
+
+fn is_gone(host: HostId, cluster: &ClusterView<'_>) -> bool {
+    !cluster.stays(host) || cluster.is_lost(host)
+}
+
+/// Returns the hosts for up to `wanted` new replicas.
+fn choose_targets(
+    entry: &Entry,
+    cluster: &ClusterView<'_>,
+    wanted: usize,
+    instead_of: Option<HostId>,
+) -> Vec<HostId> {
+    let spares = cluster
+        .hosts
+        .iter()
+        .filter(|host| !is_gone(**host, cluster) && cluster.is_spare(entry, **host));
+    let mut hosts: Vec<HostId> = spares.copied().collect();
+    let returns = |host| !entry.durable && cluster.catalogue.is_former(entry.id, host);
+    let returning = cluster
+        .hosts
+        .iter()
+        .filter(|it| cluster.is_reachable(**it) && cluster.room.may_fit(entry.id, **it));
+    let returning = returning
+        .filter(|it| returns(**it) && !is_gone(**it, cluster) && !entry.hosts.contains(it));
+    if instead_of.is_none() && returning.count() >= wanted {
+        // Such a host is no spare until it has reported its memory.
+        hosts.retain(|host| returns(*host));
+    }
+    hosts.sort_by_cached_key(|host| (!returns(*host), cluster.rank(entry, *host)));
+    if instead_of.is_none() && hosts.len() < wanted {
+        // There are too few hosts to add all missing replicas, so keep the total odd. An even
+        // total, such as 4, tolerates no more failures than 3, but has more hosts that can
+        // fail.
+        let count = entry.hosts.len() + hosts.len();
+        if count.is_multiple_of(2) {
+            hosts.pop();
+        }
+    }
+    hosts.truncate(wanted);
+    hosts
 }
 
 /// Whether a pending move has lost one of its targets, or no longer removes the right replica.
