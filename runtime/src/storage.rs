@@ -79,6 +79,11 @@ pub trait Store: Send {
     /// Closes the files and frees the buffers that have nothing unsynced, until they are needed again.
     fn close_files(&mut self) {}
 
+    /// Returns what the files may lack. This works even after a failure.
+    fn tail(&self) -> Option<Tail> {
+        None
+    }
+
     /// Makes all appended records durable, and starts a snapshot that will replace them. The
     /// snapshot is written separately, on any thread, while more records may be appended. Only one
     /// snapshot may be in progress at a time.
@@ -105,6 +110,16 @@ pub trait Store: Send {
         begun.write(&[snapshot.to_vec().into()], &mut || ())?;
         begun.end().map(drop)
     }
+}
+
+/// The records of a log that may not be in its own files.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Tail {
+    owner: Owner,
+    /// The last record that the files are known to have had.
+    synced: u64,
+    records: shared::Records,
 }
 
 /// A snapshot in progress.

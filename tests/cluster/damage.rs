@@ -46,6 +46,11 @@ impl Scene {
         let bystander = client.create(&named("bystander")).unwrap()[0];
         append(&mut client, server, 1);
         cluster.converged(server, 3);
+        until("the latest cluster version", || {
+            (0..3)
+                .all(|host| cluster.log(host).contains("is finalized"))
+                .then_some(())
+        });
         Self {
             client,
             cluster,
@@ -390,26 +395,90 @@ fn diverged_state_is_neither_served_after_a_restart_nor_rescued() {
     });
 }
 
-#[test]
-fn log_that_vanishes_under_a_running_host_stops_only_its_replica() {
+/// Changes the folder of a quiet replica, and checks that it is repaired.
+fn disturb_folder(reason: &str, change: impl Fn(&Path)) {
     let mut scene = Scene::new(Replication::Executive, true);
     let _ = scene.operate(&["compact"]).expect_status(0);
     until("closed files", || {
         (!has_open_file(scene.cluster.pid(2), scene.server)).then_some(())
     });
-    for file in files(&scene.folder(2)) {
-        if file.to_string_lossy().contains("/log-") {
-            fs::remove_file(file).unwrap();
-        }
-    }
+    change(&scene.folder(2));
     append(&mut scene.client, scene.server, POISON);
     // A compaction makes the host write to the log, if it has only used the shared one so far.
     scene.operate(&["compact"]);
-    scene.cluster.wait_for_log("No such file");
+    scene.cluster.wait_for_log(reason);
     scene.assert_repaired();
     scene.cluster.kill(2);
     scene.cluster.restart(2);
     scene.cluster.converged(scene.server, 3);
+}
+
+#[test]
+fn log_that_vanishes_under_a_running_host_stops_only_its_replica() {
+    disturb_folder("No such file", |folder| {
+        for file in files(folder) {
+            if file.to_string_lossy().contains("/log-") {
+                fs::remove_file(file).unwrap();
+            }
+        }
+    });
+}
+
+#[test]
+fn folder_that_vanishes_under_a_running_host_stops_only_its_replica() {
+    disturb_folder("No such file", |folder| fs::remove_dir_all(folder).unwrap());
+}
+
+#[test]
+fn files_that_are_replaced_under_a_running_host_stop_only_their_replica() {
+    disturb_folder("was replaced", replace_files);
+}
+
+fn replace_files(folder: &Path) {
+    for file in files(folder) {
+        fs::copy(&file, folder.join("copy")).unwrap();
+        fs::rename(folder.join("copy"), file).unwrap();
+    }
+}
+
+#[test]
+fn open_files_that_are_replaced_are_repaired_each_time() {
+    let mut scene = Scene::new(Replication::Executive, true);
+    for round in 1..=2 {
+        append(&mut scene.client, scene.server, 7);
+        scene.cluster.converged(scene.server, 3);
+        replace_files(&scene.folder(2));
+        until("a repair", || {
+            append(&mut scene.client, scene.server, 7);
+            let is_kept = scene.cluster.log(2).matches("are kept in").count() == round;
+            (is_kept && !scene.folder(2).join("replacement").exists()).then_some(())
+        });
+    }
+    scene.cluster.converged(scene.server, 3);
+}
+
+#[test]
+fn folder_that_is_missing_at_a_restart_can_be_put_back() {
+    let mut scene = Scene::new(Replication::Executive, true);
+    append(&mut scene.client, scene.server, POISON);
+    let away = |scene: &Scene, host| scene.cluster.data(host).with_extension("away");
+    scene.cluster.kill_all();
+    for host in 0..3 {
+        fs::rename(scene.folder(host), away(&scene, host)).unwrap();
+        scene.cluster.restart(host);
+    }
+    until("three lost replicas", || {
+        (0..3)
+            .all(|host| scene.cluster.log(host).contains("is missing"))
+            .then_some(())
+    });
+    scene.cluster.kill_all();
+    for host in 0..3 {
+        fs::remove_dir_all(scene.folder(host)).unwrap();
+        fs::rename(away(&scene, host), scene.folder(host)).unwrap();
+        scene.cluster.restart(host);
+    }
+    scene.assert_repaired();
 }
 
 #[test]
@@ -438,13 +507,29 @@ fn folder_that_is_moved_away_from_running_hosts_can_be_put_back() {
     append(&mut scene.client, scene.server, POISON);
     let away = |scene: &Scene, host| scene.cluster.data(host).with_extension("away");
     (0..3).for_each(|host| fs::rename(scene.folder(host), away(&scene, host)).unwrap());
-    let compaction = scene.begin(&["compact"]);
-    until("a host to exit", || {
-        (0..3).find(|host| !scene.cluster.is_running(*host))
+    scene.operate(&["compact"]);
+    until("three stopped replicas", || {
+        (0..3)
+            .all(|host| scene.cluster.log(host).contains("removed or replaced"))
+            .then_some(())
     });
-    drop(compaction);
+    scene.assert_bystander_works();
+    scene.cluster.kill_all();
+    (0..3).for_each(|host| scene.cluster.restart(host));
+    scene.assert_bystander_works();
     scene.cluster.kill_all();
     for host in 0..3 {
+        // The first host to notice begins a repair, because its peers are still running, and may complete it.
+        if !scene
+            .cluster
+            .data(host)
+            .join(format!("missing/server-{}", scene.server.0))
+            .exists()
+        {
+            scene.cluster.restart(host);
+            continue;
+        }
+        let _ = fs::remove_dir_all(scene.folder(host));
         fs::rename(away(&scene, host), scene.folder(host)).unwrap();
         scene.cluster.restart(host);
     }

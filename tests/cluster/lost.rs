@@ -125,13 +125,15 @@ fn replicas_without_their_folders_regain_their_votes_in_turn() {
         }
         cluster.restart(host);
         until("both votes to be recorded", || {
+            // Each loss is recorded before the log reports it.
+            (cluster.log(host).matches("this replica is missing").count() == 2).then_some(())?;
             let text = fs::read_to_string(cluster.data(host).join("replicas")).ok()?;
             let has_vote = |name: &str| {
-                let mut lines = text.lines().filter(|line| line.starts_with(name));
-                let is_lost = |line: &str| line.ends_with(" lost");
-                lines.clone().any(is_lost) && !lines.next_back().is_some_and(is_lost)
+                let last = text.lines().rfind(|line| line.starts_with(name));
+                last.is_some_and(|line| !line.ends_with(" lost"))
+                    && !cluster.data(host).join(name).join("replacement").exists()
             };
-            (has_vote("server-0 ") && has_vote("server-1 ")).then_some(())
+            (has_vote("server-0") && has_vote("server-1")).then_some(())
         });
     }
     assert_eq!(all(&mut client, server), [0, 1, 2]);

@@ -18,7 +18,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
 
 use super::shared::{Records, SharedLog};
-use super::{StorageError, Store};
+use super::{StorageError, Store, Tail};
 use crate::wire::Part;
 use saving::{Purpose, Saving, Written};
 
@@ -60,6 +60,8 @@ struct Shared {
 struct Queue {
     requests: Vec<(StoreId, Request)>,
     next_store: u64,
+    /// The tails of the stores that have failed.
+    tails: BTreeMap<StoreId, Tail>,
     /// Whether the thread may be waiting for a request. Waking it takes a system call.
     is_waiting: bool,
     stopping: bool,
@@ -88,6 +90,7 @@ enum Request {
     /// The current snapshot does not fit on the disk. Holds its size in bytes.
     NoRoom(u64),
     Remove(Box<dyn FnOnce() + Send>),
+    Release,
 }
 
 impl Request {
@@ -195,6 +198,17 @@ impl GroupCommit {
         self.shared.push(store, Request::Remove(Box::new(closed)));
     }
 
+    /// Lets the shared log drop the records of a failed store if `save` can store them elsewhere. Returns
+    /// whether it could, now or after an earlier failure.
+    pub(crate) fn release(&self, store: StoreId, save: impl FnOnce(&Tail) -> bool) -> bool {
+        let Some(tail) = self.shared.queue().tails.remove(&store) else {
+            return true;
+        };
+        save(&tail)
+            .then(|| self.shared.push(store, Request::Release))
+            .is_some()
+    }
+
     /// Returns the number of syncs of the stores and the shared log so far.
     #[must_use]
     pub fn syncs(&self) -> u64 {
@@ -257,7 +271,7 @@ struct Writer<F> {
     shared: Arc<Shared>,
     /// Each store, with the replica that it belongs to.
     stores: BTreeMap<StoreId, (u128, Box<dyn Store>)>,
-    /// The replica of each store that has failed. The shared log keeps its records until it is removed.
+    /// The replica of each store that has failed. The shared log keeps its records until it is released.
     failed: BTreeMap<StoreId, u128>,
     /// The stores that have a snapshot in progress.
     saving: BTreeMap<StoreId, Saving>,
@@ -285,7 +299,10 @@ impl<F: FnMut(Completed)> Writer<F> {
             }
             if !self.after_compactions.is_empty() && !self.saving.values().any(Saving::compacts) {
                 self.empty_shared();
-                self.after_compactions.drain(..).for_each(|done| done());
+                // Otherwise the shared log is emptied in the round that releases the failed stores.
+                if self.failed.is_empty() {
+                    self.after_compactions.drain(..).for_each(|done| done());
+                }
             }
         }
         self.empty_shared();
@@ -335,9 +352,13 @@ impl<F: FnMut(Completed)> Writer<F> {
                     continue;
                 }
                 Request::Remove(closed) => {
-                    let result = self.remove(id, touched.remove(&id), &mut completed);
+                    self.close(id, touched.remove(&id), &mut completed);
                     closed();
-                    result
+                    continue;
+                }
+                Request::Release => {
+                    let replica = self.failed.remove(&id);
+                    self.forget(replica)
                 }
                 Request::Append {
                     write_sequence,
@@ -428,6 +449,18 @@ impl<F: FnMut(Completed)> Writer<F> {
         self.store(id, |store| store.sync())
     }
 
+    /// Removes a store, and reports any failure at once, before its log can be opened again.
+    fn close(&mut self, id: StoreId, touched: Option<Touched>, completed: &mut Completed) {
+        if let Err(error) = self.remove(id, touched, completed) {
+            self.fail(id, error, completed);
+        }
+        let failed = std::mem::take(&mut completed.failed);
+        self.report(Completed {
+            failed,
+            ..Completed::default()
+        });
+    }
+
     /// Syncs and closes a store.
     fn remove(
         &mut self,
@@ -440,7 +473,11 @@ impl<F: FnMut(Completed)> Writer<F> {
             completed.durable.push((id, touched.write_sequence));
         }
         let replica = self.stores.remove(&id).map(|(replica, _)| replica);
-        match (replica.or(self.failed.remove(&id)), &mut self.shared_log) {
+        self.forget(replica)
+    }
+
+    fn forget(&mut self, replica: Option<u128>) -> Result<(), StorageError> {
+        match (replica, &mut self.shared_log) {
             (Some(replica), Some(shared)) => shared.forget(replica),
             _ => Ok(()),
         }
@@ -466,8 +503,11 @@ impl<F: FnMut(Completed)> Writer<F> {
     }
 
     fn fail(&mut self, id: StoreId, error: StorageError, completed: &mut Completed) {
-        self.failed
-            .extend(self.stores.remove(&id).map(|(replica, _)| (id, replica)));
+        if let Some((replica, store)) = self.stores.remove(&id) {
+            self.failed.insert(id, replica);
+            let tail = store.tail().map(|it| (id, it));
+            self.shared.queue().tails.extend(tail);
+        }
         completed.failed.push((id, error));
     }
 }

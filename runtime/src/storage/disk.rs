@@ -109,6 +109,14 @@ pub trait DiskFile: Send {
     /// # Errors
     /// Fails on an I/O error. A failed sync must never be retried.
     fn sync(&mut self) -> io::Result<()>;
+
+    /// Checks that the file still has its name. Writes to an open file succeed even after its removal.
+    ///
+    /// # Errors
+    /// Fails if the file has been removed, renamed or replaced.
+    fn check_name(&self) -> io::Result<()> {
+        Ok(())
+    }
 }
 
 impl DiskFile for File {

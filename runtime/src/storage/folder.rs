@@ -11,6 +11,7 @@
 //! | `shared` | the [log that the replicas share](super::shared) |
 //! | `server-N` | the log of one replica |
 //! | `damaged` | the files of replicas before their repair |
+//! | `missing` | the last records of replicas whose files have vanished |
 //!
 //! Other processes are kept out by an operating system lock, not by the existence of the file, so a
 //! killed kernel leaves no stale lock behind.
@@ -21,11 +22,13 @@
 
 mod damaged;
 mod identity_files;
-mod moved;
+mod missing;
 mod next_key;
 mod removed;
 mod stopped;
+mod tail;
 
+use std::collections::BTreeSet;
 use std::fs::{self, File, Metadata, TryLockError};
 use std::io;
 use std::os::unix::fs::MetadataExt;
@@ -38,7 +41,7 @@ use super::disk::{Disk, RealDisk};
 use super::log::UNFINISHED_SNAPSHOT;
 use super::owner::{NodeIdentity, Stored};
 use super::replicas::{Kept, Replicas};
-use super::{Log, Owner, Recovered, Room, StorageError, log_name};
+use super::{Log, Owner, Recovered, Room, StorageError, Tail, log_name};
 use super::{private, shared};
 use crate::identity::{JoinState, Known, VERSION_MIN};
 pub use damaged::SetAside;
@@ -56,6 +59,8 @@ pub struct Folder {
     /// The `fingerprint` that the folder had originally. Copies keep this value.
     began: u64,
     replicas: Mutex<Replicas>,
+    /// The logs that this process does not open, because files of theirs have vanished.
+    missing: Mutex<BTreeSet<String>>,
     descriptors: Arc<Descriptors>,
     room: Arc<Room>,
     _lock: File,
@@ -115,6 +120,7 @@ impl Folder {
                 &begun,
                 Arc::clone(&room),
             )?),
+            missing: Mutex::default(),
             descriptors: Arc::new(descriptors),
             room,
             _lock: lock,
@@ -333,6 +339,16 @@ impl Folder {
     /// # Errors
     /// Fails on an I/O error.
     pub fn votes(&self, name: &str, again: bool) -> Result<(), StorageError> {
+        if again {
+            if self.missing().contains(name) {
+                // The replica has stopped, perhaps before its recovered state was stored.
+                return Ok(());
+            }
+            let failed = |error| {
+                StorageError::io("write", self.path.join(name).display().to_string(), &error)
+            };
+            self.end_replacement(name).map_err(failed)?;
+        }
         self.replicas().votes(name, again)
     }
 
@@ -363,20 +379,17 @@ impl Folder {
             let at = path.display().to_string();
             move |error: io::Error| StorageError::io(action, at, &error)
         };
-        let has_log = has_log(&path, &self.descriptors)?;
-        let kept = self.replicas().before_open(name, has_log)?;
-        if kept == Kept::Lost && path.is_dir() {
-            // Any folder found here is the remainder of an interrupted removal, or holds data
-            // copied by a replica that had no vote yet.
-            self.remove_all(&path).map_err(failed("remove"))?;
-        }
+        let owner = Owner { cluster, replica };
+        let kept = self.prepare_log(name, owner)?;
         if !path.is_dir() {
             let created = self.room.run(|| private::create_folder(&path));
             created.map_err(failed("create"))?;
             self.sync().map_err(failed("sync the folder of"))?;
         }
-        let owner = Owner { cluster, replica };
-        self.resume_replay(&path, owner)?;
+        if kept != Kept::Lost {
+            self.replay_tail(&path.join(SHARED), &path, owner)?;
+            self.replay_tail(&self.saved_records(name), &path, owner)?;
+        }
         let (log, recovered) = Log::open(self.disk(path), owner)?;
         self.replicas().after_open(name, kept)?;
         Ok((log, recovered, kept))
@@ -397,12 +410,23 @@ impl Folder {
         shared::replay(&mut shared, &shown, &found, |replica, records| {
             let name = log_name(replica);
             let path = self.path.join(&name);
+            let owner = Owner { cluster, replica };
+            let tail = Tail {
+                owner,
+                synced: 0,
+                records: records.clone(),
+            };
+            self.replace_if_missing(&tail)?;
             // Skip a removed replica, even if part of its folder still exists.
             if !self.replicas().is_known(&name) || !path.is_dir() {
                 return Ok(());
             }
-            match Log::complete(self.disk(path), Owner { cluster, replica }, records) {
-                Err(StorageError::Damaged { .. }) => self.postpone_replay(&name),
+            // These records have been saved, or belong to a repair that will begin again.
+            if self.saved_records(&name).is_dir() {
+                return Ok(());
+            }
+            match Log::complete(self.disk(path.clone()), owner, records) {
+                Err(StorageError::Damaged { .. }) => self.save_tail(&tail, &path.join(SHARED)),
                 completed => completed,
             }
         })?;
@@ -422,14 +446,23 @@ impl Folder {
     /// # Errors
     /// Fails on an I/O error.
     pub fn remove_log(&self, name: &str) -> Result<(), StorageError> {
-        let path = self.path.join(name);
+        self.discard_log(name)?;
+        self.replicas().gone(name)
+    }
+
+    /// Removes a replica's log, if there is one. The replica stays marked as lost, so that it does not
+    /// start as new if it returns.
+    ///
+    /// # Errors
+    /// Fails on an I/O error.
+    pub fn discard_log(&self, name: &str) -> Result<(), StorageError> {
+        if !self.has_files(name) {
+            return Ok(());
+        }
         // Mark the replica as lost first, which stays true if a crash leaves the folder half
         // removed.
         self.replicas().lost(name)?;
-        self.remove_all(&path)
-            .and_then(|()| self.sync())
-            .map_err(|error| StorageError::io("remove", path.display().to_string(), &error))?;
-        self.replicas().gone(name)
+        self.remove_files(name)
     }
 }
 
@@ -463,6 +496,7 @@ fn is_ours(name: &str) -> bool {
             CLASSES,
             PROGRAMS,
             damaged::DAMAGED,
+            missing::MISSING,
             removed::REMOVED,
             next_key::NEXT_KEY,
             OWNER_FILE,

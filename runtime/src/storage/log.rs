@@ -39,7 +39,7 @@ pub(super) use snapshot::UNFINISHED as UNFINISHED_SNAPSHOT;
 
 use super::disk::{Disk, DiskFile};
 use super::shared::Records;
-use super::{Owner, RECORD_BYTES_MAX, Recovered, Snapshot, StorageError, Store};
+use super::{Owner, RECORD_BYTES_MAX, Recovered, Snapshot, StorageError, Store, Tail};
 
 /// Segment size at which a new segment is started.
 const SEGMENT_BYTES: usize = 64 << 20;
@@ -194,6 +194,9 @@ impl Log {
             self.prewritten = self.length + ahead;
         }
         self.file.sync().map_err(|error| failed("sync", error))?;
+        self.file
+            .check_name()
+            .map_err(|error| failed("write", error))?;
         self.pending.clear();
         self.durable = self.next - 1;
         self.pending.shrink_to(BUFFER_BYTES_MAX);
@@ -266,6 +269,20 @@ impl Store for Log {
 
     fn sync(&mut self) -> Result<(), StorageError> {
         self.guarded(Self::write_and_sync)
+    }
+
+    fn tail(&self) -> Option<Tail> {
+        let (mut records, mut rest) = (Records::new(), self.pending.as_slice());
+        for number in self.durable + 1..self.next {
+            let record = record::decode(rest, self.owner, |it| it == number)?;
+            records.insert(number, record.payload.into());
+            rest = rest.get(record.length..)?;
+        }
+        Some(Tail {
+            owner: self.owner,
+            synced: self.durable,
+            records,
+        })
     }
 
     fn close_files(&mut self) {

@@ -4,7 +4,7 @@ use super::effects::log_name;
 use super::{Core, Driver};
 use crate::identity::ServerId;
 use crate::kernel::host::Event;
-use crate::storage::{Folder, SetAside, StorageError, StoreId};
+use crate::storage::{Folder, GroupCommit, SetAside, StorageError, StoreId};
 use std::sync::Arc;
 
 impl Driver {
@@ -51,7 +51,7 @@ impl Driver {
 
     /// Removes the files of a deleted server whose replica was not running, if it has any.
     pub(super) fn remove_closed(self: &Arc<Self>, server: ServerId) {
-        let has_files = |folder: &Folder| folder.path().join(log_name(server)).is_dir();
+        let has_files = |folder: &Folder| folder.has_files(&log_name(server));
         if self.folder.as_ref().is_some_and(has_files) {
             let (driver, remove) = (Arc::clone(self), self.on_log(server, Folder::remove_log));
             self.in_background(move || {
@@ -62,29 +62,23 @@ impl Driver {
     }
 
     /// Stops the replica of a store that has lost one of its files. Returns any other error, which must stop
-    /// the host. Runs on the commit thread, so the shared log does not change meanwhile.
+    /// the host.
     pub(super) fn contain_failure(
         self: &Arc<Self>,
         store: StoreId,
         error: StorageError,
     ) -> Result<(), StorageError> {
-        let is_missing = matches!(
-            error,
-            StorageError::Io {
-                kind: std::io::ErrorKind::NotFound,
-                ..
-            }
-        );
-        let server = self.core().store_owners.get(&store).copied();
-        let server = server.filter(|it| is_missing && *it != ServerId::DIRECTORY);
-        let found = server.zip(self.folder.as_ref());
-        let Some((server, folder)) =
-            found.filter(|(it, folder)| folder.has_remains(&log_name(*it)))
-        else {
+        let record = |(folder, commit): (&Folder, &GroupCommit)| {
+            let server = ServerId(folder.replica_with_missing_file(&error)?);
+            let save = |tail: &_| folder.record_missing(tail);
+            (server != ServerId::DIRECTORY && commit.release(store, save)).then_some(server)
+        };
+        let Some(server) = self.folder.as_ref().zip(self.commit.get()).and_then(record) else {
             return Err(error);
         };
-        folder.postpone_replay(&log_name(server))?;
-        self.dispatch(move |host, _, effects| host.lost_files(server, &error, effects));
+        if self.core().store_owners.contains_key(&store) {
+            self.dispatch(move |host, _, effects| host.lost_files(server, &error, effects));
+        }
         Ok(())
     }
 

@@ -232,6 +232,9 @@ impl Host {
         why: &StorageError,
         effects: &mut Vec<Effect>,
     ) {
+        if let Some(earlier) = self.incidents.open.get_mut(&server) {
+            earlier.has_moved = false;
+        }
         self.stop_replica(server, Fault::Files, why.to_string(), effects);
     }
 

@@ -73,6 +73,7 @@ impl Saving {
             Request::Saved(_)
             | Request::NoRoom(_)
             | Request::AfterCompactions(_)
+            | Request::Release
             | Request::CloseFiles => true,
             Request::Add { .. } | Request::Remove(_) | Request::Share(_) | Request::Run(_) => false,
         };

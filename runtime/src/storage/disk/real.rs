@@ -158,10 +158,18 @@ impl RealFile {
             return Ok(file);
         }
         let file = self.descriptors.run(|| private::file().open(&self.path))?;
-        if file.metadata()?.ino() != self.inode {
-            return Err(io::Error::other("the file was replaced by another one"));
-        }
+        self.check_inode(&file.metadata()?)?;
         Ok(file)
+    }
+
+    fn check_inode(&self, found: &fs::Metadata) -> io::Result<()> {
+        if found.ino() != self.inode {
+            return Err(io::Error::new(
+                io::ErrorKind::NotFound,
+                "the file was replaced by another one",
+            ));
+        }
+        Ok(())
     }
 
     /// Applies a change, retrying while the disk is full. The file stays open until the next sync.
@@ -239,6 +247,10 @@ impl DiskFile for RealFile {
             file.free(pause);
             self.descriptors.close(file);
         }
+    }
+
+    fn check_name(&self) -> io::Result<()> {
+        self.check_inode(&fs::metadata(&self.path)?)
     }
 
     fn sync(&mut self) -> io::Result<()> {

@@ -3,7 +3,7 @@
 
 use super::{Folder, SHARED, sync};
 use crate::storage::log::MARK;
-use crate::storage::{Log, Owner, StorageError, private, shared};
+use crate::storage::{StorageError, private};
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -54,13 +54,27 @@ impl Folder {
                     return sync(&previous).map(|()| previous);
                 }
                 SetAside::Copy => copy_files(&log, &numbered(number), room_bytes)?,
-                SetAside::Move => fs::rename(&log, numbered(number))?,
+                SetAside::Move => {
+                    let (saved, copy) = (self.saved_records(name), log.join(SHARED));
+                    if saved.is_dir()
+                        && log.is_dir()
+                        && !copy.exists()
+                        && !self.is_replacement(name)
+                    {
+                        copy_files(&saved, &copy, room_bytes)?;
+                    }
+                    fs::rename(&log, numbered(number))?;
+                }
             }
             sync(&damaged)?;
             self.sync().map(|()| numbered(number))
         };
         let failed = |error| StorageError::io("set aside", log.display().to_string(), &error);
-        log.is_dir().then(keep).transpose().map_err(failed)
+        let kept = log.exists().then(keep).transpose().map_err(failed)?;
+        if how == SetAside::Move {
+            self.begin_replacement(name).map_err(failed)?;
+        }
+        Ok(kept)
     }
 
     pub(crate) fn has_diverged(&self, name: &str) -> bool {
@@ -77,46 +91,6 @@ impl Folder {
         let mut disk = self.disk(self.path.join(name));
         let removed = disk.remove(DIVERGED).and_then(|()| disk.sync_folder());
         removed.map_err(|error| StorageError::io("remove", disk.describe(DIVERGED), &error))
-    }
-
-    /// Whether enough of a log remains that opening it reports damage. Otherwise the replica would be
-    /// recorded as lost, and putting its files back would not help.
-    pub(crate) fn has_remains(&self, name: &str) -> bool {
-        super::has_log(&self.path.join(name), &self.descriptors) == Ok(true)
-    }
-
-    /// Copies the shared log into the folder of a replica whose own log is too damaged to take its
-    /// records. The shared log can then be emptied for the other replicas.
-    pub(crate) fn postpone_replay(&self, name: &str) -> Result<(), StorageError> {
-        let (log, from) = (self.path.join(name), self.path.join(SHARED));
-        let to = log.join(SHARED);
-        let copied = if to.exists() {
-            Ok(())
-        } else {
-            copy_files(&from, &to, u64::MAX)
-        };
-        let failed = |error| StorageError::io("create", to.display().to_string(), &error);
-        copied.and_then(|()| sync(&log)).map_err(failed)
-    }
-
-    /// Completes a postponed replay, if there is one.
-    pub(super) fn resume_replay(&self, log: &Path, owner: Owner) -> Result<(), StorageError> {
-        let (path, shown) = (log.join(SHARED), log.join(SHARED).display().to_string());
-        if !path.is_dir() {
-            return Ok(());
-        }
-        let replica = u128::MAX;
-        let (mut copy, found) = Log::open(self.disk(path.clone()), Owner { replica, ..owner })?;
-        shared::replay(&mut copy, &shown, &found, |replica, records| {
-            match replica == owner.replica {
-                true => Log::complete(self.disk(log.to_owned()), owner, records),
-                false => Ok(()),
-            }
-        })?;
-        // A half-removed copy must not be opened again.
-        let removed = path.with_added_extension("new");
-        let result = fs::rename(&path, &removed).and_then(|()| self.remove_all(&removed));
-        result.map_err(|error| StorageError::io("remove", shown, &error))
     }
 }
 

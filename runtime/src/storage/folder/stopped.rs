@@ -2,6 +2,7 @@
 //! read-only file system.
 
 use super::damaged::DAMAGED;
+use super::missing::{MISSING, REPLACEMENT};
 use super::{BETWEEN_CLASSES, CLASSES, SHARED};
 use crate::storage::disk::RealDisk;
 use crate::storage::log::read_prefix;
@@ -72,7 +73,7 @@ impl StoppedFolder {
                 }
             }
         }
-        let (shared, shared_damage) = read_shared(path, cluster);
+        let (shared, shared_damage) = read_shared(path.join(SHARED), cluster);
         let incomplete = incomplete_logs(path);
         Ok(Self {
             path: path.to_owned(),
@@ -97,13 +98,19 @@ impl StoppedFolder {
             .into_iter()
             .flatten()
             .map(move |path| {
-                let (mut postponed, postponed_damage) = match path.join(SHARED).is_dir() {
-                    true => read_shared(path, cluster),
-                    false => Default::default(),
-                };
-                let mut shared = postponed.remove(&replica).unwrap_or_default();
                 // A log that has replaced another one uses the same record numbers.
-                let is_current = *path == self.path.join(&name);
+                let is_current = *path == self.path.join(&name) && !path.join(REPLACEMENT).exists();
+                let saved = is_current.then(|| self.path.join(MISSING).join(&name));
+                let copy = saved
+                    .into_iter()
+                    .chain([path.join(SHARED)])
+                    .find(|it| it.is_dir());
+                let (mut postponed, postponed_damage) =
+                    copy.map(|it| read_shared(it, cluster)).unwrap_or_default();
+                let mut shared = postponed.remove(&replica).unwrap_or_default();
+                // Files that were put back may be an older copy, and the shared log may have the records of
+                // a replacement.
+                let is_current = is_current && !self.path.join(MISSING).join(&name).is_dir();
                 if is_current {
                     shared.extend(self.shared.get(&replica).cloned().unwrap_or_default());
                 }
@@ -140,9 +147,9 @@ impl StoppedFolder {
     }
 }
 
-/// Reads the shared log within a folder, as far as it is intact.
-fn read_shared(folder: &Path, cluster: u128) -> (BTreeMap<u128, Records>, Option<StorageError>) {
-    let (path, replica) = (folder.join(SHARED), u128::MAX);
+/// Reads the shared log or a copy of it, as far as it is intact.
+fn read_shared(path: PathBuf, cluster: u128) -> (BTreeMap<u128, Records>, Option<StorageError>) {
+    let replica = u128::MAX;
     let shown = path.display().to_string();
     let (found, damage) = read_prefix(
         &RealDisk::new(path),
@@ -212,6 +219,16 @@ mod tests {
         fs::rename(at("server-1"), at("damaged/server-1.1")).unwrap();
         check(folder.path(), "onetwo", false);
         fs::rename(at(SHARED), at("damaged/server-1.1/shared")).unwrap();
+        check(folder.path(), "onetwothree", false);
+    }
+
+    #[test]
+    fn log_that_was_put_back_gets_its_saved_records() {
+        let folder = written();
+        let at = |name| folder.path().join(name);
+        fs::create_dir(at(MISSING)).unwrap();
+        fs::rename(at(SHARED), at("missing/server-1")).unwrap();
+        log(at(SHARED), u128::MAX);
         check(folder.path(), "onetwothree", false);
     }
 

@@ -332,3 +332,106 @@ fn a_log_that_cannot_be_read_is_a_clear_error() {
         assert!(error.to_string().starts_with("cannot read "), "{error}");
     }
 }
+
+/// Returns a host whose `server-1` has been moved to `away`. Its last record is not in those files.
+fn with_missing_log(path: &Path) -> Folder {
+    let host = member(path);
+    host.store_version(CLUSTER, crate::identity::CONTAINMENT_VERSION)
+        .unwrap();
+    host.open_shared_log(CLUSTER).unwrap();
+    let (mut log, ..) = host.open_log(CLUSTER, "server-1", 1).unwrap();
+    copy(&path.join("server-1"), &path.join("older"));
+    log.append(b"one").unwrap();
+    log.sync().unwrap();
+    log.append(b"two").unwrap();
+    fs::rename(path.join("server-1"), path.join("away")).unwrap();
+    assert!(host.record_missing(&log.tail().unwrap()));
+    host
+}
+
+fn records_of_server_1(host: &Folder) -> Option<(Vec<u8>, Kept)> {
+    let (_, found, kept) = host.open_log(CLUSTER, "server-1", 1).ok()?;
+    Some((found.records.concat(), kept))
+}
+
+#[test]
+fn log_that_is_put_back_is_whole_after_a_restart() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path();
+    assert_eq!(records_of_server_1(&with_missing_log(path)), None);
+    let host = member(path);
+    assert_eq!(records_of_server_1(&host), None);
+    fs::rename(path.join("away"), path.join("server-1")).unwrap();
+    assert_eq!(records_of_server_1(&host), None);
+    drop(host);
+    assert_eq!(
+        records_of_server_1(&member(path)),
+        Some((b"onetwo".to_vec(), Kept::All))
+    );
+    assert!(!path.join("missing/server-1").exists());
+}
+
+#[test]
+fn log_can_be_put_back_until_its_replacement_votes() {
+    for has_voted in [false, true] {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path();
+        let host = with_missing_log(path);
+        host.keep_files("server-1", SetAside::Move, 0).unwrap();
+        let (mut log, ..) = host.open_log(CLUSTER, "server-1", 1).unwrap();
+        log.append(b"new").unwrap();
+        log.sync().unwrap();
+        let expected = if has_voted {
+            host.votes("server-1", true).unwrap();
+            "new"
+        } else {
+            fs::remove_dir_all(path.join("server-1")).unwrap();
+            fs::rename(path.join("away"), path.join("server-1")).unwrap();
+            "onetwo"
+        };
+        drop(host);
+        assert_eq!(
+            records_of_server_1(&member(path)),
+            Some((expected.into(), Kept::All))
+        );
+    }
+}
+
+#[test]
+fn log_that_is_copied_into_its_replacement_is_not_deleted() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path();
+    let host = with_missing_log(path);
+    host.keep_files("server-1", SetAside::Move, 0).unwrap();
+    assert_eq!(records_of_server_1(&host), Some((Vec::new(), Kept::Lost)));
+    drop(host);
+    copy(&path.join("away"), &path.join("server-1"));
+    assert_eq!(
+        records_of_server_1(&member(path)),
+        Some((Vec::new(), Kept::Lost))
+    );
+    let stopped = StoppedFolder::open(path, CLUSTER).unwrap();
+    assert!(
+        stopped
+            .copies(1)
+            .any(|it| it.recovered.records.concat() == b"one")
+    );
+}
+
+#[test]
+fn saved_records_are_removed_with_their_replica() {
+    let folder = tempfile::tempdir().unwrap();
+    let host = with_missing_log(folder.path());
+    host.remove_log("server-1").unwrap();
+    assert!(!host.has_files("server-1"));
+}
+
+#[test]
+fn older_copy_that_is_put_back_is_refused() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path();
+    drop(with_missing_log(path));
+    fs::rename(path.join("older"), path.join("server-1")).unwrap();
+    let error = member(path).open_log(CLUSTER, "server-1", 1).err().unwrap();
+    assert!(error.to_string().contains("an older copy"), "{error}");
+}
