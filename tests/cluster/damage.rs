@@ -459,7 +459,12 @@ fn open_files_that_are_replaced_are_repaired_each_time() {
 
 #[test]
 fn folder_that_is_missing_at_a_restart_can_be_put_back() {
-    let mut scene = Scene::new(Replication::Executive, true);
+    put_back_after_a_restart(Replication::Executive);
+    put_back_after_a_restart(Replication::Logical);
+}
+
+fn put_back_after_a_restart(protocol: Replication) {
+    let mut scene = Scene::new(protocol, true);
     append(&mut scene.client, scene.server, POISON);
     let away = |scene: &Scene, host| scene.cluster.data(host).with_extension("away");
     scene.cluster.kill_all();
@@ -472,8 +477,10 @@ fn folder_that_is_missing_at_a_restart_can_be_put_back() {
             .all(|host| scene.cluster.log(host).contains("is missing"))
             .then_some(())
     });
+    scene.assert_bystander_works();
     scene.cluster.kill_all();
     for host in 0..3 {
+        assert!(scene.folder(host).join("replacement").exists());
         fs::remove_dir_all(scene.folder(host)).unwrap();
         fs::rename(away(&scene, host), scene.folder(host)).unwrap();
         scene.cluster.restart(host);

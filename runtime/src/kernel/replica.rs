@@ -9,6 +9,7 @@ mod abandon;
 mod agenda;
 mod background;
 mod backup;
+mod blank;
 mod class;
 mod execution;
 mod hash;
@@ -125,6 +126,7 @@ pub struct Replica {
     volatile: bool,
     /// Whether the replica has started without stored data, and has not lost any.
     is_new: bool,
+    blank: blank::Blank,
     machine: Box<dyn Protocol>,
     /// The outputs of `machine` that have not been handled yet.
     outputs: Vec<Output>,
@@ -172,6 +174,7 @@ impl Replica {
         Self {
             questions: Questions::of(&entry, &class, is_new),
             is_new,
+            blank: blank::Blank::No,
             entry,
             class,
             incarnation: Incarnation::default(),

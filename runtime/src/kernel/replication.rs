@@ -251,8 +251,8 @@ pub(super) struct Properties {
     pub after_data_loss: &'static str,
     /// How a replica whose data folder was copied recovers, for the host's log.
     pub after_copy: &'static str,
-    /// Whether the host logs that a replica has lost or regained its vote.
-    pub logs_votes: bool,
+    /// Whether a replica regains its vote only once it has caught up. The host logs only such votes.
+    pub votes_once_caught_up: bool,
     /// Whether calls that change the state are entered in a log. Otherwise the protocol gets every call
     /// as a read, because running it changes nothing.
     pub has_log: bool,

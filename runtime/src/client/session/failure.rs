@@ -117,7 +117,9 @@ pub(super) fn refused(request: ServerRequest, why: Refusal, unknown: Option<u64>
     let why = match why {
         Refusal::Deleted | Refusal::Interrupted => format!("{server} was deleted"),
         Refusal::StateLost => {
-            format!("{server} lost its state, which was not durable, when its host restarted")
+            format!(
+                "{server} lost its state when its host restarted: it was not durable, or its files are missing"
+            )
         }
         Refusal::Reentrant => return CallError::Reentrant(request.server),
         Refusal::Unreadable => UNREADABLE.to_owned(),

@@ -411,7 +411,12 @@ impl Driver {
         let Some(folder) = self.folder.as_ref().filter(|_| !self.ending.is_over()) else {
             return;
         };
-        for name in folder.logs().unwrap_or_default() {
+        for name in folder
+            .logs()
+            .into_iter()
+            .chain(folder.missing_logs())
+            .flatten()
+        {
             let number = name
                 .strip_prefix(LOG_PREFIX)
                 .and_then(|number| number.parse().ok());

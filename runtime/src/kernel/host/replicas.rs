@@ -262,7 +262,11 @@ impl Host {
             if waits {
                 replica.quiesce(cx);
             }
-            replica.begin(outputs, cx)
+            replica.begin(outputs, cx)?;
+            if kept == Kept::Lost {
+                replica.note_lost_data();
+            }
+            Ok(())
         })?;
         self.tell_group(server, now, effects)?;
         self.tell_reachable(server, now, effects)
@@ -360,7 +364,7 @@ fn note_kept(entry: &Entry, (kept, is_alone): (Kept, bool), effects: &mut Vec<Ef
         ),
         Kept::Lost if is_alone => {
             "the data of this replica is missing, and there is no other replica: the server's \
-             state is lost"
+             state is lost, unless its files can be put back (see \"Files that vanish\" in the manual)"
         }
         Kept::Lost => &format!(
             "the data of this replica is missing: {}",

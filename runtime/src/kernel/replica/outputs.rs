@@ -39,6 +39,7 @@ impl Replica {
         inner: &mut VecDeque<InternalInput>,
     ) {
         let server = self.entry.id;
+        self.end_blank_period(cx);
         let mut outputs = std::mem::take(&mut self.outputs);
         for output in outputs.drain(..) {
             let Some(output) = self.quiet.hold(output) else {
@@ -120,6 +121,7 @@ impl Replica {
                     self.answer(id, message, cx);
                 }
                 Output::Wake { at } => self.wake = at,
+                Output::Votes { again: true } if self.postpones_vote() => {}
                 Output::Votes { again } => self.votes(again, cx),
                 other => self.store_or_queue(other, cx, inner),
             }
@@ -131,7 +133,7 @@ impl Replica {
 
     fn votes(&self, again: bool, cx: &mut HostContext<'_>) {
         let server = self.entry.id;
-        if self.entry.properties().logs_votes {
+        if self.entry.properties().votes_once_caught_up {
             cx.effects
                 .push(Effect::Note(format!("{server}: {}", vote_again(again))));
         }

@@ -34,7 +34,7 @@ const PROPERTIES: Properties = Properties {
     after_copy: "it does not vote until this host is replaced with `kernel configure --replace`. \
                  If the copy is complete and the original will never run again, start this host \
                  once with --trust-copy",
-    logs_votes: false,
+    votes_once_caught_up: false,
     has_log: true,
     service: |class, _| (class.blank)(),
 };

@@ -32,7 +32,7 @@ const PROPERTIES: Properties = Properties {
     caller_clock_lead: CLOCK_LEAD,
     after_copy: "it does not vote until it has caught up with all other replicas",
     after_data_loss: "it does not vote until it has caught up with all other replicas",
-    logs_votes: true,
+    votes_once_caught_up: true,
     has_log: true,
     service: |class, _| (class.blank)(),
 };

@@ -38,7 +38,7 @@ const PROPERTIES: Properties = Properties {
     after_data_loss: "it copies the state from a member",
     // A replica that regains its vote may not have the state yet, and the log line for each epoch
     // names the members anyway.
-    logs_votes: false,
+    votes_once_caught_up: false,
     has_log: true,
     service: |class, _| (class.blank)(),
 };

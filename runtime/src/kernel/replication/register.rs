@@ -27,7 +27,7 @@ const PROPERTIES: Properties = Properties {
     caller_clock_lead: Duration::ZERO,
     after_copy: "it answers no calls until it has joined a new epoch",
     after_data_loss: "it copies the cells from the members, and then joins a new epoch",
-    logs_votes: false,
+    votes_once_caught_up: false,
     has_log: false,
     service: Cells::boxed,
 };

@@ -74,6 +74,11 @@ impl Folder {
         self.path.join(MISSING).join(name)
     }
 
+    /// Returns the names of the logs that have a saved tail.
+    pub(crate) fn missing_logs(&self) -> Result<Vec<String>, StorageError> {
+        super::logs(&self.path.join(MISSING), &self.descriptors)
+    }
+
     /// Whether anything is stored for a replica.
     pub(crate) fn has_files(&self, name: &str) -> bool {
         self.path.join(name).is_dir() || self.saved_records(name).is_dir()
