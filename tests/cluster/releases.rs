@@ -81,6 +81,8 @@ impl Upgrade {
         let hosts = Hosts::running(3, &THIS, &[("CMSL_FINALIZE_SECONDS", finalize_after)]);
         let mut client = until("a client", || Client::connect(&hosts.addresses).ok());
         let server = client.create(&ledger(3)).unwrap()[0];
+        // With `never`, even a new cluster stays at the earliest version.
+        let _ = operate(&hosts, &THIS, "finalize").expect_status(0);
         Self {
             client,
             hosts,
