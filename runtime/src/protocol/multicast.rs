@@ -47,6 +47,7 @@ mod member;
 mod message;
 mod order;
 mod request_queue;
+mod retransmit;
 mod salvage;
 mod snapshot;
 mod store;

@@ -21,6 +21,7 @@ use super::hashes::Mark;
 use super::link::{Link, Nak};
 use super::message::{Message, Traffic};
 use super::order::Order;
+use super::retransmit::{Retransmissions, Route};
 use super::store::Record;
 use super::{Logical, PACKET_BYTES_MAX, Pending};
 use crate::clock::Time;
@@ -47,8 +48,8 @@ pub(super) struct Membership {
     /// may still be waiting for it.
     again: Time,
     lossy_until: Time,
-    /// For each receiver and source, the highest fragment number that has been retransmitted.
-    repaired: BTreeMap<(ReplicaId, usize), u64>,
+    /// For each receiver and source, the fragments that have been retransmitted.
+    repaired: BTreeMap<(ReplicaId, usize), Retransmissions>,
 }
 
 impl Membership {
@@ -147,15 +148,23 @@ impl Membership {
         };
         self.lossy_until = now + LOSSY_FOR;
         let repaired = self.repaired.entry((to, nak.source)).or_default();
-        let is_again = first.number <= *repaired;
-        *repaired = last.number.max(*repaired);
-        let packet =
-            |fragment| Message::InEpoch(self.epoch.number, Traffic::Data(fragment)).to_bytes();
-        let packets: Vec<Vec<u8>> = fragments.into_iter().map(packet).collect();
-        if is_again {
+        let route = repaired.answer(first.number, last.number, now);
+        let (mut packets, mut reliable) = (Vec::new(), Vec::new());
+        for fragment in fragments
+            .into_iter()
+            .filter(|it| route(it.number) != Route::Skip)
+        {
+            let is_reliable = route(fragment.number) == Route::Both;
+            let packet = Message::InEpoch(self.epoch.number, Traffic::Data(fragment)).to_bytes();
+            if is_reliable {
+                reliable.extend_from_slice(&packet);
+            }
+            packets.push(packet);
+        }
+        if !reliable.is_empty() {
             out.push(Output::Send {
                 to,
-                message: packets.concat().into(),
+                message: reliable.into(),
             });
         }
         out.push(Output::Multicast {
