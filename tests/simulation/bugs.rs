@@ -187,6 +187,24 @@ fn replicated_server_that_has_lost_its_state_raises_server_failed() {
     );
 }
 
+/// The second host restarts at each stage of the replacement of the first one's replica.
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn state_that_is_lost_during_a_replacement_raises_server_failed() {
+    let mut survivals = Vec::new();
+    for millis in [500, 1200].into_iter().chain((1460..=1640).step_by(20)) {
+        let restart = "ends and is started again after 0.100000 s (outage)";
+        let second = f64::from(millis) / 1000.0;
+        let faults = format!("0.200000 s: host1 {restart}\n{second:.6} s: host2 {restart}\n");
+        let outcome = replay(&faults, "replaced_state");
+        let has_survived = outcome.status == Some(0) && !outcome.stdout.contains("-- stopped");
+        let is_reported = outcome.stdout.contains("-- found: assertion_failed: !seen");
+        assert!(has_survived || is_reported, "{}", outcome.stdout);
+        survivals.push(has_survived);
+    }
+    assert!(matches!(survivals[..], [false, .., true]), "{survivals:?}");
+}
+
 /// The calls of this scenario take a few milliseconds in all.
 #[test]
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]

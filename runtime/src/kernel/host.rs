@@ -34,6 +34,7 @@ mod schedule;
 mod space;
 mod stopping;
 mod stores;
+mod stranded;
 #[cfg(test)]
 mod testing;
 mod time;
@@ -114,7 +115,7 @@ pub struct Host {
     bootstrap: Bootstrap,
     started: Time,
     told: Logged,
-    /// Servers whose only replica was on this host, and whose data is lost.
+    /// Servers whose state is lost: their only replica was on this host, or one was [stranded] here.
     lost: BTreeSet<ServerId>,
     /// Whether the directory's replica votes again, and the data folder does not record it yet.
     has_directory_recovered: bool,

@@ -1,9 +1,9 @@
 //! The directory's decisions about replicas that move.
 //!
 //! If a server's log decides its membership, a replica moves in two steps. The directory records the
-//! move and its number, and later the outcome that the server reports for that number. Nothing else
-//! ends or replaces a pending move, so the [holders](Catalogue::holders) of a server always include its
-//! members. Servers gain and lose replicas in the same way.
+//! move and its number, and later the outcome that the server reports for that number. Unless the
+//! server is lost, nothing else ends or replaces a pending move, so the [holders](Catalogue::holders) of a
+//! server always include its members. Servers gain and lose replicas in the same way.
 //!
 //! Before cluster version 4, moves have no numbers and cannot be cancelled.
 

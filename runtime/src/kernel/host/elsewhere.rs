@@ -25,8 +25,8 @@ impl Host {
         let refusal = match entry {
             // A replica that is being added may already have the state.
             Some(entry)
-                if entry.hosts.len() < shared.committed.replicas(entry).into()
-                    && !entry.durable =>
+                if entry.hosts.len() > 1
+                    && self.may_survive_move(entry, &shared.committed, None) =>
             {
                 None
             }
@@ -46,14 +46,19 @@ impl Host {
         })
     }
 
+    /// Returns the incarnation of a reachable host, and otherwise 0.
+    pub(super) fn known_incarnation(&self, host: HostId) -> u64 {
+        match host {
+            _ if host == self.options.me => self.options.incarnation,
+            _ if self.membership.is_alive(host) => self.membership.incarnation(host),
+            _ => 0,
+        }
+    }
+
     /// Whether this host knows that the server has lost its state.
     fn is_lost(&self, entry: &Entry) -> bool {
         let me = self.options.me;
-        let incarnation = |host: HostId| match host {
-            _ if host == me => self.options.incarnation,
-            _ if self.membership.is_alive(host) => self.membership.incarnation(host),
-            _ => 0,
-        };
+        let incarnation = |host| self.known_incarnation(host);
         let has_restarted = entry.hosts.contains(&me) && !self.has_replica(entry);
         // An outdated entry may list replicas that have been replaced since.
         let is_current = self

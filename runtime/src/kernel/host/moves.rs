@@ -45,6 +45,8 @@ pub(super) struct Planning {
     last: ServerId,
     /// While a move waits for memory: the time at which that is logged.
     starved: Option<Time>,
+    /// The number of heartbeats for which each local replica has been [stranded](super::stranded).
+    pub stranded: BTreeMap<ServerId, u32>,
 }
 
 impl Planning {
@@ -57,6 +59,7 @@ impl Planning {
             awaited: None,
             last: ServerId::DIRECTORY,
             starved: None,
+            stranded: BTreeMap::new(),
         }
     }
 
@@ -96,6 +99,7 @@ impl Host {
             self.planning.awaited = (!steps.is_empty()).then_some(now);
             calls.extend(steps);
         }
+        calls.extend(self.end_stranded_moves(effects));
         for call in calls {
             self.ask_directory(call.to_bytes(), now, effects)?;
         }

@@ -101,6 +101,9 @@ impl Host {
 
     /// Whether this host has a replica of the server, or is about to receive one.
     pub(super) fn belongs_here(&self, entry: &Entry) -> bool {
+        if !entry.durable && self.lost.contains(&entry.id) {
+            return false;
+        }
         let is_coming = |it: &PendingMove| it.is_for(self.options.me, self.options.incarnation);
         let replica = self.replicas.get(&entry.id);
         self.shared()
