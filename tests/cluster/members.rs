@@ -337,6 +337,42 @@ fn restarted_host_is_not_ready_while_a_silent_peer_may_have_a_state_in_memory() 
     assert_eq!(all(&mut client, server), [7]);
 }
 
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn hosts_that_restart_together_are_ready_only_with_their_replicas_in_memory() {
+    let mut cluster = Cluster::start(5);
+    cluster.wait_until_connected();
+    let mut client = cluster.client();
+    let server = client
+        .create(&ServerSpec {
+            durable: false,
+            ..ledger(5)
+        })
+        .unwrap()[0];
+    crate::rescue::operate(&cluster, "finalize", &[0], 0);
+    append(&mut client, server, 7);
+    cluster.converged(server, 5);
+    for pair in [[3, 4], [1, 2], [0, 4]] {
+        cluster.stop(&pair, cmsl_harness::Signal::KILL);
+        pair.iter().for_each(|host| cluster.restart(*host));
+        until("two ready hosts", || {
+            let status = status::ask(&cluster.addresses).ok()?;
+            let view = status.servers.iter().find(|it| it.about.server == server)?;
+            let are_ready = pair.map(|host| {
+                let host = HostId(host as u16);
+                let is_ready = status.lacks(host).is_none();
+                assert!(
+                    !is_ready || view.replica(host).is_some(),
+                    "{host}: {view:?}"
+                );
+                is_ready
+            });
+            (are_ready == [true; 2]).then_some(())
+        });
+    }
+    assert_eq!(all(&mut client, server), [7]);
+}
+
 /// A peer whose name does not resolve yet must not prevent other hosts from starting.
 #[test]
 fn a_host_starts_although_a_peer_name_does_not_resolve() {

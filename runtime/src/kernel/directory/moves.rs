@@ -42,6 +42,9 @@ impl Directory {
         if !goes || !comes || self.live.must_await_move(entry) {
             return None;
         }
+        // If a server in memory loses its majority, a single target knows whether the state has survived. One
+        // of several would not.
+        let hosts = hosts.get(..1).filter(|_| !entry.durable).unwrap_or(hosts);
         let mut coming = PendingMove {
             hosts: hosts.to_vec(),
             instead_of,

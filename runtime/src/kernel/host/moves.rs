@@ -330,8 +330,22 @@ impl Host {
                     .map(|coming| coming.hosts.clone()),
             }
         };
-        let is_new = |host: &HostId| !entry.hosts.contains(host);
-        wanted.into_iter().flatten().filter(is_new).collect()
+        let Some(mut coming) = wanted else {
+            return Vec::new();
+        };
+        coming.retain(|host| !entry.hosts.contains(host));
+        if !entry.durable && entry.hosts.len() + coming.len() < catalogue.replicas(entry).into() {
+            // Several restarted hosts get their replicas back in several moves.
+            let returns = |host: &HostId| {
+                catalogue.is_former(entry.id, *host)
+                    && self.known_incarnation(*host) != 0
+                    && !entry.hosts.contains(host)
+                    && !coming.contains(host)
+            };
+            let returning = Vec::from_iter(cluster.hosts.iter().copied().filter(returns));
+            coming.extend(returning);
+        }
+        coming
     }
 }
 

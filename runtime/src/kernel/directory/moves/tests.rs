@@ -14,6 +14,10 @@ fn ids(hosts: &[u16]) -> Vec<HostId> {
 
 /// Returns the directory of four hosts, with a durable server on `hosts`.
 fn directory(version: u16, hosts: &[u16]) -> Directory {
+    directory_with(version, hosts, true)
+}
+
+fn directory_with(version: u16, hosts: &[u16], durable: bool) -> Directory {
     let host = |id| HostIncarnation {
         id: HostId(id),
         name: format!("h{id}"),
@@ -25,7 +29,7 @@ fn directory(version: u16, hosts: &[u16]) -> Directory {
     let mut directory = Directory::new(&[], Arc::default());
     directory.shared().hosts = (0..4).map(host).collect();
     let spec = ServerSpec {
-        durable: true,
+        durable,
         ..ServerSpec::default()
     };
     directory.push(Change {
@@ -161,5 +165,22 @@ fn folders_of_an_earlier_version_are_discarded_only_on_request() {
     assert_eq!(
         directory.live.moves(SERVER).unwrap().former,
         ids(&[0, 1, 3])
+    );
+}
+
+#[test]
+fn server_in_memory_gains_one_replica_at_a_time() {
+    let growth = [DirectoryCall::Move {
+        server: SERVER,
+        hosts: ids(&[1, 2, 3]),
+        instead_of: None,
+    }];
+    assert_eq!(
+        run(&mut directory_with(4, &[0], true), &growth),
+        ids(&[0, 1, 2, 3])
+    );
+    assert_eq!(
+        run(&mut directory_with(4, &[0], false), &growth),
+        ids(&[0, 1])
     );
 }
