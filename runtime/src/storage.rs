@@ -79,6 +79,14 @@ pub trait Store: Send {
     /// Closes the files and frees the buffers that have nothing unsynced, until they are needed again.
     fn close_files(&mut self) {}
 
+    /// Whether files have been removed that a new snapshot would replace. No snapshot may be in progress.
+    ///
+    /// # Errors
+    /// Fails if the file for the next record has been removed or replaced.
+    fn lacks_files(&mut self) -> Result<bool, StorageError> {
+        Ok(false)
+    }
+
     /// Returns what the files may lack. This works even after a failure.
     fn tail(&self) -> Option<Tail> {
         None

@@ -435,3 +435,29 @@ fn upgrade_that_waits_for_an_endless_method_is_cancelled_without_all_hosts() {
     assert!(cancellation.wait_for_exit().success());
     assert_eq!(output_of(begin_maker(&hosts, "poll")), "1");
 }
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn replica_without_its_folder_leaves_no_files_at_each_start() {
+    let mut hosts = start();
+    remember(&hosts);
+    converge(&hosts);
+    hosts.operate(&ORIGINAL, "finalize --key");
+    until("the latest cluster version", || {
+        (Folder::owner(&hosts.data(1)).ok()??.0.version >= 4).then_some(())
+    });
+    let servers = status(&hosts).servers;
+    let counter = servers
+        .iter()
+        .find(|it| it.about.class == "counter")
+        .unwrap();
+    hosts.kill(1);
+    fs::remove_dir_all(hosts.data(1).join(log_name(counter.about.server.0.into()))).unwrap();
+    for _ in 0..3 {
+        hosts.run(1, &ORIGINAL);
+        remember(&hosts);
+        converge(&hosts);
+        hosts.kill(1);
+    }
+    assert!(!hosts.data(1).join("damaged").exists());
+}

@@ -8,7 +8,7 @@ use cmsl_harness::{Process, Signal, free_addresses, until};
 use cmsl_runtime::client::{Client, ServerSpec};
 use cmsl_runtime::identity::{HostId, Replication, ServerId};
 use cmsl_runtime::status;
-use cmsl_tests::{Outcome, run};
+use cmsl_tests::{Outcome, copy_folder, run};
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -127,14 +127,17 @@ impl Scene {
             .join(format!("server-{}", self.server.0))
     }
 
-    /// Flips a bit in the snapshot of a stopped host. Returns the file and its new contents.
-    fn corrupt_snapshot(&self, host: usize) -> (PathBuf, Vec<u8>) {
+    fn snapshot(&self, host: usize) -> Option<PathBuf> {
         let is_snapshot = |file: &PathBuf| file.to_string_lossy().contains("/snapshot-");
-        let file = files(&self.folder(host))
+        files(&self.folder(host))
             .into_iter()
             .filter(is_snapshot)
             .max()
-            .unwrap();
+    }
+
+    /// Flips a bit in the snapshot of a stopped host. Returns the file and its new contents.
+    fn corrupt_snapshot(&self, host: usize) -> (PathBuf, Vec<u8>) {
+        let file = self.snapshot(host).unwrap();
         let mut bytes = fs::read(&file).unwrap();
         let middle = bytes.len() / 2;
         bytes[middle] ^= 1;
@@ -540,5 +543,63 @@ fn folder_that_is_moved_away_from_running_hosts_can_be_put_back() {
         fs::rename(away(&scene, host), scene.folder(host)).unwrap();
         scene.cluster.restart(host);
     }
+    scene.assert_repaired();
+}
+
+#[test]
+fn older_copies_of_a_replica_are_never_served() {
+    for protocol in [Replication::Executive, Replication::Logical] {
+        let mut scene = Scene::new(protocol, true);
+        let beside = |scene: &Scene, host, name| scene.cluster.data(host).with_extension(name);
+        scene.cluster.kill_all();
+        for host in 0..3 {
+            copy_folder(&scene.folder(host), &beside(&scene, host, "old"));
+            scene.cluster.restart(host);
+        }
+        scene.compact_with_poison();
+        scene.cluster.kill_all();
+        for host in 0..3 {
+            fs::rename(scene.folder(host), beside(&scene, host, "new")).unwrap();
+            fs::rename(beside(&scene, host, "old"), scene.folder(host)).unwrap();
+            scene.cluster.restart(host);
+        }
+        (0..3).for_each(|host| scene.await_reason(host, "an older copy"));
+        scene.assert_bystander_works();
+        // Two hosts get their files back, and repair the third.
+        for host in 0..2 {
+            scene.cluster.kill(host);
+            fs::remove_dir_all(scene.folder(host)).unwrap();
+            fs::rename(beside(&scene, host, "new"), scene.folder(host)).unwrap();
+            scene.cluster.restart(host);
+        }
+        scene.assert_repaired();
+    }
+}
+
+#[test]
+fn deleted_snapshots_are_written_again() {
+    for protocol in [Replication::Executive, Replication::Logical] {
+        let mut scene = Scene::new(protocol, true);
+        scene.compact_with_poison();
+        (0..3).for_each(|host| fs::remove_file(scene.snapshot(host).unwrap()).unwrap());
+        for host in 0..3 {
+            until("a new snapshot", || scene.snapshot(host));
+        }
+        scene.cluster.kill_all();
+        (0..3).for_each(|host| scene.cluster.restart(host));
+        scene.assert_repaired();
+    }
+}
+
+#[test]
+fn replica_that_loses_its_folder_is_repaired_without_a_call() {
+    let mut scene = Scene::new(Replication::Executive, true);
+    scene.compact_with_poison();
+    fs::rename(
+        scene.folder(2),
+        scene.cluster.data(2).with_extension("away"),
+    )
+    .unwrap();
+    scene.cluster.wait_for_log("votes again");
     scene.assert_repaired();
 }

@@ -85,6 +85,7 @@ enum Request {
     AfterCompactions(Box<dyn FnOnce() + Send>),
     Run(Box<dyn FnOnce() + Send>),
     CloseFiles,
+    IfLacksFiles(Box<dyn FnOnce() + Send>),
     /// Work on the current snapshot has finished.
     Saved(Result<Written, StorageError>),
     /// The current snapshot does not fit on the disk. Holds its size in bytes.
@@ -190,6 +191,12 @@ impl GroupCommit {
     /// Closes the files of an idle store. They are reopened on demand.
     pub fn close_files(&self, store: StoreId) {
         self.shared.push(store, Request::CloseFiles);
+    }
+
+    /// Calls `lacks` on the commit thread if a store [lacks files](Store::lacks_files), and is not writing a snapshot.
+    pub(crate) fn if_lacks_files(&self, store: StoreId, lacks: impl FnOnce() + Send + 'static) {
+        self.shared
+            .push(store, Request::IfLacksFiles(Box::new(lacks)));
     }
 
     /// Closes a store after its earlier requests, and calls `closed` once nothing writes to it any
@@ -345,6 +352,7 @@ impl<F: FnMut(Completed)> Writer<F> {
                     store.close_files();
                     Ok(())
                 }),
+                Request::IfLacksFiles(lacks) => self.check_files(id, lacks),
                 Request::NoRoom(bytes) => {
                     completed
                         .without_room
@@ -408,6 +416,16 @@ impl<F: FnMut(Completed)> Writer<F> {
         self.stores
             .get_mut(&id)
             .map_or(Ok(()), |(_, store)| operation(store.as_mut()))
+    }
+
+    fn check_files(&mut self, id: StoreId, lacks: impl FnOnce()) -> Result<(), StorageError> {
+        let is_saving = self.saving.contains_key(&id);
+        self.store(id, |store| {
+            if !is_saving && store.lacks_files()? {
+                lacks();
+            }
+            Ok(())
+        })
     }
 
     fn make_durable(&mut self, touched: &BTreeMap<StoreId, Touched>, completed: &mut Completed) {

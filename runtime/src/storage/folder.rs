@@ -5,6 +5,7 @@
 //! | `lock` | locked by the running kernel |
 //! | `cluster` | the [identity](NodeIdentity) of the host that owns the folder |
 //! | `replicas` | the replicas that have voted |
+//! | `progress` | how far each log has come |
 //! | `programs` | the programs that have run here |
 //! | `removed` | present if the cluster has removed the host |
 //! | `next-key` | a new private key, until the host's next start |
@@ -22,8 +23,10 @@
 
 mod damaged;
 mod identity_files;
+mod logs;
 mod missing;
 mod next_key;
+mod progress;
 mod removed;
 mod stopped;
 mod tail;
@@ -40,13 +43,14 @@ use super::descriptors::Descriptors;
 use super::disk::{Disk, RealDisk};
 use super::log::UNFINISHED_SNAPSHOT;
 use super::owner::{NodeIdentity, Stored};
-use super::replicas::{Kept, Replicas};
-use super::{Log, Owner, Recovered, Room, StorageError, Tail, log_name};
-use super::{private, shared};
+use super::replicas::Replicas;
+use super::{Room, StorageError, private};
 use crate::identity::{JoinState, Known, VERSION_MIN};
 pub use damaged::SetAside;
 pub use identity_files::{invitation, owner_file, read_invitation};
 use identity_files::{read_owner, stored_format};
+use logs::{has_log, logs};
+use progress::Progress;
 pub(crate) use stopped::StoppedFolder;
 
 /// A data folder that this process has locked for exclusive use.
@@ -59,6 +63,7 @@ pub struct Folder {
     /// The `fingerprint` that the folder had originally. Copies keep this value.
     began: u64,
     replicas: Mutex<Replicas>,
+    progress: Arc<Progress>,
     /// The logs that this process does not open, because files of theirs have vanished.
     missing: Mutex<BTreeSet<String>>,
     descriptors: Arc<Descriptors>,
@@ -120,11 +125,13 @@ impl Folder {
                 &begun,
                 Arc::clone(&room),
             )?),
+            progress: Arc::new(Progress::new(fingerprint)),
             missing: Mutex::default(),
             descriptors: Arc::new(descriptors),
             room,
             _lock: lock,
         };
+        folder.open_progress(format)?;
         let join_state = found.map_or(JoinState::New, |stored| stored.join_state_in(fingerprint));
         // The first release did not store its classes, so the conversion stores those of the
         // program that is running. They are wrong if that program was edited after it wrote the
@@ -205,7 +212,8 @@ impl Folder {
             fingerprint: Some(self.fingerprint),
             began: Some(self.began),
         });
-        self.write(OWNER_FILE, &text)
+        self.write(OWNER_FILE, &text)?;
+        self.open_progress(node_identity.version)
     }
 
     /// Returns the finalized cluster version.
@@ -334,24 +342,6 @@ impl Folder {
         self.replicas.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Durably records whether a replica may vote with the data that it has in this folder.
-    ///
-    /// # Errors
-    /// Fails on an I/O error.
-    pub fn votes(&self, name: &str, again: bool) -> Result<(), StorageError> {
-        if again {
-            if self.missing().contains(name) {
-                // The replica has stopped, perhaps before its recovered state was stored.
-                return Ok(());
-            }
-            let failed = |error| {
-                StorageError::io("write", self.path.join(name).display().to_string(), &error)
-            };
-            self.end_replacement(name).map_err(failed)?;
-        }
-        self.replicas().votes(name, again)
-    }
-
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
@@ -361,108 +351,6 @@ impl Folder {
     #[must_use]
     pub fn room(&self) -> &Room {
         &self.room
-    }
-
-    /// Opens or creates a replica's log. Also returns whether the log still holds everything that
-    /// the replica has acknowledged.
-    ///
-    /// # Errors
-    /// Fails if the log is inaccessible, belongs to another owner, or is damaged.
-    pub fn open_log(
-        &self,
-        cluster: u128,
-        name: &str,
-        replica: u128,
-    ) -> Result<(Log, Recovered, Kept), StorageError> {
-        let path = self.path.join(name);
-        let failed = |action| {
-            let at = path.display().to_string();
-            move |error: io::Error| StorageError::io(action, at, &error)
-        };
-        let owner = Owner { cluster, replica };
-        let kept = self.prepare_log(name, owner)?;
-        if !path.is_dir() {
-            let created = self.room.run(|| private::create_folder(&path));
-            created.map_err(failed("create"))?;
-            self.sync().map_err(failed("sync the folder of"))?;
-        }
-        if kept != Kept::Lost {
-            self.replay_tail(&path.join(SHARED), &path, owner)?;
-            self.replay_tail(&self.saved_records(name), &path, owner)?;
-        }
-        let (log, recovered) = Log::open(self.disk(path), owner)?;
-        self.replicas().after_open(name, kept)?;
-        Ok((log, recovered, kept))
-    }
-
-    /// Opens the shared log, replays its records into the replicas' logs that lack them, and
-    /// empties it. Must be called before any replica's log is opened.
-    ///
-    /// # Errors
-    /// Fails if a log is inaccessible or belongs to another owner, or if the shared log is damaged.
-    pub fn open_shared_log(&self, cluster: u128) -> Result<Log, StorageError> {
-        let (mut shared, found, kept) = self.open_log(cluster, SHARED, u128::MAX)?;
-        if kept == Kept::Lost {
-            self.replicas().mark_all_stale()?;
-            self.votes(SHARED, true)?;
-        }
-        let shown = self.path.join(SHARED).display().to_string();
-        shared::replay(&mut shared, &shown, &found, |replica, records| {
-            let name = log_name(replica);
-            let path = self.path.join(&name);
-            let owner = Owner { cluster, replica };
-            let tail = Tail {
-                owner,
-                synced: 0,
-                records: records.clone(),
-            };
-            self.replace_if_missing(&tail)?;
-            // Skip a removed replica, even if part of its folder still exists.
-            if !self.replicas().is_known(&name) || !path.is_dir() {
-                return Ok(());
-            }
-            // These records have been saved, or belong to a repair that will begin again.
-            if self.saved_records(&name).is_dir() {
-                return Ok(());
-            }
-            match Log::complete(self.disk(path.clone()), owner, records) {
-                Err(StorageError::Damaged { .. }) => self.save_tail(&tail, &path.join(SHARED)),
-                completed => completed,
-            }
-        })?;
-        Ok(shared)
-    }
-
-    /// Returns the names of the replicas' log folders.
-    ///
-    /// # Errors
-    /// Fails if the data folder cannot be read.
-    pub fn logs(&self) -> Result<Vec<String>, StorageError> {
-        logs(&self.path, &self.descriptors)
-    }
-
-    /// Removes the log of a replica that no longer exists.
-    ///
-    /// # Errors
-    /// Fails on an I/O error.
-    pub fn remove_log(&self, name: &str) -> Result<(), StorageError> {
-        self.discard_log(name)?;
-        self.replicas().gone(name)
-    }
-
-    /// Removes a replica's log, if there is one. The replica stays marked as lost, so that it does not
-    /// start as new if it returns.
-    ///
-    /// # Errors
-    /// Fails on an I/O error.
-    pub fn discard_log(&self, name: &str) -> Result<(), StorageError> {
-        if !self.has_files(name) {
-            return Ok(());
-        }
-        // Mark the replica as lost first, which stays true if a crash leaves the folder half
-        // removed.
-        self.replicas().lost(name)?;
-        self.remove_files(name)
     }
 }
 
@@ -497,6 +385,7 @@ fn is_ours(name: &str) -> bool {
             PROGRAMS,
             damaged::DAMAGED,
             missing::MISSING,
+            progress::PROGRESS,
             removed::REMOVED,
             next_key::NEXT_KEY,
             OWNER_FILE,
@@ -524,41 +413,6 @@ fn lock(folder: &Path) -> Result<(File, u64), StorageError> {
         .metadata()
         .map_err(|error| failed("read the metadata of", error))?;
     Ok((lock, fingerprint(&about)))
-}
-
-fn logs(path: &Path, descriptors: &Descriptors) -> Result<Vec<String>, StorageError> {
-    let failed = |error| StorageError::io("read the folder", path.display().to_string(), &error);
-    let mut names = Vec::new();
-    for entry in descriptors.run(|| fs::read_dir(path)).map_err(failed)? {
-        let entry = entry.map_err(failed)?;
-        if entry.path().is_dir()
-            && let Ok(name) = entry.file_name().into_string()
-            && name.starts_with(super::LOG_PREFIX)
-        {
-            names.push(name);
-        }
-    }
-    names.sort();
-    Ok(names)
-}
-
-/// Whether a replica's folder contains a log. An empty folder counts as no log. An unreadable
-/// folder is an error, because a replica without a log is restarted from scratch.
-fn has_log(folder: &Path, descriptors: &Descriptors) -> Result<bool, StorageError> {
-    if !folder.is_dir() {
-        return Ok(false);
-    }
-    let search = || {
-        for file in fs::read_dir(folder)? {
-            let name = file?.file_name().into_string().unwrap_or_default();
-            if name.starts_with("log-") || name.starts_with("snapshot-") {
-                return Ok(true);
-            }
-        }
-        Ok(false)
-    };
-    let failed = |error| StorageError::io("read the folder", folder.display().to_string(), &error);
-    descriptors.run(search).map_err(failed)
 }
 
 /// Returns a fingerprint that distinguishes a folder from its copies. It hashes the inode and

@@ -34,12 +34,16 @@ mod snapshot;
 mod tests;
 
 pub(super) use mark::NAME as MARK;
-pub(super) use recovery::read_prefix;
+pub(super) use recovery::{falls_short, read_prefix};
 pub(super) use snapshot::UNFINISHED as UNFINISHED_SNAPSHOT;
 
 use super::disk::{Disk, DiskFile};
 use super::shared::Records;
 use super::{Owner, RECORD_BYTES_MAX, Recovered, Snapshot, StorageError, Store, Tail};
+use std::collections::BTreeSet;
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Segment size at which a new segment is started.
 const SEGMENT_BYTES: usize = 64 << 20;
@@ -55,6 +59,15 @@ const PREWRITE_SYNCS: usize = 64;
 /// Larger writes get no zeros, because writing everything twice would cost more than it saves.
 const PREWRITE_BYTES: std::ops::RangeInclusive<usize> = 32 << 10..=1 << 20;
 
+/// What a log has made durable.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Extent {
+    /// The number of the last record.
+    pub record: u64,
+    /// If a log begins with a snapshot, as a restored one does, no other file shows that.
+    pub has_snapshot: bool,
+}
+
 /// One replica's durable log.
 pub struct Log {
     disk: Box<dyn Disk>,
@@ -63,6 +76,8 @@ pub struct Log {
     mark: Box<dyn DiskFile>,
     /// The number of the current segment's first record.
     segment: u64,
+    /// All segments since the newest snapshot that [`Store::lacks_files`] has seen.
+    segments: BTreeSet<u64>,
     /// Size of the current segment, in bytes.
     length: usize,
     /// The offset up to which the current segment has been filled with zeros.
@@ -73,6 +88,8 @@ pub struct Log {
     next: u64,
     /// Every record up to this number is durable.
     durable: u64,
+    has_snapshot: Arc<AtomicBool>,
+    observer: Box<dyn FnMut(Extent) + Send>,
     /// Encoded records that have not been written yet.
     pending: Vec<u8>,
 
@@ -147,11 +164,14 @@ impl Log {
             file,
             mark,
             segment,
+            segments: found.segments.into_iter().chain([segment]).collect(),
             length,
             prewritten: 0,
             syncs: 0,
             next: found.next,
             durable: found.next - 1,
+            has_snapshot: Arc::new(found.recovered.snapshot.is_some().into()),
+            observer: Box::new(|_| ()),
             pending: Vec::new(),
 
             reserved: None,
@@ -159,6 +179,19 @@ impl Log {
             failed: None,
         };
         Ok((log, found.recovered))
+    }
+
+    /// Tells `observer` how far the log has come, now and after each sync.
+    pub(super) fn report_to(&mut self, observer: impl FnMut(Extent) + Send + 'static) {
+        self.observer = Box::new(observer);
+        self.report();
+    }
+
+    fn report(&mut self) {
+        (self.observer)(Extent {
+            record: self.durable,
+            has_snapshot: self.has_snapshot.load(Ordering::Relaxed),
+        });
     }
 
     /// Runs an operation. After a failure, all later operations fail without being attempted.
@@ -199,6 +232,7 @@ impl Log {
             .map_err(|error| failed("write", error))?;
         self.pending.clear();
         self.durable = self.next - 1;
+        self.report();
         self.pending.shrink_to(BUFFER_BYTES_MAX);
         mark::write(
             self.mark.as_mut(),
@@ -220,6 +254,7 @@ impl Log {
         }
         let (file, length) = create_segment(self.disk.as_mut(), self.owner, self.next)?;
         (self.file, self.length, self.segment) = (file, length, self.next);
+        self.segments.insert(self.segment);
         (self.prewritten, self.syncs) = (0, 0);
         Ok(())
     }
@@ -239,7 +274,12 @@ impl Log {
             None => self.reserve()?,
         }
         let first = self.reserved.take().unwrap_or(self.next);
-        snapshot::begin(self.disk.duplicate(), self.owner, first)
+        snapshot::begin(
+            self.disk.duplicate(),
+            self.owner,
+            first,
+            Arc::clone(&self.has_snapshot),
+        )
     }
 }
 
@@ -285,6 +325,28 @@ impl Store for Log {
         })
     }
 
+    fn lacks_files(&mut self) -> Result<bool, StorageError> {
+        let names = match self.file.check_name().and_then(|()| self.disk.list()) {
+            Ok(names) => names,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                let path = self.disk.describe(&record::segment_name(self.segment));
+                return self.guarded(|_| Err(StorageError::io("find", path, &error)));
+            }
+            // A lasting error is reported by the next write.
+            Err(_) => return Ok(false),
+        };
+        let first = recovery::numbers(&names, "snapshot-").pop();
+        let first = first.or((!self.has_snapshot.load(Ordering::Relaxed)).then_some(1));
+        let Some(first) = first.filter(|it| self.segments.contains(it)) else {
+            return Ok(true);
+        };
+        self.segments.retain(|it| *it >= first);
+        Ok(self
+            .segments
+            .iter()
+            .any(|it| !names.contains(&record::segment_name(*it))))
+    }
+
     fn close_files(&mut self) {
         self.pending.shrink_to_fit();
         self.file.close();
@@ -304,7 +366,7 @@ impl Store for Log {
         self.guarded(|log| {
             let mut begun = log.begin()?;
             begun.write(&[snapshot.to_vec().into()], &mut || ())?;
-            begun.end().map(drop)
+            begun.end().map(|_| log.report())
         })
     }
 }

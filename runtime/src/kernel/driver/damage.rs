@@ -6,8 +6,47 @@ use crate::identity::ServerId;
 use crate::kernel::host::Event;
 use crate::storage::{Folder, GroupCommit, SetAside, StorageError, StoreId};
 use std::sync::Arc;
+use std::time::Duration;
+
+/// The folders of this many replicas are listed in each interval. The commit thread does that between two rounds.
+const CHECKED_MAX: usize = 100;
+const CHECK_INTERVAL: Duration = Duration::from_secs(3);
 
 impl Driver {
+    /// Starts looking for snapshots and segments that have been removed. Their state is still in memory, but
+    /// would be lost at the next start.
+    pub(super) fn watch_files(self: &Arc<Self>) {
+        let driver = Arc::downgrade(self);
+        self.runtime.spawn(async move {
+            let mut next = None;
+            loop {
+                tokio::time::sleep(CHECK_INTERVAL).await;
+                let Some(driver) = driver.upgrade() else {
+                    return;
+                };
+                let check = move || driver.check_files(next.unwrap_or(ServerId::DIRECTORY));
+                next = tokio::task::spawn_blocking(check).await.ok().flatten();
+            }
+        });
+    }
+
+    /// Checks some stores, beginning with that of `first`. Returns the server that follows them.
+    fn check_files(self: &Arc<Self>, first: ServerId) -> Option<ServerId> {
+        let (commit, core) = (self.commit.get()?, self.core());
+        let mut stores = core.stores.range(first..);
+        for (&server, &store) in stores.by_ref().take(CHECKED_MAX) {
+            let driver = Arc::downgrade(self);
+            commit.if_lacks_files(store, move || {
+                if let Some(driver) = driver.upgrade() {
+                    driver.dispatch(move |host, now, effects| {
+                        host.rewrite_files(server, now, effects)
+                    });
+                }
+            });
+        }
+        stores.next().map(|(server, _)| *server)
+    }
+
     pub(super) fn reopen(self: &Arc<Self>, core: &Core, server: ServerId, how: SetAside) {
         let in_memory = core.host.keeps_in_memory(server);
         let driver = Arc::clone(self);

@@ -245,6 +245,7 @@ fn start(
         driver.clean();
     }
     driver.watch_disk();
+    driver.watch_files();
     if let Some(dialer) = driver.dialer.get() {
         dialer.follow(&driver, &peers);
     }

@@ -148,6 +148,32 @@ impl Host {
         }
     }
 
+    /// Makes a replica write a snapshot in place of files that have been removed.
+    pub(in crate::kernel) fn rewrite_files(
+        &mut self,
+        server: ServerId,
+        now: Time,
+        effects: &mut Vec<Effect>,
+    ) {
+        if self
+            .replicas
+            .get(&server)
+            .is_none_or(Replica::is_compacting)
+        {
+            return;
+        }
+        let title = self.title_of(server);
+        let line = format!(
+            "{title}: a file has been removed from the replica's folder; writing a new snapshot"
+        );
+        effects.push(Effect::Log(Level::Warning, line));
+        let begun = self.visit(server, now, effects, |replica, _| {
+            replica.begin_compaction();
+            Ok(())
+        });
+        effects.extend(begun.err().map(Effect::Fail));
+    }
+
     fn advance_compaction(&mut self, now: Time, effects: &mut Vec<Effect>) -> Result<(), Fatal> {
         match self.space.compaction {
             Some(Compaction::Requested { start }) if now >= start => {

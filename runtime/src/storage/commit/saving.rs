@@ -74,6 +74,7 @@ impl Saving {
             | Request::NoRoom(_)
             | Request::AfterCompactions(_)
             | Request::Release
+            | Request::IfLacksFiles(_)
             | Request::CloseFiles => true,
             Request::Add { .. } | Request::Remove(_) | Request::Share(_) | Request::Run(_) => false,
         };

@@ -55,7 +55,7 @@ impl Folder {
                 }
                 SetAside::Copy => copy_files(&log, &numbered(number), room_bytes)?,
                 SetAside::Move => {
-                    let (saved, copy) = (self.saved_records(name), log.join(SHARED));
+                    let (saved, copy) = (self.saved_tail(name), log.join(SHARED));
                     if saved.is_dir()
                         && log.is_dir()
                         && !copy.exists()

@@ -21,6 +21,8 @@ use std::{fs, io};
 pub(super) const MISSING: &str = "missing";
 /// The empty file that marks a replacement.
 pub(super) const REPLACEMENT: &str = "replacement";
+/// The subfolder of a replacement that holds the log of a Byzantine replica.
+pub(super) const SCRATCH: &str = "scratch";
 
 impl Folder {
     /// Returns the replica that has lost a file, if that is the cause of the error.
@@ -52,25 +54,30 @@ impl Folder {
                 && self.save_tail(tail, &log.join(SHARED)).is_ok();
         }
         // If the whole data folder has vanished, it must not be created again.
-        self.path.join(SHARED).is_dir() && self.save_tail(tail, &self.saved_records(&name)).is_ok()
+        self.path.join(SHARED).is_dir() && self.save_tail(tail, &self.saved_tail(&name)).is_ok()
     }
 
-    /// Begins a replacement if a log has vanished while it was closed.
+    /// Saves the tail of a log that has vanished while it was closed. Also begins a replacement, unless an older
+    /// copy has taken the log's place.
     pub(super) fn replace_if_missing(&self, tail: &Tail) -> Result<(), StorageError> {
         let name = log_name(tail.owner.replica);
         let is_exempt = self.version() < CONTAINMENT_VERSION
             || tail.owner.replica == ServerId::DIRECTORY.0.into()
             || !self.replicas().is_known(&name)
-            || self.saved_records(&name).is_dir()
-            || has_log(&self.path.join(&name), &self.descriptors)?;
-        if !is_exempt {
-            self.save_tail(tail, &self.saved_records(&name))?;
+            || self.saved_tail(&name).is_dir();
+        if is_exempt {
+            return Ok(());
+        }
+        if !has_log(&self.path.join(&name), &self.descriptors)? {
+            self.save_tail(tail, &self.saved_tail(&name))?;
             self.keep_files(&name, SetAside::Move, u64::MAX)?;
+        } else if self.is_older_copy(&name, tail.owner)? {
+            self.save_tail(tail, &self.saved_tail(&name))?;
         }
         Ok(())
     }
 
-    pub(super) fn saved_records(&self, name: &str) -> PathBuf {
+    pub(super) fn saved_tail(&self, name: &str) -> PathBuf {
         self.path.join(MISSING).join(name)
     }
 
@@ -81,7 +88,7 @@ impl Folder {
 
     /// Whether anything is stored for a replica.
     pub(crate) fn has_files(&self, name: &str) -> bool {
-        self.path.join(name).is_dir() || self.saved_records(name).is_dir()
+        self.path.join(name).is_dir() || self.saved_tail(name).is_dir()
     }
 
     pub(super) fn is_replacement(&self, name: &str) -> bool {
@@ -103,22 +110,24 @@ impl Folder {
             self.is_replacement(name),
         );
         if self.replicas().is_known(name) {
-            let has_records = self.saved_records(name).is_dir();
-            if has_records && !has_log && !is_replacement {
+            let has_tail = self.saved_tail(name).is_dir();
+            if has_tail && !has_log && !is_replacement {
                 self.missing().insert(name.to_owned());
             }
             if self.missing().contains(name) {
+                self.refuse_older_copy(name, owner)?;
                 let why =
                     "files have been removed or replaced; stop the host before you put them back";
                 return Err(StorageError::damaged(shown(), 0, why));
             }
-            if has_records && is_replacement {
+            if has_tail && is_replacement {
                 if has_log && !self.is_blank(&path, owner) {
                     // The operator may have put the original files in here.
                     self.keep_files(name, SetAside::Move, 0)?;
                 }
                 return Ok(Kept::Lost);
             }
+            self.refuse_older_copy(name, owner)?;
         }
         let kept = self
             .replicas()
@@ -131,6 +140,23 @@ impl Folder {
         Ok(kept)
     }
 
+    /// Returns the folder in which a replica's log is opened. A Byzantine replica never regains its vote, so its
+    /// replacement never ends. It uses an empty subfolder, or else each start would set another log aside.
+    pub(super) fn prepare_scratch(&self, name: &str) -> Result<PathBuf, StorageError> {
+        if self.node_identity().byzantine.is_none() || !self.is_replacement(name) {
+            return Ok(self.path.join(name));
+        }
+        let path = self.path.join(name).join(SCRATCH);
+        let failed = |error| StorageError::io("create", path.display().to_string(), &error);
+        if path.is_dir() {
+            self.remove_all(&path).map_err(failed)?;
+        }
+        self.room
+            .run(|| private::create_folder(&path))
+            .map_err(failed)?;
+        Ok(path)
+    }
+
     fn is_blank(&self, log: &Path, owner: Owner) -> bool {
         let (found, damage) = read_prefix(&*self.disk(log.to_owned()), owner, &Records::new());
         found.is_empty() && damage.is_none()
@@ -138,7 +164,7 @@ impl Folder {
 
     /// Lets a repair begin. The replica must have no folder.
     pub(super) fn begin_replacement(&self, name: &str) -> io::Result<()> {
-        if self.saved_records(name).is_dir() {
+        if self.saved_tail(name).is_dir() {
             self.room
                 .run(|| private::create_folder(&self.path.join(name)))?;
             let mut disk = self.disk(self.path.join(name));
@@ -152,7 +178,7 @@ impl Folder {
 
     /// Gives up the original files of a replica that has been repaired.
     pub(super) fn end_replacement(&self, name: &str) -> io::Result<()> {
-        self.remove_tail(&self.saved_records(name))?;
+        self.remove_tail(&self.saved_tail(name))?;
         if self.is_replacement(name) {
             fs::remove_file(self.path.join(name).join(REPLACEMENT))?;
             self.descriptors.run(|| sync(&self.path.join(name)))?;
@@ -165,7 +191,7 @@ impl Folder {
         let path = self.path.join(name);
         self.missing().remove(name);
         let remove = || {
-            self.remove_tail(&self.saved_records(name))?;
+            self.remove_tail(&self.saved_tail(name))?;
             if path.is_dir() {
                 self.remove_all(&path)?;
             }

@@ -2,8 +2,9 @@
 //! read-only file system.
 
 use super::damaged::DAMAGED;
-use super::missing::{MISSING, REPLACEMENT};
-use super::{BETWEEN_CLASSES, CLASSES, SHARED};
+use super::missing::{MISSING, REPLACEMENT, SCRATCH};
+use super::progress::{PROGRESS, Progress};
+use super::{BETWEEN_CLASSES, CLASSES, SHARED, fingerprint};
 use crate::storage::disk::RealDisk;
 use crate::storage::log::read_prefix;
 use crate::storage::replicas::incomplete_logs;
@@ -23,6 +24,7 @@ pub(crate) struct StoppedFolder {
     /// The folders of each replica: its log, and the files that were set aside before repairs.
     logs: BTreeMap<u128, Vec<PathBuf>>,
     incomplete: BTreeSet<String>,
+    progress: Progress,
     shared: BTreeMap<u128, Records>,
     /// The reason why the shared log could not be read to its end.
     pub shared_damage: Option<StorageError>,
@@ -69,10 +71,17 @@ impl StoppedFolder {
                     .file_stem()
                     .and_then(|it| it.to_str()?.strip_prefix(LOG_PREFIX));
                 if let Some(replica) = number.and_then(|it| it.parse().ok()) {
-                    logs.entry(replica).or_default().push(log);
+                    let scratch = Some(log.join(SCRATCH)).filter(|it| it.is_dir());
+                    logs.entry(replica)
+                        .or_default()
+                        .extend([log].into_iter().chain(scratch));
                 }
             }
         }
+        let progress =
+            Progress::new(fs::metadata(path.join("lock")).map_or(0, |it| fingerprint(&it)));
+        // The logs are worth reading without this file too.
+        let _ = File::open(path.join(PROGRESS)).and_then(|file| progress.attach(file));
         let (shared, shared_damage) = read_shared(path.join(SHARED), cluster);
         let incomplete = incomplete_logs(path);
         Ok(Self {
@@ -80,6 +89,7 @@ impl StoppedFolder {
             cluster,
             logs,
             incomplete,
+            progress,
             shared,
             shared_damage,
             _lock: lock,
@@ -100,6 +110,9 @@ impl StoppedFolder {
             .map(move |path| {
                 // A log that has replaced another one uses the same record numbers.
                 let is_current = *path == self.path.join(&name) && !path.join(REPLACEMENT).exists();
+                let (disk, owner) = (RealDisk::new(path.clone()), Owner { cluster, replica });
+                let is_current =
+                    is_current && self.progress.is_ahead_of(&name, &disk, owner) != Ok(true);
                 let saved = is_current.then(|| self.path.join(MISSING).join(&name));
                 let copy = saved
                     .into_iter()
@@ -114,11 +127,7 @@ impl StoppedFolder {
                 if is_current {
                     shared.extend(self.shared.get(&replica).cloned().unwrap_or_default());
                 }
-                let (recovered, damage) = read_prefix(
-                    &RealDisk::new(path.clone()),
-                    Owner { cluster, replica },
-                    &shared,
-                );
+                let (recovered, damage) = read_prefix(&disk, owner, &shared);
                 let damage = damage.or(postponed_damage);
                 let is_intact =
                     damage.is_none() && self.shared_damage.is_none() && !recovered.is_empty();
@@ -223,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn log_that_was_put_back_gets_its_saved_records() {
+    fn log_that_was_put_back_gets_its_saved_tail() {
         let folder = written();
         let at = |name| folder.path().join(name);
         fs::create_dir(at(MISSING)).unwrap();

@@ -1,7 +1,8 @@
 //! Tests of data folders that are in use, copied, lost, or written by an earlier release.
 
 use super::*;
-use crate::storage::Store;
+use crate::storage::shared::{Records, SharedLog};
+use crate::storage::{Kept, Log, Store, log_name};
 
 const CLUSTER: u128 = 7;
 
@@ -419,7 +420,7 @@ fn log_that_is_copied_into_its_replacement_is_not_deleted() {
 }
 
 #[test]
-fn saved_records_are_removed_with_their_replica() {
+fn saved_tail_is_removed_with_its_replica() {
     let folder = tempfile::tempdir().unwrap();
     let host = with_missing_log(folder.path());
     host.remove_log("server-1").unwrap();
@@ -434,4 +435,161 @@ fn older_copy_that_is_put_back_is_refused() {
     fs::rename(path.join("older"), path.join("server-1")).unwrap();
     let error = member(path).open_log(CLUSTER, "server-1", 1).err().unwrap();
     assert!(error.to_string().contains("an older copy"), "{error}");
+}
+
+fn add(log: &mut Log, record: &str) {
+    log.append(record.as_bytes()).unwrap();
+    log.sync().unwrap();
+}
+
+fn swap(folder: &Path, one: &str, other: &str) {
+    for (from, to) in [(one, "swapped"), (other, one), ("swapped", other)] {
+        fs::rename(folder.join(from), folder.join(to)).unwrap();
+    }
+}
+
+fn restart(path: &Path) -> Option<(Vec<u8>, Kept)> {
+    let host = member(path);
+    host.open_shared_log(CLUSTER).unwrap();
+    records_of_server_1(&host)
+}
+
+/// Writes three records, of which the copy `older` has the first, and only the shared log has the last.
+fn with_older_copy() -> tempfile::TempDir {
+    let folder = tempfile::tempdir().unwrap();
+    let host = member(folder.path());
+    let mut shared = SharedLog::new(Box::new(host.open_shared_log(CLUSTER).unwrap()));
+    let (mut log, ..) = host.open_log(CLUSTER, "server-1", 1).unwrap();
+    add(&mut log, "one");
+    copy(
+        &folder.path().join("server-1"),
+        &folder.path().join("older"),
+    );
+    add(&mut log, "two");
+    shared
+        .write(&[(1, &Records::from([(3, b"three"[..].into())]))])
+        .unwrap();
+    assert!(!folder.path().join(progress::PROGRESS).exists());
+    host.store_version(CLUSTER, crate::identity::CONTAINMENT_VERSION)
+        .unwrap();
+    folder
+}
+
+#[test]
+fn original_is_whole_after_a_start_on_an_older_copy() {
+    let folder = with_older_copy();
+    for expected in [None, Some((b"onetwothree".to_vec(), Kept::All)), None] {
+        swap(folder.path(), "server-1", "older");
+        assert_eq!(restart(folder.path()), expected);
+    }
+}
+
+#[test]
+fn longer_log_from_before_a_repair_is_an_older_copy() {
+    let folder = tempfile::tempdir().unwrap();
+    let host = with_missing_log(folder.path());
+    host.keep_files("server-1", SetAside::Move, 0).unwrap();
+    assert_eq!(records_of_server_1(&host), Some((Vec::new(), Kept::Lost)));
+    host.votes("server-1", true).unwrap();
+    drop(host);
+    for expected in [None, Some((Vec::new(), Kept::All))] {
+        swap(folder.path(), "server-1", "away");
+        assert_eq!(restart(folder.path()), expected);
+    }
+}
+
+#[test]
+fn copied_data_folder_may_have_logs_that_are_older_than_its_other_files() {
+    let (folder, copied) = (with_older_copy(), tempfile::tempdir().unwrap());
+    restart(folder.path()).unwrap();
+    swap(folder.path(), "server-1", "older");
+    copy(folder.path(), copied.path());
+    assert_eq!(restart(copied.path()), Some((b"one".to_vec(), Kept::Copy)));
+}
+
+#[test]
+fn lagging_or_damaged_marks_do_not_make_a_log_an_older_copy() {
+    let folder = with_older_copy();
+    let whole = Some((b"onetwothree".to_vec(), Kept::All));
+    swap(folder.path(), "server-1/durable", "older/durable");
+    assert_eq!(restart(folder.path()), whole);
+    fs::write(folder.path().join(progress::PROGRESS), [b'x'; 100]).unwrap();
+    assert_eq!(restart(folder.path()), whole);
+    swap(folder.path(), "server-1", "older");
+    assert_eq!(restart(folder.path()), None);
+}
+
+#[test]
+fn slots_of_removed_logs_are_used_again() {
+    let folder = with_older_copy();
+    let (host, file) = (
+        member(folder.path()),
+        folder.path().join(progress::PROGRESS),
+    );
+    let bytes = fs::read(&file).unwrap().len();
+    for replica in 2..5 {
+        host.remove_log(&log_name(replica - 1)).unwrap();
+        host.open_log(CLUSTER, &log_name(replica), replica).unwrap();
+    }
+    assert_eq!(fs::read(file).unwrap().len(), bytes);
+}
+
+#[test]
+fn log_lacks_a_removed_file_until_its_next_snapshot() {
+    for (kind, number) in [("snapshot", 2), ("log", 2), ("log", 3)] {
+        let folder = tempfile::tempdir().unwrap();
+        let (mut log, ..) = member(folder.path())
+            .open_log(CLUSTER, "server-1", 1)
+            .unwrap();
+        add(&mut log, "one");
+        log.save_snapshot(b"state").unwrap();
+        for record in ["two", "three"] {
+            add(&mut log, record);
+            log.reserve_snapshot().unwrap();
+        }
+        assert!(!log.lacks_files().unwrap());
+        fs::remove_file(folder.path().join(format!("server-1/{kind}-{number:016x}"))).unwrap();
+        assert!(log.lacks_files().unwrap());
+        log.save_snapshot(b"state").unwrap();
+        assert!(!log.lacks_files().unwrap());
+    }
+}
+
+#[test]
+fn loss_of_the_snapshot_that_began_a_log_is_noticed() {
+    let folder = with_older_copy();
+    let (mut log, ..) = member(folder.path())
+        .open_log(CLUSTER, "server-2", 2)
+        .unwrap();
+    log.save_snapshot(b"restored").unwrap();
+    fs::remove_file(folder.path().join("server-2/snapshot-0000000000000001")).unwrap();
+    assert_eq!(log.lacks_files(), Ok(true));
+    let error = member(folder.path())
+        .open_log(CLUSTER, "server-2", 2)
+        .err()
+        .unwrap();
+    assert!(error.to_string().contains("lost its snapshot"), "{error}");
+}
+
+#[test]
+fn older_copy_is_refused_after_a_stay_in_a_replacement() {
+    let folder = with_older_copy();
+    let at = |name| folder.path().join(name);
+    restart(folder.path()).unwrap();
+    fs::remove_dir_all(at("server-1")).unwrap();
+    assert_eq!(restart(folder.path()), Some((Vec::new(), Kept::Lost)));
+    copy(&at("older"), &at("server-1"));
+    fs::remove_file(at("server-1/replacement")).unwrap();
+    assert_eq!(restart(folder.path()), None);
+}
+
+#[test]
+fn older_copy_in_a_stopped_folder_is_not_whole() {
+    let folder = with_older_copy();
+    restart(folder.path()).unwrap();
+    for is_whole in [false, true] {
+        swap(folder.path(), "server-1", "older");
+        let stopped = StoppedFolder::open(folder.path(), CLUSTER).unwrap();
+        assert_eq!(stopped.copies(1).next().unwrap().is_whole, is_whole);
+    }
 }

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use super::record::{self, ALIGNMENT, HEADER_BYTES};
-use super::{mark, snapshot};
+use super::{Extent, mark, snapshot};
 use crate::storage::disk::{Disk, DiskFile};
 use crate::storage::shared::Records;
 use crate::storage::{Owner, Recovered, StorageError};
@@ -16,6 +16,8 @@ use crate::storage::{Owner, Recovered, StorageError};
 #[derive(Default)]
 pub(super) struct Found {
     pub(super) recovered: Recovered,
+    /// The segments after the snapshot.
+    pub(super) segments: Vec<u64>,
     /// The segment in which to continue, identified by its first record number.
     pub(super) segment: u64,
     /// Length of the valid part of that segment, or `None` if the segment must be created.
@@ -62,6 +64,29 @@ pub(in crate::storage) fn read_prefix(
     (found.recovered, read.and(completed).err())
 }
 
+/// Whether a log is intact, but has less than `extent`.
+pub(in crate::storage) fn falls_short(disk: &dyn Disk, owner: Owner, extent: Extent) -> bool {
+    let names = list(disk).unwrap_or_default();
+    let lacks_snapshot = extent.has_snapshot && numbers(&names, "snapshot-").is_empty();
+    if !lacks_snapshot && mark::read(disk, &names, owner).is_ok_and(|it| it >= Some(extent.record))
+    {
+        return false;
+    }
+    let mut found = Found::default();
+    read_files(disk, owner, &mut found).is_ok() && (lacks_snapshot || found.next <= extent.record)
+}
+
+/// Returns the numbers of the segments or snapshots among these files, in order.
+pub(super) fn numbers(names: &[String], prefix: &str) -> Vec<u64> {
+    let mut numbers = Vec::from_iter(
+        names
+            .iter()
+            .filter_map(|name| record::number_in(name, prefix)),
+    );
+    numbers.sort_unstable();
+    numbers
+}
+
 /// Reads the newest snapshot and the segments after it, and returns the snapshot's number.
 fn read_files(
     disk: &dyn Disk,
@@ -69,22 +94,14 @@ fn read_files(
     found: &mut Found,
 ) -> Result<Option<u64>, StorageError> {
     let names = list(disk)?;
-    let numbers = |prefix| {
-        let mut numbers: Vec<u64> = names
-            .iter()
-            .filter_map(|name| record::number_in(name, prefix))
-            .collect();
-        numbers.sort_unstable();
-        numbers
-    };
-    let newest_snapshot = numbers("snapshot-").last().copied();
+    let newest_snapshot = numbers(&names, "snapshot-").last().copied();
     let first = newest_snapshot.unwrap_or(1);
     (found.segment, found.next) = (first, first);
     let durable = mark::read(disk, &names, owner)?;
     if let Some(number) = newest_snapshot {
         found.recovered.snapshot = Some(snapshot::load(disk, owner, number)?);
     }
-    let segments: Vec<u64> = numbers("log-")
+    let segments: Vec<u64> = numbers(&names, "log-")
         .into_iter()
         .filter(|&n| n >= first)
         .collect();
@@ -109,6 +126,7 @@ fn read_files(
         let why = format!("durable record {} is missing or corrupt", found.next);
         return Err(StorageError::damaged(path, end, why));
     }
+    found.segments = segments;
     Ok(newest_snapshot)
 }
 

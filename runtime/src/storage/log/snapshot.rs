@@ -8,6 +8,8 @@ use crate::storage::disk::{Disk, DiskFile};
 use crate::storage::{Owner, Snapshot, StorageError};
 use crate::thread;
 use crate::wire::{Part, Reader, WireError, Writer};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 const MAGIC: [u8; 8] = *b"CMSLsnp1";
 /// Temporary name of a snapshot file, until it is complete.
@@ -30,13 +32,15 @@ pub(super) struct Unfinished {
     path: String,
     owner: Owner,
     first: u64,
+    is_installed: Arc<AtomicBool>,
 }
 
-/// Begins a snapshot of all records below `first`.
+/// Begins a snapshot of all records below `first`, which sets `is_installed` once it is durable.
 pub(super) fn begin(
     mut disk: Box<dyn Disk>,
     owner: Owner,
     first: u64,
+    is_installed: Arc<AtomicBool>,
 ) -> Result<Unfinished, StorageError> {
     let path = disk.describe(UNFINISHED);
     let file = disk.create(UNFINISHED);
@@ -47,6 +51,7 @@ pub(super) fn begin(
         path,
         owner,
         first,
+        is_installed,
     })
 }
 
@@ -96,6 +101,7 @@ impl Snapshot for Unfinished {
 
     fn end(&mut self) -> Result<Vec<Box<dyn DiskFile>>, StorageError> {
         install(self.disk.as_mut(), self.first)?;
+        self.is_installed.store(true, Ordering::Relaxed);
         super::recovery::remove_older(self.disk.as_mut(), self.first)
     }
 }
