@@ -232,7 +232,6 @@ impl Log {
             .map_err(|error| failed("write", error))?;
         self.pending.clear();
         self.durable = self.next - 1;
-        self.report();
         self.pending.shrink_to(BUFFER_BYTES_MAX);
         mark::write(
             self.mark.as_mut(),
@@ -240,6 +239,7 @@ impl Log {
             self.owner,
             self.durable,
         )?;
+        self.report();
         if self.length >= self.segment_bytes {
             self.begin_segment()?;
         }

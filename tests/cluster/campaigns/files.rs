@@ -99,9 +99,10 @@ pub fn cut(rounds: u32) -> CampaignResults {
         let length = first + pick(round, end_of_records(&bytes) - first);
         let file = File::options().write(true).open(&log).unwrap();
         file.set_len(length as u64).unwrap();
-        // Pretend that the records were never synced: remove the evidence in the mark file and in
-        // the log that the replicas share.
+        // Pretend that the records were never synced: remove the evidence in the mark file, in
+        // `progress`, and in the log that the replicas share.
         fs::remove_file(log.with_file_name(MARK)).unwrap();
+        fs::write(scene.cluster.data(host).join("progress"), "").unwrap();
         let shared = scene.cluster.data(host).join("shared");
         if let Some(log) = named(&shared, "log-").pop() {
             let file = File::options().write(true).open(log).unwrap();
