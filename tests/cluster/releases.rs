@@ -1,4 +1,4 @@
-//! Upgrades to a later release of CMSL, without a stop. `next-release.patch` stands for that release: it
+//! Upgrades to a later release of CMSL, without a stop. `next-release.edits` stands for that release: it
 //! adds a cluster version, with a message and a stored format that this release cannot read.
 
 use crate::harness::{all, append, ledger};
@@ -8,12 +8,13 @@ use cmsl_runtime::client::Client;
 use cmsl_runtime::identity::{ServerId, VERSION_MAX};
 use cmsl_runtime::status;
 use cmsl_tests::{Outcome, beside_tests, copy_folder, repository, run, write_if_changed};
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::LazyLock;
 
-const PATCH: &str = "tests/cluster/next-release.patch";
+const EDITS: &str = "tests/cluster/next-release.edits";
 const NEXT_VERSION: u16 = VERSION_MAX + 1;
 /// Logged by a host that receives the new message.
 const NEW_MESSAGE: &str = "received the message of the next release";
@@ -21,22 +22,24 @@ const NEW_MESSAGE: &str = "received the message of the next release";
 static THIS: LazyLock<PathBuf> = LazyLock::new(|| beside_tests("cluster-program"));
 static NEXT: LazyLock<PathBuf> = LazyLock::new(build_next_release);
 
-fn patch(folder: &Path, options: &[&str]) {
-    let mut command = Command::new("patch");
-    command.args(["--strip=1", "--fuzz=0"]).args(options);
-    command.arg("--input").arg(repository().join(PATCH));
-    command.current_dir(folder);
-    let _ = run(command).expect_status(0);
+/// Returns the files in which the next release differs from this one.
+fn edited_files() -> BTreeMap<PathBuf, String> {
+    let file = fs::read_to_string(repository().join(EDITS)).unwrap();
+    let (_, edits) = cmsl_faults::parse(&file).unwrap();
+    let sources = cmsl_faults::Sources::read(&repository()).unwrap();
+    sources.edited(&edits).unwrap_or_else(|why| panic!("{why}"))
 }
 
-/// Builds `cluster-program` against a patched copy of the runtime.
+/// Builds `cluster-program` against an edited copy of the runtime.
 fn build_next_release() -> PathBuf {
     let (project, copy) = (repository(), beside_tests("next-release/source"));
     let _ = fs::remove_dir_all(&copy);
     copy_folder(&project.join("runtime"), &copy.join("runtime"));
     copy_folder(&project.join("tests/cluster"), &copy.join("program"));
     fs::copy(project.join("Cargo.lock"), copy.join("Cargo.lock")).unwrap();
-    patch(&copy, &[]);
+    for (path, text) in edited_files() {
+        fs::write(copy.join(path), text).unwrap();
+    }
     let manifest = fs::read_to_string(project.join("Cargo.toml")).unwrap();
     let lines = manifest.lines().filter(|line| !line.contains("members = "));
     let package = "\n[package]\nname = \"next\"\nedition.workspace = true\n\
@@ -121,8 +124,8 @@ impl Upgrade {
 }
 
 #[test]
-fn patch_of_the_next_release_applies() {
-    patch(&repository(), &["--dry-run"]);
+fn edits_of_the_next_release_apply() {
+    assert!(!edited_files().is_empty());
 }
 
 #[test]

@@ -6,6 +6,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use cmsl_faults::Sources;
+
 use crate::fault::Fault;
 
 /// Folders that are not copied.
@@ -17,6 +19,7 @@ pub struct Copy {
     project: PathBuf,
     copy: PathBuf,
     products: PathBuf,
+    sources: Sources,
 }
 
 impl Copy {
@@ -32,19 +35,20 @@ impl Copy {
             project: project.to_owned(),
             copy: folder.join("project"),
             products: folder.join("target"),
+            sources: Sources::read(project).map_err(|error| error.to_string())?,
         };
         copy_folder(project, &copy.copy)
             .map_err(|error| format!("cannot copy the project: {error}"))?;
         Ok(copy)
     }
 
-    /// Applies the fault's diffs to the copy.
+    /// Applies the fault's edits to the copy.
     ///
     /// # Errors
     ///
-    /// Fails if a diff does not apply or a file cannot be written.
+    /// Fails if an edit does not apply or a file cannot be written.
     pub fn plant(&self, fault: &Fault) -> Result<(), String> {
-        for (file, text) in fault.files(&self.project)? {
+        for (file, text) in self.sources.edited(&fault.edits)? {
             let path = self.copy.join(&file);
             fs::write(&path, text).map_err(|error| format!("{}: {error}", path.display()))?;
         }
@@ -57,7 +61,7 @@ impl Copy {
     ///
     /// Fails if a file cannot be read or written.
     pub fn restore(&self, fault: &Fault) -> Result<(), String> {
-        for file in fault.files(&self.project)?.keys() {
+        for file in self.sources.edited(&fault.edits)?.keys() {
             let (from, to) = (self.project.join(file), self.copy.join(file));
             let text = fs::read(&from).and_then(|text| fs::write(&to, text));
             text.map_err(|error| format!("{}: {error}", to.display()))?;

@@ -23,7 +23,7 @@ Tests the faults whose names start with a NAME (`protocol`, `compiler/switch`), 
   --list       list the faults without testing them
   --some N     N of them, chosen by the seed in CMSL_FAULT_SEED (default: 0)
 
-A fault is a patch in tests/faults; docs/book/src/testing.md explains how to add one.";
+A fault is a file in tests/faults; docs/book/src/testing.md explains how to add one.";
 
 /// Returns the root folder of the project.
 fn project() -> PathBuf {
