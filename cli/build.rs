@@ -1,4 +1,4 @@
-//! Embeds the sources of the runtime and of its gateway, and the lock file, in the `cmsl` executable.
+//! Embeds the sources of the runtime's crates, and the lock file, in the `cmsl` executable.
 //!
 //! An installed `cmsl` therefore needs no checkout: it unpacks these files into its cache and
 //! builds generated programs against them. The folder `packed` holds symlinks to the files, which
@@ -11,6 +11,12 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use toml::{Table, Value};
 
+/// The packages, without the prefix `cmsl-`. Each has two links in `packed`: one to its `src`, and one to
+/// its manifest. A single link would not do, because `cargo package` skips folders with a `Cargo.toml`.
+const CRATES: [&str; 10] = [
+    "base", "protocol", "storage", "net", "client", "object", "kernel", "sim", "runtime", "gateway",
+];
+
 fn main() -> Result<(), Box<dyn Error>> {
     let packed = PathBuf::from(variable("CARGO_MANIFEST_DIR")?).join("packed");
     let lock_path = packed.join("lock.toml");
@@ -18,12 +24,19 @@ fn main() -> Result<(), Box<dyn Error>> {
     let root = read_table(&packed.join("workspace.toml"))?;
 
     let mut code = String::new();
+    writeln!(code, "pub const CRATES: &[&str] = &{CRATES:?};")?;
     writeln!(code, "pub(crate) const FILES: &[(&str, &str)] = &[")?;
-    for (folder, manifest, link) in [
-        ("", "runtime.toml", "src"),
-        ("gateway/", "gateway.toml", "gateway"),
-    ] {
-        let manifest = stand_alone(&read_table(&packed.join(manifest))?, &root)?;
+    for link in CRATES {
+        // As in the repository, the other crates are inside the folder of the facade.
+        let (folder, up) = match link {
+            "runtime" => (String::new(), "."),
+            _ => (format!("{link}/"), ".."),
+        };
+        let manifest = stand_alone(
+            &read_table(&packed.join(format!("{link}.toml")))?,
+            &root,
+            up,
+        )?;
         writeln!(code, "    (\"{folder}Cargo.toml\", {manifest:?}),")?;
         let (link, mut sources) = (packed.join(link), Vec::new());
         collect(&link, &mut sources)?;
@@ -72,18 +85,19 @@ fn collect(folder: &Path, sources: &mut Vec<PathBuf>) -> Result<(), Box<dyn Erro
 }
 
 /// Returns a manifest with inherited values resolved, and without tests, benches and
-/// lints.
-fn stand_alone(manifest: &Table, root: &Table) -> Result<String, Box<dyn Error>> {
+/// lints. `up` leads from the crate to the folder of the facade.
+fn stand_alone(manifest: &Table, root: &Table, up: &str) -> Result<String, Box<dyn Error>> {
     let workspace = table(root, "workspace")?;
-    let package = inherit(
+    let mut package = inherit(
         table(manifest, "package")?,
         table(workspace, "package")?,
         "package",
     )?;
+    package.remove("readme");
     let mut dependencies = Table::new();
     let shared = table(workspace, "dependencies")?;
     for (name, value) in table(manifest, "dependencies")? {
-        dependencies.insert(name.clone(), dependency(name, value, shared)?);
+        dependencies.insert(name.clone(), dependency(name, value, shared, up)?);
     }
     let mut alone = Table::new();
     alone.insert("package".into(), Value::Table(package));
@@ -120,7 +134,7 @@ fn inherit(own: &Table, shared: &Table, what: &str) -> Result<Table, String> {
     Ok(resolved)
 }
 
-fn dependency(name: &str, value: &Value, shared: &Table) -> Result<Value, String> {
+fn dependency(name: &str, value: &Value, shared: &Table, up: &str) -> Result<Value, String> {
     if !inherits(value) {
         return Ok(value.clone());
     }
@@ -142,9 +156,8 @@ fn dependency(name: &str, value: &Value, shared: &Table) -> Result<Value, String
             }
         }
     }
-    // The gateway is unpacked into the folder of the runtime.
-    if let Some(path) = resolved.get_mut("path") {
-        *path = "..".into();
+    if let Some(Value::String(path)) = resolved.get_mut("path") {
+        *path = path.replacen("runtime", up, 1);
     }
     Ok(Value::Table(resolved))
 }

@@ -10,8 +10,34 @@ use std::process::Command;
 /// Folders that are skipped when listing files.
 const FOREIGN: [&str; 3] = ["target", ".git", "snapshots"];
 
+/// The crates behind the facade `cmsl-runtime`.
+const INTERNAL: &[&str] = &[
+    "cmsl-base",
+    "cmsl-protocol",
+    "cmsl-storage",
+    "cmsl-net",
+    "cmsl-client",
+    "cmsl-object",
+    "cmsl-kernel",
+    "cmsl-sim",
+];
+
 /// The workspace crates that each crate may depend on.
-const CRATES: [(&str, &[&str]); 12] = [
+const CRATES: [(&str, &[&str]); 20] = [
+    ("runtime/base", &[]),
+    ("runtime/protocol", &["cmsl-base"]),
+    ("runtime/storage", &["cmsl-base"]),
+    ("runtime/net", &["cmsl-base"]),
+    (
+        "runtime/client",
+        &["cmsl-base", "cmsl-net", "cmsl-protocol"],
+    ),
+    (
+        "runtime/object",
+        &["cmsl-base", "cmsl-client", "cmsl-protocol"],
+    ),
+    ("runtime/kernel", INTERNAL),
+    ("runtime/sim", INTERNAL),
     ("runtime/gateway", &["cmsl-runtime"]),
     (
         "tests/gateway",
@@ -19,7 +45,7 @@ const CRATES: [(&str, &[&str]); 12] = [
     ),
     ("cmsl-parser", &[]),
     ("codegen", &["cmsl-parser"]),
-    ("runtime", &[]),
+    ("runtime", INTERNAL),
     ("cli", &["cmsl-codegen", "cmsl-parser", "cmsl-runtime"]),
     (
         "tests",
@@ -32,41 +58,7 @@ const CRATES: [(&str, &[&str]); 12] = [
     ("tests/embedded", &["cmsl-codegen", "cmsl-runtime"]),
 ];
 
-/// The top-level modules of the runtime, lowest first. A module may use only those before it.
-const LAYERS: [&str; 30] = [
-    "clock",
-    "large",
-    "wire",
-    "json",
-    "once",
-    "random",
-    "thread",
-    "signals",
-    "wall",
-    "output",
-    "limits",
-    "identity",
-    "schema",
-    "storage",
-    "transport",
-    "protocol",
-    "call",
-    "blob",
-    "status",
-    "message",
-    "world",
-    "outside",
-    "client",
-    "contact",
-    "object",
-    "kernel",
-    "sim",
-    "program",
-    "embed",
-    "prelude",
-];
-
-/// The top-level modules of the compiler, in the same sense.
+/// The top-level modules of the compiler, lowest first. A module may use only those before it.
 const PHASES: [&str; 20] = [
     "ir",
     "codes",
@@ -94,51 +86,19 @@ const PHASES: [&str; 20] = [
 const GENERATED: [&str; 2] = ["externs", "data"];
 
 /// The parts of the runtime that may name a particular replication protocol.
-const PROTOCOL_SPECIFIC: [&str; 11] = [
-    "protocol",
-    "client/session/backoff",
-    "client/session/turns",
-    "kernel/job/caller",
-    "kernel/replica/questions",
-    "client/session/register",
-    "object/cells",
-    "kernel/replication",
-    "client/route",
-    "sim/record/",
-    "sim/liars/",
-];
-
-/// The names that `lib.rs` re-exports, and the top-level module that defines each.
-const REEXPORTS: [(&str, &str); 2] = [("value", "object"), ("Outside", "outside")];
-
-/// The modules that may use only some of the modules before them.
-const RESTRICTED: [(&str, &[&str]); 9] = [
-    ("wire", &["large"]),
-    ("thread", &[]),
-    ("identity", &["wire"]),
-    ("storage", &["clock", "wire", "thread", "identity"]),
-    ("transport", &["clock", "wire", "thread", "identity"]),
-    ("protocol", &["clock", "wire", "random", "identity"]),
-    ("call", &["clock", "wire", "identity"]),
-    ("blob", &["clock", "wire", "random", "identity", "call"]),
-    (
-        "client",
-        &[
-            "clock",
-            "wire",
-            "once",
-            "thread",
-            "random",
-            "wall",
-            "identity",
-            "transport",
-            "protocol",
-            "call",
-            "blob",
-            "message",
-            "world",
-        ],
-    ),
+const PROTOCOL_SPECIFIC: [&str; 12] = [
+    "base/src/replication",
+    "protocol/",
+    "client/src/client/route",
+    "client/src/client/session/backoff",
+    "client/src/client/session/register",
+    "client/src/client/session/turns",
+    "object/src/cells",
+    "kernel/src/job/caller",
+    "kernel/src/replica/questions",
+    "kernel/src/replication",
+    "sim/src/record/",
+    "sim/src/liars/",
 ];
 
 /// Names that a sans-io module must not use. Time, I/O results and randomness are passed in as
@@ -279,7 +239,8 @@ fn crates_use_only_the_crates_below_them() {
                 section = line.to_owned();
             }
             let name = line.split(['.', ' ', '=']).next().unwrap_or("");
-            let used = section.contains("dependencies") && ours.contains(name);
+            let used = section.contains("dependencies")
+                && (ours.contains(name) || INTERNAL.contains(&name));
             // Dev-dependencies are exempt from the layering.
             if used && !section.contains("dev-") && !allowed.contains(&name) {
                 found.push(format!("{folder}: {name}"));
@@ -395,34 +356,6 @@ fn every_way_to_name_a_top_level_module_is_recognised() {
 }
 
 #[test]
-fn every_module_of_the_runtime_has_a_layer() {
-    let modules: BTreeSet<String> = source_files("runtime/src/")
-        .into_iter()
-        .map(|file| file.module)
-        .collect();
-    assert_eq!(modules, LAYERS.map(str::to_owned).into());
-}
-
-#[test]
-fn modules_of_the_runtime_use_only_the_modules_below_them() {
-    let mut found = Vec::new();
-    for file in source_files("runtime/src/") {
-        let below = LAYERS.split(|layer| *layer == file.module).next().unwrap();
-        let restricted = RESTRICTED.iter().find(|(module, _)| *module == file.module);
-        for (line, name) in root_names(&file.code, file.depth) {
-            let reexport = REEXPORTS.iter().find(|(alias, _)| *alias == name);
-            let used = reexport.map_or(name, |(_, module)| module);
-            let is_allowed = below.contains(&used)
-                && restricted.is_none_or(|(_, allowed)| allowed.contains(&used));
-            if used != file.module && !is_allowed {
-                found.push(format!("{}:{line}: {name}", file.path));
-            }
-        }
-    }
-    assert_none("imports that violate the layering", &found);
-}
-
-#[test]
 fn modules_of_the_compiler_use_only_the_modules_before_them() {
     let files = source_files("codegen/src/");
     let modules: BTreeSet<&str> = files.iter().map(|file| file.module.as_str()).collect();
@@ -461,13 +394,14 @@ fn only_the_modules_of_a_protocol_name_it() {
         "ProtocolRecord::Register",
     ];
     let mut found = Vec::new();
-    for file in source_files("runtime/src/") {
-        let inside = file.path.trim_start_matches("runtime/src/");
+    for file in source_files("runtime/") {
+        let inside = file.path.trim_start_matches("runtime/");
         let is_specific = PROTOCOL_SPECIFIC
             .iter()
             .any(|part| inside.starts_with(part));
-        let is_interface = inside == "protocol.rs" || inside.starts_with("protocol/interface");
-        if is_specific && !is_interface {
+        let is_interface =
+            inside == "protocol/src/lib.rs" || inside.starts_with("protocol/src/interface");
+        if is_specific && !is_interface || !inside.contains("src/") {
             continue;
         }
         for (number, line) in (1..).zip(file.code.lines()) {
@@ -485,7 +419,7 @@ fn runtime_raises_no_exception_inside_a_closure() {
     let mut found = Vec::new();
 
     for (path, text) in files_with(&["rs"]) {
-        if !path.starts_with("runtime/src/object/") {
+        if !path.starts_with("runtime/object/src/") {
             continue;
         }
         for (number, pair) in (1..).zip(text.lines().collect::<Vec<_>>().windows(2)) {
@@ -503,8 +437,14 @@ fn runtime_raises_no_exception_inside_a_closure() {
 #[test]
 fn protocols_use_no_clock_network_disk_or_random_order() {
     let mut found = Vec::new();
-    for file in source_files("runtime/src/") {
-        if !["clock", "wire", "protocol", "blob"].contains(&file.module.as_str()) {
+    for file in source_files("runtime/") {
+        let parts = [
+            "/base/src/clock",
+            "/base/src/wire",
+            "/protocol/src/",
+            "/client/src/blob",
+        ];
+        if !parts.iter().any(|part| file.path.contains(part)) {
             continue;
         }
         for (number, line) in file.code.lines().enumerate() {

@@ -27,6 +27,8 @@ mod packed {
     include!(concat!(env!("OUT_DIR"), "/packed.rs"));
 }
 
+pub use packed::CRATES;
+
 /// An open cache. Holds the shared lock until dropped.
 #[derive(Debug)]
 pub struct Cache {

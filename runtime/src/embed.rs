@@ -45,11 +45,11 @@ pub mod testing;
 pub mod upstream;
 mod waits;
 
-pub use crate::call::directory::{Reads, Replication};
-pub use crate::client::Model;
 pub use blob::{Blob, BlobReader, BlobWriter};
 pub use call::Call;
 pub use cluster::{Cluster, Connect, Settled};
+pub use cmsl_client::Model;
+pub use cmsl_client::call::directory::{Reads, Replication};
 pub use creation::Creation;
 pub use failure::Failure;
 pub use node::{HostBuilder, HostError, Node};
@@ -66,7 +66,7 @@ pub mod generated {
     pub mod api {
         pub use crate::embed::api::*;
     }
-    pub use super::convert::{Copied, Copying, FromValue, ToValue};
+    pub use super::convert::{Copied, Copying, FromValue, Same, ToValue};
     pub use super::failure::{Kind, describe};
     pub use super::remote::{Arguments, Exceptions, Remote};
 }
@@ -93,14 +93,14 @@ macro_rules! testing_module {
     () => {};
 }
 
-use crate::object::Program;
 use crate::program::run;
+use cmsl_object::Program;
 
 /// Runs this process as the program's executable if its first argument is `kernel` (to run or
 /// manage a host) or `inspect` (to examine replicas), and never returns in that case. Otherwise
 /// returns at once.
 pub fn host_if_asked(program: &'static Program) {
-    crate::client::offer_methods(program);
+    cmsl_kernel::job::offer_methods(program);
     let first = std::env::args_os().nth(1);
     if first.is_some_and(|first| first == "kernel" || first == "inspect") {
         run(program);

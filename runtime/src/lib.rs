@@ -12,80 +12,43 @@
 //! Without the default feature `host`, the crate contains only the code that queries hosts.
 
 #[cfg(feature = "host")]
-#[doc(hidden)]
-pub mod blob;
-#[cfg(feature = "host")]
-#[doc(hidden)]
-pub mod call;
-#[cfg(feature = "host")]
-#[doc(hidden)]
-pub mod client;
-#[doc(hidden)]
-pub mod clock;
-pub mod contact;
-#[cfg(feature = "host")]
 pub mod embed;
-#[doc(hidden)]
-pub mod identity;
-mod json;
 #[cfg(feature = "host")]
-#[doc(hidden)]
-pub mod kernel;
-mod large;
-#[cfg(feature = "host")]
-#[doc(hidden)]
-pub mod limits;
-#[cfg(feature = "host")]
-#[doc(hidden)]
-pub mod message;
-#[cfg(feature = "host")]
-#[doc(hidden)]
-pub mod object;
-#[cfg(feature = "host")]
-mod once;
-#[cfg(feature = "host")]
-mod output;
-#[cfg(feature = "host")]
-pub mod outside;
+mod operands;
 #[cfg(feature = "host")]
 #[doc(hidden)]
 pub mod prelude;
 #[cfg(feature = "host")]
 #[doc(hidden)]
 pub mod program;
-#[doc(hidden)]
-pub mod protocol;
-#[cfg(feature = "host")]
-#[doc(hidden)]
-pub mod random;
-#[doc(hidden)]
-pub mod schema;
-#[doc(hidden)]
-pub mod signals;
-#[cfg(feature = "sim")]
-#[doc(hidden)]
-pub mod sim;
-pub mod status;
-#[cfg(feature = "host")]
-#[doc(hidden)]
-pub mod storage;
-#[cfg(feature = "host")]
-#[doc(hidden)]
-pub mod thread;
-#[doc(hidden)]
-pub mod transport;
-
-#[cfg(feature = "host")]
-#[doc(hidden)]
-pub mod wall;
-#[doc(hidden)]
-pub mod wire;
-#[cfg(feature = "host")]
-#[doc(hidden)]
-pub mod world;
 
 #[cfg(feature = "host")]
 #[doc(inline)]
-pub use object::value;
+pub use cmsl_object::{outside, outside::Outside, value};
+#[doc(inline)]
+pub use {cmsl_client::contact, cmsl_net::status};
+
+#[cfg(feature = "sim")]
+#[doc(hidden)]
+pub use cmsl_sim as sim;
+#[doc(hidden)]
+pub use {
+    cmsl_base::{clock, identity, schema, signals, wire},
+    cmsl_net::transport,
+};
 #[cfg(feature = "host")]
-pub use outside::Outside;
+#[doc(hidden)]
+pub use {
+    cmsl_base::{random, thread, wall},
+    cmsl_client::{self as client, blob, call, message, world},
+    cmsl_kernel as kernel,
+    cmsl_object::{self as object, limits, store},
+    cmsl_storage as storage,
+};
+
+#[doc(hidden)]
+pub mod protocol {
+    pub use cmsl_base::{finding::Finding, replication::Quorum};
+    #[cfg(feature = "host")]
+    pub use cmsl_protocol::*;
+}

@@ -1,9 +1,15 @@
 //! Everything that generated code imports from the runtime.
 
-pub use crate::call::{method, read_only};
-pub use crate::client::Model;
-pub use crate::limits::in_time;
-pub use crate::object::{
+pub use crate::operands::Operands as _;
+pub use cmsl_client::Model;
+pub use cmsl_client::call::{method, read_only};
+pub use cmsl_object::limits::in_time;
+pub use cmsl_object::outside::Outside;
+pub use cmsl_object::value::{
+    Array, Bag, BagEdit, Date, Enumeration, Error, Interval, List, ListEdit, Map, MapEdit, Set,
+    SetEdit, Text, Time, Timestamp, Value, cast, each, int, math, show,
+};
+pub use cmsl_object::{
     Answer, ArithmeticError, AssertionFailed, Attribute, BadCast, Call, Class, ClassInfo, Code,
     Context, Exception, Extern, ExternResult, Field, Flow, Future, Host, IndexOutOfRange,
     InvariantFailed, Many, NoSuchElement, NullReference, Object, Outcome, OutcomeUnknown,
@@ -13,9 +19,4 @@ pub use crate::object::{
     invariant, invoke, or_timeout, postcondition, precondition, print, println, result, run_main,
     several, sleep, start_server, throw, within_depth,
 };
-pub use crate::object::{Program, ServerClass, Start};
-pub use crate::outside::Outside;
-pub use crate::value::{
-    Array, Bag, BagEdit, Date, Enumeration, Error, Interval, List, ListEdit, Map, MapEdit, Set,
-    SetEdit, Text, Time, Timestamp, Value, cast, each, int, math, show,
-};
+pub use cmsl_object::{Program, ServerClass, Start};

@@ -15,9 +15,6 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 
-/// The crate name of the runtime in cargo's messages.
-const RUNTIME: &str = "cmsl_runtime";
-
 /// The messages and exit status of one cargo invocation.
 #[derive(Default)]
 pub struct Outcome {
@@ -126,9 +123,12 @@ impl Outcome {
             return;
         }
         let name = text(target, "name");
+        let is_runtime = name
+            .strip_prefix("cmsl_")
+            .is_some_and(|it| crate::cache::CRATES.contains(&it));
         // The generated crate is the only `bin` target, so any other target except the runtime is
         // one of the user's dependencies.
-        if !target.is_null() && !is_kind(target, "bin") && name != RUNTIME {
+        if !target.is_null() && !is_kind(target, "bin") && !is_runtime {
             self.user_errors.push(rendered);
             self.broken.insert(name.to_owned());
             return;
@@ -295,7 +295,7 @@ mod tests {
             outcome.into_result(&job(&[])).unwrap_err()
         };
         assert!(matches!(of("mine"), Failure::Reported(1)));
-        assert!(matches!(of(RUNTIME), Failure::Internal(_)));
+        assert!(matches!(of("cmsl_kernel"), Failure::Internal(_)));
     }
 
     #[test]

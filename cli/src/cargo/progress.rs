@@ -107,21 +107,15 @@ impl Drop for Progress {
 fn is_first(job: &Job<'_>) -> bool {
     let built = job.target.join(job.platform.map_or("", Platform::target));
     let built = built.join(job.profile.folder()).join("deps");
-    let is_simulation = matches!(job.profile, Profile::Simulation);
+    let prefix = match job.profile {
+        Profile::Simulation => "libcmsl_sim-",
+        Profile::Quick | Profile::Release => "libcmsl_runtime-",
+    };
     let mut files = built.read_dir().into_iter().flatten().flatten();
     !files.any(|file| {
         let name = file.file_name();
         let name = name.to_string_lossy();
-        let runtime = name
-            .strip_prefix("lib")
-            .and_then(|name| name.strip_suffix(".rlib"));
-        let Some(runtime) = runtime.filter(|name| name.starts_with("cmsl_runtime-")) else {
-            return false;
-        };
-        // The runtime is compiled separately with and without the simulator. The list of source
-        // files that rustc writes tells the two apart.
-        let sources = std::fs::read_to_string(built.join(format!("{runtime}.d")));
-        sources.unwrap_or_default().contains("src/sim.rs") == is_simulation
+        name.starts_with(prefix) && name.ends_with(".rlib")
     })
 }
 
@@ -134,10 +128,8 @@ mod tests {
         let target = tempfile::tempdir().unwrap();
         let deps = target.path().join("debug/deps");
         std::fs::create_dir_all(&deps).unwrap();
-        let compile = |hash: &str, sources: &str| {
-            std::fs::write(deps.join(format!("libcmsl_runtime-{hash}.rlib")), "").unwrap();
-            std::fs::write(deps.join(format!("cmsl_runtime-{hash}.d")), sources).unwrap();
-        };
+        let compile =
+            |name: &str| std::fs::write(deps.join(format!("lib{name}-1.rlib")), "").unwrap();
         let are_first = || {
             [Profile::Quick, Profile::Simulation].map(|profile| {
                 is_first(&Job {
@@ -153,9 +145,9 @@ mod tests {
             })
         };
         assert_eq!(are_first(), [true, true]);
-        compile("1", "runtime/src/lib.rs");
+        compile("cmsl_runtime");
         assert_eq!(are_first(), [false, true]);
-        compile("2", "runtime/src/lib.rs runtime/src/sim.rs");
+        compile("cmsl_sim");
         assert_eq!(are_first(), [false, false]);
     }
 }

@@ -107,6 +107,9 @@ fn module_text(
     });
     printer.end_module();
     printer.items(service.imports());
+    for name in &service.enums {
+        printer.items(quote!(impl generated::Same for #name {}));
+    }
     printer.items(entries(program));
     let mut passed = BTreeSet::new();
     for id in emitter.server_classes() {

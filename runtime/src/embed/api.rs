@@ -3,9 +3,9 @@
 //! Generated structs select the form of a field with an attribute such as
 //! `#[serde(with = "As::<Each<Timestamp>>")]`.
 
-use crate::value;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use cmsl_object::value;
 use serde_core::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 use std::collections::{BTreeMap, BTreeSet};
 use std::marker::PhantomData;

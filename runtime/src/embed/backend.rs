@@ -4,9 +4,9 @@ use super::failure::Failure;
 use super::pool::{Job, Pool};
 #[cfg(feature = "sim")]
 use super::testing::Simulation;
-use crate::clock::Time;
-use crate::thread;
-use crate::wall::WallClock;
+use cmsl_base::clock::Time;
+use cmsl_base::thread;
+use cmsl_base::wall::WallClock;
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
 use std::sync::Arc;

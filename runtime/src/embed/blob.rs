@@ -8,10 +8,10 @@ pub use stream::{BlobReader, BlobWriter};
 use super::cluster::Cluster;
 use super::convert::{Copying, FromValue, ToValue, decoded_as};
 use super::failure::Failure;
-use crate::blob::{Edit, REED_SOLOMON};
-use crate::client::{BlobError, BlobId, Client};
-use crate::object::value::{self, Bytes, Value, with_blobs};
-use crate::object::{Context, Damaged, Decoder, Encoder, Outcome, Raised};
+use cmsl_client::blob::{Edit, REED_SOLOMON};
+use cmsl_client::{BlobError, BlobId, Client};
+use cmsl_object::value::{self, Bytes, Value, with_blobs};
+use cmsl_object::{Context, Damaged, Decoder, Encoder, Outcome, Raised};
 use std::fmt;
 
 /// A long sequence of bytes in a blob store. Get one from the client of a `blob_store`, or from a method that returns

@@ -5,15 +5,15 @@ use super::backend::Backend;
 use super::failure::Failure;
 use super::pool::{Job, Pool};
 use super::sessions::{Route, Sessions, fixed};
-use crate::client;
-use crate::clock::Time;
-use crate::contact::{CLUSTER_VARIABLE, Contact};
-use crate::identity::Secret;
-use crate::object::{Code, Context, Outcome, Program, decode_reply, settle};
+
 use crate::program::Local;
-use crate::thread;
-use crate::transport::resolve_all;
-use crate::wall::WallClock;
+use cmsl_base::clock::Time;
+use cmsl_base::identity::Secret;
+use cmsl_base::thread;
+use cmsl_base::wall::WallClock;
+use cmsl_client::contact::{CLUSTER_VARIABLE, Contact};
+use cmsl_net::transport::resolve_all;
+use cmsl_object::{Code, Context, Outcome, Program, decode_reply, settle};
 use std::fmt;
 use std::net::SocketAddr;
 use std::ops::Deref;
@@ -39,7 +39,7 @@ impl Connect {
     /// Called by generated code.
     #[doc(hidden)]
     pub fn new(program: &'static Program, code: &'static Code) -> Self {
-        crate::client::offer_methods(program);
+        cmsl_kernel::job::offer_methods(program);
         Self {
             code,
             hosts: 1,
@@ -261,13 +261,13 @@ impl Cluster {
     pub async fn settle(&self, failure: &Failure) -> Result<Settled, Failure> {
         let message = failure.message.clone();
         self.run(move |cx| match settle(&message, cx)? {
-            client::Settled::Executed(reply) if reply.raised => {
+            cmsl_client::Settled::Executed(reply) if reply.raised => {
                 decode_reply::<()>(&reply.body, cx).map(|()| Settled::Executed)
             }
-            client::Settled::Executed(_) => Ok(Settled::Executed),
-            client::Settled::Never => Ok(Settled::Never),
-            client::Settled::UnderWay => Ok(Settled::UnderWay),
-            client::Settled::Forgotten => Ok(Settled::Forgotten),
+            cmsl_client::Settled::Executed(_) => Ok(Settled::Executed),
+            cmsl_client::Settled::Never => Ok(Settled::Never),
+            cmsl_client::Settled::UnderWay => Ok(Settled::UnderWay),
+            cmsl_client::Settled::Forgotten => Ok(Settled::Forgotten),
         })
         .await
     }

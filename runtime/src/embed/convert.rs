@@ -9,10 +9,8 @@ mod collections;
 mod times;
 
 use super::cluster::Cluster;
-use crate::object::{
-    Class, Context, Damaged, Decoder, Encoder, Outcome, Raised, Ref, within_depth,
-};
-use crate::value::{Enumeration, Text, Value};
+use cmsl_object::value::{Text, Value};
+use cmsl_object::{Class, Context, Damaged, Decoder, Encoder, Outcome, Raised, Ref, within_depth};
 
 /// A Rust type that can be passed as a CMSL value of type `V`.
 pub trait ToValue<V: Value> {
@@ -138,10 +136,8 @@ impl<T: Copied> FromValue<Ref<T::Class>> for Option<T> {
     }
 }
 
-/// A type that is the same in Rust and in CMSL.
+/// A type that is the same in Rust and in CMSL. Generated code implements it for enums.
 pub trait Same: Value + Copy {}
-
-impl<T: Enumeration> Same for T {}
 
 macro_rules! same {
     ($($ty:ty),*) => { $(impl Same for $ty {})* };
@@ -159,7 +155,7 @@ same!(
     u64,
     f32,
     f64,
-    crate::value::Decimal
+    cmsl_object::value::Decimal
 );
 
 impl<T: Same> ToValue<T> for T {

@@ -4,14 +4,14 @@ use super::cluster::Cluster;
 use super::failure::Failure;
 use super::remote::Arguments;
 use super::served::{Client, is_in_program};
-use crate::call::directory::{Reads, Replication};
-use crate::client::{self, Model};
-use crate::object::{
+use cmsl_client::Model;
+use cmsl_client::call::directory::{Reads, Replication};
+use cmsl_client::world::{self, Clock};
+use cmsl_object::value::{List, Text};
+use cmsl_object::{
     Class, Context, Outcome, Predefined, Raised, Ref, ServerOptions, host, running_server,
     start_encoded,
 };
-use crate::value::{List, Text};
-use crate::world::{self, Clock};
 use std::pin::Pin;
 use std::time::Duration;
 
@@ -73,7 +73,7 @@ impl<C: Client> Creation<C> {
             match options.name.clone().filter(|_| finds) {
                 Some(name) => find_or_create(&name, call, &options, cx)
                     .map_err(Raised::without_runtime_position),
-                None => start_encoded(call, options, client::Client::create, cx)
+                None => start_encoded(call, options, cmsl_client::Client::create, cx)
                     .map_err(Raised::without_runtime_position),
             }
         });
@@ -213,7 +213,12 @@ fn find_or_create<T: Class>(
     loop {
         let outcome = running_server(name, cx).and_then(|found| match found {
             Some(server) => Ok(server),
-            None => start_encoded(call, options.clone(), client::Client::create_shared, cx),
+            None => start_encoded(
+                call,
+                options.clone(),
+                cmsl_client::Client::create_shared,
+                cx,
+            ),
         });
         let is_transient = outcome
             .as_ref()

@@ -1,8 +1,8 @@
 //! CMSL exceptions as Rust errors.
 
-use crate::client::UnknownCall;
-use crate::object::replies::REUSED;
-use crate::object::{Context, Predefined, Raised};
+use cmsl_client::UnknownCall;
+use cmsl_object::replies::REUSED;
+use cmsl_object::{Context, Predefined, Raised};
 use std::fmt;
 
 /// The error of a failed call: an exception raised by the method or by the runtime.

@@ -6,17 +6,18 @@
 
 use super::cluster::{Cluster, SESSIONS_MAX};
 use super::sessions::{Route, through};
-use crate::contact::Contact;
-use crate::identity::{HostId, Known, Secret};
-use crate::kernel::commands::arguments::NotRun;
-use crate::kernel::commands::{self, Command};
-use crate::kernel::driver::{Embedded, LimitSettings};
-use crate::kernel::gateway::LocalHost;
-use crate::kernel::options::KernelOptions;
-use crate::object::Code;
-use crate::object::Program;
-use crate::storage::Folder;
-use crate::{status, thread};
+use cmsl_base::identity::{HostId, Known, Secret};
+use cmsl_base::thread;
+use cmsl_client::contact::Contact;
+use cmsl_kernel::commands::arguments::NotRun;
+use cmsl_kernel::commands::{self, Command};
+use cmsl_kernel::driver::{Embedded, LimitSettings};
+use cmsl_kernel::gateway::LocalHost;
+use cmsl_kernel::options::KernelOptions;
+use cmsl_net::status;
+use cmsl_object::Code;
+use cmsl_object::Program;
+use cmsl_storage::Folder;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fmt::{self, Display};
@@ -86,7 +87,7 @@ impl HostBuilder {
     /// Creates a builder for a program. Only generated code calls this.
     #[doc(hidden)]
     pub fn new(program: &'static Program, code: &'static Code, name: String) -> Self {
-        crate::client::offer_methods(program);
+        cmsl_kernel::job::offer_methods(program);
         Self {
             program,
             code,

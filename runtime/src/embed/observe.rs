@@ -1,7 +1,7 @@
 //! The tracing span and the metrics of a call. A no-op without the `tracing` and `metrics`
 //! features.
 
-use crate::client::{CallError, Reply};
+use cmsl_client::{CallError, Reply};
 
 /// A call in progress. Dropping this value reports the outcome.
 pub(super) struct Observed {

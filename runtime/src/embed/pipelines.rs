@@ -6,10 +6,10 @@
 
 use super::Cluster;
 use super::sessions::{Request, Session, late};
-use crate::call::is_read_only;
-use crate::client::{CallError, Client, Progress, Reply, Ticket, UnknownCall};
-use crate::clock::Time;
-use crate::identity::ServerId;
+use cmsl_base::clock::Time;
+use cmsl_base::identity::ServerId;
+use cmsl_client::call::is_read_only;
+use cmsl_client::{CallError, Client, Progress, Reply, Ticket, UnknownCall};
 use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;
 use std::sync::{Mutex, MutexGuard, PoisonError};

@@ -5,10 +5,10 @@
 //! none idle, up to a limit. Beyond that limit, jobs wait in FIFO order.
 
 use super::sessions::Route;
-use crate::client::Connector;
-use crate::object::{Code, Context};
-use crate::thread;
-use crate::wall::random_bits;
+use cmsl_base::thread;
+use cmsl_base::wall::random_bits;
+use cmsl_client::Connector;
+use cmsl_object::{Code, Context};
 use std::collections::VecDeque;
 use std::io;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};

@@ -5,13 +5,13 @@ use super::cluster::Cluster;
 use super::convert::{Copying, FromValue, ToValue};
 use super::failure::Failure;
 use super::sessions::Request;
-use crate::call::REFRESH;
-use crate::client::Reply;
-use crate::object::{
+use cmsl_client::Reply;
+use cmsl_client::call::REFRESH;
+use cmsl_object::value::Value;
+use cmsl_object::{
     ARGUMENT_BYTES_MAX, Class, ClassInfo, Context, Encoder, Outcome, Predefined, Raised, Ref,
     append_names, arguments_too_large, checked_arguments, decode_reply_with, delete, is_refusal,
 };
-use crate::value::Value;
 use std::fmt;
 
 /// A handle to one server of class `C`.

@@ -2,8 +2,8 @@
 
 use super::cluster::Cluster;
 use super::failure::Failure;
-use crate::object::{Class, Context, Outcome, Predefined, Raised, Ref, running_server};
-use crate::value::Text;
+use cmsl_object::value::Text;
+use cmsl_object::{Class, Context, Outcome, Predefined, Raised, Ref, running_server};
 
 /// A typed client of one server. Generated code implements this trait.
 pub trait Client: Sized + Send + 'static {

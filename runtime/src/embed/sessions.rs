@@ -4,11 +4,11 @@
 //! without an intermediate thread.
 
 use super::backend::{Backend, Timer};
-use crate::client::{Bookmarks, CallError, Client, Progress, Reply};
-use crate::clock::Time;
-use crate::contact::Contact;
-use crate::identity::ServerId;
-use crate::transport::Access;
+use cmsl_base::clock::Time;
+use cmsl_base::identity::ServerId;
+use cmsl_client::contact::Contact;
+use cmsl_client::{Bookmarks, CallError, Client, Progress, Reply};
+use cmsl_net::transport::Access;
 use std::future::poll_fn;
 use std::net::SocketAddr;
 use std::path::PathBuf;

@@ -6,17 +6,17 @@
 
 mod simulation;
 
-pub use crate::sim::Report;
+pub use cmsl_sim::Report;
 pub(super) use simulation::Simulation;
 
 use super::backend::Backend;
 use super::cluster::{Cluster, SESSIONS_MAX};
 use super::sessions::{Sessions, fixed};
-use crate::identity::HostId;
-use crate::object::Code;
-use crate::object::Program;
-use crate::sim::{Byzantine, Directed, Faults, Kind, Options, Recordings};
-use crate::status::HostStatus;
+use cmsl_base::identity::HostId;
+use cmsl_net::status::HostStatus;
+use cmsl_object::Code;
+use cmsl_object::Program;
+use cmsl_sim::{Byzantine, Directed, Faults, Kind, Options, Recordings};
 use std::future::{Ready, ready};
 use std::ops::Deref;
 use std::path::PathBuf;

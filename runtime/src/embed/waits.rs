@@ -2,8 +2,8 @@
 //! to the pool. One task with one session then waits for the outcomes of all of them.
 
 use super::Cluster;
-use crate::client::{CallError, Client, Place, Reply, Ticket, UnknownCall};
-use crate::clock::Time;
+use cmsl_base::clock::Time;
+use cmsl_client::{CallError, Client, Place, Reply, Ticket, UnknownCall};
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::sync::{Mutex, MutexGuard, PoisonError};

@@ -1,7 +1,7 @@
 //! Prints help, usage errors and results of the built-in commands `kernel`, `inspect` and `sim`.
 
 use super::run::{RUNTIME_FAILURE, fail};
-use crate::object::Program;
+use cmsl_object::Program;
 use std::fs::{File, Permissions};
 use std::io::{self, Write as _};
 use std::os::fd::AsFd as _;

@@ -4,14 +4,14 @@
 //! The command fetches the states from the kernels and runs the method on copies in this process.
 //! It does not call the server, whose answer could hide that a replica has lost data.
 
-use crate::client::Client;
-use crate::contact::Contact;
-use crate::identity::ServerId;
-use crate::json::{Json, Layout};
-use crate::kernel::commands::arguments::{self, NotRun, command, option, required};
-use crate::object;
-use crate::object::Program;
-use crate::status::{self, ClusterStatus, hex};
+use cmsl_base::identity::ServerId;
+use cmsl_base::json::{Json, Layout};
+use cmsl_client::Client;
+use cmsl_client::contact::Contact;
+use cmsl_kernel::commands::arguments::{self, NotRun, command, option, required};
+
+use cmsl_net::status::{self, ClusterStatus, hex};
+use cmsl_object::Program;
 use std::sync::Arc;
 
 fn syntax() -> clap::Command {
@@ -74,7 +74,7 @@ pub(super) fn run(program: &Program, inspection: &Inspection) -> Result<(), Stri
         let class = program
             .class(&state.class)
             .ok_or_else(|| format!("this program has no server class {}", state.class))?;
-        let result = object::inspect(class, &state.snapshot, method)?;
+        let result = cmsl_object::inspect(class, &state.snapshot, method)?;
         let line = Json::object([
             ("host", state.host.name.into()),
             ("issued", state.committed.into()),

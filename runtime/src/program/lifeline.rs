@@ -4,7 +4,7 @@
 //! A kernel detects the exit of its parent by watching the pipe on its standard input. `main`
 //! cannot, because its standard input belongs to the user.
 
-use crate::contact::LIFELINE_VARIABLE;
+use cmsl_client::contact::LIFELINE_VARIABLE;
 use std::io::Read;
 use std::net::TcpStream;
 

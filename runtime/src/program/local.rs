@@ -3,7 +3,7 @@
 //! Its kernels are child processes that run the same executable. They stop when this process exits,
 //! because their standard input closes.
 
-use crate::wall::random_bits;
+use cmsl_base::wall::random_bits;
 use std::fmt::Display;
 use std::fs::DirBuilder;
 use std::io::{BufRead, BufReader};

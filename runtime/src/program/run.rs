@@ -2,22 +2,23 @@
 
 use super::inspect::{self, Inspection};
 use super::{Local, help, lifeline};
-use crate::client::{Connector, Reached, offer_methods};
-use crate::contact::{CLUSTER_VARIABLE, Contact};
-use crate::identity::{HostId, Secret};
-use crate::kernel::commands::CommandError;
-use crate::kernel::commands::arguments::NotRun;
-use crate::kernel::commands::{self, ClientKey, Command};
-use crate::kernel::compact::compact;
-use crate::kernel::driver;
-use crate::kernel::host::build_of;
-use crate::kernel::options::KernelOptions;
-use crate::kernel::probe;
-use crate::kernel::rollback::rollback;
-use crate::kernel::{backup, remedies};
-use crate::object::{Program, Start};
-use crate::thread;
-use crate::wall::random_bits;
+use cmsl_base::identity::{HostId, Secret};
+use cmsl_base::thread;
+use cmsl_base::wall::random_bits;
+use cmsl_client::contact::{CLUSTER_VARIABLE, Contact};
+use cmsl_client::{Connector, Reached};
+use cmsl_kernel::commands::CommandError;
+use cmsl_kernel::commands::arguments::NotRun;
+use cmsl_kernel::commands::{self, ClientKey, Command};
+use cmsl_kernel::compact::compact;
+use cmsl_kernel::driver;
+use cmsl_kernel::host::build_of;
+use cmsl_kernel::job::offer_methods;
+use cmsl_kernel::options::KernelOptions;
+use cmsl_kernel::probe;
+use cmsl_kernel::rollback::rollback;
+use cmsl_kernel::{backup, remedies};
+use cmsl_object::{Program, Start};
 use std::io::Write;
 
 /// The exit status for an invalid command line.

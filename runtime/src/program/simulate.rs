@@ -1,13 +1,13 @@
 //! `BIN sim`, where `BIN` is the program's executable: runs the program once in the simulator.
 //! `cmsl sim` starts this command as a child process.
 
-use crate::client::UNAVAILABLE_AFTER;
-use crate::kernel::commands::arguments::{
+use clap::{Arg, ArgAction, ArgMatches};
+use cmsl_client::UNAVAILABLE_AFTER;
+use cmsl_kernel::commands::arguments::{
     self, NotRun, command, main_arguments, option, value, values,
 };
-use crate::object::Program;
-use crate::sim::{Byzantine, Faults, Moment, Options, Recordings, Steps};
-use clap::{Arg, ArgAction, ArgMatches};
+use cmsl_object::Program;
+use cmsl_sim::{Byzantine, Faults, Moment, Options, Recordings, Steps};
 use std::io::Write;
 use std::str::FromStr;
 use std::time::Duration;

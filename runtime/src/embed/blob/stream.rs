@@ -1,10 +1,10 @@
 //! Tokio streams that read and append to a blob in chunks.
 
 use super::Blob;
-use crate::blob::{Layout, REED_SOLOMON, STREAM_READ_BYTES};
-use crate::client::{Client, keep_freed_buffers};
 use crate::embed::Failure;
-use crate::wire::Part;
+use cmsl_base::wire::Part;
+use cmsl_client::blob::{Layout, REED_SOLOMON, STREAM_READ_BYTES};
+use cmsl_client::{Client, keep_freed_buffers};
 use std::collections::VecDeque;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};

@@ -2,8 +2,8 @@
 //! elements.
 
 use super::{Copying, FromValue, ToValue};
-use crate::object::{Context, Damaged, Decoder, Encoder, Outcome};
-use crate::value::{Bag, Key, List, Map, Set, Value};
+use cmsl_object::value::{Bag, Key, List, Map, Set, Value};
+use cmsl_object::{Context, Damaged, Decoder, Encoder, Outcome};
 use std::collections::{BTreeMap, BTreeSet};
 
 macro_rules! to_value {

@@ -2,8 +2,8 @@
 //! never clamped or wrapped.
 
 use super::{Copying, FromValue, ToValue, decoded_as};
-use crate::object::{Context, Damaged, Decoder, Outcome, Raised};
-use crate::value::{Date, Interval, Time, Timestamp, Value};
+use cmsl_object::value::{Date, Interval, Time, Timestamp, Value};
+use cmsl_object::{Context, Damaged, Decoder, Outcome, Raised};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 const DAY: Duration = Duration::from_secs(86_400);

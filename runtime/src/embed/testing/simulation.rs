@@ -6,12 +6,12 @@
 //! arrived.
 
 use super::Report;
-use crate::client::Connector;
-use crate::clock::Time;
 use crate::embed::pool::Job;
-use crate::object::{Code, Context};
-use crate::sim::Directed;
-use crate::world::{self, World as _};
+use cmsl_base::clock::Time;
+use cmsl_client::Connector;
+use cmsl_client::world::{self, World as _};
+use cmsl_object::{Code, Context};
+use cmsl_sim::Directed;
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::io;

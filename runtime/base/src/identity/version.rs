@@ -1,0 +1,12 @@
+//! Cluster versions. Each one defines the messages between processes and the formats of stored data.
+//!
+//! A release reads everything from [`VERSION_MIN`] to [`VERSION_MAX`]. It writes only what the version of
+//! its cluster, or of a connection, allows. Hosts of different releases can therefore work together.
+
+/// The version whose stored data and results confine the faults of a server to that server.
+pub const CONTAINMENT_VERSION: u16 = 4;
+
+/// The earliest version that this release works with. Older data folders are converted to it.
+pub const VERSION_MIN: u16 = 3;
+/// The latest version that this release supports.
+pub const VERSION_MAX: u16 = 4;

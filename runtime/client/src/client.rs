@@ -1,0 +1,527 @@
+//! The client through which generated code reaches servers: sessions, calls, futures and retries.
+//!
+//! A [`Client`] is used by one thread at a time (`main`, or a replica whose method calls other
+//! servers) and does all its waiting on that thread. It sends a request when the call is invoked,
+//! and reads replies whenever it waits. It resends a request to the current leader until a reply
+//! arrives. Retries are safe because the server deduplicates requests by session and sequence
+//! number.
+//!
+//! A client has one *link* (connection) to each host that it uses. Its *home host* is the first one
+//! that responded, and is the first to be tried for a server whose leader is not known yet. The
+//! *call chain* of a method is the list of servers that are waiting for it to return. To *settle* a
+//! call with an unknown outcome is to find out whether it was executed, and to prevent its
+//! execution if it was not.
+
+mod blob;
+mod bookmarks;
+mod calls;
+mod connector;
+mod link;
+mod look;
+mod methods;
+mod nested;
+mod offline;
+mod route;
+mod session;
+mod task;
+mod unknown;
+mod voting;
+mod waiting;
+
+use crate::call::RESULT;
+use crate::message::{ToClient, session_name};
+use crate::world::{self, Clock, Observation, random_bits};
+use cmsl_base::clock::Time;
+use cmsl_base::identity::{Caller, HostId, HostInfo, ServerId, marked};
+use cmsl_base::wire::checksum;
+use cmsl_net::transport::{Access, Endpoint, Identity, Role, find_key};
+use link::Sockets;
+use session::Session;
+use std::collections::BTreeMap;
+use std::fmt;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+pub use crate::call::directory::{Model, ServerSpec};
+pub use crate::world::{LinkEvent, LinkId, Links};
+pub use blob::keep_freed_buffers;
+pub use blob::{BlobError, BlobId, Scrubbed};
+pub use bookmarks::Bookmarks;
+pub use connector::{Connector, Reached};
+pub use methods::{Batch, Executed, Methods, offer_methods};
+pub use nested::{Gate, Nested};
+pub use session::Place;
+pub use task::Progress;
+pub use unknown::{Settled, UnknownCall};
+
+/// Time without a response from a leader after which a server counts as unavailable.
+/// `CMSL_UNAVAILABLE_SECONDS` overrides it.
+pub const UNAVAILABLE_AFTER: Duration = Duration::from_secs(10);
+
+/// Handle of a request. It is valid until [`Client::forget`] is called.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Ticket(pub u64);
+
+/// The result of executing a method.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Reply {
+    /// Whether the method raised an exception.
+    pub raised: bool,
+    /// The encoded result or exception.
+    pub body: Arc<[u8]>,
+}
+
+impl Reply {
+    /// Returns the reply of a `void` method.
+    fn of_nothing() -> Self {
+        Self {
+            raised: false,
+            body: [RESULT].as_slice().into(),
+        }
+    }
+}
+
+/// The committed state of one replica, for `inspect`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ReplicaState {
+    pub host: HostInfo,
+    pub class: String,
+    /// Log index of the last committed command that the state includes.
+    pub committed: u64,
+    pub state_hash: [u8; 32],
+    /// The state, as serialized by `Service::snapshot`.
+    pub snapshot: Vec<u8>,
+}
+
+/// The reason why a request has no reply.
+///
+/// The `Display` output becomes the message of an exception that methods can catch. A journal
+/// stores the strings inside the variants but not the fixed wording, so changing that wording can
+/// make a replayed method diverge.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum CallError {
+    /// The server was deleted, or too few of its replicas were reachable for too long. The call was
+    /// not executed and never will be. Decision 0029 in `docs/decisions` gives the proof for each
+    /// place that returns this error.
+    ServerFailed(String),
+    /// Like `ServerFailed`, but the call may have been executed, or may be executed later.
+    /// [`Client::settle`] resolves the outcome.
+    OutcomeUnknown {
+        call: UnknownCall,
+        /// The reason why no reply arrived.
+        why: String,
+    },
+    /// The call was settled before it was executed, so it never will be.
+    Never,
+    /// There are too few hosts for the requested replicas, or the calling method's recorded values
+    /// exceed the size limit of its journal.
+    ResourceExhausted(String),
+    /// The call would re-enter a server that is waiting in the same call chain.
+    Reentrant(ServerId),
+    /// The constructor raised this encoded exception.
+    Raised(Vec<u8>),
+    /// The request is invalid: for example, the class is unknown, the name is taken or the call is
+    /// too large.
+    Invalid(String),
+    /// The ticket was forgotten, or belongs to another client.
+    UnknownTicket,
+    /// The calling method was cancelled, because its server was stopped or the leader changed.
+    Stopped,
+    /// The calling method is being replayed and has deviated from its journal.
+    Diverged,
+}
+
+impl fmt::Display for CallError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::ServerFailed(why) | Self::ResourceExhausted(why) | Self::Invalid(why) => {
+                f.write_str(why)
+            }
+            Self::OutcomeUnknown { call, why } => {
+                write!(f, "{why}: the outcome of {call} is unknown")
+            }
+            Self::Never => f.write_str("the call was given up before it was executed"),
+            Self::Reentrant(server) => write!(f, "{server} already waits in this chain of calls"),
+            Self::Raised(_) => f.write_str("the constructor raised"),
+            Self::UnknownTicket => f.write_str("no such invocation"),
+            Self::Stopped => f.write_str("this server was stopped, or is led by another host"),
+            Self::Diverged => f.write_str(
+                "the method was executed again and did not repeat what it had done before: it \
+                 depends on something that is not recorded",
+            ),
+        }
+    }
+}
+
+impl std::error::Error for CallError {}
+
+/// A session with a cluster.
+pub struct Client {
+    session: Session,
+    links: Box<dyn Links>,
+    clock: Clock,
+    chain: Vec<ServerId>,
+    home: HostId,
+    hosts: Vec<HostInfo>,
+    by_host: BTreeMap<HostId, LinkId>,
+    by_link: BTreeMap<LinkId, HostId>,
+    /// For each link, the address that the host list gave for its host when the link was dialed.
+    known_at: BTreeMap<LinkId, SocketAddr>,
+    unavailable_after: Duration,
+    /// Number of requests sent since incoming events were last processed.
+    sent_since_poll: u32,
+    /// Unnamed servers that are deleted when this session ends.
+    owned: Vec<ServerId>,
+    /// The journal state of the method on whose behalf the client is calling. `None` if the caller
+    /// has no journal, such as `main`.
+    nested: Option<Nested>,
+    /// `None` unless the cluster is Byzantine.
+    voting: Option<voting::Voting>,
+    keepers: blob::Keepers,
+    /// The epoch in each blob store to which the client has written.
+    epochs: BTreeMap<ServerId, blob::OwnEpoch>,
+}
+
+/// The state that a disconnected client leaves to its successor.
+struct Remains {
+    session: Session,
+    epochs: BTreeMap<ServerId, blob::OwnEpoch>,
+}
+
+impl Client {
+    fn disconnect(self) -> Remains {
+        let Self {
+            session, epochs, ..
+        } = self;
+        Remains { session, epochs }
+    }
+
+    /// Continues the work of a disconnected client. Call it before the first request.
+    fn inherit(&mut self, remains: Remains) {
+        self.session.inherit(remains.session);
+        self.epochs = remains.epochs;
+    }
+
+    /// Opens a session with the cluster that has kernels at `addresses`. The first host that
+    /// responds becomes the program's home host. In an encrypted cluster, one of the hosts must run
+    /// on this machine.
+    ///
+    /// # Errors
+    /// `ServerFailed` if no host responds within the configured time.
+    pub fn connect(addresses: &[SocketAddr]) -> Result<Self, CallError> {
+        Self::connect_with(addresses, Arc::default())
+    }
+
+    /// Like [`Client::connect`], with the keys for an encrypted cluster.
+    ///
+    /// # Errors
+    /// See [`Client::connect`].
+    pub fn connect_with(addresses: &[SocketAddr], access: Arc<Access>) -> Result<Self, CallError> {
+        let clock = Clock::here();
+        let id = Caller::Program.session(0, marked(random_bits(), access.is_read_only()));
+        let (voting, endpoints) = (voting::Voting::new(&access), access.endpoints(addresses));
+        let links: Box<dyn Links> = match &clock {
+            Clock::World(world) => world.links(&session_name(id)),
+            Clock::Wall(wall) => {
+                let identity = Identity::outside(Role::Client, "key");
+                find_key(&endpoints, &identity, &access);
+                let sockets = Sockets::new(session_name(id), access, *wall);
+                Box::new(sockets.map_err(|error| {
+                    CallError::ServerFailed(format!("cannot use the network: {error}"))
+                })?)
+            }
+        };
+        let mut client = Self::unconnected(id, links, clock, voting);
+        match client.voting {
+            Some(_) => client.meet_hosts()?,
+            None => client.find_home(&endpoints)?,
+        }
+        Ok(client)
+    }
+
+    fn unconnected(
+        id: u128,
+        links: Box<dyn Links>,
+        clock: Clock,
+        voting: Option<voting::Voting>,
+    ) -> Self {
+        let (now, unavailable_after) = (clock.now(), unavailable_after());
+        Self {
+            session: Session::new(id, unavailable_after, now),
+            links,
+            clock,
+            chain: Vec::new(),
+            home: HostId(0),
+            hosts: Vec::new(),
+            by_host: BTreeMap::new(),
+            by_link: BTreeMap::new(),
+            known_at: BTreeMap::new(),
+            unavailable_after,
+            sent_since_poll: 0,
+            owned: Vec::new(),
+            nested: None,
+            voting,
+            keepers: blob::Keepers::default(),
+            epochs: BTreeMap::new(),
+        }
+    }
+
+    /// Connects to the first address at which a kernel responds, and makes that host the home host.
+    fn find_home(&mut self, endpoints: &[Endpoint]) -> Result<(), CallError> {
+        let deadline = self.clock.now() + self.unavailable_after;
+        let mut why = "no address was given".to_owned();
+        while self.clock.now() < deadline && !endpoints.is_empty() {
+            for endpoint in endpoints {
+                match self.try_home(endpoint) {
+                    Ok(()) => return Ok(()),
+                    Err(error) => why = format!("{endpoint}: {error}"),
+                }
+            }
+        }
+        Err(CallError::ServerFailed(format!(
+            "cannot connect to any host: {why}"
+        )))
+    }
+
+    fn try_home(&mut self, endpoint: &Endpoint) -> Result<(), String> {
+        let link = self.links.dial(endpoint.clone());
+        let deadline = self.clock.now() + Duration::from_secs(1);
+        let mut why = "no response".to_owned();
+        let mut failures = 0;
+        while self.clock.now() < deadline && failures < 3 {
+            self.links.wait(Some(deadline));
+            let mut is_there = false;
+            // Process all events: an update about a moved host may follow the first message.
+            for (_, event) in self.links.take() {
+                match event {
+                    LinkEvent::Message(ToClient::Hosts {
+                        me,
+                        hosts,
+                        generation,
+                    }) => {
+                        self.session.advance_to(generation);
+                        self.home = me;
+                        self.by_host.insert(me, link);
+                        self.by_link.insert(link, me);
+                        self.set_hosts(hosts);
+                        // The dialed address may differ from the advertised one, e.g. in a tunnel.
+                        self.known_at
+                            .extend(self.address_of(me).map(|at| (link, at)));
+                        let mut out = Vec::new();
+                        self.session.connected(me, self.clock.now(), &mut out);
+                        is_there = true;
+                    }
+                    LinkEvent::Unreachable(error) => {
+                        failures += 1;
+                        why = error;
+                    }
+                    LinkEvent::Up | LinkEvent::Message(_) | LinkEvent::Down => {}
+                }
+            }
+            if is_there {
+                return Ok(());
+            }
+        }
+        self.links.hang_up(link);
+        Err(why)
+    }
+
+    /// Whether the client takes its list of hosts from this host.
+    fn follows(&self, host: HostId) -> bool {
+        host == self.home || !self.hosts.iter().any(|it| it.id == self.home && it.alive)
+    }
+
+    fn set_hosts(&mut self, hosts: Vec<HostInfo>) {
+        let ids = hosts.iter().map(|host| host.id).collect();
+        self.session.set_hosts(self.home, ids);
+        self.session.update_hosts(&hosts);
+        self.links.update_hosts(&hosts);
+        self.hosts = hosts;
+    }
+
+    /// Makes this client use the bookmarks of a program's other sessions. Call it before the first
+    /// request.
+    pub fn sharing(mut self, bookmarks: Bookmarks) -> Self {
+        self.session.bookmarks = bookmarks;
+        self
+    }
+
+    /// Sets the servers that are waiting in the current call chain.
+    pub fn set_chain(&mut self, chain: &[ServerId]) {
+        self.chain.clear();
+        self.chain.extend_from_slice(chain);
+    }
+
+    /// Returns all hosts of the cluster, ordered by id.
+    ///
+    /// # Errors
+    /// `Diverged` if a replayed method recorded a different kind of value at this point.
+    pub fn hosts(&mut self) -> Result<Vec<HostInfo>, CallError> {
+        self.drawn(|client| client.hosts.clone())
+    }
+
+    /// Returns the home host, whose kernel this client connected to first.
+    ///
+    /// # Errors
+    /// See [`Client::hosts`].
+    pub fn my_host(&mut self) -> Result<HostId, CallError> {
+        self.drawn(|client| client.home.0).map(HostId)
+    }
+
+    /// Processes received events and expired timers, without blocking.
+    fn drive(&mut self) {
+        self.sent_since_poll = 0;
+        let mut out = Vec::new();
+        let now = self.clock.now();
+        for (link, event) in self.links.take() {
+            let Some(host) = self.by_link.get(&link).copied() else {
+                self.keepers.handle(link, event, now);
+                continue;
+            };
+            match event {
+                event if self.voting.is_some() => self.count_vote(host, event, &mut out),
+                LinkEvent::Up => self.session.connected(host, now, &mut out),
+                // Another host answers at this address, as after a restore from a backup. The ids that
+                // this client knows may then all be wrong.
+                LinkEvent::Message(ToClient::Hosts { me, hosts, .. }) if me != host => {
+                    self.session.disconnected(host, now);
+                    self.hang_up(host, link);
+                    // A host that has just joined may have an outdated list, and will send no other.
+                    if self.follows(host) {
+                        self.set_hosts(hosts);
+                    }
+                }
+                LinkEvent::Message(ToClient::Hosts {
+                    hosts, generation, ..
+                }) => {
+                    self.session.advance_to(generation);
+                    if self.follows(host) {
+                        self.set_hosts(hosts);
+                    }
+                }
+                LinkEvent::Message(message) => {
+                    observe_reply(&message);
+                    self.session.handle(host, message, now, &mut out);
+                }
+                LinkEvent::Down | LinkEvent::Unreachable(_) => {
+                    self.session.disconnected(host, now);
+                    if let Some(known) = self.hosts.iter_mut().find(|known| known.id == host) {
+                        known.alive = false;
+                    }
+                    self.switch_host(host, link);
+                    self.session.update_hosts(&self.hosts);
+                }
+            }
+        }
+        // Under `protocol backoff`, an answer may have made this client run methods.
+        let now = self.voting.as_ref().map_or(now, |_| self.clock.now());
+        self.session.tick(now, &mut out);
+        self.tick_voting(now, &mut out);
+        for host in self.session.wanted() {
+            self.dial(host);
+        }
+        self.send(&out);
+    }
+
+    /// Drops the link to an unreachable host if the host's address has changed, so that the next
+    /// request dials the new address.
+    fn switch_host(&mut self, host: HostId, link: LinkId) {
+        if self.address_of(host) != self.known_at.get(&link).copied() {
+            self.hang_up(host, link);
+        }
+    }
+
+    fn hang_up(&mut self, host: HostId, link: LinkId) {
+        self.by_host.remove(&host);
+        self.by_link.remove(&link);
+        self.known_at.remove(&link);
+        self.links.hang_up(link);
+    }
+
+    fn address_of(&self, host: HostId) -> Option<SocketAddr> {
+        let known = self.hosts.iter().find(|known| known.id == host);
+        known.map(|known| known.address)
+    }
+
+    fn dial(&mut self, host: HostId) {
+        if self.by_host.contains_key(&host) {
+            return;
+        }
+        if let Some(known) = self.hosts.iter().find(|known| known.id == host) {
+            let link = self.links.dial(known.into());
+            self.by_host.insert(host, link);
+            self.by_link.insert(link, host);
+            self.known_at.insert(link, known.address);
+        }
+    }
+
+    fn send(&mut self, out: &[session::Outgoing]) {
+        for (host, message) in out {
+            if let Some(link) = self.by_host.get(host) {
+                self.links.send(*link, message);
+            } else if *host == voting::ALL_HOSTS {
+                self.send_to_all(message);
+            }
+        }
+    }
+
+    /// Returns the time of the next timer, or `None` if no request is in flight.
+    fn due(&self) -> Option<Time> {
+        let due = self.session.due()?;
+        let retry = self.voting.as_ref().and_then(voting::Voting::due);
+        Some(retry.map_or(due, |retry| retry.min(due)))
+    }
+
+    /// Reads the sockets and processes their events, without blocking.
+    fn poll(&mut self) {
+        self.links.wait(Some(self.clock.now()));
+        self.drive();
+    }
+
+    /// Processes events until `done` returns a value or `deadline` passes.
+    fn drive_until<T>(
+        &mut self,
+        deadline: Option<Time>,
+        mut done: impl FnMut(&mut Self) -> Result<Option<T>, CallError>,
+    ) -> Result<Option<T>, CallError> {
+        if let Some(result) = done(self)? {
+            return Ok(Some(result));
+        }
+        self.session.resume(self.clock.now());
+        loop {
+            if self.is_stopped() {
+                return Err(CallError::Stopped);
+            }
+            self.drive();
+            if let Some(result) = done(self)? {
+                return Ok(Some(result));
+            }
+            if deadline.is_some_and(|deadline| deadline <= self.clock.now()) {
+                self.poll();
+                return done(self);
+            }
+            let wake = [deadline, self.due()].into_iter().flatten().min();
+            self.links.wait(wake);
+        }
+    }
+}
+
+/// Tells a simulation about a reply when it arrives, because the program may never read it.
+fn observe_reply(message: &ToClient) {
+    if let ToClient::Reply { request, reply, .. } = message {
+        world::observe(|| Observation::Replied {
+            server: request.server,
+            reply: checksum(&[reply.get(1..).unwrap_or_default()]),
+        });
+    }
+}
+
+fn unavailable_after() -> Duration {
+    let seconds = std::env::var("CMSL_UNAVAILABLE_SECONDS")
+        .ok()
+        .and_then(|text| text.parse().ok());
+    seconds
+        .and_then(|seconds| Duration::try_from_secs_f64(seconds).ok())
+        .unwrap_or(UNAVAILABLE_AFTER)
+}

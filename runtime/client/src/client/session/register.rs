@@ -1,0 +1,485 @@
+//! The client's side of `protocol register`, which coordinates each call itself.
+//!
+//! A call is an *operation*: a query to all members, and then usually a store. The module
+//! [`operation`] decides what follows from their answers. This module sends the requests, retries them,
+//! and keeps program order among the operations on each cell.
+//!
+//! A session learns that a server is a register from the response to its first request, which has then
+//! not been executed. The requests of that stream become operations.
+//!
+//! A write must take its tag only once, or a value that was overwritten could return. For a method with
+//! a journal, the session therefore stops before the store, and replies with a [`Continuation`].
+
+mod continuation;
+mod operation;
+#[cfg(test)]
+mod tests;
+
+use super::coordinator::{Coordinator, Offered};
+use super::failure::{name_of, outcome_of, refused};
+use super::patience::no_response;
+use super::stream::{Numbering, RETRY_MAX, RETRY_MIN, StreamKey};
+use super::{Kind, Outgoing, PROBE, Session, TIMEOUT, find};
+use crate::call::{self, is_read_only};
+use crate::client::{CallError, Reply, Ticket, UnknownCall};
+use crate::message::{Refusal, ServerRequest, ToClient, ToKernel};
+use cmsl_base::clock::Time;
+use cmsl_base::identity::{HostId, RequestId, ServerId};
+use cmsl_protocol::register::{Response, Store};
+use operation::{Next, Operation, Writer};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
+
+pub(in crate::client) use continuation::Continuation;
+
+/// Maximum number of operations in flight to one server. Further ones wait.
+const IN_FLIGHT_MAX: usize = 64;
+
+pub(super) const COORDINATOR: Coordinator = Coordinator {
+    take: |session, call, now, out| {
+        if !session.registers.knows(call.key.server) || call.queued.kind == Kind::Construction {
+            return Some(call);
+        }
+        let Offered {
+            key,
+            number,
+            queued,
+        } = call;
+        session.push_operation(key, number, (queued.ticket, queued.call), now, out);
+        None
+    },
+    handle: Session::handle_register,
+    targets: |session, hosts| hosts.extend(session.registers.targets()),
+    connected: |session, host, now, out| {
+        session.registers.connected(host, now);
+        session.tick_registers(now, out);
+    },
+    due: |session| session.registers.due(),
+    tick: Session::tick_registers,
+    extend_timeouts: |session, pause, now| session.registers.extend_timeouts(pause, now),
+    has_unfinished: |session| session.registers.due().is_some(),
+    give_up: |session, server, waited, _| {
+        session.fail_operations(server, &no_response(server, waited))
+    },
+    deleted: Session::forget_register,
+    ..Coordinator::PASSIVE
+};
+
+/// The register servers that one session has called.
+#[derive(Default)]
+pub(super) struct Registers {
+    servers: BTreeMap<ServerId, Register>,
+    /// The last number that was given to an operation or a request.
+    numbered: u64,
+}
+
+#[derive(Default)]
+struct Register {
+    /// The members of the epoch in which the last operation has found a quorum.
+    members: Vec<HostId>,
+    /// The unfinished calls, in program order.
+    calls: VecDeque<Call>,
+    /// The sequence number of the last nested call that may be a write.
+    last_write: u64,
+}
+
+impl Register {
+    /// Whether a nested call must wait until the journal has the replies to the earlier ones. Only reads
+    /// may overlap.
+    fn must_defer(&mut self, call: &[u8], (sequence, recorded): (u64, u64)) -> bool {
+        let is_first = sequence == recorded + 1;
+        let is_read = call::Call::decode(call).is_ok_and(|it| is_read_only(it.method()));
+        if is_first || !is_read {
+            self.last_write = if is_read { 0 } else { sequence };
+        }
+        !is_first && self.last_write > recorded
+    }
+}
+
+/// An operation, and the requests of its current phase.
+struct Call {
+    ticket: Ticket,
+    operation: Operation,
+    /// The sequence number of the requests, or `None` if they must be sent under a new one.
+    sequence: Option<u64>,
+    /// The hosts to ask, each with the time at which to ask it next.
+    targets: BTreeMap<HostId, Time>,
+    /// The hosts that have the request. They are probed instead of being sent it again.
+    sent: BTreeSet<HostId>,
+    /// The delay before a host that refuses is asked again.
+    pause: Duration,
+    /// The time at which the first request was sent, or at which a member last worked on it.
+    began: Option<Time>,
+    /// The time at which all other hosts are asked too, because the members may have changed.
+    widens_at: Time,
+}
+
+impl Registers {
+    fn knows(&self, server: ServerId) -> bool {
+        self.servers.contains_key(&server)
+    }
+
+    fn in_flight(&self) -> impl Iterator<Item = &Call> {
+        let servers = self.servers.values();
+        servers.flat_map(|register| register.calls.iter().take(IN_FLIGHT_MAX))
+    }
+
+    fn due(&self) -> Option<Time> {
+        let due = |call: &Call| {
+            call.targets
+                .values()
+                .copied()
+                .fold(call.widens_at, Time::min)
+        };
+        self.in_flight().map(due).min()
+    }
+
+    fn targets(&self) -> impl Iterator<Item = HostId> + '_ {
+        self.in_flight()
+            .flat_map(|call| call.targets.keys().copied())
+    }
+
+    /// Excludes `pause` from the time that counts toward timeouts.
+    fn extend_timeouts(&mut self, pause: Duration, now: Time) {
+        for call in self.servers.values_mut().flat_map(|it| &mut it.calls) {
+            call.began = call.began.map(|began| (began + pause).min(now));
+        }
+    }
+
+    /// Makes the calls ask `host` again, because its connection is new.
+    fn connected(&mut self, host: HostId, now: Time) {
+        for call in self.servers.values_mut().flat_map(|it| &mut it.calls) {
+            call.sent.remove(&host);
+            call.targets.entry(host).and_modify(|at| *at = now);
+        }
+    }
+}
+
+impl Session {
+    /// Returns the id of a request. Its session differs from that of the streams and the local reads.
+    fn register_request(&self, server: ServerId, sequence: u64) -> ServerRequest {
+        let session = self.id ^ 2;
+        let id = RequestId { session, sequence };
+        ServerRequest { server, id }
+    }
+
+    /// Starts a call to a register. If its caller has a journal, `number` is its sequence number, and the
+    /// one up to which the journal has all replies.
+    fn push_operation(
+        &mut self,
+        StreamKey { server, numbers }: StreamKey,
+        number: Option<(u64, u64)>,
+        (ticket, call): (Ticket, Vec<u8>),
+        now: Time,
+        out: &mut Vec<Outgoing>,
+    ) {
+        if let Numbering::Of(_) = numbers {
+            let why = "a register cannot tell whether a write has taken effect".to_owned();
+            return self.answer(ticket, Err(CallError::ServerFailed(why)));
+        }
+        if numbers == Numbering::Direct {
+            let why = "the calls of a register are ordered by their numbers".to_owned();
+            return self.answer(ticket, Err(CallError::Invalid(why)));
+        }
+        let (call, is_continued) = Continuation::unmarked(call);
+        let register = self.registers.servers.entry(server).or_default();
+        if !is_continued && number.is_some_and(|number| register.must_defer(&call, number)) {
+            return self.answer(ticket, Ok(Continuation::reply(call, None)));
+        }
+        self.registers.numbered += 1;
+        let writer = Writer {
+            session: self.id,
+            write: self.registers.numbered,
+            has_journal: number.is_some(),
+        };
+        register.calls.push_back(Call {
+            ticket,
+            operation: Operation::new(call, writer),
+            sequence: None,
+            targets: BTreeMap::new(),
+            sent: BTreeSet::new(),
+            pause: RETRY_MIN,
+            began: None,
+            widens_at: now,
+        });
+        if register.calls.len() <= IN_FLIGHT_MAX {
+            self.advance(server, now, out);
+        }
+    }
+
+    /// Fails the operations of a server that no longer exists.
+    fn forget_register(&mut self, server: ServerId) {
+        self.fail_operations(server, &format!("{server} was deleted"));
+        self.registers.servers.remove(&server);
+    }
+
+    /// Handles a message if it concerns a register, and otherwise returns it.
+    fn handle_register(
+        &mut self,
+        from: HostId,
+        message: ToClient,
+        now: Time,
+        out: &mut Vec<Outgoing>,
+    ) -> Option<ToClient> {
+        let Some(request) = message.request() else {
+            return Some(message);
+        };
+        let response = match &message {
+            ToClient::Reply { reply, .. } => Response::in_reply(reply),
+            _ => None,
+        };
+        let is_own = request == self.register_request(request.server, request.id.sequence);
+        match response {
+            _ if is_own && request.id.is_read() => {
+                self.handle_response((from, request), (message, response), now)
+            }
+            Some(response) => self.adopt_stream(request, &response, now, out),
+            None => return Some(message),
+        }
+        self.advance(request.server, now, out);
+        None
+    }
+
+    /// Turns the requests of a stream into operations, now that its server is known to be a register.
+    fn adopt_stream(
+        &mut self,
+        request: ServerRequest,
+        response: &Response,
+        now: Time,
+        out: &mut Vec<Outgoing>,
+    ) {
+        let key = find(&mut self.streams, request).map(|(key, _)| key);
+        let Some((key, stream)) = key.and_then(|key| self.streams.remove_entry(&key)) else {
+            return;
+        };
+        let register = self.registers.servers.entry(key.server).or_default();
+        register.members = members_of(response).collect();
+        for (number, request) in stream.drain() {
+            self.push_operation(key, number, request, now, out);
+        }
+    }
+
+    fn handle_response(
+        &mut self,
+        (from, request): (HostId, ServerRequest),
+        (message, response): (ToClient, Option<Response>),
+        now: Time,
+    ) {
+        let (server, sequence) = (request.server, Some(request.id.sequence));
+        let Some(register) = self.registers.servers.get_mut(&server) else {
+            return;
+        };
+        let calls = register.calls.iter_mut().take(IN_FLIGHT_MAX);
+        let Some((position, call)) = calls.enumerate().find(|(_, it)| it.sequence == sequence)
+        else {
+            return;
+        };
+        let outcome = match (response, message) {
+            (Some(response), _) => {
+                call.add_targets(members_of(&response), now);
+                call.targets.insert(from, Time::NEVER);
+                let outdated = call.operation.record(from, response);
+                return outdated
+                    .into_iter()
+                    .for_each(|host| call.retry_soon(host, now));
+            }
+            (None, ToClient::Reply { reply, .. }) => {
+                outcome_of(reply).unwrap_or(Err(CallError::Never))
+            }
+            (None, ToClient::Working { .. }) => return call.began = Some(now),
+            // The probe has crossed the reply.
+            (None, ToClient::Unknown { .. }) if call.targets.get(&from) == Some(&Time::NEVER) => {
+                return;
+            }
+            (None, ToClient::TooLarge { why, .. }) => Err(CallError::Invalid(why)),
+            // After a restore, the id may belong to an ordinary server.
+            (
+                None,
+                ToClient::Refused {
+                    why: Refusal::NeedsCommand,
+                    ..
+                },
+            ) => return self.forget_register(server),
+            (None, ToClient::Refused { why, .. }) if why != Refusal::Unreadable => {
+                Err(refused(request, why, None))
+            }
+            (None, refusal) => {
+                if let ToClient::Redirect { hosts, .. } = refusal {
+                    call.add_targets(hosts, now);
+                }
+                return call.retry_soon(from, now);
+            }
+        };
+        self.finish(server, position, outcome);
+    }
+
+    /// Ends an operation. A failure after a store of a new value leaves the outcome unknown.
+    fn finish(&mut self, server: ServerId, position: usize, outcome: Result<Reply, CallError>) {
+        let register = self.registers.servers.get_mut(&server);
+        let Some(call) = register.and_then(|it| it.calls.remove(position)) else {
+            return;
+        };
+        let outcome = match outcome {
+            Err(error) if call.operation.is_in_doubt() => {
+                let since = call.operation.writer.write;
+                let request = self.register_request(server, since);
+                let (call, why) = (UnknownCall { request, since }, error.to_string());
+                Err(CallError::OutcomeUnknown { call, why })
+            }
+            outcome => outcome,
+        };
+        self.answer(call.ticket, outcome);
+    }
+
+    fn fail_operations(&mut self, server: ServerId, why: &str) {
+        let calls = self.registers.servers.get(&server).map(|it| it.calls.len());
+        for _ in 0..calls.unwrap_or(0) {
+            self.finish(server, 0, Err(CallError::ServerFailed(why.to_owned())));
+        }
+    }
+
+    /// Handles the expired timers of operations.
+    fn tick_registers(&mut self, now: Time, out: &mut Vec<Outgoing>) {
+        if self.registers.due().is_none_or(|due| due > now) {
+            return;
+        }
+        for server in Vec::from_iter(self.registers.servers.keys().copied()) {
+            let first = self
+                .registers
+                .servers
+                .get(&server)
+                .and_then(|it| it.calls.front());
+            let is_overdue = |began| now.since(began) > self.unavailable_after;
+            if let Some(call) = first.filter(|call| call.began.is_some_and(is_overdue)) {
+                let (name, seconds) = (name_of(server), self.unavailable_after.as_secs_f64());
+                let reason = call.operation.explain();
+                let why =
+                    format!("{name} has been unavailable for more than {seconds} s: {reason}");
+                self.fail_operations(server, &why);
+            }
+            self.advance(server, now, out);
+        }
+    }
+
+    /// Moves the operations on to their next phases, and sends the requests that are due.
+    fn advance(&mut self, server: ServerId, now: Time, out: &mut Vec<Outgoing>) {
+        while let Some((position, reply, complete)) = self.next_finished(server, now) {
+            self.finish(server, position, Ok(reply));
+            self.announce(server, complete, out);
+        }
+        let template = self.register_request(server, 0);
+        let Registers { servers, numbered } = &mut self.registers;
+        let Some(Register { members, calls, .. }) = servers.get_mut(&server) else {
+            return;
+        };
+        for call in calls.iter_mut().take(IN_FLIGHT_MAX) {
+            if call.sequence.is_none() {
+                *numbered += 1;
+                (call.sequence, call.widens_at) = (Some(RequestId::READS + *numbered), now + PROBE);
+                call.targets = members.iter().map(|host| (*host, now)).collect();
+                call.sent.clear();
+                call.began.get_or_insert(now);
+            } else if call.widens_at <= now {
+                call.widens_at = now + PROBE;
+                call.add_targets(self.hosts.iter().copied(), now);
+            }
+            call.send(template, &self.connected, now, out);
+        }
+    }
+
+    /// Lets each operation act on its answers, unless an earlier one may use the same cell. Returns the
+    /// first that has finished, with its reply and the store that it has completed.
+    fn next_finished(
+        &mut self,
+        server: ServerId,
+        now: Time,
+    ) -> Option<(usize, Reply, Option<Store>)> {
+        let Register { members, calls, .. } = self.registers.servers.get_mut(&server)?;
+        let (mut busy, mut is_any_unknown) = (BTreeSet::new(), false);
+        for (position, call) in calls.iter_mut().take(IN_FLIGHT_MAX).enumerate() {
+            let cell = call.operation.cell();
+            let is_blocked = is_any_unknown || cell.as_ref().is_some_and(|it| busy.contains(it));
+            is_any_unknown |= cell.is_none();
+            busy.extend(cell);
+            if is_blocked {
+                continue;
+            }
+            match call.operation.next(members) {
+                Next::Wait => {}
+                Next::Send => {
+                    (call.sequence, call.pause, call.began) =
+                        (None, RETRY_MIN, call.began.or(Some(now)))
+                }
+                Next::Finish(reply, complete) => {
+                    let cell = call.operation.cell();
+                    // Queries that are in flight may have missed this operation.
+                    for later in calls.iter_mut().take(IN_FLIGHT_MAX).skip(position + 1) {
+                        later.operation.follows(cell.clone());
+                    }
+                    return Some((position, reply, complete));
+                }
+            }
+        }
+        None
+    }
+
+    /// Tells the members that a write quorum has a tag, so that reads of it need only a read quorum.
+    fn announce(&mut self, server: ServerId, complete: Option<Store>, out: &mut Vec<Outgoing>) {
+        let Some((store, register)) = complete.zip(self.registers.servers.get(&server)) else {
+            return;
+        };
+        self.registers.numbered += 1;
+        let request = self.register_request(server, RequestId::READS + self.registers.numbered);
+        let members = register
+            .members
+            .iter()
+            .filter(|it| self.connected.contains(it));
+        out.extend(members.map(|host| (*host, message(request, store.to_call()))));
+    }
+}
+
+impl Call {
+    fn add_targets(&mut self, hosts: impl IntoIterator<Item = HostId>, now: Time) {
+        for host in hosts {
+            self.targets.entry(host).or_insert(now);
+        }
+    }
+
+    fn retry_soon(&mut self, host: HostId, now: Time) {
+        self.sent.remove(&host);
+        self.targets.insert(host, now + self.pause);
+        self.pause = (self.pause * 2).min(RETRY_MAX);
+    }
+
+    /// Sends the requests and probes that are due.
+    fn send(
+        &mut self,
+        mut request: ServerRequest,
+        connected: &BTreeSet<HostId>,
+        now: Time,
+        out: &mut Vec<Outgoing>,
+    ) {
+        request.id.sequence = self.sequence.unwrap_or_default();
+        for (host, at) in self.targets.iter_mut().filter(|(_, at)| **at <= now) {
+            *at = now + PROBE + TIMEOUT;
+            match connected.contains(host).then(|| self.sent.insert(*host)) {
+                Some(true) => out.push((*host, message(request, self.operation.request()))),
+                Some(false) => out.push((*host, ToKernel::Probe { request })),
+                None => {}
+            }
+        }
+    }
+}
+
+fn members_of(response: &Response) -> impl Iterator<Item = HostId> + '_ {
+    response.epoch.replica_ids().map(|id| HostId(id.0))
+}
+
+fn message(request: ServerRequest, call: Vec<u8>) -> ToKernel {
+    ToKernel::Request {
+        request,
+        acknowledged: 0,
+        call,
+        bookmark: None,
+    }
+}

@@ -1,0 +1,182 @@
+//! The environment of the current thread: time, randomness, sleeping, spawning threads, and client
+//! connections.
+//!
+//! In production, threads get these from the operating system. The simulator replaces them with a
+//! [`World`], which each of its threads enters, so that it can run the same code as production.
+
+mod files;
+mod links;
+mod network;
+mod observer;
+pub mod system;
+
+pub use files::{Files, WriteFile};
+pub use links::{LinkEvent, LinkId, Links, Pinned};
+pub use network::{Accept, Network, Stream};
+pub use observer::{
+    AgendaEvents, CallId, Ending, ExecutionId, Failure, Finished, Observation, Observer, SentCall,
+    Target,
+};
+
+use cmsl_base::clock::Time;
+use cmsl_base::wall::{self, WallClock};
+use std::cell::RefCell;
+use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+/// A replacement for the operating system's services.
+pub trait World: Send + Sync {
+    /// Returns the current time.
+    fn now(&self) -> Time;
+    /// Returns the time since the world was created. It never decreases.
+    fn monotonic(&self) -> Duration;
+    fn random_bits(&self) -> u64;
+    fn sleep(&self, pause: Duration);
+    /// Runs the closure on a new thread in this world.
+    ///
+    /// # Errors
+    /// Fails if the operating system cannot create a thread.
+    fn spawn(&self, run: Box<dyn FnOnce() + Send>) -> io::Result<()>;
+    /// Returns the connections for a client that uses this name in its handshakes.
+    fn links(&self, name: &str) -> Box<dyn Links>;
+    /// Returns the observer of the program's calls, if they are observed.
+    fn observer(self: Arc<Self>) -> Option<Arc<dyn Observer>>;
+    /// Returns a parker for the current thread.
+    fn parker(&self) -> Arc<dyn Parker>;
+    /// Returns the file system for Rust code behind `extern`.
+    fn files(&self) -> Arc<dyn Files>;
+    /// Returns the network for Rust code behind `extern`.
+    fn network(&self) -> Arc<dyn Network>;
+}
+
+/// Blocks one thread until another thread wakes it.
+pub trait Parker: Send + Sync {
+    /// Blocks until [`Parker::unpark`] has been called since `park` last returned.
+    fn park(&self);
+    /// Like `park`, with a timeout.
+    fn park_for(&self, most: Duration);
+    /// Wakes the parked thread.
+    fn unpark(&self);
+}
+
+thread_local! {
+    static HERE: RefCell<Option<Arc<dyn World>>> = const { RefCell::new(None) };
+}
+
+/// Whether any thread has entered a world. A thread relies only on its own store, so the order is relaxed.
+static IS_SIMULATING: AtomicBool = AtomicBool::new(false);
+
+/// Makes the current thread use this world from now on.
+pub fn enter(world: Arc<dyn World>) {
+    IS_SIMULATING.store(true, Ordering::Relaxed);
+    HERE.with(|here| *here.borrow_mut() = Some(world));
+}
+
+/// Returns the current thread's world, or `None` if the thread uses the operating system.
+pub fn here() -> Option<Arc<dyn World>> {
+    HERE.with(|here| here.borrow().clone())
+}
+
+/// The clock of the current thread's world.
+#[derive(Clone)]
+pub enum Clock {
+    Wall(WallClock),
+    World(Arc<dyn World>),
+}
+
+impl Clock {
+    pub fn here() -> Self {
+        here().map_or_else(|| Self::Wall(WallClock::new()), Self::World)
+    }
+
+    pub fn now(&self) -> Time {
+        match self {
+            Self::Wall(clock) => clock.now(),
+            Self::World(world) => world.now(),
+        }
+    }
+}
+
+/// Returns a parker for the current thread.
+pub fn parker() -> Arc<dyn Parker> {
+    here().map_or_else(
+        || Arc::new(ThreadParker::default()) as Arc<dyn Parker>,
+        |world| world.parker(),
+    )
+}
+
+/// The parker for threads outside a simulation.
+#[derive(Default)]
+struct ThreadParker {
+    is_open: Mutex<bool>,
+    opened: Condvar,
+}
+
+impl ThreadParker {
+    fn is_open(&self) -> MutexGuard<'_, bool> {
+        // No code that can panic runs under the lock.
+        self.is_open.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Parker for ThreadParker {
+    fn park(&self) {
+        let closed = |is_open: &mut bool| !*is_open;
+        let waited = self.opened.wait_while(self.is_open(), closed);
+        *waited.unwrap_or_else(PoisonError::into_inner) = false;
+    }
+
+    fn park_for(&self, most: Duration) {
+        let closed = |is_open: &mut bool| !*is_open;
+        let waited = self.opened.wait_timeout_while(self.is_open(), most, closed);
+        *waited.unwrap_or_else(PoisonError::into_inner).0 = false;
+    }
+
+    fn unpark(&self) {
+        *self.is_open() = true;
+        self.opened.notify_all();
+    }
+}
+
+/// Returns random bits from the current thread's world.
+#[must_use]
+pub fn random_bits() -> u64 {
+    here().map_or_else(wall::random_bits, |world| world.random_bits())
+}
+
+/// Sleeps on the clock of the current thread's world.
+pub fn sleep(pause: Duration) {
+    cmsl_base::thread::waits();
+    match here() {
+        Some(world) => world.sleep(pause),
+        None => std::thread::sleep(pause),
+    }
+}
+
+/// Returns the observer of the current thread's world. In production this only tests a flag.
+#[inline]
+pub fn observer() -> Option<Arc<dyn Observer>> {
+    if IS_SIMULATING.load(Ordering::Relaxed) {
+        here()?.observer()
+    } else {
+        None
+    }
+}
+
+/// Reports an observation, which is computed only if there is an observer.
+#[inline]
+pub fn observe(observation: impl FnOnce() -> Observation) {
+    if let Some(observer) = observer() {
+        observer.observe(observation());
+    }
+}
+
+/// Starts a detached thread in the current thread's world.
+pub fn spawn(name: &str, run: impl FnOnce() + Send + 'static) -> io::Result<()> {
+    match here() {
+        Some(world) => world.spawn(Box::new(run)),
+        None => cmsl_base::thread::spawn(name, run).map(drop),
+    }
+}

@@ -1,0 +1,95 @@
+//! `BIN kernel backup` and `BIN kernel restore`: saves the state of the servers to one file, and
+//! restores it.
+//!
+//! A backup is taken while the cluster runs. For each server it holds a snapshot of everything that
+//! was committed when that snapshot was requested. So each server's part is consistent in itself,
+//! and includes every call that was acknowledged before the backup began. A restore creates a new
+//! cluster: an ordinary one with one host, or a Byzantine one. `BIN kernel rescue` makes the same
+//! kind of file from the data folders of stopped hosts.
+
+mod blobs;
+mod byzantine;
+mod fetch;
+mod file;
+mod memory;
+mod obstacles;
+mod rescue;
+mod restore;
+mod selection;
+mod series;
+mod verify;
+
+pub(crate) use byzantine::{hash_of_backup, restore_configured, stored_backup};
+pub use fetch::backup;
+pub use memory::MemoryBackup;
+pub use rescue::{Rescue, rescue};
+pub use restore::restore;
+pub use selection::Selection;
+pub use series::backup_into;
+pub use verify::{verify_cluster, verify_file};
+
+use super::driver::StartError;
+use cmsl_base::identity::ServerId;
+use cmsl_base::wire::Part;
+use std::fmt;
+use std::ops::Range;
+
+/// A backup that is being written. It has one *part* for each server, the directory first, and a
+/// second one for each blob store.
+trait Sink {
+    /// Whether it takes the content of blob stores, and not only their maps.
+    const WANTS_BLOBS: bool = true;
+
+    /// Starts the part of `server`, which is `bytes` long.
+    fn begin(&mut self, server: ServerId, bytes: u64) -> Result<(), Failed>;
+    fn append(&mut self, bytes: &[u8]) -> Result<(), Failed>;
+
+    /// Writes a whole part.
+    fn put(&mut self, server: ServerId, part: &[u8]) -> Result<(), Failed> {
+        self.begin(server, part.len() as u64)?;
+        self.append(part)
+    }
+}
+
+/// A complete backup.
+trait Source {
+    /// Returns the servers that have a part, including the directory.
+    fn servers(&self) -> Vec<ServerId>;
+    /// Returns the length of a part, or `None` if the backup lacks it.
+    fn length(&self, part: ServerId) -> Option<u64>;
+    /// Reads a range of a part.
+    fn read_range(&self, part: ServerId, range: Range<u64>) -> Result<Part, Failed>;
+
+    fn read(&self, server: ServerId) -> Result<Part, Failed> {
+        self.read_range(server, 0..self.length(server).unwrap_or(0))
+    }
+}
+
+/// The error of a failed backup or restore.
+#[derive(Debug)]
+pub struct Failed(String);
+
+impl Failed {
+    fn new(what: impl fmt::Display) -> Self {
+        Self(what.to_string())
+    }
+}
+
+impl fmt::Display for Failed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl std::error::Error for Failed {}
+
+impl From<StartError> for Failed {
+    fn from(error: StartError) -> Self {
+        Self::new(error)
+    }
+}
+
+/// Formats a count as `1 server` or `2 servers`.
+fn counted(servers: usize) -> String {
+    format!("{servers} server{}", if servers == 1 { "" } else { "s" })
+}

@@ -1,0 +1,99 @@
+//! A backup in memory, which the simulator and `kernel verify` use in place of a file.
+
+use super::blobs::is_content;
+use super::fetch::download;
+use super::restore::Restoration;
+use super::{Failed, Selection, Sink, Source};
+use cmsl_base::identity::ServerId;
+use cmsl_base::identity::{HostId, SignedConfiguration};
+use cmsl_base::wire::Part;
+use cmsl_client::contact::Contact;
+use cmsl_object::Program;
+use cmsl_storage::{FragmentFiles, StorageError};
+use std::ops::Range;
+
+/// A backup of all durable servers.
+#[derive(Clone, Debug, Default)]
+pub struct MemoryBackup(Vec<(ServerId, Vec<u8>)>);
+
+impl MemoryBackup {
+    /// Does what `kernel backup` does.
+    ///
+    /// # Errors
+    /// Returns the reason for the failure.
+    pub fn take(cluster: &Contact) -> Result<Self, Failed> {
+        download((cluster, None), &Selection::default(), |_| {
+            Ok(Self::default())
+        })
+        .map(|(backup, _)| backup)
+    }
+
+    /// Like `take`, with the content of blob stores.
+    ///
+    /// # Errors
+    /// Returns the reason for the failure.
+    pub fn take_with_blobs(cluster: &Contact) -> Result<Self, Failed> {
+        let source = (cluster, Some(&cmsl_client::blob::REED_SOLOMON));
+        download(source, &Selection::default(), |_| Ok(Self::default())).map(|(backup, _)| backup)
+    }
+
+    /// Passes to `save` the snapshots that `kernel restore` writes to the data folder of `host`.
+    pub fn restore(
+        &self,
+        program: &Program,
+        (host, fragments): (HostId, FragmentFiles),
+        save: impl FnMut(ServerId, Vec<Part>) -> Result<(), StorageError>,
+    ) -> Result<(), Failed> {
+        Restoration::prepare(program, self, host)?.write(self, fragments, save)
+    }
+
+    /// Like `restore`, for a host of a Byzantine cluster that has received its first configuration.
+    pub fn restore_configured(
+        &self,
+        program: &Program,
+        first: &SignedConfiguration,
+        mut save: impl FnMut(ServerId, Vec<Part>) -> Result<(), StorageError>,
+    ) -> Result<(), Failed> {
+        let save = |server, parts| save(server, parts).map_err(Failed::new);
+        super::byzantine::write_restored(program, self, Some(first), save).map(drop)
+    }
+}
+
+impl Sink for MemoryBackup {
+    fn begin(&mut self, server: ServerId, _: u64) -> Result<(), Failed> {
+        self.0.push((server, Vec::new()));
+        Ok(())
+    }
+
+    fn append(&mut self, bytes: &[u8]) -> Result<(), Failed> {
+        if let Some((_, part)) = self.0.last_mut() {
+            part.extend_from_slice(bytes);
+        }
+        Ok(())
+    }
+}
+
+impl Source for MemoryBackup {
+    fn servers(&self) -> Vec<ServerId> {
+        let parts = self.0.iter().map(|(server, _)| *server);
+        parts.filter(|part| !is_content(*part)).collect()
+    }
+
+    fn length(&self, part: ServerId) -> Option<u64> {
+        let found = self.0.iter().find(|(known, _)| *known == part);
+        found.map(|(_, bytes)| bytes.len() as u64)
+    }
+
+    fn read_range(&self, server: ServerId, range: Range<u64>) -> Result<Part, Failed> {
+        let part = self.0.iter().find(|(known, _)| *known == server);
+        part.and_then(|(_, bytes)| {
+            Some(
+                bytes
+                    .get(range.start as usize..range.end as usize)?
+                    .to_vec()
+                    .into(),
+            )
+        })
+        .ok_or_else(|| Failed::new(format_args!("{server} is not in the backup")))
+    }
+}

@@ -1,0 +1,238 @@
+//! Restores a backup into the data folder of the first host of a new cluster.
+//!
+//! Before anything is written, this program loads the state of every server, as it would when a
+//! host starts. So it accepts a backup from another version of the program if and only if it would
+//! accept a data folder from that version. The identity file is written last, so an interrupted
+//! restore does not leave a valid data folder.
+
+use super::file::VerifiedBackup;
+use super::series::listing;
+use super::{Failed, Source, blobs, byzantine, counted};
+use crate::directory::{Catalogue, Entry};
+use crate::driver::{new_cluster, node_identity};
+use crate::fatal::unknown_class;
+use crate::options::KernelOptions;
+use crate::replication::DirectoryBackup;
+use cmsl_base::identity::{HostId, ServerId};
+use cmsl_base::wire::{Part, Wire, WireError};
+use cmsl_object::Program;
+use cmsl_protocol::ReplicaId;
+use cmsl_storage::disk::RealDisk;
+use cmsl_storage::{FRAGMENTS, Folder, FragmentFiles, StorageError, Store, log_name, private};
+use std::fs;
+use std::io;
+use std::path::Path;
+
+/// Creates a single-host cluster from a backup, in the host's data folder. Returns a summary line.
+///
+/// # Errors
+/// Returns the reason for the failure. Any files written until then are removed.
+pub fn restore(
+    program: &'static Program,
+    file: &Path,
+    host: &KernelOptions,
+) -> Result<String, Failed> {
+    let data = host.data.as_deref();
+    let data = data.ok_or_else(|| Failed::new("restoring needs a data folder; pass --data"))?;
+    let whole = open_for(program, file)?;
+    let (shown, is_byzantine) = (file.display(), byzantine::is_byzantine(&whole)?);
+    if is_byzantine != host.byzantine.is_some() {
+        return Err(Failed::new(match is_byzantine {
+            true => format!(
+                "{shown} is a backup of a Byzantine cluster; add --byzantine and --operator"
+            ),
+            false => format!("{shown} is a backup of an ordinary cluster, not of a Byzantine one"),
+        }));
+    }
+    let is_new = is_free(data)?;
+    if is_byzantine {
+        let prepared = byzantine::prepare(program, (file, &whole), host);
+        return prepared.inspect_err(|_| drop(remove(data, is_new)));
+    }
+    let restoration = Restoration::prepare(program, &whole, host.me)?;
+    let count = counted(restoration.catalogue.entries().count());
+    let written = node_identity(program, host)
+        .map_err(Failed::from)
+        .and_then(|node_identity| Ok(Folder::open(data, node_identity).map_err(Failed::new)?.0))
+        .and_then(|folder| write(&whole, restoration, &folder));
+    if let Err(why) = written {
+        // Best effort: remove the incomplete data folder.
+        let _ = remove(data, is_new);
+        return Err(why);
+    }
+    let (data, name) = (data.display(), &host.name);
+    Ok(format!(
+        "restored {count} to {data}, as a new cluster with the host {name}"
+    ))
+}
+
+/// Opens a backup file, and checks that it is one of this program.
+pub(super) fn open_for(program: &Program, file: &Path) -> Result<VerifiedBackup, Failed> {
+    let whole = VerifiedBackup::open(file).map_err(|why| match file.parent() {
+        Some(folder) if !file.exists() => Failed::new(format_args!("{why}{}", listing(folder))),
+        Some(_) | None => why,
+    })?;
+    if whole.program != program.name {
+        return Err(Failed::new(format_args!(
+            "{} is a backup of program {}, but this program is {}",
+            file.display(),
+            whole.program,
+            program.name
+        )));
+    }
+    Ok(whole)
+}
+
+/// Returns true if the folder does not exist, and false if it is empty. Fails otherwise.
+fn is_free(data: &Path) -> Result<bool, Failed> {
+    let shown = data.display();
+    match fs::read_dir(data).map(|files| files.filter(is_not_lost_and_found).count()) {
+        Ok(0) => Ok(false),
+        Ok(_) => Err(Failed::new(format_args!(
+            "{shown} is not empty; restore into a new or empty folder"
+        ))),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(true),
+        Err(error) => Err(Failed::new(format_args!("cannot read {shown}: {error}"))),
+    }
+}
+
+/// An empty ext4 file system has this folder.
+fn is_not_lost_and_found(file: &io::Result<fs::DirEntry>) -> bool {
+    !file.as_ref().is_ok_and(|it| it.file_name() == "lost+found")
+}
+
+fn remove(data: &Path, is_new: bool) -> io::Result<()> {
+    if is_new {
+        return fs::remove_dir_all(data);
+    }
+    for file in fs::read_dir(data)?.filter(is_not_lost_and_found) {
+        let path = file?.path();
+        if path.is_dir() {
+            fs::remove_dir_all(path)?;
+        } else {
+            fs::remove_file(path)?;
+        }
+    }
+    Ok(())
+}
+
+fn read<T>(
+    whole: &impl Source,
+    server: ServerId,
+    decode: impl FnOnce(&Part) -> Result<T, WireError>,
+) -> Result<T, Failed> {
+    decode(&whole.read(server)?).map_err(|error| {
+        Failed::new(format_args!(
+            "cannot read {server} from the backup: {error}"
+        ))
+    })
+}
+
+/// Checks that this program can load a server's state.
+pub(super) fn check(program: &Program, entry: &Entry, state: &Part) -> Result<(), Failed> {
+    let (server, class) = (entry.id, &entry.class);
+    let missing = || Failed::new(unknown_class(server, class));
+    let known = program.class(class).ok_or_else(missing)?;
+    let mut service = known.blank_for(state);
+    let read = service.restore(state).and_then(|()| service.review());
+    read.map_err(|why| Failed::new(format_args!("{server} ({class}): {why}")))
+}
+
+/// The directory of a cluster that is restored on one host.
+pub(super) struct Restoration {
+    host: HostId,
+    catalogue: Catalogue,
+    directory: DirectoryBackup,
+}
+
+impl Restoration {
+    /// Checks that this program can load every server of a backup.
+    pub(super) fn prepare(
+        program: &Program,
+        whole: &impl Source,
+        host: HostId,
+    ) -> Result<Self, Failed> {
+        let directory = read(whole, ServerId::DIRECTORY, DirectoryBackup::read)?;
+        let catalogue = Catalogue::from_bytes(directory.state()).map_err(Failed::new)?;
+        let mut servers = whole.servers();
+        servers.retain(|server| *server != ServerId::DIRECTORY);
+        for server in &servers {
+            let entry = catalogue.entry(*server);
+            let entry = entry.ok_or_else(|| {
+                Failed::new(format_args!(
+                    "{server} is missing from the directory in the backup"
+                ))
+            })?;
+            let state = read(whole, *server, |backup| entry.policy().state_in(backup))?;
+            check(program, entry, &state)?;
+            if entry.layout().is_some() {
+                blobs::check(whole, *server)?;
+            }
+        }
+        // The results of methods can depend on the version, so it must not fall.
+        let active = catalogue.version.active;
+        let mut catalogue = catalogue.alone(host, &servers);
+        (catalogue.version.finalized, catalogue.version.active) = (active, active);
+        Ok(Self {
+            host,
+            directory: directory.with_state(Part::from(catalogue.to_bytes())),
+            catalogue,
+        })
+    }
+
+    /// Passes the first snapshot of each replica to `save`, and writes the content of blob stores to `fragments`.
+    pub(super) fn write(
+        self,
+        whole: &impl Source,
+        mut fragments: FragmentFiles,
+        mut save: impl FnMut(ServerId, Vec<Part>) -> Result<(), StorageError>,
+    ) -> Result<(), Failed> {
+        let (host, generation) = (self.host, self.directory.next_generation());
+        let parts = self.directory.bootstraps(ReplicaId(host.0), generation);
+        save(ServerId::DIRECTORY, parts).map_err(Failed::new)?;
+        for entry in self.catalogue.entries() {
+            let parts = match entry.layout() {
+                Some(_) => blobs::restore(whole, entry.id, host, &mut fragments)?
+                    .bootstraps(ReplicaId(host.0), generation),
+                None => read(whole, entry.id, |backup| {
+                    entry.policy().restore(backup, host, generation)
+                })?,
+            };
+            save(entry.id, parts).map_err(Failed::new)?;
+        }
+        Ok(())
+    }
+}
+
+/// Writes the snapshots, and then the identity file that makes the data folder valid.
+fn write(whole: &VerifiedBackup, restoration: Restoration, folder: &Folder) -> Result<(), Failed> {
+    let (cluster, version) = (new_cluster(), restoration.catalogue.version.active);
+    let path = folder.path().join(FRAGMENTS);
+    if restoration
+        .catalogue
+        .entries()
+        .any(|it| it.layout().is_some())
+    {
+        let created = private::create_folder(&path);
+        created
+            .map_err(|why| Failed::new(format_args!("cannot create {}: {why}", path.display())))?;
+    }
+    let fragments = FragmentFiles(Box::new(RealDisk::new(path)));
+    restoration.write(whole, fragments, |server, parts| {
+        save_first_snapshot(folder, cluster, server, &parts)
+    })?;
+    folder.store_version(cluster, version).map_err(Failed::new)
+}
+
+pub(super) fn save_first_snapshot(
+    folder: &Folder,
+    cluster: u128,
+    server: ServerId,
+    parts: &[Part],
+) -> Result<(), StorageError> {
+    let replica = u128::from(server.0);
+    let (mut log, ..) = folder.open_log(cluster, &log_name(replica), replica)?;
+    let mut snapshot = log.begin_snapshot()?;
+    snapshot.write(parts, &mut || ())?;
+    snapshot.end().map(drop)
+}

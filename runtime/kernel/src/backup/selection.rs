@@ -1,0 +1,58 @@
+//! The choice of the servers that a backup includes.
+
+use super::Failed;
+use crate::directory::{Catalogue, Entry};
+use cmsl_base::identity::ServerId;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// Each word selects durable servers by name or, failing that, by class or number. The default is all of them.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Selection {
+    /// The servers to include. Empty means all.
+    pub only: Vec<String>,
+    /// The servers to leave out of those.
+    pub except: Vec<String>,
+}
+
+impl Selection {
+    pub(super) fn among(&self, catalogue: &Catalogue) -> Result<Vec<Arc<Entry>>, Failed> {
+        let mut all = Vec::from_iter(catalogue.entries().filter(|it| it.durable).cloned());
+        let (only, except) = (matching(&all, &self.only)?, matching(&all, &self.except)?);
+        all.retain(|it| (only.is_empty() || only.contains(&it.id)) && !except.contains(&it.id));
+        if all.is_empty() && !except.is_empty() {
+            return Err(Failed::new("--except leaves no server"));
+        }
+        Ok(all)
+    }
+}
+
+fn matching(all: &[Arc<Entry>], words: &[String]) -> Result<BTreeSet<ServerId>, Failed> {
+    let mut servers = BTreeSet::new();
+    for word in words {
+        let mut found = Vec::from_iter(all.iter().filter(|it| it.name.as_ref() == Some(word)));
+        if found.is_empty() {
+            found.extend(
+                all.iter()
+                    .filter(|it| it.class == *word || word.parse() == Ok(it.id.0)),
+            );
+        }
+        if found.is_empty() {
+            return Err(Failed::new(format_args!(
+                "there is no durable server with the name or class {word}"
+            )));
+        }
+        servers.extend(found.iter().map(|it| it.id));
+    }
+    Ok(servers)
+}
+
+/// Names a server in a message.
+pub(super) fn title(entry: &Entry) -> String {
+    match &entry.name {
+        _ if entry.id == ServerId::DIRECTORY => "the directory".to_owned(),
+        Some(name) => format!("{} \"{name}\" ({})", entry.class, entry.id),
+        None => format!("{} ({})", entry.class, entry.id),
+    }
+}

@@ -1,0 +1,98 @@
+//! `BIN kernel verify`: checks that this program can load the servers of a backup or of a running
+//! cluster. Nothing is written.
+
+use super::fetch::{catalogue, download};
+use super::memory::MemoryBackup;
+use super::restore::{Restoration, check, open_for};
+use super::{Failed, Selection, Sink, Source, byzantine, counted};
+use crate::directory::Catalogue;
+use cmsl_base::identity::{HostId, ServerId};
+use cmsl_client::contact::Contact;
+use cmsl_object::Program;
+use std::path::Path;
+
+/// Makes the checks of a restore. Returns a summary line.
+///
+/// # Errors
+/// Returns the reason why the file could not be restored.
+pub fn verify_file(program: &Program, file: &Path) -> Result<String, Failed> {
+    let count = counted(check_whole(program, &open_for(program, file)?)?);
+    let file = file.display();
+    Ok(format!(
+        "{file} is intact, and this program can read its {count}"
+    ))
+}
+
+/// Checks the current state of every durable server. Returns a summary line.
+///
+/// # Errors
+/// Fails if a server is unavailable, or this program cannot read its state.
+pub fn verify_cluster(program: &Program, cluster: &Contact) -> Result<String, Failed> {
+    let count = if cluster.configuration.is_some() {
+        check_whole(program, &MemoryBackup::take(cluster)?)?
+    } else {
+        let checker = Checker {
+            program,
+            catalogue: Catalogue::default(),
+            part: None,
+        };
+        let (mut checker, count) =
+            download((cluster, None), &Selection::default(), |_| Ok(checker))?;
+        checker.check_part()?;
+        count
+    };
+    Ok(format!(
+        "this program can read the cluster's {}",
+        counted(count)
+    ))
+}
+
+/// Returns the number of servers.
+fn check_whole(program: &Program, whole: &impl Source) -> Result<usize, Failed> {
+    if byzantine::is_byzantine(whole)? {
+        return byzantine::write_restored(program, whole, None, |_, _| Ok(()));
+    }
+    Restoration::prepare(program, whole, HostId(0))?;
+    Ok(whole.servers().len().saturating_sub(1))
+}
+
+/// Checks each server as soon as it is downloaded, so that only one is in memory at a time.
+struct Checker<'a> {
+    program: &'a Program,
+    catalogue: Catalogue,
+    part: Option<(ServerId, Vec<u8>)>,
+}
+
+impl Checker<'_> {
+    fn check_part(&mut self) -> Result<(), Failed> {
+        let Some((server, bytes)) = self.part.take() else {
+            return Ok(());
+        };
+        // The directory comes first, and does not list itself.
+        let Some(entry) = self.catalogue.entry(server) else {
+            self.catalogue = catalogue(&bytes)?;
+            return Ok(());
+        };
+        let state = entry.policy().state_in(&bytes.into());
+        let state =
+            state.map_err(|why| Failed::new(format_args!("cannot read {server}: {why}")))?;
+        check(self.program, entry, &state)
+    }
+}
+
+impl Sink for Checker<'_> {
+    const WANTS_BLOBS: bool = false;
+
+    fn begin(&mut self, server: ServerId, _bytes: u64) -> Result<(), Failed> {
+        self.check_part()?;
+        self.part = Some((server, Vec::new()));
+        Ok(())
+    }
+
+    fn append(&mut self, bytes: &[u8]) -> Result<(), Failed> {
+        if let Some((_, part)) = &mut self.part {
+            part.extend_from_slice(bytes);
+        }
+        Ok(())
+    }
+}

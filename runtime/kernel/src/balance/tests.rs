@@ -1,0 +1,258 @@
+//! Tests that the planned moves end in an even placement that respects every affinity.
+
+use super::*;
+use crate::directory::{Affinity, Array, Change};
+use crate::membership::{FailureDetector, ProgramId};
+use crate::memory::Room;
+use crate::replication::ProtocolRecord;
+use cmsl_base::clock::Time;
+use cmsl_base::identity::{Reads, Replication};
+use cmsl_client::call::directory::ServerSpec;
+use cmsl_object::ServerClass;
+use std::sync::Arc;
+use std::time::Duration;
+
+const PLAIN: ServerClass = ServerClass {
+    name: "plain",
+    was: &[],
+    calls_servers: false,
+    calls_rust: false,
+    code: 0,
+    unreplicable: false,
+    blank: || unreachable!("no replica starts"),
+    queries: &[],
+    calls: &[],
+    first_calls: &[],
+};
+const CLASSES: &[ServerClass] = &[
+    PLAIN,
+    ServerClass {
+        name: "holder",
+        unreplicable: true,
+        ..PLAIN
+    },
+];
+
+fn ids(hosts: &[u16]) -> Vec<HostId> {
+    hosts.iter().copied().map(HostId).collect()
+}
+
+/// Returns a durable server on these hosts. `catalogue` gives it an id.
+fn server(hosts: &[u16]) -> Entry {
+    Entry {
+        id: ServerId(1),
+        class: PLAIN.name.to_owned(),
+        args: Vec::new(),
+        name: None,
+        owner: None,
+        tolerance: 1,
+        priority: 0,
+        durable: true,
+        hosts: ids(hosts),
+        protocol: ProtocolRecord::default(),
+        reads: Reads::Latest,
+        affinity: Some(Affinity::default()),
+    }
+}
+
+/// Returns the first `count` servers of the cluster, as an array on these hosts.
+fn array(hosts: &[u16], count: u32, is_disjoint: bool) -> Vec<Entry> {
+    let array = Some(Array {
+        first: ServerId(1),
+        count,
+        is_disjoint,
+    });
+    let affinity = Some(Affinity {
+        array,
+        ..Affinity::default()
+    });
+    vec![
+        Entry {
+            affinity,
+            ..server(hosts)
+        };
+        count as usize
+    ]
+}
+
+fn catalogue(servers: Vec<Entry>) -> Catalogue {
+    let numbered = servers.into_iter().zip((1..).map(ServerId));
+    let begin = numbered.map(|(entry, id)| Arc::new(Entry { id, ..entry }));
+    let mut catalogue = Catalogue::default();
+    catalogue.apply(&Change {
+        begin: begin.collect(),
+        ..Change::default()
+    });
+    catalogue
+}
+
+fn moves(catalogue: &Catalogue, hosts: u16) -> Vec<DirectoryCall> {
+    moves_within(Room::unlimited(), catalogue, hosts)
+}
+
+fn moves_within(room: &Room, catalogue: &Catalogue, hosts: u16) -> Vec<DirectoryCall> {
+    let hosts: Vec<HostId> = (0..hosts).map(HostId).collect();
+    let incarnation = (1, ProgramId::default());
+    next_moves(&ClusterView {
+        detector: &FailureDetector::new(HostId(0), hosts.clone(), incarnation, Time::ZERO),
+        catalogue,
+        hosts,
+        room,
+        classes: CLASSES,
+        replace_after: Duration::MAX,
+        now: Time::ZERO,
+    })
+}
+
+/// Performs the planned moves until there are none. Returns the hosts of each server, in order.
+fn balanced(servers: Vec<Entry>, hosts: u16) -> Vec<Vec<u16>> {
+    let mut catalogue = catalogue(servers);
+    for _ in 0..1000 {
+        let calls = moves(&catalogue, hosts);
+        if calls.is_empty() {
+            let sorted = |it: &Arc<Entry>| BTreeSet::from_iter(it.hosts.iter().map(|host| host.0));
+            return catalogue
+                .entries()
+                .map(sorted)
+                .map(Vec::from_iter)
+                .collect();
+        }
+        let mut busy = BTreeSet::new();
+        for call in calls {
+            let DirectoryCall::Move {
+                server,
+                hosts,
+                instead_of: Some(from),
+            } = call
+            else {
+                panic!("{call:?}");
+            };
+            assert!(
+                busy.insert(from) && busy.insert(hosts[0]),
+                "a host has two moves"
+            );
+            let mut entry = Entry::clone(catalogue.entry(server).unwrap());
+            entry.hosts.retain(|host| *host != from);
+            entry.hosts.extend(hosts);
+            catalogue.apply(&Change {
+                begin: vec![Arc::new(entry)],
+                end: vec![server],
+                ..Change::default()
+            });
+        }
+    }
+    panic!("the moves do not end");
+}
+
+fn loads(placement: &[Vec<u16>], hosts: u16) -> Vec<usize> {
+    let load = |host| placement.iter().filter(|it| it.contains(&host)).count();
+    (0..hosts).map(load).collect()
+}
+
+#[test]
+fn new_hosts_take_their_share() {
+    for (hosts, expected) in [(4, 15), (5, 12), (6, 10)] {
+        let placement = balanced(vec![server(&[0, 1, 2]); 20], hosts);
+        assert_eq!(loads(&placement, hosts), vec![expected; hosts.into()]);
+    }
+    assert_eq!(balanced(vec![server(&[0, 1, 2])], 6), [[0, 1, 2]]);
+}
+
+#[test]
+fn some_servers_never_move() {
+    let legacy = Entry {
+        affinity: None,
+        ..server(&[0])
+    };
+    let holder = Entry {
+        class: "holder".to_owned(),
+        ..server(&[0])
+    };
+    let volatile = Entry {
+        durable: false,
+        ..server(&[0])
+    };
+    for entry in [legacy, holder, volatile] {
+        assert_eq!(balanced(vec![entry; 4], 2), [[0]; 4]);
+    }
+    assert_eq!(loads(&balanced(vec![server(&[0]); 4], 2), 2), [2, 2]);
+}
+
+#[test]
+fn replicas_stay_on_preferred_hosts_and_return_to_them() {
+    let preferring = |preferred: &[u16]| Entry {
+        affinity: Some(Affinity {
+            preferred: ids(preferred),
+            array: None,
+        }),
+        ..server(&[0, 1, 2])
+    };
+    assert_eq!(
+        balanced(vec![preferring(&[2, 1, 0, 3]); 6], 6),
+        [[0, 1, 2]; 6]
+    );
+    assert_eq!(
+        loads(&balanced(vec![preferring(&[0]); 10], 6), 6),
+        [10, 4, 4, 4, 4, 4]
+    );
+    assert_eq!(balanced(vec![preferring(&[9, 4, 2])], 5), [[0, 2, 4]]);
+}
+
+#[test]
+fn array_moves_as_a_whole_or_not_at_all() {
+    assert_eq!(balanced(array(&[0, 1, 2], 5, false), 6), [[0, 1, 2]; 5]);
+    let legacy = Entry {
+        affinity: None,
+        ..server(&[0])
+    };
+    let placement = balanced([array(&[0, 1, 2], 5, false), vec![legacy]].concat(), 4);
+    assert_eq!(placement[..5], [[1, 2, 3]; 5]);
+}
+
+#[test]
+fn array_returns_to_its_preferred_host() {
+    let mut servers = array(&[0, 1, 2], 3, false);
+    for affinity in servers.iter_mut().filter_map(|it| it.affinity.as_mut()) {
+        affinity.preferred = ids(&[3]);
+    }
+    assert_eq!(balanced(servers, 4), [[0, 1, 3]; 3]);
+}
+
+#[test]
+fn disjoint_servers_move_apart_and_never_together() {
+    assert_eq!(balanced(array(&[0], 2, true), 2), [[1], [0]]);
+    let mut servers = array(&[0], 2, true);
+    servers[1].hosts = ids(&[1]);
+    let legacy = Entry {
+        affinity: None,
+        ..server(&[0])
+    };
+    servers.extend(vec![legacy; 5]);
+    assert_eq!(balanced(servers, 2)[..2], [[0], [1]]);
+}
+
+#[test]
+fn host_waits_for_its_current_move() {
+    let spec = ServerSpec {
+        protocol: Replication::Logical,
+        ..ServerSpec::default()
+    };
+    let logical = Entry {
+        protocol: ProtocolRecord::first(&spec, &[(HostId(0), 1)]),
+        ..server(&[0])
+    };
+    let mut servers = vec![logical; 6];
+    let expected = DirectoryCall::Place(ServerId(1), ids(&[1]));
+    assert_eq!(moves(&catalogue(servers.clone()), 2), [expected]);
+    servers[0].hosts = ids(&[1]);
+    assert_eq!(moves(&catalogue(servers), 2), []);
+}
+
+#[test]
+fn host_with_little_memory_gets_no_replica() {
+    let catalogue = catalogue(vec![server(&[0]); 4]);
+    for (bytes, count) in [(100 << 10, 0), (1 << 20, 1)] {
+        let room = Room::new(&[(HostId(1), None)], bytes, &catalogue);
+        assert_eq!(moves_within(&room, &catalogue, 2).len(), count);
+    }
+}

@@ -1,0 +1,277 @@
+//! The *cluster clock*, which supplies the time for methods and is nearly the same on all hosts.
+//!
+//! Each host keeps it as an offset from its own monotonic time. Heartbeats carry that offset and the one
+//! of the host's system clock, and `peer` relates the monotonic clocks to each other.
+//!
+//! - Once per period, a host moves its clock by the mean of its differences to all hosts. A difference
+//!   beyond a cutoff counts as 0. This is the Interactive Convergence of Lamport and Melliar-Smith.
+//! - Convergence alone would drift from UTC, and would not reunite distant clocks. A host therefore also
+//!   slews towards a *reference*, and steps to it if it is far away. The reference is the median of the
+//!   cluster clocks, limited to the range that a majority of the system clocks allows.
+//!
+//! A difference within the error of its reading counts as 0. Hosts on one machine therefore use exactly
+//! its system clock, as `main` does.
+//!
+//! All offsets and differences are in nanoseconds.
+
+mod peer;
+#[cfg(test)]
+mod tests;
+
+use cmsl_base::clock::Time;
+use cmsl_base::identity::HostId;
+use cmsl_client::message::ClockReport;
+use cmsl_net::status::ClockStatus;
+use peer::{Peer, Reading};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+const MILLISECOND: i64 = 1_000_000;
+/// Clocks that are further apart do not converge, and are not synchronised.
+const CUTOFF: i64 = 50 * MILLISECOND;
+/// A clock that is further from the reference steps to it.
+const STEP_MIN: i64 = CUTOFF / 2;
+/// Interval between corrections, and the time over which each is spread.
+const PERIOD: Duration = Duration::from_secs(1);
+/// Maximum movement towards the reference in one period.
+const SLEW_MAX: i64 = MILLISECOND / 5;
+/// The skew never counts as larger, because calls wait for it.
+const SKEW_MAX: i64 = 250 * MILLISECOND;
+/// Changes of the system clock's offset up to this size are ignored as measurement noise.
+const NOISE: u64 = 1_000_000;
+/// A time that is further ahead of the cluster clock cannot have come from a correct host.
+const AHEAD_MAX: Duration = Duration::from_secs(6);
+/// Maximum time that a starting host waits for the clocks of the other hosts.
+const START: Duration = Duration::from_millis(500);
+/// Time after its start at which the clock of a host outweighs those of hosts that are starting.
+const SETTLED_AFTER: Duration = Duration::from_secs(2);
+/// Maximum number of hosts whose readings one heartbeat returns.
+const ECHOES_MAX: usize = 8;
+
+/// The cluster clock of one host.
+#[derive(Debug, Default)]
+pub struct Clocks {
+    /// The incarnation of this host. Its monotonic time is valid only within one.
+    incarnation: u64,
+    /// The offset of the system clock.
+    system: i64,
+    /// The offset of the cluster clock.
+    offset: i64,
+    /// The part of the current correction that has not been applied, and the time until which it is spread.
+    slew: (i64, Option<Time>),
+    /// The time of the last tick.
+    ticked: Option<Time>,
+    peers: BTreeMap<HostId, Peer>,
+    /// Number of hosts in the cluster.
+    hosts: usize,
+    /// Number of hosts that may lie about their clocks.
+    liars: usize,
+    /// Number of ticks, by which the echoes take turns.
+    ticks: usize,
+    are_known: bool,
+    is_settled: bool,
+    skew: i64,
+    is_synchronised: bool,
+}
+
+/// Returns the median. `picks_later` chooses between two middle values.
+fn median(mut offsets: Vec<i64>, picks_later: bool) -> Option<i64> {
+    offsets.sort_unstable();
+    let last = offsets.len().checked_sub(1)?;
+    offsets.get((last + usize::from(picks_later)) / 2).copied()
+}
+
+fn shifted(now: Time, offset: i64) -> Time {
+    Time::from_nanos(now.nanos().saturating_add(offset))
+}
+
+impl Clocks {
+    /// `liars` is the number of hosts that may lie about their clocks.
+    #[must_use]
+    pub fn new(incarnation: u64, liars: u16) -> Self {
+        Self {
+            incarnation,
+            liars: liars.into(),
+            ..Self::default()
+        }
+    }
+
+    /// Records that the system clock reads `system` at the monotonic time `now`.
+    pub fn set_own(&mut self, system: Time, now: Time) {
+        let offset = system.nanos().saturating_sub(now.nanos());
+        if offset.abs_diff(self.system) > NOISE {
+            self.system = offset;
+            self.review(now);
+        }
+    }
+
+    /// Returns this host's part of a heartbeat.
+    #[must_use]
+    pub fn report(&self, now: Time) -> ClockReport {
+        let first = self.ticks.wrapping_mul(ECHOES_MAX) % self.peers.len().max(1);
+        let peers = self.peers.iter().cycle().skip(first);
+        let peers = peers.take(ECHOES_MAX.min(self.peers.len()));
+        ClockReport {
+            sent: now,
+            system: self.system,
+            cluster: self.offset,
+            is_settled: self.is_settled,
+            echoes: peers.map(|(host, peer)| peer.echo(*host, now)).collect(),
+        }
+    }
+
+    /// Records the heartbeat that another host, in the given incarnation, has sent to the host `me`.
+    pub fn heard(
+        &mut self,
+        (host, incarnation): (HostId, u64),
+        me: HostId,
+        report: &ClockReport,
+        now: Time,
+    ) {
+        let known = self.peers.remove(&host);
+        let peer = Peer::after(known, incarnation, (me, self.incarnation), report, now);
+        self.peers.insert(host, peer);
+        self.are_known |= 2 * (self.peers.len() + 1) > self.hosts;
+        self.review(now);
+    }
+
+    /// Applies a part of the current correction, and computes the next one when it is due. Call this at
+    /// every heartbeat, with the number of hosts in the cluster and the uptime of this one.
+    pub fn tick(&mut self, hosts: usize, uptime: Duration, now: Time) {
+        (self.hosts, self.ticks) = (hosts, self.ticks.wrapping_add(1));
+        self.peers.retain(|_, peer| !peer.is_forgotten(now));
+        self.are_known |= uptime >= START || hosts <= 1;
+        self.is_settled |= uptime >= SETTLED_AFTER && 2 * (self.readings(now).count() + 1) > hosts;
+        let ticked = self.ticked.replace(now).unwrap_or(now);
+        match self.slew {
+            (left, Some(until)) if now < until => {
+                let share = now.since(ticked).div_duration_f64(until.since(ticked));
+                let part = (left as f64 * share) as i64;
+                (self.offset, self.slew.0) = (self.offset.saturating_add(part), left - part);
+            }
+            (left, _) => {
+                self.offset = self.offset.saturating_add(left);
+                self.slew = (self.next_correction(now), Some(now + PERIOD));
+            }
+        }
+        self.review(now);
+    }
+
+    /// Returns the readings of the reachable hosts.
+    fn readings(&self, now: Time) -> impl Iterator<Item = Reading> + '_ {
+        self.peers
+            .values()
+            .filter_map(move |peer| peer.reading(now))
+    }
+
+    fn next_correction(&self, now: Time) -> i64 {
+        let near = self.readings(now).filter(|it| it.is_near(self.offset));
+        let sum: i64 = near
+            .map(|it| it.judged(it.cluster, self.offset) - self.offset)
+            .sum();
+        let mean = sum / self.hosts.max(self.peers.len() + 1) as i64;
+        let distance = self.reference(now).saturating_sub(self.offset);
+        mean + distance.clamp(-SLEW_MAX, SLEW_MAX)
+    }
+
+    /// Returns the offset that the cluster clock should have.
+    fn reference(&self, now: Time) -> i64 {
+        let readings: Vec<Reading> = self.readings(now).collect();
+        if self.hosts <= 1 || (!self.is_settled && readings.is_empty()) {
+            return self.system;
+        } else if readings.len() < 2 * self.liars {
+            return self.offset;
+        }
+        // A settled clock can fall behind while its machine is paused, but gets ahead only with a majority.
+        // Of two starting clocks the earlier is safer, because a server's time never goes back.
+        let clocks = |is_settled: bool| {
+            let others = readings.iter().filter(|it| it.is_settled >= is_settled);
+            let others = others.map(|it| it.judged(it.cluster, self.offset));
+            let own = (self.is_settled >= is_settled).then_some(self.offset);
+            let all = Vec::from_iter(others.chain(own));
+            (all.len() > 2 * self.liars).then(|| median(all, is_settled))?
+        };
+        let common = clocks(true)
+            .or_else(|| clocks(false))
+            .unwrap_or(self.offset);
+        let is_right = self.system.abs_diff(self.offset) <= CUTOFF.unsigned_abs();
+        let expected = if is_right { self.system } else { self.offset };
+        let others = readings.iter().map(|it| it.judged(it.system, expected));
+        let mut systems = Vec::from_iter(others.chain([self.system]));
+        systems.sort_unstable();
+        // Liars must not move the clock beyond all honest system clocks.
+        let common = match (systems.get(self.liars), systems.iter().nth_back(self.liars)) {
+            (Some(earliest), Some(latest)) if self.liars > 0 => common.clamp(*earliest, *latest),
+            _ => common,
+        };
+        // A majority of the system clocks is at or after `earliest`, and one at or before `latest`.
+        let others = self.hosts.max(systems.len()) / 2;
+        match (systems.iter().nth_back(others), systems.get(others)) {
+            (Some(earliest), Some(latest)) => common.clamp(*earliest, *latest),
+            _ => common,
+        }
+    }
+
+    /// Steps the clock if it is far from the reference, and measures the skew.
+    fn review(&mut self, now: Time) {
+        let reference = self.reference(now);
+        if reference.abs_diff(self.offset) > STEP_MIN.unsigned_abs() || self.peers.is_empty() {
+            (self.offset, self.slew.0) = (reference, 0);
+        }
+        let near = self.readings(now).filter(|it| it.is_near(self.offset));
+        let distances = near.map(|it| (it.cluster - self.offset).abs() + it.error);
+        self.skew = distances
+            .max()
+            .map_or(0, |it| it + SLEW_MAX / 4)
+            .min(SKEW_MAX);
+        let is_synchronised = self.readings(now).all(|it| it.is_near(self.offset));
+        let has_majority = 2 * (self.readings(now).count() + 1) > self.hosts;
+        self.is_synchronised = is_synchronised && has_majority && self.skew < SKEW_MAX;
+    }
+
+    /// Whether the clocks of a majority of the hosts have been known at some point since startup,
+    /// or the wait for them has timed out.
+    #[must_use]
+    pub fn are_known(&self) -> bool {
+        self.are_known
+    }
+
+    /// The offset of the cluster clock from the monotonic time.
+    #[must_use]
+    pub fn offset(&self) -> i64 {
+        self.offset
+    }
+
+    /// An upper bound on the distance to the cluster clock of any synchronised host.
+    #[must_use]
+    pub fn skew(&self) -> Duration {
+        Duration::from_nanos(self.skew.unsigned_abs())
+    }
+
+    /// The cluster clock at the monotonic time `now`.
+    #[must_use]
+    pub fn time(&self, now: Time) -> Time {
+        shifted(now, self.offset)
+    }
+
+    /// The latest time that a method on any host should see at the monotonic time `now`.
+    #[must_use]
+    pub fn latest_plausible(&self, now: Time) -> Time {
+        self.time(now) + AHEAD_MAX
+    }
+
+    /// The nanoseconds to add to the system clock to get the cluster clock.
+    #[must_use]
+    pub fn correction(&self) -> i64 {
+        self.offset.saturating_sub(self.system)
+    }
+
+    #[must_use]
+    pub fn status(&self) -> ClockStatus {
+        ClockStatus {
+            difference: self.correction().saturating_neg(),
+            skew: self.skew(),
+            is_synchronised: self.is_synchronised,
+        }
+    }
+}

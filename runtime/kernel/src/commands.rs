@@ -1,0 +1,483 @@
+//! The subcommands of `BIN kernel` (`init`, `run`, `join`, `invite`, ...), with which an operator
+//! bootstraps a cluster, changes its hosts and backs it up. `BIN` is the program's executable.
+//!
+//! `syntax` defines the command line for clap. This module validates the parsed arguments and
+//! converts them to a [`Command`]. `running` implements the commands that send a request to a
+//! running cluster.
+
+pub mod arguments;
+mod blob;
+mod byzantine;
+mod configure;
+mod discard;
+mod error;
+mod finalize;
+mod hosts;
+mod keys;
+mod operator;
+mod rebalance;
+mod request_ids;
+mod running;
+mod syntax;
+mod tokens;
+mod tolerance;
+
+use super::backup::{Rescue, Selection};
+use super::options::KernelOptions;
+use super::rollback::Confirmation;
+use arguments::{NotRun, is_set, required, value, values};
+pub use blob::{BlobAction, BlobCommand, blob};
+use clap::ArgMatches;
+use cmsl_base::identity::{JoinState, Secret};
+use cmsl_client::contact::Contact;
+use cmsl_storage::{Folder, NodeIdentity};
+pub use configure::{Configure, Introduced, configure, first_configuration};
+pub use discard::obstacles_to_removal;
+pub use discard::{Discard, discard};
+pub use error::CommandError;
+pub use finalize::finalize;
+pub(crate) use hosts::{addresses, replace_after, shared_key};
+use hosts::{first_host, join, run};
+pub use keys::{ClientKey, admit, list as list_keys, rotate};
+pub use operator::{Operator, keygen, renew};
+pub use rebalance::rebalance;
+pub use request_ids::set_request_ids;
+use running::contact;
+pub use running::register;
+pub use running::{introduce, invite, own_contact, remove, require_keys, status, status_with};
+use std::num::NonZero;
+use std::path::{Path, PathBuf};
+pub use tokens::{TokenCommand, token};
+pub use tolerance::{Tolerance, set_tolerance};
+
+/// The output of `kernel status`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Shown {
+    /// The full status as text.
+    Text,
+    /// The full status as JSON.
+    Json,
+    /// No output (`--ready`). The command fails unless this host is ready.
+    Ready,
+}
+
+/// A validated `kernel` command.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Command {
+    /// Run a host: `init`, `run`, `join`, or no subcommand.
+    Host(Box<KernelOptions>),
+    /// Create an invitation for a new host.
+    Invite {
+        /// The name of the new host.
+        name: String,
+        /// The lost host that the new one replaces.
+        replaces: Option<String>,
+        /// The data folder of a running host on this machine.
+        data: PathBuf,
+    },
+    /// Create a key for a client on another machine.
+    Admit {
+        /// The name of the client.
+        name: String,
+        /// Whether the client is new, and may change data.
+        change: ClientKey,
+        /// The data folder of a running host on this machine.
+        data: PathBuf,
+    },
+    /// Reject unencrypted connections from now on.
+    RequireKeys {
+        /// The data folder of a running host on this machine.
+        data: PathBuf,
+    },
+    /// `remove` with an option that deletes data, and the data folder of a running host.
+    Discard(Discard, PathBuf),
+    /// Remove a host or a client.
+    Remove {
+        /// The name of the host or client.
+        name: String,
+        /// The data folder of a running host on this machine.
+        data: PathBuf,
+    },
+    /// Show the status of the cluster.
+    Status {
+        /// The data folder of one of the cluster's hosts.
+        data: PathBuf,
+        /// The output format.
+        shown: Shown,
+    },
+    /// Write a backup.
+    Backup {
+        /// The file to write.
+        file: PathBuf,
+        /// The cluster to back up.
+        cluster: Box<Contact>,
+        /// The servers to back up.
+        servers: Selection,
+    },
+    /// Write a backup from the data folders of stopped hosts.
+    Rescue(Rescue),
+    /// Add a backup to this folder, and keep only so many.
+    BackupInto(PathBuf, NonZero<usize>, Box<Contact>),
+    /// Bootstrap a cluster from a backup.
+    Restore {
+        /// The backup file.
+        file: PathBuf,
+        /// The options of the first host.
+        host: Box<KernelOptions>,
+    },
+    /// Check that this program can restore a backup.
+    VerifyFile(PathBuf),
+    /// Check that this program can read the data of a running cluster.
+    VerifyCluster(Box<Contact>),
+    /// Delete the server with this name, class or id.
+    Delete(String, Box<Contact>, Confirmation),
+    /// Change the tolerance of a server.
+    Tolerance(Tolerance, Box<Contact>),
+    /// Let these servers of earlier releases move for balance, or all if there are none.
+    Rebalance(Vec<String>, Box<Contact>),
+    /// Set the budget for request ids of the server with this name, class or id, in MiB.
+    RequestIds(String, u64, Box<Contact>),
+    /// List or change the tokens of the HTTP gateway.
+    Token(TokenCommand, Box<Contact>),
+    /// Store, fetch, list or remove blobs.
+    Blob(BlobCommand, Box<Contact>),
+    /// List the keys of hosts and clients.
+    Keys(Box<Contact>, Shown),
+    /// Register the next key of the host with this data folder: the given one, or a generated one.
+    Rotate(PathBuf, Option<Secret>),
+    /// Raise the cluster version to the latest that all hosts support.
+    Finalize(Box<Contact>),
+    /// Hold this address open, for `ProbeConnect` on another machine.
+    ProbeListen(String),
+    /// Check that these addresses can be reached.
+    ProbeConnect(Vec<String>),
+    /// Compact the data folders of a cluster.
+    Compact(Box<Contact>),
+    /// Abort the method that blocks a server, and roll back its changes to that server.
+    Abandon {
+        /// The name, class or id of the server.
+        server: String,
+        /// The cluster of the server.
+        cluster: Box<Contact>,
+    },
+    /// Set the time of servers back to the system clock. A server's `now ()` never goes backwards,
+    /// so it stands still after clocks that were ahead have been corrected.
+    ResetClock(Box<Contact>),
+    /// Roll back an upgrade: drop the data that a newer version of the program has added.
+    Rollback(Box<Contact>, Confirmation),
+    /// Create the operator key of a Byzantine cluster in this file.
+    Keygen(PathBuf),
+    /// Sign a configuration of a Byzantine cluster.
+    Configure(Box<Configure>),
+    /// Update the hosts in this key file.
+    Renew(PathBuf),
+    /// Print the name, the address and the key of the host with this data folder.
+    Introduce(PathBuf),
+    /// Print the id of this build.
+    BuildId,
+    /// Create a key for the client of this name in a Byzantine cluster.
+    AdmitSigned(String, Box<Operator>),
+    /// Revoke the key of the client of this name in a Byzantine cluster.
+    RemoveSigned(String, Box<Operator>),
+    /// Show the status of a Byzantine cluster.
+    StatusSigned(Box<Operator>, Shown),
+}
+
+/// Parses the arguments after `kernel`. `program` is the name of the program.
+///
+/// Also reads the data folder and the files that the arguments name, but changes nothing.
+pub fn parse(program: &str, arguments: &[String]) -> Result<Command, NotRun> {
+    let kernel = syntax::kernel();
+    let subcommand = arguments
+        .first()
+        .and_then(|word| kernel.find_subcommand(word));
+    // An error shows the usage of the subcommand, if there is one.
+    let (name, command) = match subcommand {
+        Some(command) => (format!("kernel {}", command.get_name()), command),
+        None => ("kernel".to_owned(), &kernel),
+    };
+    let is_word = |first: &&String| !first.starts_with('-') && *first != "help";
+    if let Some(word) = arguments
+        .first()
+        .filter(is_word)
+        .filter(|_| subcommand.is_none())
+    {
+        return Err(NotRun::Invalid {
+            command: name,
+            message: format!("unknown command {word}"),
+            usage: syntax::synopsis(&kernel),
+        });
+    }
+    let matches = arguments::matches(&kernel, arguments);
+    let matches = matches.map_err(|error| NotRun::from_clap(&name, command, &error))?;
+    convert(program, &matches).map_err(|message| NotRun::invalid(&name, command, message))
+}
+
+/// Parses the arguments after `kernel`, and accepts no subcommand.
+pub(crate) fn parse_static_host(
+    arguments: &[String],
+    key: Option<Secret>,
+) -> Result<KernelOptions, NotRun> {
+    arguments::parse(&syntax::kernel(), arguments, |matches| {
+        match matches.subcommand_name() {
+            Some(name) => Err(format!("unknown argument {name}")),
+            None => KernelOptions::from_matches(matches, key),
+        }
+    })
+}
+
+fn convert(program: &str, matches: &ArgMatches) -> Result<Command, String> {
+    let host = |options: KernelOptions| Command::Host(Box::new(options));
+    let Some((name, matches)) = matches.subcommand() else {
+        return KernelOptions::from_matches(matches, None).map(host);
+    };
+    Ok(match name {
+        "init" => host(first_host(matches)?),
+        "run" => host(run(matches)?),
+        "join" => host(join(program, matches)?),
+        "invite" => invite_command(matches)?,
+        "remove" => remove_command(matches)?,
+        "status" => status_command(matches)?,
+        "backup" if let Some(keep) = value(matches, "keep") => {
+            let keep = keep
+                .parse()
+                .map_err(|_| format!("--keep {keep}: not a number above 0"))?;
+            Command::BackupInto(
+                positional(matches, "FILE")?.into(),
+                keep,
+                cluster_to_read(matches)?,
+            )
+        }
+        "backup" => Command::Backup {
+            file: positional(matches, "FILE")?.into(),
+            cluster: cluster_to_read(matches)?,
+            servers: selection(matches),
+        },
+        "rescue" => Command::Rescue(Rescue {
+            file: positional(matches, "FILE")?.into(),
+            folders: values(matches, "data").iter().map(PathBuf::from).collect(),
+            servers: selection(matches),
+        }),
+        "restore" => Command::Restore {
+            file: positional(matches, "FILE")?.into(),
+            host: Box::new(first_host(matches)?),
+        },
+        "compact" => Command::Compact(cluster(matches)?),
+        "abandon" => Command::Abandon {
+            server: positional(matches, "SERVER")?.to_owned(),
+            cluster: cluster(matches)?,
+        },
+        "reset-clock" => Command::ResetClock(cluster(matches)?),
+        "rollback" => Command::Rollback(cluster(matches)?, confirmation(matches)),
+        "verify" => match value(matches, "FILE") {
+            Some(file) => Command::VerifyFile(file.into()),
+            None => Command::VerifyCluster(cluster_to_read(matches)?),
+        },
+        "delete" => {
+            let server = positional(matches, "SERVER")?.to_owned();
+            Command::Delete(server, cluster(matches)?, confirmation(matches))
+        }
+        "tolerance" => Command::Tolerance(tolerance_options(matches)?, cluster(matches)?),
+        "rebalance" => {
+            let servers = matches.get_many("SERVER").into_iter().flatten();
+            Command::Rebalance(servers.cloned().collect(), cluster(matches)?)
+        }
+        "request-ids" => {
+            let (text, most) = (
+                positional(matches, "MIB")?,
+                cmsl_client::call::REQUEST_ID_MIB_MAX,
+            );
+            let mebibytes = text.parse().ok().filter(|it| (1..=most).contains(it));
+            let mebibytes =
+                mebibytes.ok_or(format!("{text}: not a number of MiB from 1 to {most}"))?;
+            let server = positional(matches, "SERVER")?.to_owned();
+            Command::RequestIds(server, mebibytes, cluster(matches)?)
+        }
+        "token" => Command::Token(tokens::convert(matches)?, cluster(matches)?),
+        "keys" if is_set(matches, "json") => Command::Keys(cluster(matches)?, Shown::Json),
+        "keys" => Command::Keys(cluster(matches)?, Shown::Text),
+        "blob" => blob::convert(matches)?,
+        "rotate" => rotate_command(matches)?,
+        "finalize" => Command::Finalize(cluster(matches)?),
+        "probe" => match value(matches, "listen") {
+            Some(address) => Command::ProbeListen(address.to_owned()),
+            None => Command::ProbeConnect(values(matches, "ADDRESS")),
+        },
+        other => byzantine::convert(other, matches)?,
+    })
+}
+
+fn selection(matches: &ArgMatches) -> Selection {
+    let words = |name| {
+        let lists = values(matches, name);
+        lists
+            .iter()
+            .flat_map(|list| list.split(','))
+            .map(str::to_owned)
+            .collect()
+    };
+    Selection {
+        only: words("servers"),
+        except: words("except"),
+    }
+}
+
+fn confirmation(matches: &ArgMatches) -> Confirmation {
+    match is_set(matches, "yes") {
+        true => Confirmation::Given,
+        false => Confirmation::Missing,
+    }
+}
+
+fn positional<'a>(matches: &'a ArgMatches, name: &str) -> Result<&'a str, String> {
+    value(matches, name).ok_or_else(|| format!("{name} is missing"))
+}
+
+fn tolerance_options(matches: &ArgMatches) -> Result<Tolerance, String> {
+    let number = |what: &str, text: &str| {
+        let why = |_| format!("{what} {text}: not a whole number of 0 or more");
+        text.parse().map_err(why)
+    };
+    let replicas = value(matches, "replicas").map(|text| number("--replicas", text));
+    Ok(Tolerance {
+        server: positional(matches, "SERVER")?.to_owned(),
+        tolerance: number("tolerance", positional(matches, "T")?)?,
+        replicas: replicas.transpose()?,
+    })
+}
+
+fn rotate_command(matches: &ArgMatches) -> Result<Command, String> {
+    if value(matches, "key").is_some() {
+        return Err(
+            "in a Byzantine cluster, replace a host with `configure --replace`, and a client with \
+                    `invite --client` and `remove`"
+                .to_owned(),
+        );
+    }
+    let data = required(matches, "data")?.into();
+    Ok(match value(matches, "client") {
+        Some(name) => Command::Admit {
+            name: name.to_owned(),
+            change: ClientKey::Rotated,
+            data,
+        },
+        None => Command::Rotate(data, shared_key(matches)?),
+    })
+}
+
+fn status_command(matches: &ArgMatches) -> Result<Command, String> {
+    let shown = match (is_set(matches, "json"), is_set(matches, "ready")) {
+        (true, _) => Shown::Json,
+        (_, true) => Shown::Ready,
+        _ => Shown::Text,
+    };
+    match byzantine::operator(matches)? {
+        Some(_) if shown == Shown::Ready => Err("--ready needs the --data of a host".to_owned()),
+        Some(operator) => Ok(Command::StatusSigned(operator, shown)),
+        None => Ok(Command::Status {
+            data: required(matches, "data")?.into(),
+            shown,
+        }),
+    }
+}
+
+fn invite_command(matches: &ArgMatches) -> Result<Command, String> {
+    let is_read_only = is_set(matches, "read-only");
+    if let Some(operator) = byzantine::operator(matches)? {
+        if is_read_only {
+            return Err("a Byzantine cluster has no read-only keys".to_owned());
+        }
+        let host = value(matches, "NAME").or(value(matches, "replaces"));
+        let name = value(matches, "client").filter(|_| host.is_none()).ok_or(
+            "--key needs --client NAME; a host joins a Byzantine cluster with `kernel configure`",
+        )?;
+        return Ok(Command::AdmitSigned(name.to_owned(), operator));
+    }
+    let data = required(matches, "data")?.into();
+    let replaces = value(matches, "replaces").map(str::to_owned);
+    match (value(matches, "client"), value(matches, "NAME")) {
+        (None, _) if is_read_only => Err("--read-only needs --client NAME".to_owned()),
+        (None, _) => Ok(Command::Invite {
+            name: positional(matches, "NAME")?.to_owned(),
+            replaces,
+            data,
+        }),
+        _ if replaces.is_some() => Err("--replaces and --client exclude each other".to_owned()),
+        (Some(_), Some(name)) => Err(format!("unknown argument {name}")),
+        (Some(name), None) => Ok(Command::Admit {
+            name: name.to_owned(),
+            change: match is_read_only {
+                true => ClientKey::NewReadOnly,
+                false => ClientKey::New,
+            },
+            data,
+        }),
+    }
+}
+
+fn remove_command(matches: &ArgMatches) -> Result<Command, String> {
+    if let Some(operator) = byzantine::operator(matches)? {
+        return Ok(Command::RemoveSigned(
+            positional(matches, "NAME")?.to_owned(),
+            operator,
+        ));
+    }
+    let data = required(matches, "data")?.into();
+    if let Some(discard) = Discard::from_matches(matches)? {
+        return Ok(Command::Discard(discard, data));
+    }
+    match (is_set(matches, "plain"), value(matches, "NAME")) {
+        (true, None) => Ok(Command::RequireKeys { data }),
+        (true, Some(name)) => Err(format!("unknown argument {name}")),
+        (false, _) => Ok(Command::Remove {
+            name: positional(matches, "NAME")?.to_owned(),
+            data,
+        }),
+    }
+}
+
+/// Reads the identity of the host that owns a data folder. Returns `None` for a new folder.
+fn owner(data: &Path) -> Result<Option<(NodeIdentity, JoinState)>, String> {
+    Folder::owner(data).map_err(|error| error.to_string())
+}
+
+/// Like `owner`, but fails for a new folder.
+fn owner_here(data: &Path) -> Result<(NodeIdentity, JoinState), CommandError> {
+    let owner = Folder::owner(data).map_err(CommandError::Storage)?;
+    owner.ok_or_else(|| CommandError::NoHostData(data.to_owned()))
+}
+
+/// Returns the cluster that `--data` or `--cluster` names.
+fn cluster(matches: &ArgMatches) -> Result<Box<Contact>, String> {
+    match cluster_to_read(matches)? {
+        cluster if cluster.is_read_only => {
+            Err("--cluster: a read-only key permits only `backup`, `verify`, `blob get` and `blob list`".to_owned())
+        }
+        cluster => Ok(cluster),
+    }
+}
+
+/// Like `cluster`, but accepts a read-only key.
+fn cluster_to_read(matches: &ArgMatches) -> Result<Box<Contact>, String> {
+    if let Some(operator) = byzantine::operator(matches)? {
+        return operator
+            .contact()
+            .map(Box::new)
+            .map_err(|why| why.to_string());
+    }
+    let cluster = match (value(matches, "cluster"), value(matches, "data")) {
+        (Some(named), None) => match shared_key(matches)? {
+            Some(key) => Contact::named(named).map(|contact| contact.with_key(key)),
+            None => Contact::named(named),
+        },
+        (None, Some(data)) => owner_here(Path::new(data))
+            .and_then(|(owner, _)| contact(&owner))
+            .map_err(|why| why.to_string()),
+        (None, None) => Err("--data or --cluster is missing".to_owned()),
+        (Some(_), Some(_)) => Err("--data and --cluster exclude each other".to_owned()),
+    };
+    cluster.map(Box::new)
+}
+
+#[cfg(test)]
+mod tests;

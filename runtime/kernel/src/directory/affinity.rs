@@ -1,0 +1,98 @@
+//! The properties of a server's creation that still matter when its replicas move.
+
+use super::{Catalogue, Change, Directory, Entry};
+use cmsl_base::identity::{HostId, ServerId};
+use cmsl_base::wire::{Reader, Wire, WireError, Writer};
+use cmsl_client::call::directory::{DirectoryReply, ServerSpec};
+use std::sync::Arc;
+
+/// Where the replicas of a server should be.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Affinity {
+    /// The argument of `hosts (…)`.
+    pub preferred: Vec<HostId>,
+    /// `None` unless the server was created together with others.
+    pub array: Option<Array>,
+}
+
+/// The servers of one `server C[n]`. They have consecutive ids.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Array {
+    pub first: ServerId,
+    pub count: u32,
+    /// Whether they avoid each other's hosts. Otherwise they share their hosts.
+    pub is_disjoint: bool,
+}
+
+impl Affinity {
+    /// Returns the affinity of the servers of `spec`, the first of which has the id `first`.
+    pub(super) fn of(spec: &ServerSpec, first: ServerId) -> Self {
+        Self {
+            preferred: spec.hosts.clone(),
+            array: (spec.count > 1).then_some(Array {
+                first,
+                count: spec.count,
+                is_disjoint: spec.disjoint,
+            }),
+        }
+    }
+}
+
+impl Entry {
+    pub(crate) fn preferred(&self) -> &[HostId] {
+        self.affinity.as_ref().map_or(&[], |it| &it.preferred)
+    }
+
+    pub(crate) fn array(&self) -> Option<Array> {
+        self.affinity.as_ref()?.array
+    }
+}
+
+impl Catalogue {
+    /// Returns the servers of an array that have not been deleted.
+    pub(crate) fn elements(&self, array: Array) -> impl Iterator<Item = &Arc<Entry>> {
+        let end = array.first.0.saturating_add(array.count.into());
+        self.entries_from(array.first)
+            .take_while(move |it| it.id.0 < end)
+    }
+}
+
+impl Directory {
+    /// Lets those of the servers move for balance that an earlier release has created.
+    pub(super) fn allow_moves(&self, servers: &[ServerId]) -> (DirectoryReply, Change) {
+        let mut change = Change::default();
+        let entries = servers.iter().filter_map(|server| self.live.entry(*server));
+        for entry in entries.filter(|entry| entry.affinity.is_none()) {
+            change.end.push(entry.id);
+            change.begin.push(Arc::new(Entry {
+                affinity: Some(Affinity::default()),
+                ..Entry::clone(entry)
+            }));
+        }
+        (DirectoryReply::Movable(change.end.clone()), change)
+    }
+}
+
+impl Wire for Affinity {
+    const BYTES_MIN: usize = 2;
+    fn write(&self, to: &mut Writer) {
+        self.preferred.write(to);
+        to.option(self.array, |to, array| {
+            array.first.write(to);
+            to.u32(array.count);
+            to.bool(array.is_disjoint);
+        });
+    }
+    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
+        Ok(Self {
+            preferred: from.value()?,
+            array: from.option(|from| {
+                Ok(Array {
+                    first: from.value()?,
+                    count: from.u32()?,
+                    is_disjoint: from.bool()?,
+                })
+            })?,
+        })
+    }
+}

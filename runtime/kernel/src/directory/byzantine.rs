@@ -1,0 +1,276 @@
+//! The directory of a Byzantine cluster.
+//!
+//! Every replica executes every call, so a decision may depend only on the call and the catalogue,
+//! and never on which hosts are reachable. The catalogue holds the *roster*: all configurations of
+//! the cluster, and the keys of its clients.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::{Change, Directory, Entry};
+use crate::replication::{ProtocolRecord, byzantine_obstacle, is_byzantine_protocol};
+use cmsl_base::identity::{Configuration, PublicKey, Reads, ServerId, SignedConfiguration};
+use cmsl_base::wire::{Reader, Wire, WireError, Writer};
+use cmsl_client::call::directory::{
+    DirectoryCall, DirectoryReply, Holder, ListedKey, Model, ServerSpec,
+};
+use cmsl_client::call::{Call, REFUSE, RESET_CLOCK, ROLL_BACK, SET_REQUEST_IDS, SETTLE};
+use cmsl_protocol::Privilege;
+
+/// Maximum number of client keys, so that the roster fits in a command.
+const CLIENTS_MAX: usize = 10_000;
+/// Maximum length of a client's name, in bytes.
+const NAME_BYTES_MAX: usize = 200;
+
+/// The decisions of the operator of a Byzantine cluster.
+#[derive(Clone, Debug, PartialEq, Eq, Default)]
+pub struct Roster {
+    /// All configurations, oldest first.
+    pub configurations: Vec<SignedConfiguration>,
+    /// The key of each client program, by name.
+    pub clients: BTreeMap<String, PublicKey>,
+}
+
+impl Roster {
+    /// Returns the latest configuration.
+    #[must_use]
+    pub fn current(&self) -> Option<&Arc<Configuration>> {
+        self.configurations.last().map(|it| &it.configuration)
+    }
+
+    fn keys(&self, operator: PublicKey) -> Vec<ListedKey> {
+        let hosts = self.current().into_iter().flat_map(|it| &it.hosts);
+        let hosts = hosts.map(|host| ListedKey::new(&host.name, Holder::Host, host.key));
+        let clients = self.clients.iter();
+        let clients = clients.map(|(name, key)| ListedKey::new(name, Holder::Client, *key));
+        let operator = ListedKey::new("operator", Holder::Operator, operator);
+        [operator].into_iter().chain(hosts).chain(clients).collect()
+    }
+}
+
+/// Classifies an encoded call to a server.
+pub(crate) fn privilege(server: ServerId, call: &[u8]) -> Privilege {
+    let Ok(call) = Call::decode(call) else {
+        return Privilege::Ordinary;
+    };
+    if [RESET_CLOCK, ROLL_BACK, REFUSE, SET_REQUEST_IDS].contains(&call.method()) {
+        return Privilege::Operator;
+    }
+    if server != ServerId::DIRECTORY || call.method() == SETTLE {
+        return Privilege::Ordinary;
+    }
+    match DirectoryCall::from_bytes(call.body) {
+        Ok(call) if !call.is_allowed_for_programs() => Privilege::Configuration,
+        Ok(_) | Err(_) => Privilege::Ordinary,
+    }
+}
+
+fn invalid<T>(why: impl Into<String>) -> Result<T, DirectoryReply> {
+    Err(DirectoryReply::Invalid(why.into()))
+}
+
+impl Directory {
+    /// Decides a call that a Byzantine cluster treats differently. Returns `None` for other calls.
+    pub(super) fn decide_byzantine(
+        &self,
+        call: &DirectoryCall,
+        operator: PublicKey,
+    ) -> Option<(DirectoryReply, Change)> {
+        let roster = || Roster::clone(&self.live.roster);
+        let changed = match call {
+            DirectoryCall::Find { .. }
+            | DirectoryCall::Delete(_)
+            | DirectoryCall::Finalize(_)
+            | DirectoryCall::Activate(_) => return None,
+            DirectoryCall::Keys => {
+                let keys = self.live.roster.keys(operator);
+                return Some((DirectoryReply::Keys(keys), Change::default()));
+            }
+            DirectoryCall::Token(_) => invalid(crate::gateway::NOT_BYZANTINE),
+            DirectoryCall::AllowMoves(_) => {
+                invalid("in a Byzantine cluster, every server runs on all hosts")
+            }
+            DirectoryCall::SetTolerance { .. } => invalid(
+                "in a Byzantine cluster, every server runs on all hosts and tolerates as many faults as the cluster",
+            ),
+            DirectoryCall::Create { spec, owner, .. } => {
+                return Some(
+                    match self.create_everywhere(spec, *owner, &self.live.roster) {
+                        Ok(begin) => {
+                            let servers = begin.iter().map(|entry| entry.id).collect();
+                            let change = Change {
+                                begin,
+                                ..Change::default()
+                            };
+                            (DirectoryReply::Created(servers), change)
+                        }
+                        Err(reply) => (reply, Change::default()),
+                    },
+                );
+            }
+            DirectoryCall::Configure(next) => configure(roster(), next, operator),
+            DirectoryCall::Admit { name, key } => admit(roster(), name, *key),
+            DirectoryCall::Remove(name) => remove(roster(), name),
+            _ => invalid("the hosts of a Byzantine cluster change only with `kernel configure`"),
+        };
+        Some(match changed {
+            Ok(roster) => {
+                let roster = Some(Arc::new(roster));
+                (
+                    DirectoryReply::Done,
+                    Change {
+                        roster,
+                        ..Change::default()
+                    },
+                )
+            }
+            Err(reply) => (reply, Change::default()),
+        })
+    }
+
+    fn create_everywhere(
+        &self,
+        spec: &ServerSpec,
+        owner: Option<u128>,
+        roster: &Roster,
+    ) -> Result<Vec<Arc<Entry>>, DirectoryReply> {
+        // A method that an upgrade waits for can use its new server only under the old build. All
+        // replicas execute this call with the same build, so they choose the same configuration.
+        let build = self.shared().build;
+        let all = roster.configurations.iter().map(|it| &it.configuration);
+        let running = all.rev().find(|it| Some(it.build) == build);
+        let Some(configuration) = running.or(roster.current()) else {
+            return invalid("the cluster has no configuration; repeat `kernel configure`");
+        };
+        let (class, about) = (&spec.class, self.class_of(spec)?);
+        let (tolerance, hosts) = (configuration.tolerance, configuration.hosts.len());
+        let why = if spec.model != Model::Byzantine || !is_byzantine_protocol(spec.protocol) {
+            "a Byzantine cluster runs only servers with model byzantine".to_owned()
+        } else if spec.reads == Reads::Any {
+            "model byzantine cannot have reads any, which trusts a single replica".to_owned()
+        } else if !spec.durable {
+            "model byzantine needs a durable server, because replicas must remember their votes"
+                .to_owned()
+        } else if spec.tolerance > u32::from(tolerance) {
+            format!(
+                "tolerance {} needs {} hosts and a cluster that was started with --byzantine {0}, \
+                 not {tolerance}",
+                spec.tolerance,
+                3 * u64::from(spec.tolerance) + 1
+            )
+        } else if let Some(why) = byzantine_obstacle(spec.protocol, about, configuration) {
+            why
+        } else if spec.replicas as usize > hosts {
+            format!("{} hosts are needed, {hosts} available", spec.replicas)
+        } else if about.calls_rust || about.unreplicable {
+            "model byzantine runs methods on every host, so they cannot call `extern` code"
+                .to_owned()
+        } else {
+            self.check_name(spec, about)?;
+            let ids = (self.live.next()..).take(spec.count.max(1) as usize);
+            let entry = |id| {
+                Arc::new(Entry {
+                    hosts: configuration.hosts.iter().map(|host| host.id).collect(),
+                    protocol: ProtocolRecord::byzantine(spec.protocol, configuration.epoch),
+                    ..Arc::unwrap_or_clone(super::entry(
+                        ServerId(id),
+                        spec,
+                        (owner, None),
+                        Vec::new(),
+                        &[],
+                    ))
+                })
+            };
+            return Ok(ids.map(entry).collect());
+        };
+        Err(DirectoryReply::Exhausted(format!("server {class}: {why}")))
+    }
+}
+
+fn configure(
+    mut roster: Roster,
+    next: &SignedConfiguration,
+    operator: PublicKey,
+) -> Result<Roster, DirectoryReply> {
+    if roster.configurations.contains(next) {
+        return Ok(roster);
+    }
+    if !next.is_signed_by(operator) {
+        return invalid("the configuration is not signed with this cluster's operator key");
+    }
+    let configuration = &next.configuration;
+    let follows = match roster.current() {
+        Some(current) => configuration.follows(current),
+        None => configuration.epoch == 1,
+    };
+    if !follows {
+        return invalid("another command has changed the configuration; run this one again");
+    }
+    // A key that has voted before must not return without its votes.
+    let earlier = roster.configurations.iter().map(|it| &it.configuration);
+    let is_reused = |host: &&cmsl_base::identity::ConfiguredHost| {
+        let mut owners = earlier.clone().filter_map(|it| it.owner(host.key));
+        owners.any(|owner| owner.id != host.id)
+            || host.key == operator
+            || roster.clients.values().any(|key| *key == host.key)
+    };
+    if let Some(host) = configuration.hosts.iter().find(is_reused) {
+        return invalid(format!(
+            "the key of host {} has been used before; run `kernel init` with an empty data folder",
+            host.name
+        ));
+    }
+    roster.configurations.push(next.clone());
+    Ok(roster)
+}
+
+fn admit(mut roster: Roster, name: &str, key: PublicKey) -> Result<Roster, DirectoryReply> {
+    if name.is_empty() || name.len() > NAME_BYTES_MAX {
+        return invalid(format!(
+            "the name of a client must have 1 to {NAME_BYTES_MAX} bytes"
+        ));
+    }
+    if roster.clients.len() >= CLIENTS_MAX {
+        return invalid(format!(
+            "a cluster has at most {CLIENTS_MAX} clients; remove one first"
+        ));
+    }
+    match roster.clients.insert(name.to_owned(), key) {
+        Some(known) if known != key => invalid(format!(
+            "there is already a client {name}; choose another name, or remove it first"
+        )),
+        Some(_) | None => Ok(roster),
+    }
+}
+
+fn remove(mut roster: Roster, name: &str) -> Result<Roster, DirectoryReply> {
+    let hosts = roster.current().into_iter().flat_map(|it| &it.hosts);
+    let is_host = hosts.into_iter().any(|host| host.name == name);
+    match roster.clients.remove(name) {
+        Some(_) => Ok(roster),
+        None if is_host => invalid(format!(
+            "{name} is a host; a Byzantine cluster can only replace it, with `kernel configure \
+             --replace`"
+        )),
+        None => invalid(format!("there is no client {name}")),
+    }
+}
+
+impl Wire for Roster {
+    const BYTES_MIN: usize = 2;
+
+    fn write(&self, to: &mut Writer) {
+        self.configurations.write(to);
+        to.sequence(&self.clients, |to, (name, key)| {
+            to.str(name);
+            key.write(to);
+        });
+    }
+
+    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
+        Ok(Self {
+            configurations: from.value()?,
+            clients: from.value::<Vec<_>>()?.into_iter().collect(),
+        })
+    }
+}

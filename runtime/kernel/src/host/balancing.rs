@@ -1,0 +1,153 @@
+//! Decides when the cluster is calm enough for balancing, and spreads the leaders over the hosts.
+//!
+//! Each heartbeat says how many servers its host leads. A host that leads at least two more than
+//! another host of one of its servers hands that server over. The directory's leader moves the
+//! replicas, as [`crate::balance`] plans it.
+
+use super::{Effect, Host};
+use crate::fatal::Fatal;
+use crate::membership::ProgramMajority;
+use cmsl_base::clock::Time;
+use cmsl_base::identity::{HostId, ServerId};
+use cmsl_client::message::Stop;
+use cmsl_protocol::{Input, ReplicaId};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// The default time for which the cluster must have been calm before anything moves for balance.
+pub const BALANCE_AFTER: Duration = Duration::from_secs(60);
+/// Interval between rounds of handovers. The heartbeats show the result of a round by then.
+const ROUND: Duration = Duration::from_millis(500);
+/// Interval after a round that has found nothing to hand over.
+const FRUITLESS_ROUND: Duration = Duration::from_secs(5);
+/// Maximum number of handovers in a round.
+const HANDOVERS_MAX: usize = 16;
+
+#[derive(Debug, Default)]
+pub(super) struct Balancing {
+    calm_since: Option<Time>,
+    /// The servers that this host leads, without the directory.
+    led: BTreeSet<ServerId>,
+    /// The number of servers that each other host leads, if it takes part in balancing.
+    others: BTreeMap<HostId, u32>,
+    next_round: Time,
+    /// The server that was handed over last. The next round continues after it.
+    last: Option<ServerId>,
+}
+
+impl Balancing {
+    pub fn leads(&self) -> u32 {
+        u32::try_from(self.led.len()).unwrap_or(u32::MAX)
+    }
+
+    pub fn heard(&mut self, host: HostId, leads: Option<u32>) {
+        match leads {
+            Some(leads) => self.others.insert(host, leads),
+            None => self.others.remove(&host),
+        };
+    }
+
+    pub fn forget(&mut self, server: ServerId) {
+        self.led.remove(&server);
+    }
+
+    /// Restarts the wait for a calm cluster.
+    pub fn interrupt(&mut self) {
+        self.calm_since = None;
+    }
+}
+
+impl Host {
+    /// Whether the cluster has been calm for long enough.
+    pub(super) fn may_balance(&self, now: Time) -> bool {
+        let wait = self.balancing.calm_since.zip(self.options.balance_after);
+        wait.is_some_and(|(since, wait)| now.since(since) >= wait)
+    }
+
+    /// A host without a data folder takes no part, because a replica that moved there would not be durable.
+    pub(super) fn takes_part_in_balancing(&self) -> bool {
+        self.options.balance_after.is_some() && !self.options.volatile
+    }
+
+    /// Whether all hosts take part, are up, are staying, run the same program, and have disk space and
+    /// memory.
+    fn is_calm(&self) -> bool {
+        let me = self.options.me;
+        let hosts = Vec::from_iter(self.peers.keys().copied());
+        let is_well = |host: &HostId| {
+            self.balancing.others.contains_key(host)
+                && self.stop_of(*host) == Some(Stop::Running)
+                && self.membership.share(&[*host]) == ProgramMajority::Majority
+                && !self.disks.is_short(*host)
+        };
+        self.takes_part_in_balancing()
+            && self.stopping.own == Stop::Running
+            && self.disks.own().is_none()
+            && self.memory.short_among(&hosts, &self.membership).is_none()
+            && self.peers.keys().filter(|it| **it != me).all(is_well)
+            && self.host_ids().count() == self.peers.len()
+    }
+
+    /// Notes which of these servers this host leads, and hands some over if it leads too many. Called
+    /// at each heartbeat.
+    pub(super) fn tend_leaders(
+        &mut self,
+        servers: &[ServerId],
+        now: Time,
+        effects: &mut Vec<Effect>,
+    ) -> Result<(), Fatal> {
+        for replica in servers.iter().filter_map(|it| self.replicas.get(it)) {
+            let (server, status) = (replica.entry.id, replica.protocol_status());
+            match status.serves && status.leadership.is_some() && server != ServerId::DIRECTORY {
+                true => self.balancing.led.insert(server),
+                false => self.balancing.led.remove(&server),
+            };
+        }
+        let since = self.balancing.calm_since.unwrap_or(now);
+        self.balancing.calm_since = self.is_calm().then_some(since);
+        if !self.may_balance(now) || now < self.balancing.next_round {
+            return Ok(());
+        }
+        let handovers = self.next_handovers();
+        self.balancing.next_round = now
+            + if handovers.is_empty() {
+                FRUITLESS_ROUND
+            } else {
+                ROUND
+            };
+        for (server, to) in handovers {
+            self.balancing.last = Some(server);
+            self.with_replica(server, now, effects, |replica, cx| {
+                replica.step(Input::HandOverTo(to), cx)
+            })?;
+        }
+        Ok(())
+    }
+
+    fn next_handovers(&self) -> Vec<(ServerId, ReplicaId)> {
+        let Balancing { led, last, .. } = &self.balancing;
+        let (mut own, mut others) = (self.balancing.leads(), self.balancing.others.clone());
+        others.retain(|host, _| self.peers.contains_key(host));
+        let later = led.iter().filter(|it| Some(**it) > *last);
+        let servers = later.chain(led.iter().take_while(|it| Some(**it) <= *last));
+        let mut handovers = Vec::new();
+        for replica in servers.filter_map(|it| self.replicas.get(it)) {
+            if handovers.len() == HANDOVERS_MAX
+                || others.values().all(|leads| own.saturating_sub(*leads) <= 1)
+            {
+                break;
+            }
+            let successors = replica.successors().into_iter();
+            let counted = successors.filter_map(|it| Some((*others.get(&HostId(it.0))?, it)));
+            if let Some((leads, to)) = counted
+                .min()
+                .filter(|(leads, _)| own.saturating_sub(*leads) > 1)
+            {
+                others.insert(HostId(to.0), leads + 1);
+                own -= 1;
+                handovers.push((replica.entry.id, to));
+            }
+        }
+        handovers
+    }
+}

@@ -1,0 +1,409 @@
+//! A replica's part in timers and waiting calls. It follows the committed [`Agenda`], sends a tick to
+//! its own server when a timer is due, and holds each `AWAIT` until its call has an outcome.
+//!
+//! The id and the content of a tick follow from the committed state, so every replica that may send
+//! it sends the same request. It is therefore executed once, and t + 1 Byzantine replicas agree on it.
+
+use super::work::Work;
+use super::{ClientId, HostContext, Replica};
+use crate::fatal::Fatal;
+use crate::host::Effect;
+use cmsl_base::clock::Time;
+use cmsl_base::identity::{Caller, HostId, is_own_session, own_session};
+use cmsl_client::call::Call;
+use cmsl_client::call::queued::{AWAIT, ORPHAN, Standing, TICK, about, number_in};
+use cmsl_client::message::ToClient;
+use cmsl_object::{Agenda, Service, WAITING_MAX};
+use cmsl_protocol::{Input, Request, RequestId};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Interval at which an unanswered tick is sent again, and at which orphans are looked for.
+const REPEAT: Duration = Duration::from_secs(1);
+/// Interval at which a replica that does not serve checks whether it must send an overdue tick.
+const STANDBY: Duration = Duration::from_millis(50);
+/// First pause after a tick that found nothing due, because clocks differ. It doubles each time.
+const EARLY_PAUSE: Duration = Duration::from_millis(2);
+/// Time without a connection to its caller after which a waiting call is removed.
+const ORPHANED_AFTER: Duration = Duration::from_secs(10);
+/// Maximum number of calls that are removed in one interval.
+const ORPHANS_MAX: usize = 256;
+/// Maximum number of held requests. All replicas of a calling server may ask for the same call.
+const HELD_MAX: usize = 8 * WAITING_MAX;
+
+#[derive(Default)]
+pub(super) struct Attendant {
+    agenda: Option<Arc<Agenda>>,
+    /// While a method runs: the agenda after each command that was uncommitted when it started.
+    pub uncommitted: Vec<Option<Arc<Agenda>>>,
+    /// The held requests, each with the number of the call that it asks for.
+    held: BTreeMap<(ClientId, RequestId), u64>,
+    callers: BTreeMap<u64, Callers>,
+    /// The highest sequence number of a tick that is known to be answered.
+    answered: u64,
+    /// The unanswered tick: its sequence number, the due time that it is for, and when it was sent.
+    sent: Option<(u64, i64, Time)>,
+    /// The due time for which a tick came too early, and the pause before the next.
+    early: Option<(i64, Duration)>,
+    next_tick: Option<Time>,
+    /// Whether a timer was due at the last check.
+    is_due: bool,
+    next_sweep: Option<Time>,
+}
+
+/// The connections that are interested in one waiting call.
+#[derive(Default)]
+struct Callers {
+    /// A connection that was only told that the call is queued has no request.
+    connected: Vec<(ClientId, Option<RequestId>)>,
+    absent_since: Option<Time>,
+}
+
+impl Attendant {
+    pub fn wake(&self) -> Time {
+        self.next_tick
+            .into_iter()
+            .chain(self.next_sweep)
+            .min()
+            .unwrap_or(Time::NEVER)
+    }
+
+    /// Whether no call is waiting and no timer is due.
+    pub fn is_idle(&self) -> bool {
+        self.next_sweep.is_none() && self.callers.is_empty() && !self.is_due
+    }
+
+    /// Returns the time of the first timer, if it was due at the last check.
+    pub fn due_since(&self) -> Option<Time> {
+        let agenda = self.agenda.as_ref().filter(|_| self.is_due)?;
+        agenda.due().map(Time::from_nanos)
+    }
+
+    /// Returns the numbers of waiting calls and of timers.
+    pub fn counts(&self) -> (u64, u64) {
+        let counts = |it: &Arc<Agenda>| (it.waiting_count() as u64, it.timer_count() as u64);
+        self.agenda.as_ref().map_or((0, 0), counts)
+    }
+
+    pub fn forget(&mut self, client: ClientId) {
+        self.held.retain(|(holder, _), _| *holder != client);
+        for callers in self.callers.values_mut() {
+            callers.connected.retain(|(other, _)| *other != client);
+        }
+    }
+
+    fn add(&mut self, number: u64, caller: (ClientId, Option<RequestId>), now: Time) {
+        let callers = self.callers.entry(number).or_default();
+        if !callers.connected.contains(&caller) {
+            callers.connected.push(caller);
+        }
+        self.next_sweep.get_or_insert(now + REPEAT);
+    }
+
+    /// Notes the client to which a reply goes, if it says that the call was queued.
+    pub fn note_reply(&mut self, to: ClientId, message: &ToClient, now: Time) {
+        if let ToClient::Reply { reply, .. } = message
+            && let Some(Standing::Queued(number)) = reply.get(1..).and_then(Standing::of)
+        {
+            self.add(number, (to, None), now);
+        }
+    }
+
+    /// Handles the final answer to a request, if it is a tick.
+    pub fn note_answer(&mut self, id: RequestId, now: Time) {
+        if is_own_session(id.session)
+            && self
+                .sent
+                .is_some_and(|(sequence, ..)| sequence == id.sequence)
+        {
+            self.answered = id.sequence;
+            self.next_tick = Some(now);
+        }
+    }
+}
+
+impl Replica {
+    /// Follows the committed agenda and replies of a service that is not in use.
+    pub(super) fn note_service(&mut self, service: &dyn Service, cx: &mut HostContext<'_>) {
+        self.attendant.uncommitted.clear();
+        self.note_agenda(service.agenda(), cx);
+        self.note_replies(service.reply_usage(), cx);
+    }
+
+    /// Follows the commits that are queued behind a running method. That method may be waiting for a
+    /// server that itself waits for one of their outcomes.
+    pub(super) fn note_commits_ahead(&mut self, cx: &mut HostContext<'_>) {
+        let work = self.state.work.iter();
+        let work = work.take_while(|it| !matches!(it, Work::Undo | Work::Install { .. }));
+        let commits = work.filter(|it| matches!(it, Work::DiscardUndo));
+        let committed = self.attendant.uncommitted.iter().zip(commits).last();
+        self.note_agenda(committed.and_then(|(agenda, _)| agenda.clone()), cx);
+    }
+
+    fn note_agenda(&mut self, new: Option<Arc<Agenda>>, cx: &mut HostContext<'_>) {
+        let Some(new) = new else { return };
+        let attendant = &mut self.attendant;
+        let old = attendant.agenda.replace(Arc::clone(&new));
+        if old.as_ref().is_some_and(|old| Arc::ptr_eq(old, &new)) {
+            return;
+        }
+        if old
+            .as_ref()
+            .is_none_or(|old| (old.due(), old.ticks()) != (new.due(), new.ticks()))
+        {
+            (attendant.next_tick, attendant.is_due) = (new.due().map(|_| cx.now), false);
+        }
+        if new.waiting_count() > 0 {
+            attendant.next_sweep.get_or_insert(cx.now + REPEAT);
+        }
+        if !attendant.callers.is_empty() {
+            for number in new.finished_after(old.map_or(0, |old| old.finished_count())) {
+                self.answer_callers(number, cx);
+            }
+        }
+    }
+
+    /// Answers the requests for a call, if it has an outcome.
+    fn answer_callers(&mut self, number: u64, cx: &mut HostContext<'_>) {
+        let agenda = self
+            .attendant
+            .agenda
+            .as_ref()
+            .filter(|_| self.attendant.callers.contains_key(&number));
+        let Some(reply) = agenda.and_then(|agenda| agenda.outcome(number)) else {
+            return;
+        };
+        let callers = self.attendant.callers.remove(&number).unwrap_or_default();
+        for (to, id) in callers
+            .connected
+            .into_iter()
+            .filter_map(|(to, id)| Some((to, id?)))
+        {
+            self.attendant.held.remove(&(to, id));
+            let (request, reply, receipt) = (self.named(id), reply.clone(), None);
+            let mut message = ToClient::Reply {
+                request,
+                reply,
+                receipt,
+            };
+            self.add_receipt(id, &mut message);
+            cx.effects.push(Effect::ToClient { to, message });
+        }
+    }
+
+    /// Takes a request if it is an `AWAIT`.
+    pub(super) fn take_await(
+        &mut self,
+        to: ClientId,
+        request: &Request,
+        cx: &mut HostContext<'_>,
+    ) -> bool {
+        let call = Call::decode(&request.call)
+            .ok()
+            .filter(|call| call.method() == AWAIT);
+        let Some(number) = call.and_then(|call| number_in(call.body)) else {
+            return false;
+        };
+        let id = request.id;
+        // Only the replica that attends removes orphans, so the caller must be connected to that one.
+        let message = if !self.attends() {
+            let leader = self.first_member().or_else(|| self.serving_host());
+            let hosts = self.entry.hosts.clone();
+            ToClient::Redirect {
+                request: self.named(id),
+                leader,
+                hosts,
+                is_untaken: true,
+            }
+        } else if self.attendant.held.len() >= HELD_MAX {
+            ToClient::Unknown {
+                request: self.named(id),
+            }
+        } else {
+            self.attendant.held.insert((to, id), number);
+            self.attendant.add(number, (to, Some(id)), cx.now);
+            self.answer_callers(number, cx);
+            return true;
+        };
+        cx.effects.push(Effect::ToClient { to, message });
+        true
+    }
+
+    /// Whether a probe should find a held request. If another replica attends now, the caller must
+    /// send the request again and be redirected, or that replica would take it for dead.
+    pub(super) fn holds(&self, client: ClientId, id: RequestId) -> bool {
+        self.attendant.held.contains_key(&(client, id)) && self.attends()
+    }
+
+    /// Whether this replica sends ticks and holds requests.
+    fn attends(&self) -> bool {
+        let (fit, status) = (&self.versions.fit, self.machine.status());
+        let is_first = self
+            .first_member()
+            .is_none_or(|host| host.0 == status.replica_id.0);
+        ((status.serves && is_first) || self.entry.is_voted())
+            && !fit.is_reading
+            && !fit.is_outdated()
+    }
+
+    /// If all members serve, returns the one that attends for them.
+    fn first_member(&self) -> Option<HostId> {
+        let status = self.machine.status();
+        let is_leaderless = self.entry.all_execute() && !self.entry.is_voted() && status.serves;
+        let first = status.connected.iter().min().filter(|_| is_leaderless);
+        first.map(|member| HostId(member.0))
+    }
+
+    /// Sends the requests that are due.
+    pub(super) fn attend(&mut self, cx: &mut HostContext<'_>) -> Result<(), Fatal> {
+        if self
+            .attendant
+            .next_sweep
+            .take_if(|at| *at <= cx.now)
+            .is_some()
+        {
+            self.ping_callers(cx);
+            for number in self.orphans(cx) {
+                self.send_to_self((number, 1), about(ORPHAN, number), cx)?;
+            }
+        }
+        if self
+            .attendant
+            .next_tick
+            .take_if(|at| *at <= cx.now)
+            .is_some()
+        {
+            let sequence = self.due_tick(cx);
+            if self.attendant.is_due && self.is_quiet() && (cx.is_behind || self.is_disturbed()) {
+                // The timers of thousands of servers can be due at once, as after a restart.
+                (self.attendant.sent, self.attendant.next_tick) = (None, Some(cx.now));
+                self.disturb();
+                return Ok(());
+            }
+            if self.attendant.is_due {
+                // A replica that does not serve wakes too, in case it has to take over.
+                self.wake_up(cx);
+            }
+            if let Some(sequence) = sequence {
+                self.send_to_self((0, sequence), Call::encode(&[], &[&TICK.to_le_bytes()]), cx)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Brings the next check for a due timer forward, if the cluster clock has been corrected.
+    pub(crate) fn follow_clock(&mut self, cx: &HostContext<'_>) {
+        let attendant = &mut self.attendant;
+        let due = attendant.agenda.as_ref().and_then(|agenda| agenda.due());
+        if let Some((next, due)) = attendant.next_tick.as_mut().zip(due)
+            && !attendant.is_due
+        {
+            *next = (*next).min(cx.now + Time::from_nanos(due).since(cx.clocks.time(cx.now)));
+        }
+    }
+
+    /// Returns the sequence number of a tick that must be sent now, and schedules the next check.
+    fn due_tick(&mut self, cx: &HostContext<'_>) -> Option<u64> {
+        let attends = self.attends() && !self.postpones_timers(cx);
+        let attendant = &mut self.attendant;
+        let agenda = attendant.agenda.as_ref()?;
+        let (due, sequence) = (
+            agenda.due()?,
+            attendant.answered.max(agenda.ticks()).saturating_add(1),
+        );
+        let remaining =
+            u64::try_from(due.saturating_sub(cx.clocks.time(cx.now).nanos())).unwrap_or(0);
+        attendant.is_due = remaining == 0;
+        let pause = match attendant.sent {
+            _ if remaining > 0 => Duration::from_nanos(remaining),
+            _ if !attends => {
+                attendant.sent = None;
+                STANDBY
+            }
+            Some((same, _, at)) if same == sequence => (at + REPEAT).since(cx.now),
+            Some((_, same, _)) if same == due && due != i64::MIN => {
+                let before = attendant.early.filter(|(same, _)| *same == due);
+                let pause = before.map_or(EARLY_PAUSE, |(_, pause)| (pause * 2).min(REPEAT));
+                (attendant.early, attendant.sent) = (Some((due, pause)), None);
+                pause
+            }
+            _ => Duration::ZERO,
+        };
+        if !pause.is_zero() {
+            attendant.next_tick = Some(cx.now + pause);
+            return None;
+        }
+        (attendant.sent, attendant.next_tick) =
+            (Some((sequence, due, cx.now)), Some(cx.now + REPEAT));
+        Some(sequence)
+    }
+
+    /// Sends each caller a message that it ignores. TCP notices that a machine has vanished only if
+    /// data is unacknowledged.
+    fn ping_callers(&self, cx: &mut HostContext<'_>) {
+        let callers = self.attendant.callers.values().flat_map(|it| &it.connected);
+        let connections: BTreeSet<ClientId> = callers.map(|(to, _)| *to).collect();
+        let request = self.named(RequestId {
+            session: 0,
+            sequence: 0,
+        });
+        for to in connections {
+            let message = ToClient::Working { request };
+            cx.effects.push(Effect::ToClient { to, message });
+        }
+    }
+
+    /// Returns the waiting calls whose callers have been absent for too long.
+    fn orphans(&mut self, cx: &mut HostContext<'_>) -> Vec<u64> {
+        // A snapshot may have skipped outcomes.
+        for number in self.attendant.callers.keys().copied().collect::<Vec<u64>>() {
+            self.answer_callers(number, cx);
+        }
+        let (attends, attendant) = (self.attends(), &mut self.attendant);
+        let mut orphans = Vec::new();
+        let waiting: Vec<u64> = attendant
+            .agenda
+            .iter()
+            .flat_map(|it| it.waiting_numbers())
+            .collect();
+        attendant
+            .callers
+            .retain(|number, it| !it.connected.is_empty() || waiting.binary_search(number).is_ok());
+        for &number in &waiting {
+            if attends {
+                attendant.callers.entry(number).or_default();
+            }
+            let Some(callers) = attendant.callers.get_mut(&number) else {
+                continue;
+            };
+            let is_absent = attends && callers.connected.is_empty();
+            callers.absent_since = is_absent.then(|| callers.absent_since.unwrap_or(cx.now));
+            if callers
+                .absent_since
+                .is_some_and(|since| cx.now.since(since) >= ORPHANED_AFTER)
+            {
+                orphans.push(number);
+            }
+        }
+        let has_work = !waiting.is_empty() || !attendant.callers.is_empty();
+        attendant.next_sweep = has_work.then(|| cx.now + REPEAT);
+        orphans.truncate(ORPHANS_MAX);
+        orphans
+    }
+
+    fn send_to_self(
+        &mut self,
+        (number, sequence): (u64, u64),
+        call: Vec<u8>,
+        cx: &mut HostContext<'_>,
+    ) -> Result<(), Fatal> {
+        let session = own_session(self.machine.next_generation(Caller::Server), number);
+        let request = Request {
+            id: RequestId { session, sequence },
+            acknowledged: sequence - 1,
+            call: call.into(),
+        };
+        self.step(Input::Request(request), cx)
+    }
+}

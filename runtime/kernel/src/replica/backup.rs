@@ -1,0 +1,115 @@
+//! Serving backups: sends a client, in chunks, a snapshot that covers everything committed at the
+//! time of its request.
+
+use super::{ClientId, HostContext, Replica};
+use crate::fatal::Fatal;
+use cmsl_base::clock::Time;
+use cmsl_base::identity::ServerId;
+use cmsl_base::wire::{Part, piece_bytes, piece_of};
+use cmsl_client::message::BackupPiece;
+use cmsl_protocol::Input;
+
+/// Maximum size of a chunk.
+const PIECE_BYTES_MAX: usize = 1 << 20;
+
+/// The state of the backups that a replica serves.
+#[derive(Default)]
+pub(super) struct Backups {
+    /// Whether a snapshot has been taken since this process started.
+    pub has_snapshot: bool,
+    download: Option<BackupDownload>,
+}
+
+impl Backups {
+    pub fn forget(&mut self, client: ClientId) {
+        self.download.take_if(|download| download.client == client);
+    }
+}
+
+/// A snapshot that a client is downloading. It is kept until the client has received the last chunk
+/// or disconnects.
+struct BackupDownload {
+    client: ClientId,
+    number: u64,
+    parts: Vec<Part>,
+    /// Time of the client's last request.
+    asked: Time,
+}
+
+impl BackupDownload {
+    fn piece(&mut self, offset: u64, now: Time) -> BackupPiece {
+        let pause = now.since(std::mem::replace(&mut self.asked, now));
+        let total: usize = self.parts.iter().map(|part| part.len()).sum();
+        let begin = usize::try_from(offset).unwrap_or(total).min(total);
+        let end = begin
+            .saturating_add(piece_bytes(pause, PIECE_BYTES_MAX))
+            .min(total);
+        BackupPiece {
+            number: self.number,
+            total: total as u64,
+            offset: begin as u64,
+            piece: piece_of(&self.parts, begin..end),
+        }
+    }
+}
+
+impl Replica {
+    /// Returns the chunk at `offset` of the snapshot with log index `number`.
+    ///
+    /// For the first chunk, any snapshot at or after `number` qualifies, and 0 means the current
+    /// commit index. The chunk is empty while that snapshot is still being taken. Returns `None` if
+    /// this replica does not serve requests, because it may then lack acknowledged commands.
+    pub(crate) fn backup(
+        &mut self,
+        client: ClientId,
+        (number, offset): (u64, u64),
+        cx: &mut HostContext<'_>,
+    ) -> Result<Option<BackupPiece>, Fatal> {
+        let copied = self
+            .backups
+            .download
+            .take_if(|copied| copied.client == client);
+        if let Some(mut copied) = copied.filter(|copied| copied.number == number && offset > 0) {
+            let piece = copied.piece(offset, cx.now);
+            let is_last = piece.offset + piece.piece.len() as u64 >= piece.total;
+            self.backups.download = (!is_last).then_some(copied);
+            return Ok(Some(piece));
+        }
+        let status = self.machine.status();
+        // The directory of a new cluster has no commands. Other servers begin with a constructor.
+        let is_blank = status.committed.0 == 0 && self.entry.id != ServerId::DIRECTORY;
+        // A certified snapshot can come from any replica, and the client checks that it is recent.
+        let is_voted = self.entry.is_voted();
+        if !(status.serves || is_voted) || !status.quorum_connected || is_blank {
+            return Ok(None);
+        }
+        let wanted = if number == 0 {
+            self.machine.begin_backup();
+            status.committed.0
+        } else {
+            number
+        };
+        // A snapshot from before this process started may have the format of another release.
+        let taken = self
+            .machine
+            .snapshot()
+            .filter(|_| self.backups.has_snapshot || is_voted);
+        if let Some((taken, parts)) = taken.filter(|(taken, _)| taken.0 >= wanted) {
+            let number = taken.0;
+            let mut copied = BackupDownload {
+                client,
+                number,
+                parts,
+                asked: cx.now,
+            };
+            let piece = copied.piece(0, cx.now);
+            self.backups.download = Some(copied);
+            return Ok(Some(piece));
+        }
+        self.step(Input::WantSnapshot, cx)?;
+        Ok(Some(BackupPiece {
+            number: wanted,
+            ..BackupPiece::default()
+        }))
+    }
+}

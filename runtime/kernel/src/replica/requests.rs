@@ -1,0 +1,305 @@
+//! The requests that clients have sent to a replica: admitting them, and sending the responses.
+
+use super::oversized::Oversized;
+use super::{ClientId, HostContext, Replica};
+use crate::directory::Entry;
+use crate::fatal::Fatal;
+use crate::host::Effect;
+use cmsl_base::clock::Time;
+use cmsl_base::identity::{Caller, HostId, ServerId};
+use cmsl_client::call::{Call, is_read_only};
+use cmsl_client::message::{Bookmark, Refusal, ServerRequest, ToClient};
+use cmsl_protocol::{Endorsement, Input, Request, RequestId};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The unanswered requests of one replica.
+#[derive(Debug, Default)]
+pub(super) struct Requests {
+    /// The client that sent each request last, and when it arrived.
+    waiting: BTreeMap<RequestId, (ClientId, Time)>,
+    /// Clients that sent the same request earlier, such as other replicas of a calling server.
+    also_waiting: BTreeMap<RequestId, BTreeSet<ClientId>>,
+    /// The request that is currently being passed to the state machine. If the state machine
+    /// redirects it at once, the client is told that it was not accepted.
+    pub arriving: Option<RequestId>,
+    /// The signed request that is currently being passed to the state machine, and its sender.
+    signed: Option<(RequestId, ClientId)>,
+    /// Whether this replica has submitted the constructor call since it began to serve.
+    constructing: bool,
+    /// Details for the error message, if the latest request or execution is too large for a
+    /// command.
+    pub oversized: Option<Oversized>,
+}
+
+impl Requests {
+    pub fn is_empty(&self) -> bool {
+        self.waiting.is_empty()
+    }
+
+    /// Returns the client that sent the request last.
+    pub fn caller(&self, id: RequestId) -> Option<ClientId> {
+        self.waiting.get(&id).map(|(client, _)| *client)
+    }
+
+    fn add(&mut self, id: RequestId, client: ClientId, now: Time) {
+        if let Some((other, _)) = self.waiting.insert(id, (client, now))
+            && other != client
+        {
+            self.also_waiting.entry(id).or_default().insert(other);
+        }
+    }
+
+    pub fn forget(&mut self, client: ClientId) {
+        self.waiting.retain(|_, (waiting, _)| *waiting != client);
+        self.also_waiting.retain(|_, others| {
+            others.remove(&client);
+            !others.is_empty()
+        });
+    }
+
+    /// Removes all requests, and returns each with every client that waits for it.
+    pub fn take_all(&mut self) -> BTreeSet<(RequestId, ClientId)> {
+        let last = std::mem::take(&mut self.waiting).into_iter();
+        let last = last.map(|(id, (client, _))| (id, client));
+        let earlier = std::mem::take(&mut self.also_waiting).into_iter();
+        let earlier =
+            earlier.flat_map(|(id, clients)| clients.into_iter().map(move |client| (id, client)));
+        last.chain(earlier).collect()
+    }
+}
+
+/// Returns the constructor call of a server.
+pub(crate) fn constructor_of(entry: &Entry) -> Request {
+    Request {
+        id: RequestId::construction(entry.id),
+        acknowledged: 0,
+        call: Call::encode(&[], &[&entry.args]).into(),
+    }
+}
+
+impl Replica {
+    /// Whether this replica must submit the constructor call, which is the job of whichever
+    /// replica serves a new server.
+    pub(super) fn must_construct(&mut self) -> bool {
+        if self.state.committed > 0 || self.entry.id == ServerId::DIRECTORY {
+            return false;
+        }
+        let serves = self.machine.status().serves;
+        if !serves {
+            self.requests.constructing = false;
+        }
+        serves && !self.requests.constructing
+    }
+
+    /// Qualifies a request id with this server's id, as messages require.
+    pub(super) fn named(&self, id: RequestId) -> ServerRequest {
+        let server = self.entry.id;
+        ServerRequest { server, id }
+    }
+
+    /// Handles a client request.
+    pub(crate) fn request(
+        &mut self,
+        client: ClientId,
+        request: Request,
+        bookmark: Bookmark,
+        cx: &mut HostContext<'_>,
+    ) -> Result<(), Fatal> {
+        let id = request.id;
+        let has_log = self.entry.protocol.policy().properties().has_log;
+        if id.is_read() && has_log && !self.only_reads(&request) {
+            let message = self.refusal(id, cmsl_protocol::Refusal::NeedsCommand);
+            cx.effects.push(Effect::ToClient {
+                to: client,
+                message,
+            });
+            return Ok(());
+        }
+        if self.intercept_request(client, &request, cx)? || self.take_await(client, &request, cx) {
+            return Ok(());
+        }
+        let blank = self.state.committed == 0 && self.entry.id != ServerId::DIRECTORY;
+        // Without a leader, a replica that is not a member passes the request to the protocol,
+        // which redirects it or reports that the state is lost.
+        let is_spare = || {
+            let status = self.machine.status();
+            status.leadership.is_none() && !status.serves
+        };
+        if blank && !is_spare() && (id.is_read() || !self.requests.constructing) {
+            // Nothing may run before the constructor, and a read would bypass it in the queue.
+            let message = ToClient::Redirect {
+                request: self.named(id),
+                leader: self.serving_host(),
+                hosts: self.entry.hosts.clone(),
+                is_untaken: true,
+            };
+            cx.effects.push(Effect::ToClient {
+                to: client,
+                message,
+            });
+            return Ok(());
+        }
+        self.requests.add(id, client, cx.now);
+        self.log_call(id, cx, |server| format!("received for {server}"));
+        self.requests.oversized = Oversized::arguments(&request.call);
+        self.requests.arriving = Some(id);
+        let input = self.input_for(request, bookmark, cx);
+        self.step(input, cx)
+    }
+
+    /// Handles a signed request. The sender may be a faulty host that uses the id of another
+    /// client's request, so an immediate response goes to the sender alone.
+    pub(crate) fn signed_request(
+        &mut self,
+        client: ClientId,
+        request: Request,
+        (endorsement, is_direct): (Endorsement, bool),
+        cx: &mut HostContext<'_>,
+    ) -> Result<(), Fatal> {
+        let id = request.id;
+        if self.intercept_request(client, &request, cx)?
+            || self.take_await(client, &request, cx)
+            || self.involve_caller(client, &request, cx)
+        {
+            return Ok(());
+        }
+        self.log_call(id, cx, |server| format!("received for {server}"));
+        self.requests.oversized = Oversized::arguments(&request.call);
+        self.requests.signed = Some((id, client));
+        self.step(
+            Input::Signed {
+                request,
+                endorsement,
+                is_direct,
+            },
+            cx,
+        )?;
+        if self.requests.signed.take().is_some() {
+            self.requests.add(id, client, cx.now);
+        }
+        Ok(())
+    }
+
+    /// Whether `request` calls a read-only method and can run without a log entry.
+    fn only_reads(&self, request: &Request) -> bool {
+        Call::decode(&request.call).is_ok_and(|call| match self.entry.id {
+            ServerId::DIRECTORY => call.body == cmsl_client::call::directory::STAMP.to_le_bytes(),
+            _ => is_read_only(call.method()) && call.request_id.is_none(),
+        })
+    }
+
+    /// Answers a client's query about the progress of its request.
+    pub(crate) fn probe(&mut self, client: ClientId, id: RequestId, cx: &mut HostContext<'_>) {
+        let status = self.machine.status();
+        let request = self.named(id);
+        let serves = status.serves || self.entry.is_voted();
+        let is_known = self.requests.waiting.contains_key(&id) || self.holds(client, id);
+        let message = match is_known {
+            false => ToClient::Unknown { request },
+            true if self.is_working_on_read(id, status.quorum_connected) => {
+                ToClient::Working { request }
+            }
+            true if serves && status.quorum_connected => ToClient::Working { request },
+            true if serves => return,
+            true => ToClient::Redirect {
+                request,
+                leader: status
+                    .serving_replica
+                    .map(|replica_id| HostId(replica_id.0)),
+                hosts: self.entry.hosts.clone(),
+                is_untaken: false,
+            },
+        };
+        cx.effects.push(Effect::ToClient {
+            to: client,
+            message,
+        });
+    }
+
+    pub(super) fn refusal(&self, id: RequestId, why: cmsl_protocol::Refusal) -> ToClient {
+        let request = self.named(id);
+        match why {
+            cmsl_protocol::Refusal::Redirect { hint } => ToClient::Redirect {
+                request,
+                leader: hint.map(|replica_id| HostId(replica_id.0)),
+                hosts: self.entry.hosts.clone(),
+                is_untaken: false,
+            },
+            cmsl_protocol::Refusal::UnknownSession => {
+                // A session id in the format of an earlier release can only belong to a calling
+                // server.
+                let caller = match Caller::of(id.session) {
+                    Caller::Program => Caller::Program,
+                    Caller::Server | Caller::Legacy => Caller::Server,
+                };
+                let generation = self.machine.next_generation(caller);
+                ToClient::Expired {
+                    request,
+                    generation,
+                }
+            }
+            cmsl_protocol::Refusal::Trimmed => ToClient::Refused {
+                request,
+                why: Refusal::Forgotten,
+            },
+            cmsl_protocol::Refusal::StateLost => ToClient::Refused {
+                request,
+                why: Refusal::StateLost,
+            },
+            cmsl_protocol::Refusal::Busy => ToClient::Unknown { request },
+            cmsl_protocol::Refusal::TooLarge => self.too_large(request),
+            cmsl_protocol::Refusal::NeedsCommand => ToClient::Refused {
+                request,
+                why: Refusal::NeedsCommand,
+            },
+        }
+    }
+
+    /// Returns the constructor call, and notes that it is being submitted.
+    pub(super) fn construct(&mut self) -> Request {
+        self.requests.constructing = true;
+        constructor_of(&self.entry)
+    }
+
+    /// Returns the host to which clients should send their requests, if one is known.
+    pub(crate) fn serving_host(&self) -> Option<HostId> {
+        let serving = self.machine.status().serving_replica;
+        serving.map(|replica_id| HostId(replica_id.0))
+    }
+
+    /// Sends a response to every client that waits for the request.
+    pub(super) fn answer(
+        &mut self,
+        id: RequestId,
+        mut message: ToClient,
+        cx: &mut HostContext<'_>,
+    ) {
+        self.add_receipt(id, &mut message);
+        if let Some((_, to)) = self.requests.signed.take_if(|(signed, _)| *signed == id) {
+            let is_reply = matches!(message, ToClient::Reply { .. });
+            let message = message.clone();
+            cx.effects.push(Effect::ToClient { to, message });
+            if !is_reply {
+                return;
+            }
+        }
+        for to in self.requests.also_waiting.remove(&id).into_iter().flatten() {
+            let message = message.clone();
+            cx.effects.push(Effect::ToClient { to, message });
+        }
+        let Some((to, since)) = self.requests.waiting.remove(&id) else {
+            return;
+        };
+        if let ToClient::Redirect { is_untaken, .. } = &mut message {
+            *is_untaken = self.requests.arriving == Some(id);
+        }
+        self.attendant.note_reply(to, &message, cx.now);
+        let took = cx.now.since(since);
+        cx.counters.calls.note(took, cx.now);
+        self.log_call(id, cx, |server| {
+            let milliseconds = took.as_secs_f64() * 1000.0;
+            format!("{server} responded after {milliseconds:.1} ms")
+        });
+        cx.effects.push(Effect::ToClient { to, message });
+    }
+}

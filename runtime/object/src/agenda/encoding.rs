@@ -1,0 +1,143 @@
+//! The encoding of an agenda in a snapshot, and of its changes in a delta. Both follow the replies to
+//! request ids, and precede the objects.
+
+use super::{Agenda, Change, Entry};
+use crate::Damaged;
+use crate::heap::DEFINED;
+use cmsl_base::wire::{Reader, Wire, WireError, Writer};
+use std::sync::Arc;
+
+/// Marks a delta or snapshot that has an agenda. The marker is unambiguous, because its last two bytes
+/// are an overlong varint, which is never written otherwise.
+const WITH_AGENDA: [u8; 3] = [DEFINED, 0x81, 0];
+
+impl Entry {
+    const BYTES_MIN: usize = 2;
+
+    fn write(&self, to: &mut Writer) {
+        to.varint(self.number);
+        to.bytes(&self.bytes);
+    }
+
+    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
+        Ok(Self {
+            number: from.varint()?,
+            bytes: from.bytes()?.into(),
+            ..Self::default()
+        })
+    }
+}
+
+impl Wire for Change {
+    const BYTES_MIN: usize = 1;
+
+    fn write(&self, to: &mut Writer) {
+        match self {
+            Self::Set(timer) => {
+                to.u8(0);
+                timer.write(to);
+                to.i64(timer.due);
+                to.i64(timer.period);
+                to.str(&timer.name);
+            }
+            Self::Cancel(number) => {
+                to.u8(1);
+                to.varint(*number);
+            }
+            Self::Queue(call) => {
+                to.u8(2);
+                call.write(to);
+            }
+            Self::Finish(outcome) => {
+                to.u8(3);
+                outcome.write(to);
+            }
+            Self::Backlog(has_backlog) => to.u8(4 + u8::from(*has_backlog)),
+            Self::Tick => to.u8(6),
+            Self::Objects(delta) => {
+                to.u8(7);
+                to.bytes(delta);
+            }
+        }
+    }
+
+    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
+        Ok(match from.u8()? {
+            0 => {
+                let mut timer = Entry::read(from)?;
+                (timer.due, timer.period, timer.name) =
+                    (from.i64()?, from.i64()?, from.str()?.into());
+                Self::Set(Arc::new(timer))
+            }
+            1 => Self::Cancel(from.varint()?),
+            2 => Self::Queue(Arc::new(Entry::read(from)?)),
+            3 => Self::Finish(Arc::new(Entry::read(from)?)),
+            tag @ (4 | 5) => Self::Backlog(tag == 5),
+            6 => Self::Tick,
+            7 => Self::Objects(from.bytes()?.to_vec()),
+            _ => return Err(WireError::BadValue("an unknown change of an agenda")),
+        })
+    }
+}
+
+/// Prefixes the changes of a command, if there are any, to the delta of its last transaction.
+pub(crate) fn prefix_changes(changes: &[Change], delta: &mut Vec<u8>) {
+    if !changes.is_empty() {
+        let mut out = Writer::new();
+        out.raw(&WITH_AGENDA);
+        out.sequence(changes, |to, change| change.write(to));
+        delta.splice(..0, out.into_bytes());
+    }
+}
+
+/// The inverse of [`prefix_changes`].
+pub(crate) fn split_changes(delta: &[u8]) -> Result<(Vec<Change>, &[u8]), Damaged> {
+    let Some(rest) = delta.strip_prefix(&WITH_AGENDA) else {
+        return Ok((Vec::new(), delta));
+    };
+    let mut reader = Reader::new(rest);
+    Ok((
+        reader.sequence(Change::BYTES_MIN, Change::read)?,
+        reader.rest(),
+    ))
+}
+
+impl Agenda {
+    /// Writes the counters, and then the changes that build the rest.
+    pub(super) fn write(&self, to: &mut Writer) {
+        to.raw(&WITH_AGENDA);
+        to.varint(self.timers_set);
+        to.varint(self.calls_queued);
+        to.i64(self.calls_finished - self.outcomes_by_age.len() as i64);
+        to.varint(self.ticks);
+        to.bool(self.has_backlog);
+        to.length(self.timers.len() + self.waiting.len() + self.outcomes_by_age.len());
+        let timers = self.timers.values().cloned().map(Change::Set);
+        let waiting = self.waiting.values().cloned().map(Change::Queue);
+        let outcomes = self.outcomes_by_age.values().cloned().map(Change::Finish);
+        timers
+            .chain(waiting)
+            .chain(outcomes)
+            .for_each(|change| change.write(to));
+    }
+
+    /// Splits a snapshot into its agenda, if it has one, and the encoded objects.
+    pub(crate) fn in_snapshot(snapshot: &[u8]) -> Result<(Option<Self>, &[u8]), Damaged> {
+        let Some(rest) = snapshot.strip_prefix(&WITH_AGENDA) else {
+            return Ok((None, snapshot));
+        };
+        let mut from = Reader::new(rest);
+        let mut agenda = Self {
+            timers_set: from.varint()?,
+            calls_queued: from.varint()?,
+            calls_finished: from.i64()?.max(0),
+            ticks: from.varint()?,
+            has_backlog: from.bool()?,
+            ..Self::default()
+        };
+        for _ in 0..from.count(Entry::BYTES_MIN)? {
+            agenda.apply(&Change::read(&mut from)?);
+        }
+        Ok((Some(agenda), from.rest()))
+    }
+}

@@ -1,0 +1,521 @@
+//! Stored class definitions: the attribute names and types that a class had when it was written.
+//!
+//! A server's state outlives the version of the program that wrote it. It therefore stores a
+//! [`Definition`] of each class along with the first object of that class. Later objects and
+//! *edits* (changes to one attribute, in a delta) refer to that definition.
+//!
+//! *This program* means the version that is running. If its class differs from the definition,
+//! attributes are matched by name: their order does not matter, new attributes are zero, and
+//! numeric types may be wider. Any other change is rejected with an error that names the class, the
+//! attribute and both types.
+//!
+//! Messages (arguments and replies) carry definitions too, because different versions of a program
+//! may call each other. The reader of a message ignores attributes that it lacks.
+//!
+//! Invariant: [`Definitions`] are part of the replicated state, in the order in which deltas added
+//! them, so an index refers to the same definition on every replica.
+
+mod classes;
+mod origin;
+mod types;
+
+use super::Damaged;
+use super::class::ClassInfo;
+use super::graph::Decoder;
+use super::surplus::Surplus;
+pub(crate) use classes::Classes;
+use cmsl_base::schema::{Attribute, Misfit, Place, Schema, places, steps};
+pub(crate) use cmsl_base::schema::{Step, Type};
+use cmsl_base::wire::{Reader, Writer};
+use origin::{present, stored, text};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+pub(crate) use types::{convert, convert_edit, skip_value};
+
+/// The first line of a pseudo-definition that holds a program's [rules](super::rules), meaning its
+/// invariants and inverse relations, instead of a class. No object refers to such a definition.
+pub(crate) const RULES_MARK: &str = "=";
+
+/// A class as some version of the program declared it.
+#[derive(Debug)]
+pub(crate) struct Definition {
+    /// The class name, followed by one line per attribute with its name and type.
+    text: String,
+    /// `text` with class names replaced by those that this program uses, if any differ.
+    translated: Option<String>,
+    /// The class number in this program, or the error if this program lacks the class.
+    number: Result<u32, String>,
+    /// The conversion for objects stored with this definition, or the error if they are
+    /// incompatible with this program. `None` if the class is unchanged or this program lacks it.
+    reading: Result<Option<Conversion>, String>,
+    /// The attribute types, if this program lacks the class.
+    foreign: Option<Vec<Type>>,
+}
+
+/// The conversion from a stored definition to this program's version of the class.
+#[derive(Debug)]
+pub(crate) struct Conversion {
+    /// The action for each stored attribute.
+    pub steps: Vec<Step>,
+    /// The attributes that the stored class lacks, with their default values.
+    pub new: Vec<DefaultAttribute>,
+    /// The warnings that the host logs if it finds an object with the stored definition.
+    pub warnings: Vec<String>,
+    /// The stored attributes that this program lacks. Set only for a state, and only if the class
+    /// has no new attribute and no other incompatible change.
+    pub surplus: Option<Surplus>,
+}
+
+/// The origin of decoded objects.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Source {
+    /// A server's state, from which no data may be lost.
+    State,
+    /// A message, whose unknown attributes are ignored.
+    Message,
+}
+
+/// The definitions that a state or a message has introduced so far.
+#[derive(Clone)]
+pub(crate) struct Definitions {
+    classes: Arc<Classes>,
+    source: Source,
+    all: Vec<Arc<Definition>>,
+    /// For each class number, the index of the definition that matches this program.
+    own: BTreeMap<u32, usize>,
+    /// For each class number, the index of the latest definition.
+    last: BTreeMap<u32, usize>,
+    /// The index of the latest rules.
+    rules: Option<usize>,
+}
+
+/// Returns the definition strings of all classes of the program with this schema, by class number.
+pub fn texts_of(schema: &Schema) -> Vec<String> {
+    let own = schema.classes.iter().map(|class| {
+        let attributes = class.attributes.iter();
+        text(class.stored_name(), attributes.map(Attribute::declared))
+    });
+    Classes::of(&[]).texts().into_iter().chain(own).collect()
+}
+
+/// Returns the class with this name, and its definition.
+#[must_use]
+pub fn described_class(code: &super::Code, name: &str) -> Option<(&'static ClassInfo, String)> {
+    let predefined = super::PREDEFINED
+        .iter()
+        .chain([&<super::OutcomeUnknown as super::Class>::INFO]);
+    let class = code
+        .classes
+        .iter()
+        .chain(predefined)
+        .find(|it| it.name == name)?;
+    Some((class, text_of(class)))
+}
+
+fn text_of(class: &ClassInfo) -> String {
+    text(class.stored_name(), present(class).attributes.into_iter())
+}
+
+impl Definition {
+    pub fn new(text: &str, classes: &Classes, source: Source) -> Self {
+        let translated = classes.translated(text);
+        let mut lines = translated.split('\n');
+        let name = lines.next().unwrap_or_default();
+        let number = classes.number(name);
+        let class = number.and_then(|number| classes.at(number));
+        let types = || {
+            stored(name, lines.clone())
+                .iter()
+                .map(|it| Type::parse(it.is))
+                .collect()
+        };
+        let foreign = class.map_or_else(types, |_| None);
+        let reading = class.map(|class| Conversion::new(class, lines, source));
+        let missing = || match source {
+            Source::State => format!(
+                "class `{name}` was stored, and this program has none of this name: declare it again, \
+                 or write `was {name}` behind its new name"
+            ),
+            Source::Message => format!("this program has no class `{name}`"),
+        };
+        Self {
+            text: text.to_owned(),
+            number: number.ok_or_else(missing),
+            reading: reading.transpose(),
+            foreign,
+            translated: (translated != text).then_some(translated),
+        }
+    }
+
+    fn translated(&self) -> &str {
+        self.translated.as_deref().unwrap_or(&self.text)
+    }
+
+    /// Returns the conversion for objects stored with this definition, or `None` if the class is
+    /// unchanged or this program lacks it.
+    pub fn reading(&self) -> Result<Option<&Conversion>, Damaged> {
+        let reading = self.reading.as_ref().map(Option::as_ref);
+        reading.map_err(|why| Damaged::unfit(why.as_str()))
+    }
+
+    /// Returns the attribute types if this program lacks the class.
+    pub fn foreign(&self) -> Option<&[Type]> {
+        self.foreign.as_deref()
+    }
+
+    /// Returns the class number in this program.
+    pub fn number(&self) -> Result<u32, Damaged> {
+        let number = self.number.as_ref().copied();
+        number.map_err(|why| Damaged::unfit(why.as_str()))
+    }
+}
+
+impl Conversion {
+    fn new<'a>(
+        class: &'static ClassInfo,
+        lines: impl Iterator<Item = &'a str>,
+        source: Source,
+    ) -> Result<Self, String> {
+        let steps = steps(&present(class), &stored(class.stored_name(), lines));
+        let ignored = steps.iter().filter_map(|step| match step {
+            Err(Misfit::Gone { class, name, .. }) => Some(format!(
+                "ignoring attribute `{name}` of class `{class}` in a message: this program has no \
+                 such attribute"
+            )),
+            _ => None,
+        });
+        let mut warnings: Vec<String> = ignored.collect();
+        let surplus = surplus(class, &steps).filter(|_| source == Source::State);
+        let steps = steps.into_iter().map(|step| match source {
+            Source::State if surplus.is_some() => step.or_else(in_message),
+            Source::State => {
+                step.map_err(|misfit| format!("{}: {}", misfit.what(), misfit.advice()))
+            }
+            Source::Message => step.or_else(in_message),
+        });
+        let steps: Vec<Step> = steps.collect::<Result<_, String>>()?;
+        let new = (0..).zip(class.attributes);
+        let new = new.filter(|(place, _)| steps.iter().all(|step| step.place() != Some(*place)));
+        let objects = match source {
+            Source::State => "stored objects",
+            Source::Message => "objects from another version of the program",
+        };
+        let initialised = new
+            .clone()
+            .filter(|(place, _)| class.initialised.contains(place));
+        warnings.extend(initialised.map(|(_, (name, _))| {
+            format!(
+                "the new attribute `{name}` of class `{}` is 0, empty or null in {objects}: they do not \
+                 get its initial value",
+                class.name
+            )
+        }));
+        let new = new.filter_map(|(place, (_, ty))| Some((place, types::start(ty, ty)?)));
+        Ok(Self {
+            new: new.collect(),
+            steps,
+            warnings,
+            surplus,
+        })
+    }
+}
+
+/// Returns the stored attributes that `class` lacks. Returns `None` if there are none, or if the
+/// class also has a new attribute or another incompatible change.
+fn surplus(class: &ClassInfo, steps: &[Result<Step, Misfit>]) -> Option<Surplus> {
+    let misfits: Vec<&Misfit> = steps.iter().filter_map(|it| it.as_ref().err()).collect();
+    let first = misfits.first()?;
+    let attributes = misfits.iter().map(|misfit| match misfit {
+        Misfit::Gone {
+            class, name, was, ..
+        } => Some(format!("{was} {class}::{name}")),
+        Misfit::Changed { .. } | Misfit::Unknown { .. } => None,
+    });
+    // If this program also has an attribute that was not stored, the change may be a rename.
+    let has_all = steps.iter().flatten().filter_map(Step::place).count() == class.attributes.len();
+    has_all.then_some(Surplus {
+        reason: format!("{}: {}", first.what(), first.advice()),
+        attributes: attributes.collect::<Option<_>>()?,
+    })
+}
+
+/// An attribute to reset: its index and its encoded default value.
+pub(crate) type DefaultAttribute = (usize, Vec<u8>);
+
+/// Returns the attributes of `class` that must be reset to their defaults when definition `after`
+/// replaces `before`: those that only one of the two definitions has. Without the reset, a replica
+/// that kept an object in memory and one that decoded it from a snapshot could hold different
+/// values.
+fn begun(class: &'static ClassInfo, before: &str, after: &str) -> Vec<DefaultAttribute> {
+    let present = present(class);
+    let [before, after] = [before, after].map(|text| {
+        let mut lines = text.split('\n');
+        stored(lines.next().unwrap_or_default(), lines)
+    });
+    let [had, has] = [&before, &after].map(|stored| places(&present, stored));
+    let all = (0..).zip(&present.attributes);
+    let begun = all.filter_map(|(place, now)| {
+        let at = Place::At(place);
+        let new = has.iter().position(|one| *one == at);
+        if had.contains(&at) == new.is_some() {
+            return None;
+        }
+        let was = new.and_then(|new| after.get(new)).unwrap_or(now);
+        Some((place, types::start(was.is, now.is)?))
+    });
+    begun.collect()
+}
+
+/// Resolves a mismatch between the sender's class and this program's class in a message. The rules
+/// are looser than for a state: an unknown attribute is dropped, and a number of a wider type is
+/// accepted if its value fits.
+fn in_message(misfit: Misfit) -> Result<Step, String> {
+    let known = |ty: &str| Type::parse(ty).ok_or_else(|| format!("`{ty}` is no type"));
+    match misfit {
+        Misfit::Gone { was, .. } => Ok(Step::Dropped(known(&was)?)),
+        Misfit::Changed {
+            class,
+            place,
+            name,
+            was,
+            is,
+        } => {
+            let types = (known(&was)?, known(&is)?);
+            if types.1.becomes(&types.0) {
+                return Ok(Step::Converted(place, types));
+            }
+            Err(format!(
+                "`{name}` of class `{class}` is `{was}` there, and `{is}` here"
+            ))
+        }
+        Misfit::Unknown { ty } => Err(format!("`{ty}` is no type")),
+    }
+}
+
+impl Definitions {
+    /// Returns an empty table for a state of a program with these classes.
+    pub fn none(classes: &Arc<Classes>) -> Self {
+        Self {
+            classes: Arc::clone(classes),
+            source: Source::State,
+            all: Vec::new(),
+            own: BTreeMap::new(),
+            last: BTreeMap::new(),
+            rules: None,
+        }
+    }
+
+    /// Returns an empty table for a message of the same program.
+    pub fn of_message(&self) -> Self {
+        Self {
+            source: Source::Message,
+            ..Self::none(&self.classes)
+        }
+    }
+
+    #[inline]
+    pub fn count(&self) -> usize {
+        self.all.len()
+    }
+
+    /// Drops the definitions after the first `count`, when the command that added them is undone.
+    pub fn truncate(&mut self, count: usize) {
+        if count >= self.all.len() {
+            return;
+        }
+        let mut all = std::mem::take(&mut self.all);
+        all.truncate(count);
+        (self.own, self.last, self.rules) = Default::default();
+        all.into_iter().for_each(|definition| self.push(definition));
+    }
+
+    /// Returns the classes whose latest stored definition differs from this program's, each with
+    /// that definition.
+    fn changed(&self) -> impl Iterator<Item = (u32, &Definition)> {
+        let changed = self.last.iter();
+        let changed = changed.filter(|(number, place)| self.own.get(number) != Some(place));
+        changed.filter_map(|(number, place)| Some((*number, self.all.get(*place)?.as_ref())))
+    }
+
+    /// Returns the definitions of `class`, newest first, back to and including the one that was
+    /// current when the table had `count` entries.
+    pub fn current(&self, class: u32, count: usize) -> Vec<&Definition> {
+        let all = self.all.iter().enumerate().rev();
+        let mut found = Vec::new();
+        for (place, definition) in all.filter(|(_, it)| it.number.as_ref() == Ok(&class)) {
+            found.push(definition.as_ref());
+            if place < count {
+                break;
+            }
+        }
+        found
+    }
+
+    /// Whether the last definition of every stored class is that of this program.
+    pub fn are_all_own(&self) -> bool {
+        self.changed().next().is_none()
+    }
+
+    /// Returns, per class, the attributes that this program has and the latest stored definition
+    /// lacks. They must be reset after a snapshot is loaded, because it may hold the default values
+    /// of another version of the program.
+    pub fn pending_resets(&self) -> Vec<(u32, Vec<DefaultAttribute>)> {
+        let changed = self.changed().filter_map(|(number, last)| {
+            let (class, own) = (self.classes.at(number)?, self.classes.definition(number)?);
+            Some((number, begun(class, last.translated(), &own.text)))
+        });
+        changed.collect()
+    }
+
+    /// Writes this program's definition of each class whose stored definition differs. From then
+    /// on, the objects of that class follow the new definition.
+    pub fn write_changed(&mut self, mark: u8, to: &mut Writer) {
+        let changed: Vec<u32> = self.changed().map(|(number, _)| number).collect();
+        self.write_own(mark, &changed, to);
+    }
+
+    /// Writes this program's definition of each of `classes` that the state has not defined yet.
+    pub fn write_undefined(&mut self, mark: u8, mut classes: Vec<u32>, to: &mut Writer) {
+        classes.retain(|class| !self.last.contains_key(class));
+        self.write_own(mark, &classes, to);
+    }
+
+    fn write_own(&mut self, mark: u8, classes: &[u32], to: &mut Writer) {
+        for class in classes {
+            if let Some(definition) = self.classes.definition(*class) {
+                to.u8(mark);
+                to.str(&definition.text);
+                self.push(definition);
+            }
+        }
+    }
+
+    /// Returns, by class number, the warnings for stored definitions that differ from this
+    /// program's.
+    pub fn warnings(&self) -> BTreeMap<u32, Vec<String>> {
+        let changed = self.changed().filter_map(|(number, last)| {
+            let warnings = &last.reading().ok()??.warnings;
+            (!warnings.is_empty()).then(|| (number, warnings.clone()))
+        });
+        changed.collect()
+    }
+
+    /// Returns the rules under which the state was last changed, or `None` if release 0.2.0 wrote
+    /// the whole state.
+    pub fn rules(&self) -> Option<&str> {
+        Some(&self.all.get(self.rules?)?.text)
+    }
+
+    /// Records these rules, unless they are the last ones recorded.
+    pub fn write_rules(&mut self, mark: u8, rules: &str, to: &mut Writer) {
+        if self.rules() != Some(rules) {
+            to.u8(mark);
+            to.str(rules);
+            self.define(rules);
+        }
+    }
+
+    /// Adds a definition written by `write_changed`, and returns the class number and the
+    /// attributes to reset in its objects. An incompatible definition is not an error until an
+    /// object uses it.
+    pub fn read_changed(&mut self, text: &str) -> Option<(u32, Vec<DefaultAttribute>)> {
+        let definition = self.define(text);
+        let number = definition.number().ok()?;
+        let class = self.classes.at(number)?;
+        let mut before = self.all.iter().rev().skip(1);
+        let before = before.find(|one| one.number().ok() == Some(number))?;
+        Some((
+            number,
+            begun(class, before.translated(), definition.translated()),
+        ))
+    }
+
+    /// Writes a reference to a class of this program: the index of its definition plus one, or on
+    /// first use 0 followed by the definition.
+    pub fn write(&mut self, number: u32, to: &mut Writer) {
+        if let Some(place) = self.own.get(&number) {
+            to.length(place + 1);
+            return;
+        }
+        to.length(0);
+        match self.classes.definition(number) {
+            Some(own) => {
+                to.str(&own.text);
+                self.push(own);
+            }
+            None => {
+                to.str("");
+                self.define("");
+            }
+        }
+    }
+
+    /// Reads a class reference written by `write`, and returns its definition.
+    pub fn read(&mut self, from: &mut Reader<'_>) -> Result<Arc<Definition>, Damaged> {
+        let place = usize::try_from(from.varint()?).unwrap_or(usize::MAX);
+        let Some(place) = place.checked_sub(1) else {
+            return Ok(self.define(from.str()?));
+        };
+        let known = self.all.get(place).cloned();
+        known.ok_or_else(|| Damaged::new("a class that was not defined"))
+    }
+
+    /// Adds a definition, and returns the number by which [`Definitions::write`] would refer to it.
+    pub fn define_next(&mut self, text: &str) -> usize {
+        self.define(text);
+        self.all.len()
+    }
+
+    fn define(&mut self, text: &str) -> Arc<Definition> {
+        let own = self.classes.with_text(text);
+        let other = || Arc::new(Definition::new(text, &self.classes, self.source));
+        let definition = own.unwrap_or_else(other);
+        self.push(Arc::clone(&definition));
+        definition
+    }
+
+    fn push(&mut self, definition: Arc<Definition>) {
+        if let Ok(number) = &definition.number {
+            let place = self.all.len();
+            if let Ok(None) = definition.reading {
+                self.own.insert(*number, place);
+            }
+            self.last.insert(*number, place);
+        }
+        if definition.text.starts_with(RULES_MARK) {
+            self.rules = Some(self.all.len());
+        }
+        self.all.push(definition);
+    }
+
+    /// Writes the first `count` definitions.
+    pub fn write_first(&self, count: usize, to: &mut Writer) {
+        let first = self.all.get(..count).unwrap_or(&self.all);
+        to.sequence(first, |to, definition| to.str(&definition.text));
+    }
+
+    /// Reads the definitions written by `write_first`.
+    pub fn read_first(classes: &Arc<Classes>, from: &mut Reader<'_>) -> Result<Self, Damaged> {
+        let mut definitions = Self::none(classes);
+        let count = from.count(1)?;
+        for _ in 0..count {
+            definitions.define(from.str()?);
+        }
+        Ok(definitions)
+    }
+}
+
+/// Reads a value or an edit of type `types.0`, and re-encodes it as type `types.1`.
+pub(crate) fn converted(
+    types: &(Type, Type),
+    is_edit: bool,
+    from: &mut Decoder<'_>,
+) -> Result<Vec<u8>, Damaged> {
+    let mut to = Writer::new();
+    if is_edit {
+        convert_edit(&types.0, &types.1, from, &mut to)?;
+    } else {
+        convert(&types.0, &types.1, from, &mut to)?;
+    }
+    Ok(to.into_bytes())
+}

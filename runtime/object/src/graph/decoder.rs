@@ -1,0 +1,583 @@
+//! Decodes values and object graphs, and creates their objects in a heap.
+//!
+//! The input is either a *copy* (arguments or a reply), whose objects are numbered within the
+//! message, or a *state encoding* (a delta or snapshot), whose objects have replicated ids. In
+//! both, the top-level values come first, followed by the objects that they refer to.
+//!
+//! The writer may have run another version of the program. Each object therefore comes with the
+//! *definition* of its class, a list of attribute names and types, through which its attributes are
+//! matched. Every reference is checked against the class that this program declares for it, because
+//! a class may have lost a base. A stored attribute that a newer version added, and that this
+//! program lacks, is called *surplus*.
+//!
+//! An object is referenced before its class is known. The declared class of the reference determines
+//! its table, because all classes of a hierarchy share one. An object that so far only skipped
+//! references have mentioned is *unplaced*.
+
+use super::OMITTED_MAX;
+use crate::Damaged;
+use crate::class::{Attribute, Class, Object};
+use crate::definition::{
+    Conversion, DefaultAttribute, Definition, Definitions, Step, converted, skip_value,
+};
+use crate::heap::Heap;
+use crate::reference::{Handle, Item, Ref, Server, Target};
+use crate::surplus::UnknownObject;
+use crate::value::Value;
+use cmsl_base::identity::ServerId;
+use cmsl_base::wire::{Reader, WireError, Writer};
+use std::any::TypeId;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+impl From<WireError> for Damaged {
+    fn from(error: WireError) -> Damaged {
+        Damaged::new(error.to_string())
+    }
+}
+
+/// Decodes values, and creates the objects that they refer to in a heap.
+pub struct Decoder<'h> {
+    reader: Reader<'h>,
+    heap: &'h mut Heap,
+    copies: Option<Copies>,
+    /// The number of objects that are referenced but not yet decoded (state encoding).
+    pending_objects: usize,
+    /// The ids of those that are unplaced.
+    unplaced: BTreeSet<u64>,
+    /// Whether classes are identified by definitions. Release 0.1.0 identified them by number.
+    is_defined: bool,
+    /// Deferred type checks: each object that was referenced before it was decoded, and
+    /// the class that it must have or derive from.
+    expected: Vec<(Handle, TypeId)>,
+}
+
+/// The decoding state of a copy.
+struct Copies {
+    /// The id of each referenced object, and its handle unless it is unplaced.
+    named: Vec<(u64, Option<Handle>)>,
+    /// Number of objects in `named` whose decoding has started.
+    begun: usize,
+    /// Number of omitted values in the collections so far.
+    omitted: usize,
+    definitions: Definitions,
+}
+
+impl<'h> Decoder<'h> {
+    /// Creates a decoder for copies from another heap.
+    pub(crate) fn copy(bytes: &'h [u8], has_names: bool, heap: &'h mut Heap) -> Decoder<'h> {
+        let copies = Copies {
+            named: Vec::new(),
+            begun: 0,
+            omitted: 0,
+            definitions: heap.definitions.of_message(),
+        };
+        Decoder {
+            reader: Reader::new(bytes),
+            heap,
+            copies: Some(copies),
+            pending_objects: 0,
+            unplaced: BTreeSet::new(),
+            is_defined: has_names,
+            expected: Vec::new(),
+        }
+    }
+
+    /// Creates a decoder for a delta or snapshot of this server.
+    pub(crate) fn state(bytes: &'h [u8], is_defined: bool, heap: &'h mut Heap) -> Decoder<'h> {
+        Decoder {
+            reader: Reader::new(bytes),
+            heap,
+            copies: None,
+            pending_objects: 0,
+            unplaced: BTreeSet::new(),
+            is_defined,
+            expected: Vec::new(),
+        }
+    }
+
+    /// Returns the remaining input, for reading plain values.
+    pub fn reader(&mut self) -> &mut Reader<'h> {
+        &mut self.reader
+    }
+
+    pub(crate) fn heap(&mut self) -> &mut Heap {
+        self.heap
+    }
+
+    /// Reads the number of elements that follow.
+    #[inline]
+    pub(crate) fn count_of<T: Value>(&mut self) -> Result<usize, Damaged> {
+        match T::IS_OMITTED {
+            true => self.count_of_omitted(),
+            false => Ok(self.reader.count(1)?),
+        }
+    }
+
+    /// Reads a number of elements that take no bytes, so that the rest of the input does not limit it.
+    pub(crate) fn count_of_omitted(&mut self) -> Result<usize, Damaged> {
+        let count = usize::try_from(self.reader.varint()?).unwrap_or(usize::MAX);
+        let total = self.copies.as_mut().map_or(count, |copies| {
+            copies.omitted = copies.omitted.saturating_add(count);
+            copies.omitted
+        });
+        if total > OMITTED_MAX {
+            return Err(WireError::TooLong.into());
+        }
+        Ok(count)
+    }
+
+    /// Decodes a reference to objects of class `T` or of derived classes.
+    pub(crate) fn reference_to<T: Class>(&mut self) -> Result<Ref<T>, Damaged> {
+        let class = (TypeId::of::<T>(), const { T::INFO.table });
+        self.checked_reference(class)
+            .map(|reference| Ref::of(reference.target))
+    }
+
+    fn checked_reference(&mut self, (class, table): (TypeId, u16)) -> Result<Ref<()>, Damaged> {
+        let reference = self.reference(table)?;
+        for item in reference.items() {
+            match item {
+                Item::Null => {}
+                Item::Local(handle) => match self.heap.object(handle) {
+                    Some(object) => self.check_class(object, class)?,
+                    None => self.expected.push((handle, class)),
+                },
+                Item::Server(server) => {
+                    if let Some(info) = self.heap.class_at(server.class) {
+                        // Release 0.2.0 created no temporary object here. A call that is replayed
+                        // from its log must use the same amount of its memory limit, so do not
+                        // count this object.
+                        crate::limits::unmetered(|| self.check_class(&*(info.blank)(), class))?;
+                    }
+                }
+            }
+        }
+        Ok(reference)
+    }
+
+    fn check_class(&self, object: &dyn Object, class: TypeId) -> Result<(), Damaged> {
+        if object.part(class).is_some() {
+            return Ok(());
+        }
+        if let Some(refusal) = UnknownObject::refusal(object) {
+            return Err(refusal);
+        }
+        let (name, base) = (object.class_name(), self.heap.classes.name_of(class));
+        Err(Damaged::unfit(format!(
+            "an object of class `{name}` was written as `{base}`, from which it does not derive in \
+             this program: declare the base again"
+        )))
+    }
+
+    /// Decodes a reference to objects in this table, without checking their classes.
+    fn reference(&mut self, table: u16) -> Result<Ref<()>, Damaged> {
+        let tag = self.reader.u8()?;
+        if tag != 3 {
+            return self.item(tag, Some(table)).map(Ref::to);
+        }
+        let count = self.reader.count(1)?;
+        let mut items = Vec::new();
+        for _ in 0..count {
+            let tag = self.reader.u8()?;
+            items.push(self.item(tag, Some(table))?);
+        }
+        Ok(Ref::of(Target::many(items)))
+    }
+
+    /// Decodes the reference to the root object of a state, and returns its id.
+    pub(crate) fn root(&mut self) -> Result<Option<u64>, Damaged> {
+        match self.reader.u8()? {
+            0 => Ok(None),
+            1 => {
+                let id = self.reader.varint()?;
+                self.resolve_id(id, None).map(|_| Some(id))
+            }
+            _ => Err(Damaged::new("the root is not an object")),
+        }
+    }
+
+    /// Skips a reference that no attribute will store. In a surplus attribute, it may refer to
+    /// servers of unknown classes.
+    pub(crate) fn skip_reference(&mut self) -> Result<(), Damaged> {
+        let (count, mut tag) = match self.reader.u8()? {
+            3 => (self.reader.count(1)?, None),
+            tag => (1, Some(tag)),
+        };
+        for _ in 0..count {
+            match tag.take().map_or_else(|| self.reader.u8(), Ok)? {
+                2 if self.is_defined && self.skips() => {
+                    self.reader.u64()?;
+                    self.definition()?;
+                }
+                tag => _ = self.item(tag, None)?,
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether this decodes a state in which surplus attributes have been skipped.
+    fn skips(&self) -> bool {
+        self.copies.is_none() && self.heap.skipped.has_any()
+    }
+
+    /// Decodes one target of a reference. Without a table, an unplaced object stays so, and yields null.
+    fn item(&mut self, tag: u8, table: Option<u16>) -> Result<Item, Damaged> {
+        match tag {
+            0 => Ok(Item::Null),
+            1 => {
+                let name = self.reader.varint()?;
+                let handle = match self.copies {
+                    Some(_) => self.resolve_copy(name, table)?,
+                    None => self.resolve_id(name, table)?,
+                };
+                Ok(handle.map_or(Item::Null, Item::Local))
+            }
+            2 => {
+                let id = ServerId(self.reader.u64()?);
+                let class = match self.definition()? {
+                    Some(definition) => definition.number()?,
+                    None => u32::try_from(self.reader.varint()?).unwrap_or(u32::MAX),
+                };
+                if self.heap.class_at(class).is_none() {
+                    return Err(Damaged::new("a server of an unknown class"));
+                }
+                // A state must keep the form that its writer has, whether or not a method has run here.
+                Ok(
+                    match self.copies.as_ref().and_then(|_| self.heap.served()) {
+                        Some((root, own)) if own.id == id => Item::Local(root),
+                        Some(_) | None => Item::Server(Server { id, class }),
+                    },
+                )
+            }
+            _ => Err(Damaged::new("a reference of an unknown kind")),
+        }
+    }
+
+    fn resolve_id(&mut self, id: u64, table: Option<u16>) -> Result<Option<Handle>, Damaged> {
+        if let Some(handle) = self.heap.object_with_id(id) {
+            return Ok(Some(handle));
+        }
+        let is_known = match table {
+            Some(_) => self.unplaced.remove(&id),
+            None => !self.unplaced.insert(id),
+        };
+        self.pending_objects += usize::from(!is_known);
+        table.map(|table| self.heap.reserve(id, table)).transpose()
+    }
+
+    fn resolve_copy(&mut self, name: u64, table: Option<u16>) -> Result<Option<Handle>, Damaged> {
+        let unordered = || Damaged::new("objects are not numbered in order");
+        let copies = self.copies.as_mut().ok_or_else(unordered)?;
+        let position = usize::try_from(name).unwrap_or(usize::MAX);
+        // Each object that is still to be decoded needs at least one byte of the remaining input.
+        let waiting = copies.named.len().saturating_sub(copies.begun);
+        if position == copies.named.len() && waiting <= self.reader.remaining() {
+            copies.named.push((self.heap.allocator.new_id(), None));
+        }
+        let (id, handle) = copies.named.get_mut(position).ok_or_else(unordered)?;
+        if handle.is_none() {
+            *handle = table.map(|table| self.heap.allocator.place(*id, table));
+        }
+        Ok(*handle)
+    }
+
+    /// Decodes the objects that the values refer to, and checks that the input is used up.
+    ///
+    /// # Errors
+    /// [`Damaged`] if an object is missing or bytes are left over.
+    pub(crate) fn finish(mut self) -> Result<(), Damaged> {
+        while let Some(position) = self.next_copy() {
+            let object = self.object()?;
+            let handle = self.resolve_copy(position, Some(object.info().table))?;
+            self.store(handle, object)?;
+        }
+        while self.copies.is_none() && self.reader.remaining() > 0 {
+            let id = self.reader.varint()?;
+            let handle = self.heap.object_with_id(id);
+            let is_pending = match handle {
+                Some(handle) => self.pending_objects > 0 && self.heap.object(handle).is_none(),
+                None => self.unplaced.contains(&id),
+            };
+            if !is_pending {
+                return Err(Damaged::new("an encoded object is not referenced"));
+            }
+            self.pending_objects -= 1;
+            let object = self.object()?;
+            let handle = match handle {
+                Some(_) => handle,
+                None => self.resolve_id(id, Some(object.info().table))?,
+            };
+            self.store(handle, object)?;
+        }
+        if self.pending_objects > 0 {
+            return Err(Damaged::new("a referenced object is missing"));
+        }
+        for &(handle, class) in &self.expected {
+            if let Some(object) = self.heap.object(handle) {
+                self.check_class(object, class)?;
+            }
+        }
+        Ok(self.reader.finish()?)
+    }
+
+    /// Puts a decoded object into the slot that was reserved for it.
+    fn store(&mut self, handle: Option<Handle>, object: Box<dyn Object>) -> Result<(), Damaged> {
+        let table = self.heap.allocator.existing(object.info().table);
+        if let Some(handle) = handle.filter(|handle| handle.table == table) {
+            self.heap.fill_slot(handle, object);
+            return Ok(());
+        }
+        // A reference that expects a class of another hierarchy has reserved the slot.
+        let id = handle.map(|handle| handle.id);
+        for (_, class) in self.expected.iter().filter(|it| Some(it.0.id) == id) {
+            self.check_class(&*object, *class)?;
+        }
+        Err(Damaged::new(
+            "an object is not of the class of its reference",
+        ))
+    }
+
+    /// Returns the number of the next referenced object to decode, and marks it as started.
+    fn next_copy(&mut self) -> Option<u64> {
+        let copies = self
+            .copies
+            .as_mut()
+            .filter(|it| it.begun < it.named.len())?;
+        copies.begun += 1;
+        Some(copies.begun as u64 - 1)
+    }
+
+    /// The class definitions decoded so far.
+    fn definitions(&mut self) -> &mut Definitions {
+        match &mut self.copies {
+            Some(copies) => &mut copies.definitions,
+            None => &mut self.heap.definitions,
+        }
+    }
+
+    /// Decodes a class definition that replaces the previous one.
+    pub(crate) fn changed_class(&mut self) -> Result<(), Damaged> {
+        let text = self.reader.str()?;
+        let changed = self.definitions().read_changed(text);
+        changed.map_or(Ok(()), |changed| self.reset_class_attributes(&changed))
+    }
+
+    /// Resets the attributes in `begun` to their default values in all objects of `class`.
+    pub(crate) fn reset_class_attributes(
+        &mut self,
+        (class, begun): &(u32, Vec<DefaultAttribute>),
+    ) -> Result<(), Damaged> {
+        if begun.is_empty() {
+            return Ok(());
+        }
+        for handle in self.heap.objects_of(*class) {
+            Heap::lend(self, handle, |this, object| {
+                this.reset_attributes(begun, object)
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Resets the attributes in `begun` to their default values.
+    fn reset_attributes(
+        &mut self,
+        begun: &[DefaultAttribute],
+        object: &mut dyn Object,
+    ) -> Result<(), Damaged> {
+        let mut attributes: Vec<&mut dyn Attribute> = Vec::new();
+        object.all_mut(&mut |attribute| attributes.push(attribute));
+        for (place, bytes) in begun {
+            if let Some(attribute) = attributes.get_mut(*place) {
+                self.with_input(bytes, |from| attribute.decode(from))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Decodes an enumerator, and returns its index in `names`.
+    pub(crate) fn enumerator<'n>(
+        &mut self,
+        mut names: impl Iterator<Item = &'n str>,
+    ) -> Result<usize, Damaged> {
+        let is_bare = self.copies.as_ref().is_some_and(|copies| copies.begun == 0);
+        if !is_bare || !self.is_defined {
+            return Ok(usize::try_from(self.reader.varint()?).unwrap_or(usize::MAX));
+        }
+        let name = self.reader.str()?;
+        let place = names.position(|known| known == name);
+        place.ok_or_else(|| Damaged::unfit(format!("`{name}` is no value of its enumeration here")))
+    }
+
+    /// Decodes the stored class definition of the next object, if it has one.
+    fn definition(&mut self) -> Result<Option<Arc<Definition>>, Damaged> {
+        if self.is_defined {
+            let definitions = match &mut self.copies {
+                Some(copies) => &mut copies.definitions,
+                None => &mut self.heap.definitions,
+            };
+            return definitions.read(&mut self.reader).map(Some);
+        }
+        if self.heap.first.is_empty() {
+            return Ok(None);
+        }
+        let number = usize::try_from(self.reader.varint()?).unwrap_or(usize::MAX);
+        let first = self.heap.first.get(number).cloned();
+        first
+            .map(Some)
+            .ok_or_else(|| Damaged::new("an unknown class"))
+    }
+
+    /// The stored class definition of an edited object, if it has one.
+    pub(crate) fn edited_class(&mut self, id: u64) -> Result<Option<Arc<Definition>>, Damaged> {
+        if self.is_defined {
+            return self.definition();
+        }
+        let object = self.heap.object_with_id(id);
+        let class = object.and_then(|object| Some(self.heap.object(object)?.class_name()));
+        let number = class.and_then(|class| self.heap.class_number(class));
+        let mut first = self.heap.first.iter();
+        Ok(first.find(|first| first.number().ok() == number).cloned())
+    }
+
+    /// Copies an encoded reference to `to` without resolving it.
+    pub(crate) fn copy_reference(&mut self, to: &mut Writer) -> Result<(), Damaged> {
+        let tag = self.reader.u8()?;
+        if tag != 3 {
+            return self.copy_item(tag, to);
+        }
+        let count = self.reader.count(1)?;
+        to.u8(tag);
+        to.length(count);
+        for _ in 0..count {
+            let tag = self.reader.u8()?;
+            self.copy_item(tag, to)?;
+        }
+        Ok(())
+    }
+
+    fn copy_item(&mut self, tag: u8, to: &mut Writer) -> Result<(), Damaged> {
+        to.u8(tag);
+        match tag {
+            0 => {}
+            1 => to.varint(self.reader.varint()?),
+            2 => {
+                to.u64(self.reader.u64()?);
+                let place = self.reader.varint()?;
+                if place > 0 {
+                    to.varint(place);
+                } else {
+                    let text = self.reader.str()?;
+                    let place = self.definitions().define_next(text);
+                    to.length(place);
+                }
+            }
+            _ => return Err(Damaged::new("a reference of an unknown kind")),
+        }
+        Ok(())
+    }
+
+    /// Runs `read` on `bytes` as if they were the next input, sharing this decoder's state.
+    fn with_input<T>(
+        &mut self,
+        bytes: &[u8],
+        read: impl FnOnce(&mut Decoder<'_>) -> Result<T, Damaged>,
+    ) -> Result<T, Damaged> {
+        let mut inner = Decoder {
+            reader: Reader::new(bytes),
+            heap: &mut *self.heap,
+            copies: self.copies.take(),
+            pending_objects: std::mem::take(&mut self.pending_objects),
+            unplaced: std::mem::take(&mut self.unplaced),
+            is_defined: self.is_defined,
+            expected: std::mem::take(&mut self.expected),
+        };
+        let result = read(&mut inner);
+        (self.copies, self.pending_objects) = (inner.copies, inner.pending_objects);
+        (self.expected, self.unplaced) = (inner.expected, inner.unplaced);
+        result
+    }
+
+    /// Decodes one attribute, or an edit of it, that was written with a different class definition.
+    pub(crate) fn convert_attribute(
+        &mut self,
+        reading: &Conversion,
+        place: usize,
+        attributes: &mut [&mut dyn Attribute],
+        is_edit: bool,
+    ) -> Result<(), Damaged> {
+        let missing = || Damaged::new("an attribute that was not defined");
+        let (place, types) = match reading.steps.get(place).ok_or_else(missing)? {
+            Step::Dropped(ty) => return skip_value(ty, is_edit, self),
+            Step::Taken(place) => (*place, None),
+            Step::Converted(place, types) => (*place, Some(types)),
+        };
+        let attribute = attributes.get_mut(place).ok_or_else(missing)?;
+        let mut take = |from: &mut Decoder<'_>| {
+            if is_edit {
+                attribute.edit(from)
+            } else {
+                attribute.decode(from)
+            }
+        };
+        match types {
+            None => take(self),
+            Some(types) => {
+                let bytes = converted(types, is_edit, self)?;
+                self.with_input(&bytes, take)
+            }
+        }
+    }
+
+    /// Decodes an object that was written with a different class definition.
+    fn converted_object(
+        &mut self,
+        reading: &Conversion,
+        object: &mut dyn Object,
+    ) -> Result<(), Damaged> {
+        let mut attributes: Vec<&mut dyn Attribute> = Vec::new();
+        object.all_mut(&mut |attribute| attributes.push(attribute));
+        for place in 0..reading.steps.len() {
+            self.convert_attribute(reading, place, &mut attributes, false)?;
+        }
+        // For a state, `Heap::review` adds the warnings later, since the rest of the log may still
+        // change these objects.
+        if self.copies.is_some() {
+            let warnings = reading.warnings.iter();
+            warnings.for_each(|warning| self.heap.warnings.add(warning));
+        }
+        self.reset_attributes(&reading.new, object)
+    }
+
+    fn object(&mut self) -> Result<Box<dyn Object>, Damaged> {
+        let definition = self.definition()?;
+        if let Some(types) = definition.as_ref().and_then(|it| it.foreign())
+            && self.skips()
+        {
+            types
+                .iter()
+                .try_for_each(|ty| skip_value(ty, false, self))?;
+            return Ok(Box::new(UnknownObject(definition)));
+        }
+        let class = match &definition {
+            Some(definition) => u64::from(definition.number()?),
+            None => self.reader.varint()?,
+        };
+        let unknown = || Damaged::new("an object of an unknown class");
+        let mut object = self.heap.blank(class).ok_or_else(unknown)?;
+        if let Some(definition) = &definition
+            && let Some(reading) = definition.reading()?
+        {
+            self.heap.skipped.note(definition)?;
+            self.converted_object(reading, &mut *object)?;
+            return Ok(object);
+        }
+        let mut result = Ok(());
+        object.all_mut(&mut |attribute| {
+            if result.is_ok() {
+                result = attribute.decode(self);
+            }
+        });
+        result.map(|()| object)
+    }
+}

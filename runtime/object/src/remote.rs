@@ -1,0 +1,110 @@
+//! Calls from generated code to servers.
+//!
+//! Arguments and replies are copied. A client error becomes an exception at the caller's source
+//! location.
+
+mod future;
+mod servers;
+
+pub use future::{Future, Futures, accept, accept_within, invoke, or_timeout, result};
+pub use servers::{ServerOptions, delete, find_server, start_server};
+pub use servers::{running_server, start_encoded};
+
+use super::call::{Arguments, decode_reply, encode_arguments};
+use super::class::{Class, ClassInfo};
+use super::context::Context;
+use super::exception::{Outcome, Predefined, Raised};
+use super::parameters::append_names;
+use super::reference::{Ref, Server};
+use super::value::Value;
+use super::{checked_arguments, observe};
+use cmsl_client::CallError;
+use cmsl_client::world::Target;
+
+/// Converts a client error into an exception.
+#[track_caller]
+pub fn raise_call_error<T>(result: Result<T, CallError>) -> Outcome<T> {
+    match result {
+        Ok(value) => Ok(value),
+        Err(error) => Err(match exception_for(&error) {
+            Some(kind) => Raised::predefined(kind, error.to_string()),
+            None => Raised::stopped(),
+        }),
+    }
+}
+
+/// Returns the exception that a client error raises, or `None` if it aborts the method.
+pub(crate) fn exception_for(error: &CallError) -> Option<Predefined> {
+    Some(match error {
+        CallError::Stopped | CallError::Diverged => return None,
+        CallError::ResourceExhausted(_) | CallError::Invalid(_) => Predefined::ResourceExhausted,
+        CallError::Reentrant(_) => Predefined::ReentrantCall,
+        CallError::OutcomeUnknown { .. } => Predefined::OutcomeUnknown,
+        _ => Predefined::ServerFailed,
+    })
+}
+
+/// Encodes the arguments of a call to a server of this class, followed by the parameter names.
+#[track_caller]
+pub(crate) fn encode_call(
+    class: Option<&ClassInfo>,
+    number: u64,
+    arguments: &impl Arguments,
+    cx: &Context,
+) -> Outcome<Vec<u8>> {
+    let mut encoded = encode_arguments(arguments, cx);
+    if !cx.is_legacy_call {
+        encoded = checked_arguments(class, number, encoded);
+        if let Ok(bytes) = &mut encoded {
+            append_names(bytes, class, number);
+        }
+    }
+    // Not `map_err`: a closure would lose the caller's location.
+    match encoded {
+        Ok(bytes) => Ok(bytes),
+        Err(why) => Err(Raised::resource_exhausted(why)),
+    }
+}
+
+/// Calls method `number` of a server and waits for the reply.
+///
+/// # Errors
+/// The exception that the method raised, `server_failed` or `reentrant_call`.
+#[track_caller]
+pub fn call<T: Value>(
+    server: Server,
+    number: u64,
+    arguments: impl Arguments,
+    cx: &mut Context,
+) -> Outcome<T> {
+    let class = cx.heap().class_at(server.class);
+    let mut encoded = encode_call(class, number, &arguments, cx)?;
+    let target = Target::Call(server.id);
+    let call = observe::send(target, (class, number), (&arguments, &mut encoded), cx);
+    let reply = cx.connector()?.with(|client| {
+        let ticket = client.invoke(server.id, number, &encoded)?;
+        let reply = client.reply(ticket);
+        client.forget(ticket);
+        reply
+    });
+    observe::answered(call, &reply);
+    let reply = raise_call_error(reply)?;
+    decode_reply(&reply.body, cx)
+}
+
+/// Like [`call`], for a reference that Rust code holds.
+///
+/// # Errors
+/// As [`call`], or `null_reference` if the reference is not one to a server.
+#[track_caller]
+pub fn call_at<T: Value>(
+    server: &Ref<impl Class>,
+    number: u64,
+    arguments: impl Arguments,
+    cx: &mut Context,
+) -> Outcome<T> {
+    match server.server()? {
+        Some(server) => call(server, number, arguments, cx),
+        None => Err(Raised::null()),
+    }
+}

@@ -1,0 +1,287 @@
+//! Creates, finds and deletes servers.
+
+use super::{encode_call, raise_call_error};
+use crate::call::{Arguments, decode_reply};
+use crate::class::{Class, ClassInfo};
+use crate::context::Context;
+use crate::exception::{Outcome, Predefined, Raised};
+use crate::reference::{Item, Ref, Server};
+use crate::value::{List, Text};
+use crate::{ARGUMENT_BYTES_MAX, Host, arguments_too_large, method_name, observe};
+use cmsl_base::identity::ServerId;
+use cmsl_client::call::directory::{Reads, Replication};
+use cmsl_client::world::{self, Observation, Target};
+use cmsl_client::{CallError, Client, Model, ServerSpec};
+
+/// The properties of a `server` expression.
+#[derive(Debug, Clone)]
+pub struct ServerOptions {
+    /// `server C[size]`
+    pub size: Option<i64>,
+    /// `replicas (n)`
+    pub replicas: i64,
+    /// `tolerance (t)`
+    pub tolerance: i64,
+    /// `model`
+    pub model: Model,
+    /// `hosts (…)`, in order of preference. Each argument is a list.
+    pub hosts: Vec<List<Host>>,
+    /// `disjoint`
+    pub disjoint: bool,
+    /// `priority (p)`
+    pub priority: i64,
+    /// `protocol`
+    pub protocol: Replication,
+    /// `reads`
+    pub reads: Reads,
+    /// `name ("…")`
+    pub name: Option<Text>,
+    /// `durable`. `None` means off under the model `correct`, and on otherwise.
+    pub durable: Option<bool>,
+}
+
+impl Default for ServerOptions {
+    fn default() -> ServerOptions {
+        ServerOptions {
+            size: None,
+            replicas: 1,
+            tolerance: 0,
+            model: Model::Correct,
+            hosts: Vec::new(),
+            disjoint: false,
+            priority: 0,
+            protocol: Replication::default(),
+            reads: Reads::default(),
+            name: None,
+            durable: None,
+        }
+    }
+}
+
+/// `server C (arguments) options`: returns once the new servers accept calls.
+///
+/// # Errors
+/// `resource_exhausted` if there are too few hosts, the constructor's exception, or
+/// `server_failed`.
+#[track_caller]
+pub fn start_server<T: Class, A: Arguments>(
+    constructor: u64,
+    arguments: A,
+    options: ServerOptions,
+    cx: &mut Context,
+) -> Outcome<Ref<T>> {
+    let class = Some(&T::INFO);
+    let mut encoded = encode_call(class, constructor, &arguments, cx)?;
+    let arguments = (&arguments, &mut encoded);
+    let call = observe::send(Target::Creation, (class, constructor), arguments, cx);
+    let created = start_encoded((constructor, &encoded), options, Client::create, cx);
+    observe::created(call, created.as_ref().err(), cx);
+    created
+}
+
+/// The client method that creates the servers.
+pub(crate) type Create = fn(&mut Client, &ServerSpec) -> Result<Vec<ServerId>, CallError>;
+
+/// Like `start_server`, with arguments that are already encoded.
+#[track_caller]
+pub fn start_encoded<T: Class>(
+    constructor: (u64, &[u8]),
+    options: ServerOptions,
+    create: Create,
+    cx: &mut Context,
+) -> Outcome<Ref<T>> {
+    Ok(start_class(&T::INFO, constructor, options, create, cx)?.retyped())
+}
+
+#[track_caller]
+fn start_class(
+    info: &ClassInfo,
+    (constructor, arguments): (u64, &[u8]),
+    options: ServerOptions,
+    create: Create,
+    cx: &mut Context,
+) -> Outcome<Ref<()>> {
+    if arguments.len() > ARGUMENT_BYTES_MAX && !cx.is_legacy_call {
+        let why = arguments_too_large(
+            info.name,
+            method_name(info.calls, constructor),
+            arguments.len(),
+        );
+        return Err(Raised::resource_exhausted(why));
+    }
+    let args = [&constructor.to_le_bytes(), arguments].concat();
+    let hosts = options.hosts.iter().flat_map(List::iter);
+    let durable_by_model = options.model != Model::Correct;
+    let spec = ServerSpec {
+        class: info.stored_name().to_owned(),
+        args,
+        count: size(options.size)?,
+        replicas: property("replicas", options.replicas, 1)?,
+        tolerance: property("tolerance", options.tolerance, 0)?,
+        model: options.model,
+        hosts: hosts.map(|host| host.id).collect(),
+        protocol: options.protocol,
+        reads: options.reads,
+        disjoint: options.disjoint,
+        priority: priority(options.priority)?,
+        name: options.name.map(|name| name.to_string()),
+        durable: options.durable.unwrap_or(durable_by_model),
+    };
+    if spec.count == 0 {
+        return Ok(Ref::group(Vec::new()));
+    }
+    let class = class_number(info.name, cx)?;
+    let connector = cx.connector()?.clone();
+    match connector.with(|client| create(client, &spec)) {
+        Err(CallError::Raised(body)) => {
+            decode_reply::<()>(&body, cx)?;
+            Err(Raised::server_failed(
+                "the constructor raised nothing that can be read",
+            ))
+        }
+        other => {
+            let servers = raise_call_error(other)?.into_iter();
+            let item = |id| Item::Server(Server { id, class });
+            Ok(Ref::group(servers.map(item).collect()))
+        }
+    }
+}
+
+/// Validates the size in `server C [size]`.
+#[track_caller]
+fn size(size: Option<i64>) -> Outcome<u32> {
+    let size = size.unwrap_or(1);
+    match u32::try_from(size) {
+        Ok(0) | Err(_) => Err(Raised::no_objects(size)),
+        Ok(size) => Ok(size),
+    }
+}
+
+#[track_caller]
+fn priority(value: i64) -> Outcome<i32> {
+    match i32::try_from(value) {
+        Ok(priority) => Ok(priority),
+        Err(_) => Err(impossible("priority", value)),
+    }
+}
+
+/// Validates a count such as `replicas (n)`, which must be at least `least`.
+#[track_caller]
+fn property(name: &str, value: i64, least: u32) -> Outcome<u32> {
+    match u32::try_from(value) {
+        Ok(count) if count >= least => Ok(count),
+        _ => Err(impossible(name, value)),
+    }
+}
+
+#[track_caller]
+fn impossible(name: &str, value: i64) -> Raised {
+    let message = format!("`{name} ({value})` is impossible");
+    Raised::predefined(Predefined::ArithmeticError, message)
+}
+
+/// `find<C> (name)`
+///
+/// # Errors
+/// `no_such_element` if no server of the class has this name.
+#[track_caller]
+pub fn find_server<T: Class>(name: &Text, cx: &mut Context) -> Outcome<Ref<T>> {
+    match running_server(name, cx)? {
+        Some(server) => Ok(server),
+        None => Err(Raised::no_such_element(format!(
+            "no {} is named \"{name}\"",
+            T::INFO.name
+        ))),
+    }
+}
+
+/// Like `find_server`, but returns `None` if there is no such server.
+#[track_caller]
+pub fn running_server<T: Class>(name: &Text, cx: &mut Context) -> Outcome<Option<Ref<T>>> {
+    let classes = searched_classes(T::INFO.name, ClassInfo::derives_from::<T>, cx);
+    let found = raise_call_error(cx.connector()?.with(|client| client.find(&classes, name)))?;
+    let Some((class, id)) = found else {
+        return Ok(None);
+    };
+    let Some(class) = classes
+        .get(class)
+        .and_then(|class| cx.heap().class_number(class))
+    else {
+        return Err(Raised::server_failed(
+            "the directory answers with another class",
+        ));
+    };
+    Ok(Some(match cx.heap().served() {
+        Some((root, own)) if own.id == id => Ref::local(root),
+        Some(_) | None => Ref::running(Server { id, class }),
+    }))
+}
+
+/// Returns the class names that `find<T>` searches, in order.
+fn searched_classes(
+    name: &str,
+    is_derived: fn(&ClassInfo) -> bool,
+    cx: &Context,
+) -> Vec<&'static str> {
+    let derived = cx.classes().iter().filter(|class| is_derived(class));
+    let mut classes: Vec<&ClassInfo> = derived.collect();
+    // The journal stores a digest of this request, and a replay must match it. Versions of a
+    // program that differ only in the order of their declarations count as the same code, so the
+    // request must not depend on that order. Calls logged by release 0.2.0 keep the declaration
+    // order, because their digests were computed with it.
+    if !cx.is_legacy_call {
+        classes.sort_by_key(|class| class.stored_name());
+    }
+    // A server of class `T` itself takes precedence over servers of derived classes.
+    classes.sort_by_key(|class| class.name != name);
+    classes.into_iter().flat_map(ClassInfo::names).collect()
+}
+
+#[track_caller]
+fn class_number(name: &str, cx: &Context) -> Outcome<u32> {
+    match cx.heap().class_number(name) {
+        Some(number) => Ok(number),
+        None => Err(Raised::server_failed(format!(
+            "class {name} is not registered"
+        ))),
+    }
+}
+
+/// `delete s`: stops the servers that the reference points to. A reference to the running server's
+/// own root object counts as that server. Other local objects are ignored.
+///
+/// # Errors
+/// `null_reference`, `server_failed`.
+#[track_caller]
+pub fn delete<T>(reference: &Ref<T>, cx: &mut Context) -> Outcome<()> {
+    delete_servers(&reference.retyped(), cx)
+}
+
+#[track_caller]
+fn delete_servers(reference: &Ref<()>, cx: &mut Context) -> Outcome<()> {
+    if reference.is_null() {
+        return Err(Raised::null());
+    }
+    let own = cx.heap().served();
+    let servers: Vec<ServerId> = reference
+        .items()
+        .filter_map(|item| match item {
+            Item::Server(server) => Some(server.id),
+            Item::Local(handle) => {
+                let own = own.filter(|(root, _)| root.id == handle.id);
+                own.map(|(_, server)| server.id)
+            }
+            Item::Null => None,
+        })
+        .collect();
+    if servers.is_empty() {
+        return Ok(());
+    }
+    for server in &servers {
+        world::observe(|| Observation::Deleted(*server));
+    }
+    raise_call_error(cx.connector()?.with(|client| client.delete(&servers)))
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,662 @@
+//! The implementation of [`Service`], the interface through which the kernel drives a server's
+//! state, for generated server classes.
+//!
+//! The first call to a server without state is a constructor, whose object becomes the root of the
+//! state. Each call runs as one transaction: it either completes and produces a delta, or raises an
+//! exception and changes nothing. A call may carry a *request id*, an idempotency key under which
+//! its reply is stored for retries.
+
+mod second_copy;
+mod waiting;
+
+pub use second_copy::keep_second_copies;
+
+use super::agenda::{self, Agenda, Agendas, Change, Pending, split_changes};
+use super::call::{Answer, Call, encode_raised, misread};
+use super::cells::{CellAccess, CellAttributes};
+use super::class::ClassInfo;
+use super::context::Code;
+use super::definition::{Classes, Definitions};
+use super::exception::{Cause, Outcome, Predefined, Raised};
+use super::graph::MESSAGE_BYTES_MAX;
+use super::header::{Header, Headers};
+use super::heap::{Garbage, Heap, Marking, NoDelta, Retention, Writes};
+use super::observe::{self, Executions};
+use super::parameters::{self, Names};
+use super::refusal::{exhausted_without_position, named, stopped, too_large};
+use super::replies::{Replies, Reply, ReplyUsage};
+use super::rules;
+use super::served::{Dispatch, NewDispatch};
+use super::unknown::convert_escaping;
+use super::{
+    Damaged, EFFECT_BYTES_MAX, Environment, Execution, Executors, Frozen, Service, Summary,
+    Surplus, Verdict,
+};
+use crate::limits::{self, Exceeded};
+use cmsl_base::identity::CONTAINMENT_VERSION;
+use cmsl_base::wire::Wire;
+use cmsl_client::call::{RESET_CLOCK, ROLL_BACK, SET_REQUEST_IDS, is_read_only, read_only};
+use second_copy::SecondCopy;
+use std::sync::Arc;
+
+/// The origin of a call.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Caller {
+    Client,
+    /// A client whose call must not overtake the waiting calls.
+    Behind,
+    Timer,
+}
+
+/// One replica of a server.
+pub(crate) struct Replica {
+    class: &'static ClassInfo,
+    code: &'static Code,
+    cells: CellAttributes,
+    dispatch: Box<dyn Dispatch>,
+    new_dispatch: NewDispatch,
+    replies: Replies,
+    agendas: Agendas,
+    headers: Headers,
+    executions: Executions,
+    /// Whether the latest call was refused before its method started.
+    has_refused: bool,
+    has_survived_interrupt: bool,
+    /// The invariants and inverse relations of the classes that the state can hold.
+    rules: String,
+    /// Whether no delta or snapshot has changed the state since the last `review`.
+    is_reviewed: bool,
+    ignores_surplus: bool,
+    writes: Writes,
+    second_copy: Option<SecondCopy>,
+}
+
+impl Replica {
+    /// Creates a replica without state.
+    pub(crate) fn boxed(
+        (class, code): (&'static ClassInfo, &'static Code),
+        cells: CellAttributes,
+        new_dispatch: NewDispatch,
+    ) -> Box<dyn Service> {
+        Box::new(Self::new((class, code), cells, new_dispatch))
+    }
+
+    fn new(
+        (class, code): (&'static ClassInfo, &'static Code),
+        cells: CellAttributes,
+        new_dispatch: NewDispatch,
+    ) -> Self {
+        Replica {
+            class,
+            code,
+            cells,
+            dispatch: new_dispatch(code, Classes::of(code.classes)),
+            new_dispatch,
+            replies: Replies::default(),
+            agendas: Agendas::default(),
+            headers: Headers::default(),
+            executions: Executions::default(),
+            has_refused: false,
+            has_survived_interrupt: false,
+            rules: rules::of(class, code.classes),
+            is_reviewed: true,
+            ignores_surplus: false,
+            writes: Writes::Compared,
+            second_copy: None,
+        }
+    }
+
+    fn heap(&self) -> &Heap {
+        self.dispatch.context().heap()
+    }
+
+    fn heap_mut(&mut self) -> &mut Heap {
+        self.dispatch.context_mut().heap_mut()
+    }
+
+    /// Returns a dispatcher with an empty heap that decodes data like this replica's.
+    fn blank_dispatch(&self) -> Box<dyn Dispatch> {
+        let mut blank = (self.new_dispatch)(self.code, Arc::clone(&self.heap().classes));
+        blank.context_mut().heap_mut().read_like(self.heap());
+        blank
+    }
+
+    fn frozen(&self) -> Frozen {
+        let committed = self.heap().committed();
+        let replies = self.replies.committed();
+        let (header, agenda) = (self.headers.committed(), self.agendas.committed());
+        Box::new(move || {
+            committed.snapshot(agenda::append(
+                agenda.as_deref(),
+                replies.append_to(header.prefix()),
+            ))
+        })
+    }
+
+    /// Returns the called method as `class::method`, or only the class if it has no such method.
+    fn name_of(&self, call: &Call<'_>, environment: &Environment) -> String {
+        let mut calls = environment.calls.iter();
+        match calls.find(|(_, known)| read_only(*known) == read_only(call.number)) {
+            Some((method, _)) => format!("{}::{method}", self.class.name),
+            None => self.class.name.to_owned(),
+        }
+    }
+
+    /// Executes a call of the kernel itself, or one of the program.
+    fn execute_any(&mut self, call: &[u8], environment: &Environment) -> Execution {
+        let method = call
+            .first_chunk()
+            .map_or(0, |bytes| u64::from_le_bytes(*bytes));
+        if method == RESET_CLOCK {
+            self.heap_mut().push_empty_record();
+            self.replies.push(None);
+            let reset = self.headers.reset_time(environment);
+            let reset = reset.map(|(bound, delta)| (bound.to_le_bytes().to_vec(), delta));
+            let (reply, delta) = reset.unwrap_or_default();
+            return Execution {
+                delta,
+                reply,
+                verdict: Verdict::Completed,
+            };
+        }
+        if method == SET_REQUEST_IDS {
+            self.heap_mut().push_empty_record();
+            self.headers.applied(None);
+            return self.replies.set_budget(call);
+        }
+        let mut execution = match self.surplus() {
+            _ if method == ROLL_BACK => {
+                self.roll_back(call.get(size_of::<u64>()..).unwrap_or_default())
+            }
+            Some(surplus) => self.without_effect(&surplus.reason),
+            None => self.execute_once(call, environment),
+        };
+        let latest = self.dispatch.context_mut().take_latest_time();
+        self.headers.executed(
+            &mut execution.delta,
+            latest,
+            is_read_only(method),
+            environment,
+        );
+        execution
+    }
+
+    /// Executes a `ROLL_BACK` call. It drops the surplus attributes, which a newer version of the
+    /// program stored and this version does not declare, provided that `arguments` lists all of
+    /// them.
+    fn roll_back(&mut self, arguments: &[u8]) -> Execution {
+        let listed = Vec::<String>::from_bytes(arguments).unwrap_or_default();
+        let is_listed = |it: Surplus| it.attributes.iter().all(|one| listed.contains(one));
+        if !self.surplus().is_none_or(is_listed) {
+            return self.without_effect("it has other attributes to drop");
+        }
+        match self
+            .dispatch
+            .context_mut()
+            .heap_mut()
+            .drop_surplus(&self.rules)
+        {
+            Ok(delta) => {
+                self.replies.push(None);
+                Execution {
+                    delta,
+                    reply: Vec::new(),
+                    verdict: Verdict::Completed,
+                }
+            }
+            Err(NoDelta::Other(why)) => self.without_effect(&why),
+            Err(NoDelta::TooLarge) => self.without_effect("its classes are too large"),
+        }
+    }
+
+    /// Returns an execution that raises `server_failed` without running a method.
+    fn without_effect(&mut self, why: &str) -> Execution {
+        self.heap_mut().push_empty_record();
+        self.replies.push(None);
+        Execution {
+            delta: Vec::new(),
+            reply: super::raised(why),
+            verdict: Verdict::Raised,
+        }
+    }
+
+    /// Runs a call, unless its request id already has a stored reply.
+    fn execute_once(&mut self, call: &[u8], environment: &Environment) -> Execution {
+        let (whole, (call, names)) = (call, parameters::split(call));
+        let add_reply = if names.is_some() {
+            Reply::add_to
+        } else {
+            Reply::add_legacy
+        };
+        let id = (environment.request_id).map(|id| (id, parameters::fingerprint(whole)));
+        if let Some(repeated) = id.and_then(|(id, hash)| self.stored_reply(id, hash)) {
+            self.heap_mut().push_empty_record();
+            self.replies.push(None);
+            return repeated;
+        }
+        let mut execution = self.command(whole, environment);
+        // A refusal does not use up the request id, because another version of the program may
+        // accept the call later.
+        let id = id.filter(|_| !self.has_refused);
+        let mut reply = id.map(|id| add_reply(&mut execution, id));
+        let bytes = execution.delta.len() + execution.reply.len();
+        if let Some(id) = id
+            && bytes > EFFECT_BYTES_MAX
+        {
+            // The result is too large, so an exception replaces it. That exception is stored under
+            // the request id, because the method may have called other servers and a retry must not
+            // run it again.
+            for _ in 0..=self.agendas.earlier_records() {
+                self.heap_mut().undo_newest();
+            }
+            self.agendas.abandon();
+            self.heap_mut().push_empty_record();
+            execution = Execution {
+                delta: Vec::new(),
+                reply: too_large(call, bytes, environment),
+                verdict: Verdict::Raised,
+            };
+            reply = Some(add_reply(&mut execution, id));
+        }
+        self.replies.push(reply);
+        execution
+    }
+
+    /// Returns the reply stored under a request id. A waiting call that was withdrawn does not use up its id.
+    fn stored_reply(&self, id: u128, call: u64) -> Option<Execution> {
+        let is_revoked = |reply: &[u8]| self.agendas.live().is_some_and(|it| it.is_revoked(reply));
+        self.replies
+            .repeated(id, call)
+            .filter(|stored| !is_revoked(&stored.reply))
+    }
+
+    /// Runs a call as one transaction, which pushes an undo record in the heap. Returns `None`, and pushes
+    /// none, if the call must wait.
+    fn attempt(
+        &mut self,
+        call: &[u8],
+        caller: Caller,
+        environment: &Environment,
+    ) -> Option<Execution> {
+        let (call, names) = parameters::split(call);
+        let cx = self.dispatch.context_mut();
+        cx.timers = self
+            .agendas
+            .live()
+            .map_or_else(Pending::default, |it| Pending::after(it));
+        cx.is_legacy_call = names.is_none();
+        let writes = names.map_or(Writes::Logged, |_| self.writes);
+        cx.heap_mut().retention = retention(environment);
+        cx.heap_mut().start(names.map(|_| &*self.rules), writes);
+        let outcome = limits::within(environment.limits, || {
+            if names.is_none() {
+                limits::count_as_legacy();
+            }
+            self.run(call, (names, caller), environment)
+        });
+        if matches!(&outcome, Ok(Ok(Answer(reply))) if reply.is_empty()) {
+            self.heap_mut().abandon();
+            self.heap_mut().undo_newest();
+            return None;
+        }
+        let outcome = outcome
+            .unwrap_or_else(|exceeded| Err(stopped(self.class.name, exceeded, call, environment)))
+            .and_then(|answer| {
+                let delta = self.heap_mut().complete();
+                // On failure, `complete` has rolled back. The empty record is pushed below.
+                delta.map(|delta| (answer, delta)).map_err(|why| match why {
+                    NoDelta::TooLarge => {
+                        let exceeded = Exceeded::Changes(MESSAGE_BYTES_MAX);
+                        stopped(self.class.name, exceeded, call, environment)
+                    }
+                    NoDelta::Other(why) => exhausted_without_position(why),
+                })
+            });
+        if let Ok((_, delta)) = &outcome {
+            self.check_transaction(delta);
+        }
+        Some(match outcome {
+            Ok((Answer(reply), delta)) => Execution {
+                delta,
+                reply,
+                verdict: Verdict::Completed,
+            },
+            Err(raised) => {
+                let raised = named(self.class.name, raised, call, environment);
+                let raised = convert_escaping(raised, self.dispatch.context());
+                observe::raised(&raised, self.dispatch.context());
+                let reply = encode_raised(&raised, self.dispatch.context());
+                self.heap_mut().abandon();
+                let verdict = match raised.cause() {
+                    Cause::Predefined(Predefined::PreconditionFailed, _) => {
+                        Verdict::PreconditionFailed
+                    }
+                    _ => Verdict::Raised,
+                };
+                Execution {
+                    delta: Vec::new(),
+                    reply,
+                    verdict,
+                }
+            }
+        })
+    }
+
+    fn run(
+        &mut self,
+        call: &[u8],
+        (names, caller): (Option<Names<'_>>, Caller),
+        environment: &Environment,
+    ) -> Outcome<Answer> {
+        self.has_refused = false;
+        let Some(mut call) = Call::parse(call) else {
+            return Err(Raised::server_failed("an empty call"));
+        };
+        call.is_behind = caller == Caller::Behind;
+        if let Some(parameter) = names.and_then(|names| names.moved(self.class, call.number)) {
+            let why = format!(
+                "parameter `{parameter}` of `{}` has another position in the caller's program",
+                self.name_of(&call, environment)
+            );
+            self.refuse(&why);
+            return Err(misread(&why));
+        }
+        let (answer, call) = match self.heap().root() {
+            Some(root) => {
+                let answer = self.dispatch.serve(root, &call, caller);
+                match call.with_read_only_flipped() {
+                    Some(call) => (self.dispatch.serve(root, &call, caller), call),
+                    None => (answer, call),
+                }
+            }
+            None => (self.construct(&call), call),
+        };
+        if let Some(why) = call.refusal() {
+            self.refuse(&format!("`{}`: {why}", self.name_of(&call, environment)));
+        }
+        answer
+    }
+
+    fn construct(&mut self, call: &Call<'_>) -> Outcome<Answer> {
+        let class = self.class.name;
+        self.heap_mut().expect_root(class);
+        let root = self.dispatch.construct(call)?;
+        self.heap_mut().set_root(root);
+        super::call::answer(&(), self.dispatch.context())
+    }
+
+    /// Records that the running call was refused before its method started, and logs a warning.
+    fn refuse(&mut self, why: &str) {
+        self.has_refused = true;
+        let warnings = &mut self.heap_mut().warnings;
+        warnings.add(&format!("a call was refused: {why}"));
+    }
+}
+
+fn retention(environment: &Environment) -> Retention {
+    // If all replicas execute, the outcome must not depend on their number, which they learn at
+    // different times.
+    let all_execute = matches!(environment.timing.executors, Executors::All { .. });
+    match &environment.connector {
+        // Earlier releases kept the results, and may have acknowledged calls that used them.
+        _ if environment
+            .logged_version
+            .is_some_and(|it| it < CONTAINMENT_VERSION) =>
+        {
+            Retention::Results
+        }
+        _ if environment.is_replicated || all_execute => Retention::Nothing,
+        Some(connector) if connector.is_journaled() => Retention::Results,
+        Some(_) | None => Retention::Everything,
+    }
+}
+
+fn unfit_for_register(why: &str) -> Raised {
+    let why =
+        format!("the server has protocol register, but in the program that the hosts run, {why}");
+    Raised::server_failed(why).without_runtime_position()
+}
+
+impl Service for Replica {
+    fn classes(&self) -> Vec<String> {
+        self.heap().class_texts()
+    }
+
+    fn set_legacy_classes(&mut self, classes: &[String]) {
+        self.heap_mut().set_legacy_classes(classes);
+    }
+
+    fn execute(&mut self, call: &[u8], environment: &Environment) -> Execution {
+        let ticks = self.agendas.live().map_or(0, |it| it.ticks());
+        let server = (environment.server, self.class.name, ticks);
+        let (call, running) = Executions::start(call, server, self.dispatch.context());
+        self.has_survived_interrupt = false;
+        let mut execution = self.execute_any(call, environment);
+        self.check_command(&execution.delta);
+        self.agendas.push();
+        self.executions
+            .finish(running, &mut execution, self.dispatch.context());
+        execution
+    }
+
+    fn repeated(&self, request_id: u128, call: u64) -> Option<Execution> {
+        self.stored_reply(request_id, call)
+    }
+
+    fn reply_usage(&self) -> ReplyUsage {
+        self.replies.usage()
+    }
+
+    fn agenda(&self) -> Option<Arc<Agenda>> {
+        self.agendas.committed()
+    }
+
+    fn uncommitted_agendas(&self) -> Vec<Option<Arc<Agenda>>> {
+        self.agendas.uncommitted()
+    }
+
+    fn has_survived_interrupt(&self) -> bool {
+        self.has_survived_interrupt
+    }
+
+    fn commit_copy(&mut self, replies_bytes_max: usize) -> (Vec<u8>, usize) {
+        // The round may still be aborted, so an observer must not learn of a commit.
+        self.executions = Executions::default();
+        while self.replies.has_uncommitted() {
+            self.discard_undo();
+        }
+        let replies = self.replies.trim(replies_bytes_max);
+        let snapshot = self.snapshot();
+        let objects = snapshot.len().saturating_sub(replies);
+        (snapshot, objects)
+    }
+
+    fn time_bound(&self) -> Option<i64> {
+        self.headers.live().time_bound
+    }
+
+    fn time_of_read(&self) -> Option<i64> {
+        self.headers.time_of_read
+    }
+
+    fn last_program(&self) -> Option<u64> {
+        self.headers.live().program
+    }
+
+    fn source_positions(&self) -> Vec<&'static str> {
+        self.dispatch.context().source_positions()
+    }
+
+    fn has_same_classes(&self) -> bool {
+        self.heap().has_same_classes()
+    }
+
+    fn apply(&mut self, delta: &[u8]) -> Result<(), Damaged> {
+        let (delta, execution) = Executions::split(delta);
+        let (header, delta) = Header::split(delta)?;
+        let (reply, delta) = Reply::in_delta(delta)?;
+        let (changes, delta) = split_changes(delta)?;
+        let earlier = changes.iter().filter_map(|change| match change {
+            Change::Objects(delta) => Some(delta.as_slice()),
+            _ => None,
+        });
+        for (applied, delta) in earlier.chain([delta]).enumerate() {
+            if let Err(damaged) = self.heap_mut().apply(delta) {
+                (0..applied).for_each(|_| self.heap_mut().undo_newest());
+                return Err(damaged);
+            }
+            self.is_reviewed &= delta.is_empty();
+        }
+        changes
+            .into_iter()
+            .for_each(|change| self.agendas.change(change));
+        self.agendas.push();
+        self.replies.push(reply);
+        self.headers.applied(header);
+        self.executions.applied(execution);
+        Ok(())
+    }
+
+    fn review(&mut self) -> Result<(), Damaged> {
+        if !self.is_reviewed {
+            self.dispatch.context_mut().heap_mut().review(&self.rules)?;
+            self.is_reviewed = true;
+        }
+        Ok(())
+    }
+
+    fn skip_surplus(&mut self) {
+        self.heap_mut().skipped.is_allowed = true;
+    }
+
+    fn surplus(&self) -> Option<Surplus> {
+        self.heap().surplus().filter(|_| !self.ignores_surplus)
+    }
+
+    fn ignore_surplus(&mut self) {
+        self.skip_surplus();
+        self.ignores_surplus = true;
+    }
+
+    fn cell_attributes(&self) -> CellAttributes {
+        self.cells
+    }
+
+    fn cell_of(
+        &mut self,
+        call: &[u8],
+        environment: &Environment,
+    ) -> Result<CellAccess, Box<Execution>> {
+        let (bytes, _) = parameters::split(observe::without_id(call));
+        self.heap_mut().start(None, Writes::Compared);
+        let access = limits::within(environment.limits, || {
+            let (Some(call), Ok(_)) = (Call::parse(bytes), self.cells) else {
+                let why = self.cells.err().unwrap_or("the call is empty");
+                return Err(unfit_for_register(why));
+            };
+            let access = self.dispatch.cell(&call);
+            call.with_read_only_flipped()
+                .map_or(access, |call| self.dispatch.cell(&call))
+        });
+        let access = access
+            .unwrap_or_else(|exceeded| Err(stopped(self.class.name, exceeded, bytes, environment)))
+            .map_err(|raised| Execution {
+                delta: Vec::new(),
+                reply: encode_raised(
+                    &named(self.class.name, raised, bytes, environment),
+                    self.dispatch.context(),
+                ),
+                verdict: Verdict::Raised,
+            });
+        self.heap_mut().abandon();
+        self.heap_mut().undo_newest();
+        access.map_err(Box::new)
+    }
+
+    fn log_every_write(&mut self) {
+        self.writes = Writes::Logged;
+    }
+
+    fn marking(&mut self) -> Option<Marking> {
+        self.heap_mut().marking()
+    }
+
+    fn collect_soon(&mut self) {
+        self.heap_mut().collect_soon();
+    }
+
+    fn sweep(&mut self, garbage: &mut Garbage) -> Box<dyn Send> {
+        Box::new(self.heap_mut().sweep(garbage))
+    }
+
+    fn take_warnings(&mut self) -> Vec<String> {
+        self.heap_mut().warnings.take()
+    }
+
+    fn undo(&mut self) {
+        (0..self.agendas.undo()).for_each(|_| self.heap_mut().undo_newest());
+        self.replies.undo();
+        self.headers.undo();
+        self.executions.undo();
+    }
+
+    fn discard_undo(&mut self) {
+        (0..self.agendas.discard_undo()).for_each(|_| self.heap_mut().discard_oldest_undo());
+        self.replies.discard_undo();
+        self.headers.discard_undo();
+        self.executions.discard_undo();
+    }
+
+    fn snapshot(&self) -> Vec<u8> {
+        self.freeze()()
+    }
+
+    fn freeze(&self) -> Frozen {
+        self.checked_snapshot(self.frozen())
+    }
+
+    fn restore(&mut self, snapshot: &[u8]) -> Result<(), Damaged> {
+        let (header, snapshot) = Header::split(snapshot)?;
+        let (replies, snapshot) = Replies::in_snapshot(snapshot)?;
+        let (agenda, snapshot) = Agenda::in_snapshot(snapshot)?;
+        let mut restored = self.blank_dispatch();
+        restored.context_mut().heap_mut().load_snapshot(snapshot)?;
+        self.dispatch = restored;
+        self.second_copy = None;
+        self.replies = replies;
+        self.agendas = Agendas::restored(agenda);
+        self.headers = Headers::restored(header.unwrap_or_default());
+        self.executions = Executions::default();
+        self.is_reviewed = false;
+        Ok(())
+    }
+
+    fn hash(&self) -> [u8; 32] {
+        let objects = blake3::hash(&self.heap().committed().objects());
+        let hash = self.replies.committed().hash_with(objects.into());
+        agenda::hash_with(self.agendas.committed().as_deref(), hash)
+    }
+
+    fn summary(&self) -> Option<Summary> {
+        let committed = self.heap().committed();
+        let (replies, agenda) = (self.replies.committed(), self.agendas.committed());
+        Some(Box::new(move || {
+            let mut digest = committed.digest();
+            digest.hash = agenda::hash_with(agenda.as_deref(), replies.hash_with(digest.hash));
+            digest
+        }))
+    }
+
+    fn describe(&self) -> String {
+        // The live state may include uncommitted changes, so encode the committed state and restore
+        // it, as another replica would.
+        let committed = self.heap().committed();
+        let definitions = Some(Definitions::none(&self.heap().classes));
+        let mut copy = self.blank_dispatch();
+        let heap = copy.context_mut().heap_mut();
+        match heap.load(committed.next_id(), &committed.objects(), definitions) {
+            Ok(()) => heap.describe(),
+            Err(damaged) => damaged.to_string(),
+        }
+    }
+}

@@ -1,0 +1,317 @@
+//! A copy-on-write B+ tree whose entries are sorted by key.
+
+use super::{Difference, Entries};
+use crate::value::Key;
+use crate::value::buffer::{Buffer, Element};
+use crate::value::tree::{self, Cursor, Leaf, Leaves, Summary};
+use std::cmp::Ordering;
+
+type Node<K, V> = tree::Node<Buffer<(K, V)>, First<K>>;
+
+/// The first key of a node.
+#[derive(Clone)]
+pub struct First<K>(K);
+
+#[derive(Clone)]
+pub struct Sorted<K: Element, V: Element> {
+    root: Node<K, V>,
+    length: usize,
+}
+
+impl<K: Element, V: Element> Leaf for Buffer<(K, V)> {
+    type Item = (K, V);
+    const WIDTH: usize = 32;
+
+    fn split_off(&mut self, at: usize) -> Self {
+        Buffer::split_off(self, at)
+    }
+
+    fn extend(&mut self, items: &[(K, V)]) {
+        Buffer::extend(self, items);
+    }
+}
+
+impl<K: Element, V: Element> Summary<Buffer<(K, V)>> for First<K> {
+    fn of(node: &Node<K, V>) -> Self {
+        let key = match node {
+            Node::Leaf(entries) => entries.first().map(|(key, _)| key),
+            Node::Branch(children) => children.first().map(|(First(key), _)| key),
+        };
+        Self(key.expect("only the root should be empty").clone())
+    }
+
+    fn count(&self) -> usize {
+        0
+    }
+}
+
+/// Returns the index of the child in which a key belongs.
+#[inline]
+fn route<K: Key, N>(children: &[(First<K>, N)], key: &K) -> usize {
+    let later = children.get(1..).unwrap_or_default();
+    later.partition_point(|(First(first), _)| first.order(key).is_le())
+}
+
+#[inline]
+fn search<K: Key, V>(entries: &[(K, V)], key: &K) -> Result<usize, usize> {
+    entries.binary_search_by(|(known, _)| known.order(key))
+}
+
+/// Whether an inserted or removed entry is the first or the last of a node.
+#[derive(Clone, Copy)]
+struct Edge {
+    is_first: bool,
+    is_last: bool,
+}
+
+impl Edge {
+    fn of(at: usize, width: usize) -> Self {
+        Self {
+            is_first: at == 0,
+            is_last: at + 1 == width,
+        }
+    }
+
+    fn within(self, outer: Self) -> Self {
+        Self {
+            is_first: self.is_first && outer.is_first,
+            is_last: self.is_last && outer.is_last,
+        }
+    }
+
+    /// Returns the width that a full node keeps when it is split. Ascending keys leave full nodes.
+    fn kept(self, width: usize) -> usize {
+        if self.is_last { width - 1 } else { width / 2 }
+    }
+}
+
+fn follows<K: Key>(key: &K, last: Option<&K>) -> bool {
+    matches!(last, Some(last) if last.order(key).is_lt())
+}
+
+/// Returns `None` if the key was present. The node itself may become full. If it is the last of its
+/// level, its end is tried first, because keys often ascend, and always do in a snapshot.
+fn insert<K: Key, V: Element>(
+    node: &mut Node<K, V>,
+    is_last: bool,
+    key: K,
+    value: V,
+) -> Option<Edge> {
+    match node {
+        Node::Leaf(entries) if is_last && follows(&key, entries.last().map(|it| &it.0)) => {
+            entries.push((key, value));
+            Some(Edge::of(entries.len() - 1, entries.len()))
+        }
+        Node::Leaf(entries) => match search(entries, &key) {
+            Ok(at) => {
+                *entries.as_mut().get_mut(at)? = (key, value);
+                None
+            }
+            Err(at) => {
+                entries.grow_slowly();
+                entries.insert(at, (key, value));
+                Some(Edge::of(at, entries.len()))
+            }
+        },
+        Node::Branch(children) => {
+            let at = match is_last && follows(&key, children.last().map(|it| &it.0.0)) {
+                true => children.len() - 1,
+                false => route(children, &key),
+            };
+            let outer = Edge::of(at, children.len());
+            let (first, child) = children.as_mut().get_mut(at)?;
+            let edge = insert(child, is_last && outer.is_last, key, value)?;
+            if edge.is_first {
+                *first = First::of(child);
+            }
+            let (edge, width) = (edge.within(outer), child.width());
+            if width >= child.full_width() {
+                tree::split(children, at, edge.kept(width));
+            }
+            Some(edge)
+        }
+    }
+}
+
+/// Returns the removed value, and whether its key was the first of the node.
+fn remove<K: Key, V: Element>(node: &mut Node<K, V>, key: &K) -> Option<(V, bool)> {
+    match node {
+        Node::Leaf(entries) => {
+            let at = search(entries, key).ok()?;
+            Some((entries.remove(at).1, at == 0))
+        }
+        Node::Branch(children) => {
+            let at = route(children, key);
+            let (first, child) = children.as_mut().get_mut(at)?;
+            let (value, was_first) = remove(child, key)?;
+            if was_first && child.width() > 0 {
+                *first = First::of(child);
+            }
+            tree::shrink(children, at);
+            Some((value, was_first && at == 0))
+        }
+    }
+}
+
+impl<K: Element, V: Element> Default for Sorted<K, V> {
+    fn default() -> Self {
+        Self {
+            root: tree::Node::Leaf(Buffer::default()),
+            length: 0,
+        }
+    }
+}
+
+impl<K: Key, V: Element> Sorted<K, V> {
+    pub(super) fn cursor(&self) -> Cursor<'_, Buffer<(K, V)>, First<K>> {
+        match &self.root {
+            Node::Leaf(entries) => Cursor::new(entries, &[]),
+            Node::Branch(children) => Cursor::new(&[], children),
+        }
+    }
+
+    /// Iterates over the entries whose keys are not less than `key`.
+    pub(super) fn iter_from(&self, key: &K) -> impl Iterator<Item = &(K, V)> {
+        let (mut node, mut later) = (&self.root, Vec::new());
+        let entries = loop {
+            match node {
+                Node::Leaf(entries) => break entries,
+                Node::Branch(children) => {
+                    let (_, rest) = children.split_at(route(children, key));
+                    let ((_, child), rest) =
+                        rest.split_first().expect("a branch should have children");
+                    later.push(rest);
+                    node = child;
+                }
+            }
+        };
+        let (Ok(at) | Err(at)) = search(entries, key);
+        Cursor::within(entries.split_at(at).1, later)
+    }
+}
+
+impl<K: Key, V: Element> Entries<K, V> for Sorted<K, V> {
+    #[inline]
+    fn len(&self) -> usize {
+        self.length
+    }
+
+    fn is(&self, other: &Self) -> bool {
+        self.root.is(&other.root)
+    }
+
+    fn entry(&self, key: &K) -> Option<(&K, &V)> {
+        let mut node = &self.root;
+        loop {
+            match node {
+                Node::Branch(children) => node = &children.get(route(children, key))?.1,
+                Node::Leaf(entries) => {
+                    let (key, value) = entries.get(search(entries, key).ok()?)?;
+                    return Some((key, value));
+                }
+            }
+        }
+    }
+
+    fn value_mut(&mut self, key: &K) -> Option<&mut V> {
+        let mut node = &mut self.root;
+        loop {
+            match node {
+                Node::Branch(children) => {
+                    let at = route(children, key);
+                    node = &mut children.as_mut().get_mut(at)?.1;
+                }
+                Node::Leaf(entries) => {
+                    let at = search(entries, key).ok()?;
+                    return Some(&mut entries.as_mut().get_mut(at)?.1);
+                }
+            }
+        }
+    }
+
+    fn insert(&mut self, key: K, value: V) -> bool {
+        let Some(edge) = insert(&mut self.root, true, key, value) else {
+            return false;
+        };
+        self.length += 1;
+        let width = self.root.width();
+        if width >= self.root.full_width() {
+            let root = std::mem::replace(&mut self.root, Node::Leaf(Buffer::default()));
+            let mut children = root.wrapped();
+            tree::split(&mut children, 0, edge.kept(width));
+            self.root = Node::Branch(children);
+        }
+        true
+    }
+
+    fn remove(&mut self, key: &K) -> Option<V> {
+        let (value, _) = remove(&mut self.root, key)?;
+        self.length -= 1;
+        while let Node::Branch(children) = &self.root
+            && let [(_, only)] = &**children
+        {
+            self.root = only.clone();
+        }
+        Some(value)
+    }
+
+    fn iter<'a>(&'a self) -> impl Iterator<Item = (&'a K, &'a V)>
+    where
+        V: 'a,
+    {
+        self.cursor().map(|(key, value)| (key, value))
+    }
+
+    fn last_key(&self) -> Option<&K> {
+        let mut node = &self.root;
+        loop {
+            match node {
+                Node::Branch(children) => node = &children.last()?.1,
+                Node::Leaf(entries) => return Some(&entries.last()?.0),
+            }
+        }
+    }
+
+    fn into_mapped<R>(self, map: impl Fn(&K, &V) -> R) -> impl Iterator<Item = R> {
+        let (mut leaf, mut leaves) = match self.root {
+            Node::Leaf(entries) => (entries, Leaves::new(None)),
+            Node::Branch(children) => (Buffer::default(), Leaves::new(Some(children))),
+        };
+        let mut at = 0;
+        std::iter::from_fn(move || {
+            if at == leaf.len() {
+                (leaf, at) = (leaves.next()?, 0);
+            }
+            let (key, value) = leaf.get(at)?;
+            at += 1;
+            Some(map(key, value))
+        })
+    }
+
+    fn compare(&self, old: &Self, report: &mut dyn FnMut(&K, Difference<'_, V>) -> bool) {
+        let (mut before, mut after) = (old.cursor(), self.cursor());
+        loop {
+            before.skip_shared(&mut after, usize::MAX);
+            let order = match (before.peek().first(), after.peek().first()) {
+                (None, None) => return,
+                (Some((old, _)), Some((new, _))) => match old.order(new) {
+                    Ordering::Equal if !old.is_identical(new) => Ordering::Less,
+                    order => order,
+                },
+                (Some(_), None) => Ordering::Less,
+                (None, Some(_)) => Ordering::Greater,
+            };
+            let old = order.is_le().then(|| before.next()).flatten();
+            let new = order.is_ge().then(|| after.next()).flatten();
+            let goes_on = match (old, new) {
+                (Some((key, old)), Some((_, new))) => report(key, Difference::Kept(old, new)),
+                (Some((key, old)), None) => report(key, Difference::Removed(old)),
+                (None, Some((key, new))) => report(key, Difference::Added(new)),
+                (None, None) => false,
+            };
+            if !goes_on {
+                return;
+            }
+        }
+    }
+}

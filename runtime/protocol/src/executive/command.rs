@@ -1,0 +1,387 @@
+//! Ballots, commands and votes, and their encodings.
+//!
+//! A command is created once, by the leader that executed its requests, and never changes. A leader
+//! that proposes it again keeps its id, which contains the ballot of its *first* proposal.
+
+use std::fmt;
+use std::sync::Arc;
+
+use super::configuration::Configuration;
+use crate::sessions::{Answer, Eviction, SessionLimits, Sessions};
+use crate::{Bytes, LogIndex, ReplicaId, RequestId, Step};
+use cmsl_base::clock::Time;
+use cmsl_base::wire::{Reader, Wire, WireError, Writer};
+
+/// Identifies an attempt to lead. Ballots are totally ordered, and each is owned by one replica.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Ballot {
+    /// The numeric part of the ballot. Ballots are ordered by round, and then by owner.
+    pub round: u64,
+    /// The owner of the ballot.
+    pub replica_id: ReplicaId,
+}
+
+impl Ballot {
+    /// Lower than every ballot that a replica starts. Means that nothing has been started or
+    /// promised.
+    pub const ZERO: Ballot = Ballot {
+        round: 0,
+        replica_id: ReplicaId(0),
+    };
+
+    /// Returns the ballot of `replica_id` in the next round, which is higher than this ballot
+    /// whichever replica owns it.
+    #[must_use]
+    pub fn above(self, replica_id: ReplicaId) -> Ballot {
+        Ballot {
+            round: self.round.saturating_add(1),
+            replica_id,
+        }
+    }
+}
+
+impl fmt::Display for Ballot {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}.{}", self.round, self.replica_id)
+    }
+}
+
+impl Wire for Ballot {
+    const BYTES_MIN: usize = 2;
+
+    fn write(&self, to: &mut Writer) {
+        to.varint(self.round);
+        to.varint(u64::from(self.replica_id.0));
+    }
+
+    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
+        let round = from.varint()?;
+        let replica_id =
+            u16::try_from(from.varint()?).map_err(|_| WireError::BadValue("replica id"))?;
+        Ok(Ballot {
+            round,
+            replica_id: ReplicaId(replica_id),
+        })
+    }
+}
+
+/// The identity of a command. It is unique because a ballot proposes only one command per log
+/// index.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct CommandId {
+    /// The ballot in which the command was first proposed.
+    pub ballot: Ballot,
+    pub log_index: LogIndex,
+}
+
+impl CommandId {
+    /// The null command at index 0, which is the precedent of the first real command.
+    pub const NULL: CommandId = CommandId {
+        ballot: Ballot::ZERO,
+        log_index: LogIndex(0),
+    };
+}
+
+impl fmt::Display for CommandId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}@{}", self.log_index, self.ballot)
+    }
+}
+
+impl Wire for CommandId {
+    const BYTES_MIN: usize = Ballot::BYTES_MIN + 1;
+
+    fn write(&self, to: &mut Writer) {
+        self.ballot.write(to);
+        to.varint(self.log_index.0);
+    }
+
+    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
+        Ok(CommandId {
+            ballot: Ballot::read(from)?,
+            log_index: LogIndex(from.varint()?),
+        })
+    }
+}
+
+/// One element of a command's batch: the outcome of one execution.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Entry {
+    /// The request that was executed.
+    pub id: RequestId,
+    /// The session's replies up to this sequence number may be dropped.
+    pub acknowledged: u64,
+    pub what: EntryKind,
+}
+
+/// The payload of an entry.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum EntryKind {
+    /// The execution has finished.
+    Done {
+        /// The reply to the request and to every retry of it.
+        reply: Bytes,
+        /// The state change.
+        delta: Bytes,
+    },
+    /// The execution is about to call other servers. The calls are sent once this entry is
+    /// committed.
+    Journal {
+        /// The method and arguments of the request, in the first journal entry of an execution.
+        /// Empty in later entries.
+        call: Bytes,
+        step: Step,
+    },
+    /// A membership change instead of an execution. It takes effect from the next command.
+    Members(Configuration),
+}
+
+impl Sessions {
+    /// Records an entry of the committed command at `log_index`, if the entry is a finished
+    /// execution.
+    pub(super) fn committed(&mut self, log_index: LogIndex, entry: &Entry, limits: SessionLimits) {
+        if let Some((reply, _)) = entry.done() {
+            let answer = Answer {
+                id: entry.id,
+                acknowledged: entry.acknowledged,
+                reply: Bytes::clone(reply),
+            };
+            self.enter(log_index, &answer, limits, Eviction::Replies);
+        }
+    }
+}
+
+impl Entry {
+    /// Returns the only entry of a command that changes the membership.
+    #[must_use]
+    pub fn members(configuration: Configuration) -> Entry {
+        Entry {
+            id: RequestId {
+                session: 0,
+                sequence: 0,
+            },
+            acknowledged: 0,
+            what: EntryKind::Members(configuration),
+        }
+    }
+
+    /// Returns the approximate size in memory, in bytes.
+    #[must_use]
+    pub fn size(&self) -> usize {
+        64 + match &self.what {
+            EntryKind::Done { reply, delta } => reply.len() + delta.len(),
+            EntryKind::Journal { call, step } => {
+                call.len() + step.recorded_values.len() + 16 * step.calls.len()
+            }
+            EntryKind::Members(configuration) => 2 * configuration.replica_ids().len(),
+        }
+    }
+
+    /// Returns the reply and the delta, if the entry is a finished execution.
+    #[must_use]
+    pub fn done(&self) -> Option<(&Bytes, &Bytes)> {
+        match &self.what {
+            EntryKind::Done { reply, delta } => Some((reply, delta)),
+            EntryKind::Journal { .. } | EntryKind::Members(_) => None,
+        }
+    }
+}
+
+impl Wire for Step {
+    const BYTES_MIN: usize = 18;
+
+    fn write(&self, to: &mut Writer) {
+        to.u128(self.session);
+        to.sequence(&self.calls, |to, (server, sequence)| {
+            to.varint(*server);
+            to.varint(*sequence);
+        });
+        to.bytes(&self.recorded_values);
+    }
+
+    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
+        Ok(Step {
+            session: from.u128()?,
+            calls: from.sequence(2, |from| Ok((from.varint()?, from.varint()?)))?,
+            recorded_values: Bytes::from(from.bytes()?),
+        })
+    }
+}
+
+impl Wire for Entry {
+    const BYTES_MIN: usize = 21;
+
+    fn write(&self, to: &mut Writer) {
+        to.u128(self.id.session);
+        to.varint(self.id.sequence);
+        to.varint(self.acknowledged);
+        match &self.what {
+            EntryKind::Done { reply, delta } => {
+                to.u8(0);
+                to.bytes(reply);
+                to.bytes(delta);
+            }
+            EntryKind::Journal { call, step } => {
+                to.u8(1);
+                to.bytes(call);
+                step.write(to);
+            }
+            EntryKind::Members(configuration) => {
+                to.u8(2);
+                configuration.write(to);
+            }
+        }
+    }
+
+    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
+        Ok(Entry {
+            id: RequestId {
+                session: from.u128()?,
+                sequence: from.varint()?,
+            },
+            acknowledged: from.varint()?,
+            what: match from.u8()? {
+                0 => EntryKind::Done {
+                    reply: Bytes::from(from.bytes()?),
+                    delta: Bytes::from(from.bytes()?),
+                },
+                1 => EntryKind::Journal {
+                    call: Bytes::from(from.bytes()?),
+                    step: Step::read(from)?,
+                },
+                2 => EntryKind::Members(Configuration::read(from)?),
+                _ => return Err(WireError::BadTag("entry")),
+            },
+        })
+    }
+}
+
+/// The unit that replicas vote on and apply: the results of a batch of executions.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Command {
+    pub id: CommandId,
+    /// The command that produced the state on which the executions ran. Its log index is one lower.
+    pub precedent: CommandId,
+    /// In commands written by releases 0.1.0 and 0.2.0, the leader's clock reading. Later releases
+    /// only copy the time of the precedent.
+    pub time: Time,
+    /// The executions, in order.
+    pub entries: Vec<Entry>,
+}
+
+impl Command {
+    #[must_use]
+    pub fn log_index(&self) -> LogIndex {
+        self.id.log_index
+    }
+
+    /// Returns the finished executions in order, each as entry, reply and delta.
+    pub fn done(&self) -> impl Iterator<Item = (&Entry, &Bytes, &Bytes)> {
+        let entries = self.entries.iter();
+        entries.filter_map(|entry| entry.done().map(|(reply, delta)| (entry, reply, delta)))
+    }
+
+    /// Returns the new membership, if this command changes it.
+    #[must_use]
+    pub fn members(&self) -> Option<&Configuration> {
+        let mut changes = self.entries.iter().filter_map(|entry| match &entry.what {
+            EntryKind::Members(configuration) => Some(configuration),
+            EntryKind::Done { .. } | EntryKind::Journal { .. } => None,
+        });
+        changes.next_back()
+    }
+
+    /// Returns the approximate size in memory, in bytes.
+    #[must_use]
+    pub fn size(&self) -> usize {
+        self.entries.iter().map(Entry::size).sum::<usize>() + 64
+    }
+}
+
+impl Wire for Command {
+    const BYTES_MIN: usize = 2 * CommandId::BYTES_MIN + 9;
+
+    fn write(&self, to: &mut Writer) {
+        self.id.write(to);
+        self.precedent.write(to);
+        to.i64(self.time.nanos());
+        to.sequence(&self.entries, |to, entry| entry.write(to));
+    }
+
+    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
+        let command = Command {
+            id: CommandId::read(from)?,
+            precedent: CommandId::read(from)?,
+            time: Time::from_nanos(from.i64()?),
+            entries: from.sequence(Entry::BYTES_MIN, Entry::read)?,
+        };
+        if command.precedent.log_index.0.checked_add(1) != Some(command.id.log_index.0) {
+            return Err(WireError::BadValue("precedent"));
+        }
+        Ok(command)
+    }
+}
+
+/// A replica's vote for a command.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Vote {
+    /// The ballot in which the vote was cast.
+    pub ballot: Ballot,
+    /// The command voted for, which also determines the log index of the vote.
+    pub command: Arc<Command>,
+}
+
+impl Wire for Vote {
+    const BYTES_MIN: usize = Ballot::BYTES_MIN + Command::BYTES_MIN;
+
+    fn write(&self, to: &mut Writer) {
+        self.ballot.write(to);
+        self.command.write(to);
+    }
+
+    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
+        Ok(Vote {
+            ballot: Ballot::read(from)?,
+            command: Arc::new(Command::read(from)?),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn size_includes_all_variable_length_fields() {
+        let bytes = |length| Bytes::from(vec![0; length]);
+        let entry = |what| Entry {
+            id: RequestId {
+                session: 1,
+                sequence: 1,
+            },
+            acknowledged: 0,
+            what,
+        };
+        let done = entry(EntryKind::Done {
+            reply: bytes(5),
+            delta: bytes(7),
+        });
+        assert_eq!(done.size(), 64 + 12);
+        let journal = entry(EntryKind::Journal {
+            call: bytes(5),
+            step: Step {
+                session: 1,
+                calls: vec![(1, 1), (2, 1), (3, 1)],
+                recorded_values: bytes(7),
+            },
+        });
+        assert_eq!(journal.size(), 64 + 12 + 48);
+        let command = Command {
+            id: CommandId::NULL,
+            precedent: CommandId::NULL,
+            time: Time::ZERO,
+            entries: vec![done, journal],
+        };
+        assert_eq!(command.size(), 64 + 76 + 124);
+    }
+}

@@ -1,0 +1,116 @@
+//! The trait that every protocol implements, and the types that cross it.
+
+mod authority;
+mod commit_point;
+mod execution;
+mod input;
+mod output;
+mod settings;
+mod status;
+
+use std::any::Any;
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+
+use cmsl_base::clock::Time;
+use cmsl_base::identity::Caller;
+use cmsl_base::wire::Part;
+
+pub use super::recovered::{Damaged, Recovered};
+pub use super::sessions::SessionLimits;
+pub(crate) use authority::request_text;
+pub use authority::{Authority, Endorsement, Privilege, SESSION_EXPIRY_DELAY};
+pub use cmsl_base::identity::RequestId;
+pub use commit_point::CommitPoint;
+pub use execution::{Execution, Journaled, Mode, Request, Stamped, Step, Ticket, Verdict};
+pub use input::{Input, MayServe};
+pub use output::{Output, Refusal};
+pub use settings::{PACKET_BYTES_MAX, REPLICAS_MAX, Settings};
+pub use status::{Audit, Footprint, Leadership, MoveProgress, MoveStage, Reason, Status};
+
+/// One replica's side of a replication protocol.
+pub trait Protocol: Any + Send {
+    /// Handles one event and appends the resulting actions to `out`.
+    fn step(&mut self, input: Input<'_>, now: Time, out: &mut Vec<Output>);
+
+    fn status(&self) -> Status;
+
+    /// Returns the memory and disk usage, in constant time.
+    fn footprint(&self) -> Footprint;
+
+    /// Returns a generation with which this kind of caller can open a new session.
+    fn next_generation(&self, caller: Caller) -> u64;
+
+    /// Returns the latest snapshot, if any: its last log index, and the portion that is common to
+    /// all replicas, as parts to be concatenated.
+    fn snapshot(&self) -> Option<(LogIndex, Vec<Part>)>;
+
+    /// Returns a number if the replica has no timer but that of its heartbeats, and nothing to tell or
+    /// ask a reachable replica. The driver may then stop the clock of all replicas that have the same
+    /// number, commit index, leader and members.
+    fn settled_round(&self) -> Option<u64> {
+        None
+    }
+
+    /// Returns the replicas that could lead as well as this one, if it is the leader. Only a protocol
+    /// that handles [`Input::HandOverTo`] has any.
+    fn successors(&self) -> Vec<ReplicaId> {
+        Vec::new()
+    }
+
+    /// Announces that the clock, which the driver had stopped, runs again.
+    fn resume(&mut self) {}
+
+    /// Announces a backup. Until the state holds every change that has been answered so far,
+    /// [`Protocol::snapshot`] must return `None`. Nothing needs to be done if a serving replica
+    /// always has these changes.
+    fn begin_backup(&mut self) {}
+
+    /// Returns a committed command that covers every reply so far. Only a protocol that answers
+    /// [`Input::LocalRead`] locally must implement it.
+    fn commit_point(&self) -> CommitPoint {
+        CommitPoint::default()
+    }
+
+    /// Returns, for each session, the highest sequence number that this replica has executed or
+    /// voted for. Only a protocol whose replicas accept requests from each other must implement it.
+    fn sessions_seen(&self) -> BTreeMap<u128, u64> {
+        BTreeMap::new()
+    }
+}
+
+/// Immutable, reference-counted bytes.
+pub type Bytes = Arc<[u8]>;
+
+/// The identity of a replica within its group. A replica that has lost its disk must not vote under
+/// its old identity.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct ReplicaId(pub u16);
+
+impl fmt::Display for ReplicaId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.0)
+    }
+}
+
+/// Identifies a write to stable storage. Later writes have higher numbers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+pub struct WriteSequence(pub u64);
+
+/// The position of a command in the log. Index 0 is the null command, which precedes all others.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+pub struct LogIndex(pub u64);
+
+impl LogIndex {
+    #[must_use]
+    pub const fn next(self) -> LogIndex {
+        LogIndex(self.0 + 1)
+    }
+}
+
+impl fmt::Display for LogIndex {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.0)
+    }
+}

@@ -1,0 +1,255 @@
+//! The members of a server under `protocol logical`, as decided by the directory.
+//!
+//! The directory stores a `Group` for each such server, and replicas change it by sending
+//! proposals. Every proposal is a compare-and-set. An active epoch therefore has only one active
+//! successor, which starts from the cut of one of its members. Proposals may be lost, delayed or
+//! duplicated.
+//!
+//! A replica *holds* an epoch if it has that epoch's cut and every message that it acknowledged in
+//! the epoch.
+
+use crate::{Output, REPLICAS_MAX, ReplicaId};
+use cmsl_base::wire::{Reader, Wire, WireError, Writer};
+
+/// One incarnation of a replica, which lasts from one start to the next.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Member {
+    pub replica_id: ReplicaId,
+    /// Changes with every restart.
+    pub incarnation: u64,
+}
+
+/// A period with fixed members.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Epoch {
+    /// Starts at 1. A number is never reused, even if its epoch never became active.
+    pub number: u64,
+    /// The first member is the donor.
+    pub members: Vec<Member>,
+}
+
+/// The membership record that the directory stores for a server.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Group {
+    /// The epoch whose history is authoritative.
+    pub active: Epoch,
+    /// The epoch that is being installed by its donor. An epoch without members means that the
+    /// state is lost.
+    pub next: Option<Epoch>,
+}
+
+/// A membership change that a replica requests from the directory.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Proposal {
+    /// Creates a next epoch with the given members.
+    Renew {
+        /// The highest epoch number that the proposer has seen.
+        latest: u64,
+        /// The epoch whose messages the proposer holds.
+        holds: u64,
+        /// The proposer, which becomes the donor, followed by the other members.
+        members: Vec<Member>,
+    },
+    /// Activates the next epoch, because all of its members have stored the cut.
+    Ready { number: u64 },
+    /// Declares the state lost, because no member holds the active epoch any more.
+    Lost {
+        /// The [version](Group::version) of the group to which the proposal applies.
+        version: (u64, u64),
+    },
+}
+
+impl From<Proposal> for Output {
+    fn from(proposal: Proposal) -> Self {
+        Output::Directory(proposal.to_bytes().into())
+    }
+}
+
+impl Epoch {
+    pub fn replica_ids(&self) -> impl Iterator<Item = ReplicaId> + Clone + '_ {
+        self.members.iter().map(|member| member.replica_id)
+    }
+
+    /// Returns the index of a replica in the member list, ignoring incarnations.
+    #[must_use]
+    pub fn place(&self, replica_id: ReplicaId) -> Option<usize> {
+        self.replica_ids().position(|known| known == replica_id)
+    }
+
+    /// Returns the member whose cut the epoch starts from.
+    #[must_use]
+    pub fn donor(&self) -> Option<Member> {
+        self.members.first().copied()
+    }
+}
+
+impl Group {
+    /// Returns the group of a new server.
+    #[must_use]
+    pub fn new(members: Vec<Member>) -> Self {
+        let active = Epoch { number: 1, members };
+        Self { active, next: None }
+    }
+
+    /// Returns the epoch with the highest number.
+    #[must_use]
+    pub fn latest(&self) -> &Epoch {
+        self.next.as_ref().unwrap_or(&self.active)
+    }
+
+    /// Returns a version that increases with every change.
+    #[must_use]
+    pub fn version(&self) -> (u64, u64) {
+        (self.active.number, self.latest().number)
+    }
+
+    /// Whether the state has been declared lost. A member whose storage comes back can still revive
+    /// the group.
+    #[must_use]
+    pub fn is_lost(&self) -> bool {
+        self.latest().members.is_empty()
+    }
+
+    /// Returns the replicas of the active and the next epoch, possibly with duplicates.
+    pub fn replica_ids(&self) -> impl Iterator<Item = ReplicaId> + Clone + '_ {
+        self.active
+            .replica_ids()
+            .chain(self.next.iter().flat_map(Epoch::replica_ids))
+    }
+
+    /// Returns the group that results from a proposal, or `None` if the proposal is rejected.
+    #[must_use]
+    pub fn after(&self, proposal: &Proposal) -> Option<Self> {
+        match proposal {
+            Proposal::Renew {
+                latest,
+                holds,
+                members,
+            } => {
+                let is_member = self.active.place(members.first()?.replica_id).is_some();
+                let may_donate = is_member && *holds == self.active.number;
+                let next = Epoch {
+                    number: latest.checked_add(1)?,
+                    members: members.clone(),
+                };
+                (may_donate && *latest == self.latest().number).then(|| Self {
+                    active: self.active.clone(),
+                    next: Some(next),
+                })
+            }
+            Proposal::Lost { version } => {
+                let number = version.1.checked_add(1)?;
+                let members = Vec::new();
+                (*version == self.version() && !self.is_lost()).then(|| Self {
+                    active: self.active.clone(),
+                    next: Some(Epoch { number, members }),
+                })
+            }
+            Proposal::Ready { .. } if self.is_lost() => None,
+            Proposal::Ready { number } => {
+                let active = self.next.clone().filter(|next| next.number == *number)?;
+                Some(Self { active, next: None })
+            }
+        }
+    }
+}
+
+impl Wire for ReplicaId {
+    const BYTES_MIN: usize = 2;
+    fn write(&self, to: &mut Writer) {
+        to.u16(self.0);
+    }
+    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
+        from.u16().map(Self)
+    }
+}
+
+fields!(Member, 10, { replica_id, incarnation });
+
+impl Wire for Group {
+    const BYTES_MIN: usize = 20;
+    fn write(&self, to: &mut Writer) {
+        self.active.write(to);
+        self.next.write(to);
+    }
+    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
+        let (active, next): (Epoch, _) = (from.value()?, from.value()?);
+        if active.members.is_empty() {
+            return Err(WireError::BadValue("members"));
+        }
+        Ok(Self { active, next })
+    }
+}
+
+fn read_members(from: &mut Reader<'_>) -> Result<Vec<Member>, WireError> {
+    let members: Vec<Member> = from.value()?;
+    let is_once = |one: &Member| {
+        members
+            .iter()
+            .filter(|other| other.replica_id == one.replica_id)
+            .count()
+            == 1
+    };
+    if members.len() <= REPLICAS_MAX && members.iter().all(is_once) {
+        Ok(members)
+    } else {
+        Err(WireError::BadValue("members"))
+    }
+}
+
+impl Wire for Epoch {
+    const BYTES_MIN: usize = 9;
+    fn write(&self, to: &mut Writer) {
+        to.u64(self.number);
+        self.members.write(to);
+    }
+    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
+        Ok(Self {
+            number: from.u64()?,
+            members: read_members(from)?,
+        })
+    }
+}
+
+impl Wire for Proposal {
+    const BYTES_MIN: usize = 9;
+    fn write(&self, to: &mut Writer) {
+        match self {
+            Self::Renew {
+                latest,
+                holds,
+                members,
+            } => {
+                to.u8(0);
+                to.u64(*latest);
+                to.u64(*holds);
+                members.write(to);
+            }
+            Self::Ready { number } => {
+                to.u8(1);
+                to.u64(*number);
+            }
+            Self::Lost { version } => {
+                to.u8(2);
+                to.u64(version.0);
+                to.u64(version.1);
+            }
+        }
+    }
+    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
+        Ok(match from.u8()? {
+            0 => Self::Renew {
+                latest: from.u64()?,
+                holds: from.u64()?,
+                members: read_members(from)?,
+            },
+            1 => Self::Ready {
+                number: from.u64()?,
+            },
+            2 => Self::Lost {
+                version: (from.u64()?, from.u64()?),
+            },
+            _ => return Err(WireError::BadTag("proposal")),
+        })
+    }
+}

@@ -1,0 +1,208 @@
+//! Messages between replicas. Each encoding is self-delimiting, so messages can be concatenated.
+//!
+//! A *batch* is a set of requests that one member, its *source*, stamps and multicasts as one
+//! message. Batches are sent in numbered *fragments*. A *delivered* batch is committed, and is a
+//! command of the log.
+
+use std::sync::Arc;
+
+use super::batch::Batch;
+use super::epoch::Heartbeat;
+use super::hashes::Mark;
+use super::link::{Fragment, Nak};
+use super::order::Ack;
+use crate::LogIndex;
+use crate::offered::Piece;
+use cmsl_base::wire::{Reader, Wire, WireError, Writer};
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Message {
+    /// Traffic between the members of the given epoch. Receiving it proves that the epoch became
+    /// active.
+    InEpoch(u64, Traffic),
+    /// The sender's current state.
+    Heartbeat(Box<Heartbeat>),
+    /// From the donor: some batches of its cut. Without batches, it only announces the cut.
+    Install(Install),
+    /// To the donor: requests more of the cut. Holds the epoch and the position of the first batch
+    /// wanted.
+    MoreCut(u64, u64),
+    /// To the donor: the sender has durably stored the cut for this epoch.
+    Installed(u64),
+    /// Requests the commands after this log index, or a snapshot if they are not available.
+    CatchUp(LogIndex),
+    /// The commands that follow this log index.
+    Commands(LogIndex, Vec<Arc<Batch>>),
+    /// Requests the next piece of a snapshot, or the first piece of a newer one.
+    MoreSnapshot {
+        /// Log index of the snapshot.
+        number: LogIndex,
+        /// Number of bytes received so far.
+        offset: u64,
+        /// Checksum of those bytes.
+        sum: u32,
+    },
+    Snapshot(Piece),
+}
+
+/// Messages between members within an epoch.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Traffic {
+    /// A fragment of a [`Batch`].
+    Data(Fragment),
+    /// The sender's progress in each layer.
+    Ack {
+        /// For each source, the number of fragments received without a gap.
+        fragments: Vec<u64>,
+        /// The number of batches from each source that the sender has stored, and its other
+        /// ordering counters.
+        ack: Ack,
+        /// The last command that the sender has executed, with its checksum.
+        mark: Mark,
+    },
+    /// Requests the retransmission of missing fragments.
+    Nak(Nak),
+}
+
+/// A part of the cut from which an epoch will start.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Install {
+    pub epoch: u64,
+    /// The last command that the donor had delivered. The receiver catches up to it first.
+    pub after: LogIndex,
+    /// Total number of batches in the cut after that command.
+    pub count: u64,
+    /// Position of the first element of `batches` among those `count` batches.
+    pub first: u64,
+    pub batches: Vec<Arc<Batch>>,
+}
+
+fields!(Install, 26, { epoch, after, count, first, batches });
+
+impl Message {
+    /// Decodes concatenated messages.
+    ///
+    /// # Errors
+    /// Fails if the bytes are not a sequence of valid messages.
+    pub fn all(bytes: &[u8]) -> Result<Vec<Self>, WireError> {
+        let (mut from, mut all) = (Reader::new(bytes), Vec::new());
+        while from.remaining() > 0 {
+            all.push(from.value()?);
+        }
+        Ok(all)
+    }
+}
+
+fn write_counts(counts: &[u64], to: &mut Writer) {
+    to.sequence(counts, |to, count| to.varint(*count));
+}
+
+fn read_counts(from: &mut Reader<'_>) -> Result<Vec<u64>, WireError> {
+    from.sequence(1, Reader::varint)
+}
+
+fn read_place(from: &mut Reader<'_>) -> Result<usize, WireError> {
+    usize::try_from(from.varint()?).map_err(|_| WireError::BadValue("member"))
+}
+
+impl Wire for Traffic {
+    const BYTES_MIN: usize = 3;
+    fn write(&self, to: &mut Writer) {
+        match self {
+            Self::Data(fragment) => {
+                to.u8(u8::from(fragment.is_last));
+                to.length(fragment.source);
+                to.varint(fragment.number);
+                to.bytes(&fragment.bytes);
+            }
+            Self::Ack {
+                fragments,
+                ack,
+                mark,
+            } => {
+                to.u8(2);
+                write_counts(fragments, to);
+                to.varint(ack.sent);
+                write_counts(&ack.holds, to);
+                write_counts(&ack.asked, to);
+                mark.write(to);
+            }
+            Self::Nak(nak) => {
+                to.u8(3);
+                to.length(nak.source);
+                write_counts(&nak.numbers, to);
+            }
+        }
+    }
+    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
+        Ok(match from.u8()? {
+            tag @ (0 | 1) => Self::Data(Fragment {
+                is_last: tag == 1,
+                source: read_place(from)?,
+                number: from.varint()?,
+                bytes: from.bytes()?.into(),
+            }),
+            2 => Self::Ack {
+                fragments: read_counts(from)?,
+                ack: Ack {
+                    sent: from.varint()?,
+                    holds: read_counts(from)?,
+                    asked: read_counts(from)?,
+                },
+                mark: from.value()?,
+            },
+            3 => Self::Nak(Nak {
+                source: read_place(from)?,
+                numbers: read_counts(from)?,
+            }),
+            _ => return Err(WireError::BadTag("message in an epoch")),
+        })
+    }
+}
+
+impl Wire for Message {
+    const BYTES_MIN: usize = 2;
+    fn write(&self, to: &mut Writer) {
+        match self {
+            Self::InEpoch(epoch, traffic) => tagged!(to, 0x80, epoch, traffic),
+            Self::Heartbeat(heartbeat) => tagged!(to, 0x81, &**heartbeat),
+            Self::Install(install) => tagged!(to, 0x82, install),
+            Self::MoreCut(epoch, first) => tagged!(to, 0x83, epoch, first),
+            Self::Installed(epoch) => tagged!(to, 0x84, epoch),
+            Self::CatchUp(after) => tagged!(to, 0x85, after),
+            Self::Commands(after, batches) => tagged!(to, 0x86, after, batches),
+            Self::MoreSnapshot {
+                number,
+                offset,
+                sum,
+            } => tagged!(to, 0x87, number, offset, sum),
+            Self::Snapshot(piece) => {
+                tagged!(to, 0x88, &piece.log_index, &piece.offset, &piece.total);
+                to.bytes(&piece.bytes);
+            }
+        }
+    }
+    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
+        Ok(match from.u8()? {
+            0x80 => Self::InEpoch(from.value()?, from.value()?),
+            0x81 => Self::Heartbeat(Box::new(from.value()?)),
+            0x82 => Self::Install(from.value()?),
+            0x83 => Self::MoreCut(from.value()?, from.value()?),
+            0x84 => Self::Installed(from.value()?),
+            0x85 => Self::CatchUp(from.value()?),
+            0x86 => Self::Commands(from.value()?, from.value()?),
+            0x87 => Self::MoreSnapshot {
+                number: from.value()?,
+                offset: from.value()?,
+                sum: from.value()?,
+            },
+            0x88 => Self::Snapshot(Piece {
+                log_index: from.value()?,
+                offset: from.value()?,
+                total: from.value()?,
+                bytes: from.bytes()?.into(),
+            }),
+            _ => return Err(WireError::BadTag("message")),
+        })
+    }
+}

@@ -1,0 +1,171 @@
+//! Checks that the replicas of each server agree.
+
+use super::Simulation;
+use super::kernel::SimulatedHost;
+use cmsl_base::identity::{HostId, ServerId};
+use cmsl_base::replication::Quorum;
+use cmsl_kernel::host::Host;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// Time that a replica gets to catch up after a fault.
+const CATCHING_UP: Duration = Duration::from_secs(5);
+/// Time that all moves together get at the end of a run.
+const MOVES_MAX: Duration = Duration::from_secs(60);
+
+impl Simulation {
+    /// Checks that replicas at the same log index have the same state, across all checks of the
+    /// run. With `in_the_end`, also checks that all replicas have reached the same index, provided
+    /// that they have had time to catch up since the last fault.
+    pub(crate) fn check_agreement(&mut self, in_the_end: bool) -> Result<(), String> {
+        let quiet = self.shared.inner().now.since(self.mended);
+        let in_the_end = in_the_end && self.failing.is_empty() && quiet >= CATCHING_UP;
+        let liars = self.shared.inner().liars.machines();
+        if in_the_end && !liars.is_empty() {
+            return self.check_catching_up();
+        }
+        if in_the_end {
+            self.await_moves()?;
+        }
+        let mut last: BTreeMap<ServerId, (HostId, u64)> = BTreeMap::new();
+        let mut correct: Vec<&mut SimulatedHost> = self.hosts.iter_mut().collect();
+        correct.retain(|host| !liars.contains(&host.machine));
+        let running = correct.iter().filter(|host| host.core.is_some());
+        let machines: BTreeMap<HostId, HostId> =
+            running.map(|host| (host.id, host.machine)).collect();
+        for host in correct {
+            let machine = host.machine;
+            let Some(status) = host.core.as_mut().map(Host::status) else {
+                continue;
+            };
+            for replica in &status.replicas {
+                let (server, committed) = (replica.server, replica.issued);
+                let mut accused = replica.audit.iter().flat_map(|audit| &audit.findings);
+                if let Some(wrong) = accused.find_map(|(id, _)| machines.get(id)) {
+                    return Err(format!(
+                        "agreement: the state of {server} on host{} differs from a certified checkpoint",
+                        wrong.0 + 1
+                    ));
+                }
+                let other = last.entry(server).or_insert((machine, committed));
+                if in_the_end && other.1 != committed {
+                    return Err(format!(
+                        "agreement: {server} has committed {} commands on host{} but {committed} \
+                         on host{}",
+                        other.1,
+                        other.0.0 + 1,
+                        machine.0 + 1
+                    ));
+                }
+                // Until writes end, members of a register can have different cells at the same count.
+                let has_log = status.servers.iter().all(|about| {
+                    about.server != server || about.protocol.quorum() != Quorum::Overlapping
+                });
+                let Some(hash) = replica.state_hash.filter(|_| has_log || in_the_end) else {
+                    continue;
+                };
+                let (other, known) = self
+                    .seen
+                    .entry((server, committed, status.program.clone()))
+                    .or_insert((machine, hash));
+                if *known != hash {
+                    return Err(format!(
+                        "agreement: after command {committed}, the state of {server} differs \
+                         between host{} and host{}",
+                        other.0 + 1,
+                        machine.0 + 1
+                    ));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Balancing moves replicas at any time, also long after the last fault. Runs until no replica is
+    /// joining or leaving a server and the commits of a move have reached all replicas, or until the
+    /// unsettled replicas have stopped making progress.
+    fn await_moves(&mut self) -> Result<(), String> {
+        let began = self.shared.inner().now;
+        let (mut before, mut since) = (Vec::new(), began);
+        loop {
+            let unsettled = self.unsettled_replicas();
+            let now = self.shared.inner().now;
+            if unsettled.is_empty()
+                || now.since(since) > CATCHING_UP
+                || now.since(began) > MOVES_MAX
+            {
+                return Ok(());
+            }
+            if unsettled != before {
+                (before, since) = (unsettled, now);
+            }
+            self.run_until(now + CATCHING_UP / 50, || false)?;
+        }
+    }
+
+    /// Returns the server and the log index of each replica that is moving, or is behind another.
+    fn unsettled_replicas(&mut self) -> Vec<(ServerId, u64)> {
+        let hosts = self.hosts.iter_mut();
+        let statuses: Vec<_> = hosts
+            .filter_map(|it| Some(it.core.as_mut()?.status()))
+            .collect();
+        let mut highest = BTreeMap::new();
+        for replica in statuses.iter().flat_map(|it| &it.replicas) {
+            let index = highest.entry(replica.server).or_insert(0);
+            *index = replica.issued.max(*index);
+        }
+        let mut unsettled = Vec::new();
+        for status in &statuses {
+            for replica in &status.replicas {
+                let mut servers = status.servers.iter();
+                let is_moving = !replica.votes
+                    || servers.any(|it| it.server == replica.server && !it.coming.is_empty());
+                if is_moving || highest.get(&replica.server) != Some(&replica.issued) {
+                    unsettled.push((replica.server, replica.issued));
+                }
+            }
+        }
+        unsettled
+    }
+
+    /// A liar can keep adding entries, so the correct replicas need never be level. Checks instead
+    /// that they all reach the highest log index that one of them has now.
+    fn check_catching_up(&mut self) -> Result<(), String> {
+        let committed = |simulation: &mut Self| -> Vec<(ServerId, HostId, u64)> {
+            let liars = simulation.shared.inner().liars.machines();
+            let correct = simulation
+                .hosts
+                .iter_mut()
+                .filter(|it| !liars.contains(&it.machine));
+            let running =
+                correct.filter_map(|host| Some((host.machine, host.core.as_mut()?.status())));
+            let replicas = running.flat_map(|(at, status)| {
+                status
+                    .replicas
+                    .into_iter()
+                    .map(move |it| (it.server, at, it.issued))
+            });
+            replicas.collect()
+        };
+        let before = committed(self);
+        let until = self.shared.inner().now + CATCHING_UP;
+        loop {
+            let is_behind = |(server, _, index): &(ServerId, HostId, u64)| {
+                before
+                    .iter()
+                    .any(|(other, _, reached)| other == server && reached > index)
+            };
+            let now = self.shared.inner().now;
+            match committed(self).into_iter().find(is_behind) {
+                None => return self.check_agreement(false),
+                Some(_) if now < until => self.run_until(now + CATCHING_UP / 50, || false)?,
+                Some((server, machine, index)) => {
+                    return Err(format!(
+                        "agreement: {server} stays at command {index} on host{}",
+                        machine.0 + 1
+                    ));
+                }
+            }
+        }
+    }
+}
