@@ -15,7 +15,7 @@ use cmsl_runtime::message::{ToClient, ToKernel, ToPeer};
 use cmsl_runtime::protocol::executive::{
     Config, Configuration, Executive, Message, Record, Recovered,
 };
-use cmsl_runtime::protocol::{Bytes, ReplicaId, backoff, multicast, register, turns};
+use cmsl_runtime::protocol::{Bytes, ReplicaId, backoff, logical, register, turns};
 use cmsl_runtime::storage::disk::{Disk, Simulated};
 use cmsl_runtime::storage::{Log, Owner, Store};
 use cmsl_runtime::transport::udp::{Notice, Sources as Senders};
@@ -93,12 +93,12 @@ pub(super) fn carriers(bytes: &[u8]) {
 
 /// Decodes the messages and stored records of `protocol logical`.
 pub(super) fn logical(bytes: &[u8]) {
-    if let Ok(messages) = multicast::Message::all(bytes) {
+    if let Ok(messages) = logical::Message::all(bytes) {
         let again: Vec<u8> = messages.iter().flat_map(Wire::to_bytes).collect();
-        assert_eq!(multicast::Message::all(&again), Ok(messages));
+        assert_eq!(logical::Message::all(&again), Ok(messages));
     }
-    assert_round_trip::<multicast::Record>(bytes);
-    assert_round_trip::<multicast::Group>(bytes);
+    assert_round_trip::<logical::Record>(bytes);
+    assert_round_trip::<logical::Group>(bytes);
 }
 
 /// Decodes the messages and stored data of `protocol backoff` and `turns`.

@@ -7,7 +7,8 @@
 //! of warnings however strict that crate is.
 
 use crate::book;
-use cmsl_tests::programs::{self as bundle, Bundle, Case};
+use cmsl_tests::programs as bundle;
+use cmsl_tests::programs::{Bundle, Case};
 use cmsl_tests::{Cmsl, beside_tests, repository, run};
 use serde_json::Value;
 use std::collections::BTreeSet;

@@ -5,33 +5,42 @@
 //! converts them to a [`Command`]. `running` implements the commands that send a request to a
 //! running cluster.
 
-pub mod arguments;
+mod abandon;
 mod blob;
 mod byzantine;
+pub mod compact;
 mod configure;
+mod delete;
 mod discard;
 mod error;
 mod finalize;
 mod hosts;
 mod keys;
 mod operator;
+mod polling;
+pub mod probe;
 mod rebalance;
 mod request_ids;
+mod reset_clock;
+pub mod rollback;
 mod running;
+mod static_host;
 mod syntax;
 mod tokens;
 mod tolerance;
 
 use super::backup::{Rescue, Selection};
 use super::options::KernelOptions;
-use super::rollback::Confirmation;
-use arguments::{NotRun, is_set, required, value, values};
+use crate::commands::rollback::Confirmation;
+use crate::options::arguments::{self, NotRun, is_set, required, value, values};
+pub use abandon::abandon;
 pub use blob::{BlobAction, BlobCommand, blob};
 use clap::ArgMatches;
 use cmsl_base::identity::{JoinState, Secret};
 use cmsl_client::contact::Contact;
 use cmsl_storage::{Folder, NodeIdentity};
 pub use configure::{Configure, Introduced, configure, first_configuration};
+pub use delete::delete;
 pub use discard::obstacles_to_removal;
 pub use discard::{Discard, discard};
 pub use error::CommandError;
@@ -42,8 +51,8 @@ pub use keys::{ClientKey, admit, list as list_keys, rotate};
 pub use operator::{Operator, keygen, renew};
 pub use rebalance::rebalance;
 pub use request_ids::set_request_ids;
+pub use reset_clock::reset_clock;
 use running::contact;
-pub use running::register;
 pub use running::{introduce, invite, own_contact, remove, require_keys, status, status_with};
 use std::num::NonZero;
 use std::path::{Path, PathBuf};

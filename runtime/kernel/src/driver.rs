@@ -27,13 +27,14 @@ mod ending;
 mod enrol;
 mod event_queue;
 mod fragments;
-mod greedy;
 mod limits;
 mod logger;
 mod memory;
 mod metrics;
 mod outbox;
+mod oversized_methods;
 mod pool;
+mod priority;
 mod process;
 mod replies;
 mod service;
@@ -42,7 +43,6 @@ mod space;
 mod start;
 mod states;
 mod timer;
-mod turns;
 mod unconfigured;
 mod writes;
 
@@ -62,11 +62,12 @@ pub use {
 };
 
 use super::gateway::{Attachment, LocalHost, Metrics};
-use super::host::{Effect, Event, Host};
+use super::host::{Event, Host};
 use super::job::{Finished, Job};
-use super::keeper::Keeper;
-use super::log::Level;
 use super::replica::ClientId;
+use crate::blobs::fragment_server::Keeper;
+use crate::effect::Effect;
+use crate::monitoring::log::Level;
 use carriers::Carriers;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, Known, ServerId};
@@ -78,8 +79,9 @@ use cmsl_storage::{Folder, GroupCommit, StoreId};
 use dialer::Dialer;
 use ending::Ending;
 use event_queue::EventQueue;
-use greedy::Greedy;
 use logger::Logger;
+use oversized_methods::Greedy;
+use priority::Turns;
 use replies::Replies;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -87,7 +89,6 @@ use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, Once, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::runtime::Handle;
-use turns::Turns;
 
 /// The shared state of a running kernel.
 pub(crate) struct Driver {

@@ -3,9 +3,9 @@
 //! The gateway is in the crate `cmsl-gateway`, which only programs with a `[gateway]` section link.
 //! Such a program offers it before it parses its arguments.
 
-use super::commands::arguments::{is_set, option, switch, value};
 use super::directory::{Catalogue, Shared};
-use super::log::Level;
+use crate::monitoring::log::Level;
+use crate::options::arguments::{is_set, option, switch, value};
 use clap::{Arg, ArgMatches};
 use cmsl_base::identity::{Known, Secret};
 use std::net::{Ipv4Addr, SocketAddr};

@@ -7,16 +7,20 @@
 //! "The directory" is the replicated list of servers and their hosts, and its state is the
 //! *catalogue*. The core acts only on the committed catalogue.
 
+mod balance;
 mod balancing;
+mod blob_stores;
+pub mod bootstrap;
 mod byzantine;
 mod change_log;
 mod clients;
+pub(crate) mod clocks;
+mod constructors;
 mod damage;
 mod disks;
 mod divergence;
-mod early;
-mod elsewhere;
 mod events;
+pub mod failure_detector;
 mod joining;
 mod members;
 mod memory;
@@ -26,6 +30,7 @@ mod orphans;
 mod outdated;
 mod peer_messages;
 mod programs;
+mod redirect;
 mod refused;
 mod relay;
 mod replicas;
@@ -33,7 +38,6 @@ mod rights;
 mod schedule;
 mod space;
 mod stopping;
-mod stores;
 mod stranded;
 #[cfg(test)]
 mod testing;
@@ -41,18 +45,19 @@ mod time;
 mod version;
 mod visits;
 
-use super::bootstrap::Bootstrap;
-use super::clocks::Clocks;
 use super::directory::{HostIncarnation, Shared};
 use super::fatal::Fatal;
-use super::membership::{FailureDetector, ProgramId};
 use super::memory::Memory;
 use super::replica::{ClientId, Done, ForHost, Replica};
+use crate::effect::Effect;
 pub use balancing::BALANCE_AFTER;
+use blob_stores::Stores;
+use bootstrap::Bootstrap;
 use byzantine::Byzantine;
 pub use byzantine::{ByzantineOptions, build_of};
 use change_log::Observations;
 pub use clients::ListedReplica;
+use clocks::Clocks;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, ServerId};
 use cmsl_base::random::Random;
@@ -60,7 +65,8 @@ use cmsl_net::transport::{Listed, Rights};
 use cmsl_object::ServerClass;
 use cmsl_protocol::{Input, ReplicaId};
 use disks::Disks;
-pub use events::{Effect, Event};
+pub use events::Event;
+use failure_detector::{FailureDetector, ProgramId};
 use joining::Logged;
 pub use members::{Peer, Stranger};
 pub use options::HostOptions;
@@ -70,7 +76,6 @@ use schedule::Schedule;
 pub(crate) use schedule::{Activity, Slot, Urgency};
 use space::Space;
 use stopping::Stopping;
-use stores::Stores;
 pub use version::FINALIZE_AFTER;
 use version::Upgrade;
 
@@ -89,7 +94,7 @@ pub struct Host {
     planning: moves::Planning,
     outdated: outdated::Outdated,
     balancing: balancing::Balancing,
-    membership: FailureDetector,
+    detector: FailureDetector,
     shared: Arc<Mutex<Shared>>,
     generation: u64,
     replicas: BTreeMap<ServerId, Replica>,
@@ -99,7 +104,7 @@ pub struct Host {
     opening: BTreeSet<ServerId>,
     incidents: damage::Incidents,
     /// Constructor calls that wait for their replicas, each with its deadline.
-    early: Vec<(Time, early::Arrival)>,
+    early: Vec<(Time, constructors::Arrival)>,
     /// Tasks that replicas have passed to the host during the current event.
     for_host: Vec<(ServerId, ForHost)>,
     /// The connected clients, with their sessions.
@@ -160,7 +165,7 @@ impl Host {
         let mut clocks = Clocks::new(options.incarnation, liars.unwrap_or(0));
         clocks.tick(options.peers.len(), Duration::ZERO, now);
         let peers = options.peers.clone();
-        let membership = FailureDetector::new(options.me, peers.keys().copied(), incarnation, now);
+        let detector = FailureDetector::new(options.me, peers.keys().copied(), incarnation, now);
         let seeds = Random::new(options.incarnation);
         let bootstrap = Bootstrap::new(options.me, hosts, options.join_state);
         let mut host = Self {
@@ -174,7 +179,7 @@ impl Host {
             planning: moves::Planning::new(now),
             outdated: outdated::Outdated::default(),
             balancing: balancing::Balancing::default(),
-            membership,
+            detector,
             shared: Arc::default(),
             generation: 0,
             replicas: BTreeMap::new(),
@@ -270,7 +275,7 @@ impl Host {
             Event::FromPeer { from, message } => self.on_peer_message(from, message, now, effects),
             Event::PeerLost(host) => {
                 self.bootstrap.lost(host);
-                if self.membership.lost(host) {
+                if self.detector.lost(host) {
                     self.hosts_changed(now, effects)?;
                 }
                 Ok(())
@@ -363,16 +368,16 @@ impl Host {
     /// Returns the time at which the next [`Event::Tick`] is due.
     #[must_use]
     pub fn wake(&self) -> Time {
-        self.schedule.wake().min(self.membership.due())
+        self.schedule.wake().min(self.detector.due())
     }
 
     pub(crate) fn heartbeat_due(&self) -> Time {
-        self.membership.due()
+        self.detector.due()
     }
 
     /// Sets the time for which messages that have arrived may have been waiting in the driver.
     pub(crate) fn set_lag(&mut self, lag: std::time::Duration, now: Time) {
-        self.membership.lag = lag + self.schedule.patience(now);
+        self.detector.lag = lag + self.schedule.patience(now);
     }
 
     /// Whether so many replicas are awake that the driver must limit the time that it spends on ticks.
@@ -382,7 +387,7 @@ impl Host {
 
     /// Sends the heartbeat if it is due. Returns whether a host has become unreachable.
     fn beat(&mut self, now: Time, effects: &mut Vec<Effect>) -> bool {
-        let (is_due, changed) = self.membership.tick(now);
+        let (is_due, changed) = self.detector.tick(now);
         effects.extend(is_due.then(|| Effect::Heartbeat(self.heartbeat())));
         self.schedule.has_chores |= is_due;
         changed
@@ -457,16 +462,16 @@ impl Host {
         let Some(replica) = self.replicas.get(&server) else {
             return Ok(());
         };
-        let membership = &self.membership;
+        let detector = &self.detector;
         // Any host may become a member, so report all of them.
         let replica_ids = self
             .peers
             .keys()
             .copied()
-            .filter(|host| membership.is_alive(*host))
+            .filter(|host| detector.is_alive(*host))
             .map(|host| ReplicaId(host.0))
             .collect();
-        let share = membership.share(&replica.entry.hosts);
+        let share = detector.share(&replica.entry.hosts);
         self.visit(server, now, effects, |replica, cx| {
             replica.step(Input::Reachable { replica_ids }, cx)?;
             replica.set_share(share, cx)
@@ -481,8 +486,8 @@ impl Host {
                 id,
                 name: self.peer_text(id, |peer| &peer.name),
                 address: self.peer_text(id, |peer| &peer.at),
-                alive: self.membership.is_alive(id),
-                incarnation: self.membership.incarnation(id),
+                alive: self.detector.is_alive(id),
+                incarnation: self.detector.incarnation(id),
                 key: self.peers.get(&id).and_then(|peer| peer.key),
             })
             .collect();

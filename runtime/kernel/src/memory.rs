@@ -14,9 +14,9 @@ mod tests;
 pub(crate) use room::Room;
 
 use super::directory::Catalogue;
-use super::host::Effect;
-use super::log::Level;
-use super::membership::FailureDetector;
+use crate::effect::Effect;
+use crate::host::failure_detector::FailureDetector;
+use crate::monitoring::log::Level;
 use cmsl_base::identity::{HostId, ServerId};
 use cmsl_client::message::{Capacity, Sender, ToPeer};
 use cmsl_net::status::{MemoryPressure, MemorySource, MemorySpace, size_text};

@@ -19,8 +19,8 @@ pub(crate) use salvage::Salvager;
 
 use super::directory::{Catalogue, Entry, PendingMove};
 use super::fatal::Fatal;
-use super::membership::FailureDetector;
 use super::memory::Room;
+use crate::host::failure_detector::FailureDetector;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{Configuration, HostId, Replication, ServerId, Signer};
 use cmsl_base::wire::{Part, Reader, WireError, Writer};

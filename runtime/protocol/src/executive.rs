@@ -71,8 +71,6 @@
 
 mod acceptor;
 mod backup;
-#[cfg(test)]
-mod bench;
 mod candidate;
 mod command;
 mod config;
@@ -80,6 +78,8 @@ mod configuration;
 mod election;
 mod execution;
 mod handover;
+#[cfg(test)]
+mod harness;
 mod heartbeat;
 mod held;
 mod history;

@@ -51,7 +51,7 @@ pub mod bft;
 pub mod executive;
 mod interface;
 mod journal;
-pub mod multicast;
+pub mod logical;
 mod offered;
 mod recovered;
 pub mod register;

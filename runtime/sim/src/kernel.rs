@@ -11,7 +11,7 @@ mod effects;
 mod keeper;
 mod methods;
 mod process;
-mod says;
+mod send;
 
 pub(crate) use process::Command;
 
@@ -23,9 +23,10 @@ use super::shared::{Inner, Shared};
 use cmsl_base::clock::Time;
 use cmsl_base::identity::HostId;
 use cmsl_client::LinkId;
+use cmsl_kernel::blobs::fragment_server::Keeper;
 use cmsl_kernel::driver::Shutdown;
-use cmsl_kernel::host::{Effect, Host};
-use cmsl_kernel::keeper::Keeper;
+use cmsl_kernel::effect::Effect;
+use cmsl_kernel::host::Host;
 use cmsl_kernel::replica::ClientId;
 use cmsl_object::Program;
 use cmsl_storage::StorageError;

@@ -7,7 +7,7 @@ use super::shared::Shared;
 use cmsl_base::identity::{HostId, HostInfo, JoinState};
 use cmsl_client::contact::Contact;
 use cmsl_client::world;
-use cmsl_kernel::commands::register;
+use cmsl_kernel::admin::register;
 use cmsl_net::status::{ClusterStatus, ServerView};
 use std::sync::Arc;
 use std::time::Duration;

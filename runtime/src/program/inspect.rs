@@ -8,7 +8,7 @@ use cmsl_base::identity::ServerId;
 use cmsl_base::json::{Json, Layout};
 use cmsl_client::Client;
 use cmsl_client::contact::Contact;
-use cmsl_kernel::commands::arguments::{self, NotRun, command, option, required};
+use cmsl_kernel::options::arguments::{self, NotRun, command, option, required};
 
 use cmsl_net::status::{self, ClusterStatus, hex};
 use cmsl_object::Program;

@@ -7,17 +7,17 @@ use cmsl_base::thread;
 use cmsl_base::wall::random_bits;
 use cmsl_client::contact::{CLUSTER_VARIABLE, Contact};
 use cmsl_client::{Connector, Reached};
+use cmsl_kernel::backup;
 use cmsl_kernel::commands::CommandError;
-use cmsl_kernel::commands::arguments::NotRun;
+use cmsl_kernel::commands::compact::compact;
+use cmsl_kernel::commands::probe;
+use cmsl_kernel::commands::rollback::rollback;
 use cmsl_kernel::commands::{self, ClientKey, Command};
-use cmsl_kernel::compact::compact;
 use cmsl_kernel::driver;
 use cmsl_kernel::host::build_of;
 use cmsl_kernel::job::offer_methods;
 use cmsl_kernel::options::KernelOptions;
-use cmsl_kernel::probe;
-use cmsl_kernel::rollback::rollback;
-use cmsl_kernel::{backup, remedies};
+use cmsl_kernel::options::arguments::NotRun;
 use cmsl_object::{Program, Start};
 use std::io::Write;
 
@@ -212,7 +212,7 @@ fn kernel(program: &'static Program, arguments: &[String]) -> i32 {
             backup::verify_cluster(program, &cluster).map(line),
         ),
         Command::Delete(server, cluster, confirmation) => {
-            let summary = remedies::delete(&cluster, &server, confirmation);
+            let summary = commands::delete(&cluster, &server, confirmation);
             finish("kernel delete", summary.map(line))
         }
         Command::ProbeListen(address) => {
@@ -223,11 +223,11 @@ fn kernel(program: &'static Program, arguments: &[String]) -> i32 {
             finish("kernel probe", probe::connect(&addresses).map(|()| 0))
         }
         Command::Abandon { server, cluster } => {
-            let summary = remedies::abandon(&cluster, &server);
+            let summary = commands::abandon(&cluster, &server);
             finish("kernel abandon", summary.map(line))
         }
         Command::ResetClock(cluster) => {
-            let summary = remedies::reset_clock(&cluster);
+            let summary = commands::reset_clock(&cluster);
             finish("kernel reset-clock", summary.map(line))
         }
         Command::Rollback(cluster, confirmation) => {

@@ -3,7 +3,7 @@
 
 use clap::{Arg, ArgAction, ArgMatches};
 use cmsl_client::UNAVAILABLE_AFTER;
-use cmsl_kernel::commands::arguments::{
+use cmsl_kernel::options::arguments::{
     self, NotRun, command, main_arguments, option, value, values,
 };
 use cmsl_object::Program;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use cmsl_runtime::clock::Time;
-use cmsl_runtime::protocol::multicast::{
+use cmsl_runtime::protocol::logical::{
     Ack, Batch, Epoch, Fragment, Group, Install, Mark, Member, Message, Nak, Record, Rules, Stamp,
     Traffic,
 };

@@ -20,7 +20,7 @@ use cmsl_conformance::{JOURNAL, Operator, PROTOCOLS, Step, run_with};
 use cmsl_runtime::clock::Time;
 use cmsl_runtime::identity::{HostId, ServerId};
 use cmsl_runtime::protocol::Status;
-use cmsl_runtime::protocol::multicast::Group;
+use cmsl_runtime::protocol::logical::Group;
 use cmsl_runtime::sim::Cluster;
 use cmsl_runtime::world;
 

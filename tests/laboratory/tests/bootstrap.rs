@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use cmsl_runtime::identity::{HostId, JoinState};
-use cmsl_runtime::kernel::bootstrap::Bootstrap;
+use cmsl_runtime::kernel::host::bootstrap::Bootstrap;
 use cmsl_runtime::random::Random;
 
 /// Number of steps with faults, and then number of steps per host without faults.

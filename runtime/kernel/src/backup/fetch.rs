@@ -4,8 +4,8 @@
 use super::blobs::Pin;
 use super::file::BackupWriter;
 use super::{Failed, Selection, Sink, counted, obstacles};
+use crate::admin::link::{ANSWER, Link};
 use crate::directory::{Catalogue, Entry};
-use crate::link::{ANSWER, Link};
 use crate::replication::DirectoryBackup;
 use cmsl_base::identity::{HostId, HostInfo, ServerId};
 use cmsl_base::wire::Wire;

@@ -6,7 +6,7 @@
 use super::fetch::download;
 use super::file::BackupWriter;
 use super::{Failed, Selection, counted};
-use crate::log::Rfc3339;
+use crate::monitoring::log::Rfc3339;
 use cmsl_base::wall::system_time;
 use cmsl_client::contact::Contact;
 use cmsl_object::Program;

@@ -7,7 +7,7 @@ mod transfer;
 pub(super) use syntax::{convert, subcommand};
 
 use super::CommandError;
-use crate::remedies::{named, status_of};
+use crate::commands::polling::{named, status_of};
 use cmsl_base::identity::ServerId;
 use cmsl_client::blob::{Code, Coder, Command, Query, Reply, StripeKey, check_name};
 use cmsl_client::contact::Contact;

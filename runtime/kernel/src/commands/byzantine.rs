@@ -4,11 +4,11 @@ use std::path::{Path, PathBuf};
 
 use clap::{Arg, ArgMatches};
 
-use super::arguments::{is_set, option, required, switch, value};
 use super::configure::{Configure, Introduced};
 use super::operator::Operator;
 use super::syntax::admin_command;
 use super::{Command, positional};
+use crate::options::arguments::{is_set, option, required, switch, value};
 use cmsl_base::identity::{CONFIGURED_HOSTS_MAX, Configuration, Trust};
 
 /// Returns the options with which `init` and `restore` prepare a host of a Byzantine cluster.

@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use super::CommandError;
 use super::operator::{Operator, replace};
+use crate::admin::link::Link;
 use crate::backup::hash_of_backup;
+use crate::commands::polling::status_of;
 use crate::host::build_of;
-use crate::link::Link;
-use crate::remedies::status_of;
 use cmsl_base::identity::{
     Configuration, ConfiguredHost, HostId, PublicKey, SignedConfiguration, Signer,
 };

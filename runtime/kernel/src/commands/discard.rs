@@ -1,10 +1,10 @@
 //! The forms of `kernel remove` that delete data, and the advice to use them.
 
-use super::arguments::is_set;
 use super::running::{ask, contact};
 use super::{CommandError, owner_here, positional};
+use crate::commands::polling::status_of;
 use crate::directory::NUMBERED_MOVES;
-use crate::remedies::status_of;
+use crate::options::arguments::is_set;
 use clap::ArgMatches;
 use cmsl_client::call::directory::DirectoryCall;
 use cmsl_net::status::Availability;

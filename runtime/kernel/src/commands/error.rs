@@ -1,6 +1,6 @@
 //! The errors of the operator commands. Each is displayed as the message for the operator.
 
-use crate::link::LinkError;
+use crate::admin::link::LinkError;
 use cmsl_base::identity::NoRandomness;
 use cmsl_client::CallError;
 use cmsl_net::status::NoAnswer;

@@ -1,7 +1,7 @@
 //! `kernel finalize`, which raises the cluster version without waiting for the hosts to do so.
 
 use super::CommandError;
-use crate::remedies::{status_of, wait_for};
+use crate::commands::polling::{status_of, wait_for};
 use cmsl_client::call::directory::DirectoryCall;
 use cmsl_client::contact::Contact;
 use cmsl_net::status::{ClusterStatus, Versions};

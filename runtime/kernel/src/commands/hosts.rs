@@ -1,12 +1,13 @@
 //! The options of a host that `init`, `run`, `join` or `restore` starts, from the command line and from its
 //! data folder or invitation.
 
-use super::arguments::{is_set, required, value, values};
 use super::{byzantine, owner, owner_here, positional};
+use crate::commands::static_host::memory_bytes;
 use crate::gateway::GatewayOptions;
 use crate::host::Peer;
-use crate::options::{KernelOptions, REPLACE_AFTER, memory_bytes};
-use crate::watching::Watching;
+use crate::monitoring::options::Watching;
+use crate::options::arguments::{is_set, required, value, values};
+use crate::options::{KernelOptions, REPLACE_AFTER};
 use clap::ArgMatches;
 use cmsl_base::identity::{HostId, JoinState, Secret};
 use cmsl_client::contact::{address, is_address};

@@ -1,10 +1,11 @@
 //! `kernel keys`, `rotate` and `renew`, and the key files of clients.
 
 use super::operator::replace;
-use super::running::{ask, contact, known, member, merged};
+use super::running::{ask, contact, member};
 use super::{CommandError, Shown};
-use crate::link::Link;
-use crate::remedies::{ANSWER, status_of, wait_for};
+use crate::admin::link::Link;
+use crate::admin::{known, merged};
+use crate::commands::polling::{ANSWER, status_of, wait_for};
 use cmsl_base::identity::{HostInfo, PublicKey, Secret, VERSION_MIN};
 use cmsl_base::json::{Json, Layout};
 use cmsl_client::call::directory::{DirectoryCall, DirectoryReply, Holder, ListedKey};

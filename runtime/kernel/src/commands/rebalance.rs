@@ -1,7 +1,7 @@
 //! `kernel rebalance`: lets the servers of earlier releases move for balance.
 
 use super::CommandError;
-use crate::remedies::{named, status_of};
+use crate::commands::polling::{named, status_of};
 use cmsl_base::identity::ServerId;
 use cmsl_client::call::directory::{DirectoryCall, DirectoryReply};
 use cmsl_client::contact::Contact;

@@ -1,7 +1,7 @@
 //! `kernel request-ids`: sets the memory in which a server remembers request ids.
 
 use super::CommandError;
-use crate::remedies::{named, status_of};
+use crate::commands::polling::{named, status_of};
 use cmsl_base::identity::ServerId;
 use cmsl_client::call::SET_REQUEST_IDS;
 use cmsl_client::contact::Contact;

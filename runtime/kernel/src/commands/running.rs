@@ -2,12 +2,12 @@
 //! from the data folder of one of its hosts.
 
 use super::{CommandError, Shown, owner_here};
-use cmsl_base::identity::{HostId, HostInfo, JoinState, Known, Secret};
+use crate::admin::register;
+use cmsl_base::identity::{HostId, JoinState, Secret};
 use cmsl_client::call::directory::Admission;
 use cmsl_client::contact::Contact;
 use cmsl_client::{CallError, Client};
 use cmsl_net::status;
-use cmsl_net::transport::Endpoint;
 use cmsl_storage::{Folder, NodeIdentity, invitation};
 use std::path::Path;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -61,18 +61,6 @@ pub(super) fn member(data: &Path) -> Result<(NodeIdentity, u128), CommandError> 
     }
 }
 
-/// Converts the directory's list of hosts, which may be newer than the list in the data folder.
-pub(super) fn known(hosts: Vec<HostInfo>) -> Vec<Known> {
-    let known = |host: HostInfo| Known {
-        number: host.id.0,
-        address: Endpoint::from(&host).to_string(),
-        name: host.name,
-        key: host.key,
-        next_key: host.next_key,
-    };
-    hosts.into_iter().map(known).collect()
-}
-
 /// Registers a new host in the directory, and returns the invitation with which it joins.
 ///
 /// # Errors
@@ -106,31 +94,6 @@ pub fn invite(data: &Path, name: &str, replaces: Option<&str>) -> Result<String,
         ..node_identity
     };
     Ok(invitation(&invited, cluster))
-}
-
-/// Sends the requests of `invite`. Returns the id of the new host and the hosts to list in its
-/// invitation. `stored` lists the hosts in the data folder of the inviting host.
-pub fn register(
-    client: &mut Client,
-    stored: &[Known],
-    name: &str,
-    replaces: Option<&str>,
-    admission: Option<Admission>,
-) -> Result<(HostId, Vec<Known>), CallError> {
-    let number = client.invite(name, replaces, admission)?;
-    Ok((number, merged(stored.to_vec(), known(client.hosts()?))))
-}
-
-/// Updates the stored hosts (`known`) from the current ones (`now`). Keeps the stored addresses.
-pub(super) fn merged(mut known: Vec<Known>, now: Vec<Known>) -> Vec<Known> {
-    known.retain(|host| now.iter().any(|other| other.number == host.number));
-    for host in now {
-        match known.iter_mut().find(|other| other.number == host.number) {
-            Some(other) => (other.key, other.next_key) = (host.key, host.next_key),
-            None => known.push(host),
-        }
-    }
-    known
 }
 
 /// Returns the status of the cluster that a data folder belongs to.

@@ -3,9 +3,9 @@
 //! `kernel --help` must mention every option of every subcommand, which it does in the synopsis.
 //! `cmsl deploy` recognises a compatible executable by ` kernel probe ` in that text.
 
-use super::arguments::{NEXT_USAGE_LINE, command, main_arguments, option, switch, usage};
 use super::byzantine;
 use crate::gateway;
+use crate::options::arguments::{NEXT_USAGE_LINE, command, main_arguments, option, switch, usage};
 use clap::{Arg, ArgAction, Command};
 
 const STATIC_HOSTS_HELP: &str = "\

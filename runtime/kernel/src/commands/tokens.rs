@@ -1,9 +1,9 @@
 //! `kernel token`: creates, lists and retires the bearer tokens of the HTTP gateway.
 
 use super::CommandError;
-use super::arguments::{is_set, option, switch, value, values};
 use super::syntax::cluster_command;
-use crate::remedies::{status_of, wait_for};
+use crate::commands::polling::{status_of, wait_for};
+use crate::options::arguments::{is_set, option, switch, value, values};
 use clap::{Arg, ArgAction, ArgMatches};
 use cmsl_base::identity::ServerId;
 use cmsl_client::call::directory::{DirectoryCall, DirectoryReply, Token, TokenCall, TokenRights};

@@ -1,7 +1,7 @@
 //! `kernel tolerance`, which changes the tolerance and the number of replicas of a running server.
 
 use super::CommandError;
-use crate::remedies::{named, status_of, wait_for};
+use crate::commands::polling::{named, status_of, wait_for};
 use cmsl_base::identity::ServerId;
 use cmsl_client::call::directory::{DirectoryCall, DirectoryReply};
 use cmsl_client::contact::Contact;

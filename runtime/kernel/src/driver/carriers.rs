@@ -13,7 +13,7 @@ mod ports;
 mod receive;
 
 use super::{Core, Driver};
-use crate::log::Level;
+use crate::monitoring::log::Level;
 use cmsl_base::identity::{HostId, ServerId};
 use cmsl_base::thread;
 use cmsl_base::wire::{Wire, frame_with};

@@ -2,7 +2,8 @@
 //! `Host` state machine.
 
 use super::Driver;
-use crate::host::{Effect, Event, Host, Stranger};
+use crate::effect::Effect;
+use crate::host::{Event, Host, Stranger};
 use crate::replica::ClientId;
 use cmsl_base::identity::HostId;
 use cmsl_base::wire::{Frame, Wire, Writer};

@@ -7,7 +7,8 @@
 
 use super::dialer::known;
 use super::{Core, Driver};
-use crate::host::{Effect, Event, Peer, Stored};
+use crate::effect::Effect;
+use crate::host::{Event, Peer, Stored};
 use crate::replica::BackgroundTask;
 use cmsl_base::identity::{HostId, JoinState, ServerId};
 use cmsl_base::thread;

@@ -11,7 +11,7 @@ use super::{Driver, LimitSettings, await_configuration, logger};
 use cmsl_object::output::log_line;
 
 use crate::gateway::LocalHost;
-use crate::log::Level;
+use crate::monitoring::log::Level;
 use crate::options::KernelOptions;
 use cmsl_base::thread;
 use cmsl_object::Program;

@@ -3,14 +3,14 @@
 //!
 //! If a peer is a member of a cluster, the host invites itself and joins under a new id, in place of
 //! any lost host of its name. It therefore never votes in place of a host whose votes it has forgotten.
-//! It goes on to [bootstrap](crate::bootstrap) only if all peers answer and none is a member.
+//! It goes on to [bootstrap](crate::host::bootstrap) only if all peers answer and none is a member.
 //! Until then it listens, so that other new hosts can ask it the same question.
 
 use super::logger::Logger;
 use super::start::{StartError, identity, node_identity};
-use crate::commands::register;
+use crate::admin::register;
 use crate::fatal::Fatal;
-use crate::log::Level;
+use crate::monitoring::log::Level;
 use crate::options::{Discovery, KernelOptions};
 use cmsl_base::identity::{HostId, JoinState, Secret, VERSION_MAX};
 use cmsl_base::wall::WallClock;

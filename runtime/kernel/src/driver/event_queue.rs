@@ -16,9 +16,10 @@
 //! thread switch.
 
 use super::Driver;
-use crate::host::{Effect, Event, Host};
+use crate::effect::Effect;
+use crate::host::failure_detector::HEARTBEAT;
+use crate::host::{Event, Host};
 use crate::job::{Finished, Job};
-use crate::membership::HEARTBEAT;
 use crate::replica::ClientId;
 use cmsl_base::clock::Time;
 use cmsl_base::thread;

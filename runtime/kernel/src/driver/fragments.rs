@@ -1,8 +1,8 @@
 //! Connects the keeper and the caretaker to the data folder, to connections and to threads.
 
 use super::Driver;
-use crate::caretaker::Caretaker;
-use crate::keeper::Keeper;
+use crate::blobs::fragment_server::Keeper;
+use crate::blobs::repair::Caretaker;
 use cmsl_base::identity::HostId;
 use cmsl_base::thread;
 use cmsl_base::wire::{Frame, Wire, frame_with};

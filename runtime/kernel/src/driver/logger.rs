@@ -1,7 +1,7 @@
 //! The destination of a host's diagnostic log: standard error, or the `tracing` subscriber of the
 //! application that embeds the host. Neither can block the host or make it panic.
 
-use crate::log::{Level, LogStyle};
+use crate::monitoring::log::{Level, LogStyle};
 use cmsl_base::clock::Time;
 use cmsl_object::output::{self, STDERR, STDOUT};
 use std::fmt::Display;

@@ -5,8 +5,8 @@
 //! that any other client can take from the host. `httparse` parses the request.
 
 use super::Driver;
-use crate::log::Level;
-use crate::metrics::SystemMetrics;
+use crate::monitoring::log::Level;
+use crate::monitoring::metrics::SystemMetrics;
 use cmsl_net::transport::tcp::bind;
 use cmsl_object::output;
 use std::io::{self, Read as _, Write as _};

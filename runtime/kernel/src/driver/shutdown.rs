@@ -1,7 +1,8 @@
 //! The steps of a graceful shutdown, as a state machine that the production driver and the
 //! simulator poll.
 
-use crate::host::{Effect, Event, Host};
+use crate::effect::Effect;
+use crate::host::{Event, Host};
 use cmsl_base::clock::Time;
 use std::time::Duration;
 

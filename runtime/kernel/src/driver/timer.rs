@@ -2,8 +2,8 @@
 
 use super::Driver;
 use crate::host::Event;
+use crate::host::failure_detector::HEARTBEAT;
 use crate::job::Job;
-use crate::membership::HEARTBEAT;
 use cmsl_base::clock::Time;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};

@@ -2,11 +2,12 @@
 //!
 //! Each heartbeat says how many servers its host leads. A host that leads at least two more than
 //! another host of one of its servers hands that server over. The directory's leader moves the
-//! replicas, as [`crate::balance`] plans it.
+//! replicas, as [`crate::host::balance`] plans it.
 
-use super::{Effect, Host};
+use super::Host;
+use crate::effect::Effect;
 use crate::fatal::Fatal;
-use crate::membership::ProgramMajority;
+use crate::host::failure_detector::ProgramMajority;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, ServerId};
 use cmsl_client::message::Stop;
@@ -77,13 +78,13 @@ impl Host {
         let is_well = |host: &HostId| {
             self.balancing.others.contains_key(host)
                 && self.stop_of(*host) == Some(Stop::Running)
-                && self.membership.share(&[*host]) == ProgramMajority::Majority
+                && self.detector.share(&[*host]) == ProgramMajority::Majority
                 && !self.disks.is_short(*host)
         };
         self.takes_part_in_balancing()
             && self.stopping.own == Stop::Running
             && self.disks.own().is_none()
-            && self.memory.short_among(&hosts, &self.membership).is_none()
+            && self.memory.short_among(&hosts, &self.detector).is_none()
             && self.peers.keys().filter(|it| **it != me).all(is_well)
             && self.host_ids().count() == self.peers.len()
     }

@@ -9,8 +9,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{Effect, Host, HostOptions, Peer};
+use super::{Host, HostOptions, Peer};
 use crate::directory::{Entry, Roster};
+use crate::effect::Effect;
 use crate::fatal::Fatal;
 use crate::replica::{ClientId, Replica, constructor_of};
 use crate::replication::Credentials;
@@ -356,8 +357,7 @@ impl Host {
         if peers == self.peers {
             return Ok(());
         }
-        self.membership
-            .follow(&peers.keys().copied().collect(), now);
+        self.detector.follow(&peers.keys().copied().collect(), now);
         (self.peers, self.has_moved) = (peers, true);
         effects.push(Effect::Peers(self.peers.clone()));
         self.hosts_changed(now, effects)

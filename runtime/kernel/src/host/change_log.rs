@@ -1,11 +1,12 @@
 //! Logging of the changes that a host observes: server leaders and why they changed, reachability
 //! of hosts, lagging replicas and a slow disk. Each change is logged once.
 
+use super::Host;
 use super::divergence::Agreement;
 use super::refused::Refusals;
-use super::{Effect, Host};
-use crate::counters::Counters;
-use crate::log::Level;
+use crate::effect::Effect;
+use crate::monitoring::counters::Counters;
+use crate::monitoring::log::Level;
 use crate::replica::Replica;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, ServerId};
@@ -128,7 +129,7 @@ impl Host {
     fn notice_hosts(&self, noticed: &mut Noticed) -> Vec<String> {
         let others = self.peers.keys().filter(|host| **host != self.options.me);
         let heard: BTreeSet<HostId> = others
-            .filter(|host| self.membership.is_alive(**host))
+            .filter(|host| self.detector.is_alive(**host))
             .copied()
             .collect();
         let before = std::mem::replace(&mut noticed.heard, heard);
@@ -139,7 +140,7 @@ impl Host {
         let found = noticed.heard.difference(&before);
         let found = found.map(|host| {
             let name = self.name_of(*host);
-            match self.membership.program(*host) {
+            match self.detector.program(*host) {
                 "" => format!("host {name} is reachable"),
                 program if program == self.options.fingerprint => {
                     format!("host {name} is reachable")
@@ -223,7 +224,7 @@ impl Host {
     ) -> String {
         let name = self.name_of(before);
         match stood_for {
-            _ if !self.membership.is_alive(before) => format!(", because {name} is unreachable"),
+            _ if !self.detector.is_alive(before) => format!(", because {name} is unreachable"),
             _ if !replica.group().contains(&before) => {
                 format!(", because the replica on {name} has moved")
             }

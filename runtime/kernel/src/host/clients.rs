@@ -1,11 +1,12 @@
 //! Handling of client messages: requests for local replicas, redirects to other hosts, and status
 //! queries.
 
-use super::early::Arrival;
-use super::elsewhere::Asked;
-use super::{Effect, Host};
+use super::Host;
+use crate::effect::Effect;
 use crate::fatal::Fatal;
-use crate::metrics::Metrics;
+use crate::host::constructors::Arrival;
+use crate::host::redirect::Asked;
+use crate::monitoring::metrics::Metrics;
 use crate::replica::{ClientId, ReadCounts, Replica, TurnCounts};
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{PublicKey, Replication, ServerId};

@@ -7,8 +7,9 @@
 //!
 //! No file is replaced before it has been set aside, and no replica serves an earlier state.
 
-use super::{Effect, Host};
+use super::Host;
 use crate::directory::Entry;
+use crate::effect::Effect;
 use crate::fatal::Fatal;
 use crate::replica::Replica;
 use cmsl_base::clock::Time;
@@ -366,9 +367,8 @@ impl Host {
         };
         let heard = incident.heard.replace(BTreeSet::new()).unwrap_or_default();
         // The members send nothing to the target of a move until its replica runs.
-        let runs = |host: &&HostId| {
-            heard.contains(host) || (!is_member && self.membership.is_alive(**host))
-        };
+        let runs =
+            |host: &&HostId| heard.contains(host) || (!is_member && self.detector.is_alive(**host));
         let are_running = 2 * others.iter().filter(runs).count() > others.len();
         let has_source = entry.durable && entry.properties().has_log && !heard.is_empty();
         if incident.fault == Fault::Assertion

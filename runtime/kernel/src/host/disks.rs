@@ -5,9 +5,10 @@
 //! room for reads, compaction and methods in progress. If a disk fills up anyway, writes to it
 //! wait, and other hosts take over as leaders.
 
-use super::{Effect, Host};
+use super::Host;
+use crate::effect::Effect;
 use crate::fatal::Fatal;
-use crate::log::Level;
+use crate::monitoring::log::Level;
 use crate::replica::Replica;
 use crate::replication;
 use cmsl_base::clock::Time;
@@ -149,7 +150,7 @@ impl Host {
         let mut alive = hosts
             .iter()
             .copied()
-            .filter(|host| self.membership.is_alive(*host));
+            .filter(|host| self.detector.is_alive(*host));
         let with_room = alive
             .clone()
             .filter(|host| disk_of(*host).is_none())

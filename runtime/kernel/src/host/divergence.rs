@@ -4,8 +4,9 @@
 //! majority is stopped before it can become leader and return wrong answers. Only digests from the
 //! same program are compared.
 
+use super::Host;
 use super::damage::Fault;
-use super::{Effect, Host};
+use crate::effect::Effect;
 use crate::fatal::Fatal;
 use crate::replica::Hashed;
 use cmsl_base::identity::{HostId, ServerId};

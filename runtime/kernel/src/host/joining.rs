@@ -1,7 +1,8 @@
 //! A host's membership in its cluster: driving the bootstrap, building heartbeats, and reporting
 //! why the host is excluded.
 
-use super::{Effect, Host};
+use super::Host;
+use crate::effect::Effect;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, JoinState, ServerId};
 use cmsl_base::wire::{Wire as _, Writer};
@@ -39,7 +40,7 @@ impl Host {
     /// Whether `host` is reachable over its current connection.
     #[must_use]
     pub fn hears(&self, host: HostId) -> bool {
-        self.membership.is_alive(host)
+        self.detector.is_alive(host)
     }
 
     /// Records another host's *join state*: whether that host is new, bootstrapping or a member of

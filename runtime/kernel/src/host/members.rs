@@ -3,8 +3,9 @@
 //! The startup configuration defines the set until it first changes. From then on the committed
 //! directory does.
 
-use super::{Effect, Host};
+use super::Host;
 use crate::directory::Member;
+use crate::effect::Effect;
 use crate::fatal::Fatal;
 use crate::replica::Replica;
 use cmsl_base::clock::Time;
@@ -218,7 +219,7 @@ impl Host {
     #[must_use]
     pub fn leads_directory_with_quorum(&self) -> bool {
         let hosts = self.directory_hosts();
-        let heard = hosts.iter().filter(|host| self.membership.is_alive(**host));
+        let heard = hosts.iter().filter(|host| self.detector.is_alive(**host));
         self.leads_directory() && heard.count() > hosts.len() / 2
     }
 
@@ -289,7 +290,7 @@ impl Host {
     /// different address, which it then reports to the directory.
     pub(super) fn forget_announced_addresses(&mut self) {
         for (host, peer) in &mut self.peers {
-            peer.is_announced &= *host == self.options.me || self.membership.is_alive(*host);
+            peer.is_announced &= *host == self.options.me || self.detector.is_alive(*host);
         }
     }
 
@@ -353,7 +354,7 @@ impl Host {
                 }));
             }
         }
-        self.membership.follow(&ids, now);
+        self.detector.follow(&ids, now);
         self.peers = joined;
         effects.push(Effect::Peers(self.peers.clone()));
         true
@@ -399,7 +400,7 @@ impl Host {
             name: peer.name.clone(),
             address: peer.address,
             dns_name: peer.endpoint().name().map(str::to_owned),
-            alive: self.membership.is_alive(*id),
+            alive: self.detector.is_alive(*id),
             key: peer.key,
             next_key: peer.next_key,
         };

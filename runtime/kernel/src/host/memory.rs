@@ -1,7 +1,8 @@
 //! Connects the [memory reserve](crate::memory) to measurements, peers, requests and the
 //! placement of new servers.
 
-use super::{Effect, Host};
+use super::Host;
+use crate::effect::Effect;
 use crate::memory::{MemoryReading, Report, Response};
 use cmsl_base::identity::{HostId, ServerId};
 use cmsl_client::call::{Call, NO_SPACE, is_read_only, is_reserved_method};
@@ -55,7 +56,7 @@ impl Host {
 
     /// Drops the report of a host that may have restarted without a limit.
     pub(super) fn expire_memory(&mut self, host: HostId, incarnation: u64) {
-        if self.membership.incarnation(host) != incarnation {
+        if self.detector.incarnation(host) != incarnation {
             self.memory.forget_host(host);
             self.publish_room();
         }
@@ -64,7 +65,7 @@ impl Host {
     /// Tells the local directory replica how many new replicas each host can take.
     fn publish_room(&self) {
         let reports = self.memory.reports().iter();
-        let reports = reports.filter(|(id, _)| self.membership.is_alive(**id));
+        let reports = reports.filter(|(id, _)| self.detector.is_alive(**id));
         self.shared().room = reports
             .map(|(id, it)| (*id, it.room_for_replicas()))
             .collect();
@@ -79,7 +80,7 @@ impl Host {
             .filter(|it| !it.can_refuse_growth())?;
         let report = self
             .memory
-            .short_among(&replica.entry.hosts, &self.membership)?;
+            .short_among(&replica.entry.hosts, &self.detector)?;
         let call = Call::decode(call).ok()?;
         let method = call.method();
         let verb = match (call.chain.is_empty(), report.space.pressure) {

@@ -6,10 +6,11 @@
 //! kind to do, it balances the hosts. The policy of the server's protocol chooses the hosts, and
 //! determines how the replicas learn of the move.
 
-use super::{Effect, Host};
-use crate::balance;
+use super::Host;
 use crate::directory::{Catalogue, Entry};
+use crate::effect::Effect;
 use crate::fatal::Fatal;
+use crate::host::balance;
 use crate::memory::Room;
 use crate::replica::Replica;
 use crate::replication::{ClusterView, directory_voters};
@@ -193,7 +194,7 @@ impl Host {
     /// Returns the calls that begin the next moves.
     fn next_moves(&mut self, now: Time, effects: &mut Vec<Effect>) -> Vec<DirectoryCall> {
         // Unless something changes, only the silence of a host or freed memory can call for a move.
-        let are_all_up = self.peers.keys().all(|it| self.membership.is_alive(*it));
+        let are_all_up = self.peers.keys().all(|it| self.detector.is_alive(*it));
         let is_recent =
             |at| (are_all_up && self.planning.starved.is_none()) || now.since(at) < TEND_AGAIN;
         if self.planning.searched.is_some_and(is_recent) {
@@ -306,7 +307,7 @@ impl Host {
         ClusterView {
             catalogue,
             hosts: self.peers.keys().copied().collect(),
-            detector: &self.membership,
+            detector: &self.detector,
             classes: self.options.classes,
             room: Room::unlimited(),
             replace_after: self.options.replace_after,

@@ -6,10 +6,11 @@
 //! whose owner has been absent for too long. In a Byzantine cluster, a session is absent only while
 //! a quorum of hosts say so, and it takes t + 1 hosts to delete its servers.
 
-use super::{Effect, Host};
+use super::Host;
 use crate::directory::Catalogue;
+use crate::effect::Effect;
 use crate::fatal::Fatal;
-use crate::membership::HEARTBEAT;
+use crate::host::failure_detector::HEARTBEAT;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, ServerId};
 use cmsl_base::wire::Wire;
@@ -124,7 +125,7 @@ impl Host {
     ) -> Result<(), Fatal> {
         let here: BTreeSet<u128> = self.clients.values().flatten().copied().collect();
         if let Some(byzantine) = &self.byzantine {
-            let (presence, membership) = (&mut self.presence, &self.membership);
+            let (presence, membership) = (&mut self.presence, &self.detector);
             presence.reported.retain(|id, _| membership.is_alive(*id));
             presence.assume_present(byzantine.newest.configuration.quorum(), now);
         }

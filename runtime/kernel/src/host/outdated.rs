@@ -7,8 +7,9 @@
 //! A marker is the deletion of a random id that no server has, which every release can commit.
 
 use super::moves::{TEND_AGAIN, replica_ids};
-use super::{Effect, Host, Kept, Stored};
+use super::{Host, Kept, Stored};
 use crate::directory::Entry;
+use crate::effect::Effect;
 use crate::fatal::Fatal;
 use crate::replica::Replica;
 use cmsl_base::clock::Time;

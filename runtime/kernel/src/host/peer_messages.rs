@@ -1,8 +1,9 @@
 //! The messages that a host receives from other hosts: whether to believe them, and where they go.
 
-use super::{Effect, Host};
+use super::Host;
+use crate::effect::Effect;
 use crate::fatal::Fatal;
-use crate::membership::ProgramId;
+use crate::host::failure_detector::ProgramId;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::HostId;
 use cmsl_client::message::ToPeer;
@@ -27,7 +28,7 @@ impl Host {
         // Only a sender with this cluster's id can hold replicas of its servers. Any other sender
         // counts as unreachable, and its replication messages are ignored.
         let belongs = sender.cluster != 0 && sender.cluster == self.cluster();
-        let mut changed = belongs && self.membership.heard(from, now);
+        let mut changed = belongs && self.detector.heard(from, now);
         if belongs
             && let ToPeer::Group {
                 server,
@@ -85,9 +86,7 @@ impl Host {
                 self.on_peer_join_state(from, join_state);
                 self.heard_owners(from, owners, now);
                 let program = ProgramId { fingerprint, code };
-                changed |= self
-                    .membership
-                    .record_incarnation(from, incarnation, program);
+                changed |= self.detector.record_incarnation(from, incarnation, program);
             }
             ToPeer::Group {
                 server,

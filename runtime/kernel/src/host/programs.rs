@@ -6,7 +6,8 @@
 //! the host had stored. If the operator declares it to be a previous version
 //! (`CMSL_PREVIOUS_PROGRAM=1`), it is recorded before the host starts.
 
-use super::{Effect, Host, HostOptions};
+use super::{Host, HostOptions};
+use crate::effect::Effect;
 use crate::replica::Replica;
 use cmsl_base::identity::ServerId;
 

@@ -1,7 +1,8 @@
 //! Reporting of rejected connections between hosts, for example because they were started with
 //! different peers, or belong to different clusters or programs.
 
-use super::{Effect, Host};
+use super::Host;
+use crate::effect::Effect;
 use cmsl_base::clock::Time;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -52,7 +53,7 @@ impl Host {
     pub(super) fn isolation(&self) -> Option<String> {
         let me = self.options.me;
         let mut others = self.peers.keys().filter(|host| **host != me);
-        if others.any(|host| self.membership.is_alive(*host)) {
+        if others.any(|host| self.detector.is_alive(*host)) {
             return None;
         }
         let reasons = self.seen.refusals.current(self.seen.now);

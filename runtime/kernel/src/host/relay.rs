@@ -1,7 +1,8 @@
 //! Passes the directory's decisions to the replicas, and their proposals and reports to the
 //! directory and the log.
 
-use super::{Effect, Host};
+use super::Host;
+use crate::effect::Effect;
 use crate::fatal::Fatal;
 use crate::replica::ForHost;
 use cmsl_base::clock::Time;

@@ -1,11 +1,12 @@
 //! Starting and stopping replicas to match the committed catalogue (the directory's state).
 
-use super::{Effect, Host, Kept, Stored};
+use super::{Host, Kept, Stored};
+use crate::effect::Effect;
 
 use crate::directory::{Directory, Entry, PendingMove};
 use crate::fatal::Fatal;
 use crate::fatal::unknown_class;
-use crate::log::Level;
+use crate::monitoring::log::Level;
 use crate::replica::{Class, Replica};
 use crate::replication::{ProtocolRecord, Start};
 use cmsl_base::clock::Time;

@@ -1,6 +1,7 @@
 //! Enforces the rights of clients that do not have a host's key.
 
-use super::{Effect, Host};
+use super::Host;
+use crate::effect::Effect;
 use crate::replica::ClientId;
 use cmsl_base::identity::{Caller, ServerId, generation_of, is_of_reader};
 use cmsl_base::wire::Wire;

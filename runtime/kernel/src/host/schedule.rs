@@ -9,7 +9,7 @@
 //! So the driver gives ticks only a share of its time, and a replica's clock stands still while its
 //! tick is overdue. Heartbeats and timeouts thus slow down together.
 
-use crate::membership::HEARTBEAT;
+use crate::host::failure_detector::HEARTBEAT;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::ServerId;
 use std::collections::{BTreeMap, BTreeSet};

@@ -3,9 +3,10 @@
 //! Each replica bounds its own queues, but a host can have any number of replicas. At each
 //! heartbeat the host adds up their memory use and acts on the totals.
 
-use super::{Effect, Host};
+use super::Host;
+use crate::effect::Effect;
 use crate::fatal::Fatal;
-use crate::log::Level;
+use crate::monitoring::log::Level;
 use crate::replica::{ClientId, Replica};
 use cmsl_base::clock::Time;
 use cmsl_base::identity::ServerId;

@@ -7,10 +7,11 @@
 //! nested calls, while the remaining servers work as usual. Hosts that stop at the same time wait
 //! for each other.
 
+use super::Host;
 use super::schedule::TURNS_MAX;
-use super::{Effect, Host};
+use crate::effect::Effect;
 use crate::fatal::Fatal;
-use crate::membership::HEARTBEAT;
+use crate::host::failure_detector::HEARTBEAT;
 use crate::replica::Replica;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, ServerId};
@@ -91,7 +92,7 @@ impl Host {
     /// Returns the shutdown progress of another host if it is reachable.
     pub(super) fn stop_of(&self, host: HostId) -> Option<Stop> {
         let stop = self.stopping.others.get(&host).copied();
-        stop.filter(|_| self.membership.is_alive(host))
+        stop.filter(|_| self.detector.is_alive(host))
     }
 
     /// Whether a replica has to finish methods that may call servers. If all replicas execute

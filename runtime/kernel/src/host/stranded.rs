@@ -5,8 +5,9 @@
 //! target that is still no member is *stranded*. It discards its replica for good, which makes the loss
 //! certain, and then reports that the move has changed nothing.
 
-use super::{Effect, Host};
+use super::Host;
 use crate::directory::{Catalogue, Entry};
+use crate::effect::Effect;
 use crate::replica::Replica;
 use cmsl_base::identity::{HostId, ServerId};
 use cmsl_client::call::directory::DirectoryCall;

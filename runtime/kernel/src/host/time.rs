@@ -1,6 +1,7 @@
 //! Drives the cluster clock, and logs when the system clock is far from it.
 
-use super::{Effect, Host};
+use super::Host;
+use crate::effect::Effect;
 use crate::fatal::Fatal;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::ServerId;

@@ -7,7 +7,8 @@
 //!
 //! The directory's leader requests steps 1 and 3. In a Byzantine cluster only the operator can.
 
-use super::{Effect, Host, HostOptions};
+use super::{Host, HostOptions};
+use crate::effect::Effect;
 use crate::fatal::Fatal;
 use cmsl_base::identity::{HostId, JoinState, VERSION_MAX, VERSION_MIN};
 use cmsl_client::call::directory::DirectoryCall;

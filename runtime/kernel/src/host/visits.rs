@@ -1,8 +1,9 @@
 //! The ways in which the host runs an operation on a replica. They keep its
 //! [schedule](super::schedule) up to date, and stop a replica whose operation fails.
 
+use super::Host;
 use super::schedule::{Slot, TICKS_MAX};
-use super::{Effect, Host};
+use crate::effect::Effect;
 use crate::fatal::Fatal;
 use crate::replica::{HostContext, Replica};
 use cmsl_base::clock::Time;
@@ -51,7 +52,7 @@ impl Host {
             memory: &mut self.memory,
             logs_calls: self.options.logs_calls,
             clocks: &self.clocks,
-            detector: &self.membership,
+            detector: &self.detector,
             program: self.program,
             assumes_unchanged: self.options.assumes_unchanged,
             cluster_version: self.upgrade.active,

@@ -1,8 +1,8 @@
 //! Interrupting a method, because the protocol has cancelled it or an operator has abandoned it.
 
 use super::{HostContext, Replica};
+use crate::effect::Effect;
 use crate::fatal::Fatal;
-use crate::host::Effect;
 use cmsl_base::identity::RequestId;
 use cmsl_object::limits::Interrupt;
 use cmsl_protocol::{Input, Ticket};

@@ -6,8 +6,8 @@
 
 use super::work::Work;
 use super::{ClientId, HostContext, Replica};
+use crate::effect::Effect;
 use crate::fatal::Fatal;
-use crate::host::Effect;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{Caller, HostId, is_own_session, own_session};
 use cmsl_client::call::Call;

@@ -5,7 +5,7 @@
 //! it is not a member, and has stored nothing since its start.
 
 use super::{HostContext, Replica};
-use crate::host::Effect;
+use crate::effect::Effect;
 use cmsl_protocol::Output;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

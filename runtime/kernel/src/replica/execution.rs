@@ -3,8 +3,8 @@
 use super::abandon::Interrupts;
 use super::oversized::Oversized;
 use super::{BackgroundTask, HostContext, InternalInput, Replica};
+use crate::effect::Effect;
 use crate::fatal::Fatal;
-use crate::host::Effect;
 use crate::job::{Finished, Job, Journal, Outcome, Quickness, StepGate};
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, RequestId, ServerId};

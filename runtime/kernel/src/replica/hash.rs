@@ -2,7 +2,7 @@
 //! thread, so that no call waits for the hash, however large the state is.
 
 use super::{HostContext, Replica};
-use crate::host::Effect;
+use crate::effect::Effect;
 use cmsl_base::identity::ServerId;
 use cmsl_client::message::Digest;
 use cmsl_net::status::{HostStatus, ReplicaStatus};

@@ -2,8 +2,8 @@
 //! waiting for the disk.
 
 use super::{HostContext, Replica};
-use crate::host::Effect;
-use crate::log::{Level, Rfc3339};
+use crate::effect::Effect;
+use crate::monitoring::log::{Level, Rfc3339};
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, RequestId, ServerId};
 use cmsl_client::call::Call;

@@ -4,7 +4,7 @@
 
 use super::work::Work;
 use super::{HostContext, InternalInput, Replica};
-use crate::host::Effect;
+use crate::effect::Effect;
 use crate::job::StepGate;
 use cmsl_base::identity::{HostId, ServerId};
 use cmsl_client::call::Call;

@@ -3,8 +3,8 @@
 
 use super::{ClientId, HostContext, Replica};
 use crate::directory::Entry;
+use crate::effect::Effect;
 use crate::fatal::Fatal;
-use crate::host::Effect;
 use crate::replica::Class;
 use cmsl_base::wire::{Reader, Wire};
 use cmsl_client::call::{Call, TURNS_WITH_DELAY};

@@ -3,8 +3,8 @@
 
 use super::quiescence::{Decision, Quiescence};
 use super::{HostContext, Replica};
+use crate::effect::Effect;
 use crate::fatal::Fatal;
-use crate::host::Effect;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::HostId;
 use cmsl_base::wire::Writer;

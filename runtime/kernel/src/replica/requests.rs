@@ -3,8 +3,8 @@
 use super::oversized::Oversized;
 use super::{ClientId, HostContext, Replica};
 use crate::directory::Entry;
+use crate::effect::Effect;
 use crate::fatal::Fatal;
-use crate::host::Effect;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{Caller, HostId, ServerId};
 use cmsl_client::call::{Call, is_read_only};

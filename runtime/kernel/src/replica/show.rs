@@ -2,7 +2,7 @@
 //! background thread and sent in chunks, because it may exceed the maximum message size.
 
 use super::{BackgroundTask, ClientId, HostContext, Replica};
-use crate::host::Effect;
+use crate::effect::Effect;
 use cmsl_client::message::{StatePiece, ToClient};
 use std::collections::{BTreeMap, BTreeSet};
 

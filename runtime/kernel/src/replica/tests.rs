@@ -1,7 +1,7 @@
 //! Tests of a replica whose protocol is a script, and whose service records its operations.
 
 use super::*;
-use crate::membership::ProgramMajority;
+use crate::host::failure_detector::ProgramMajority;
 use crate::replication::ProtocolRecord;
 use cmsl_client::call::Call;
 use cmsl_object::{Damaged, Environment};

@@ -10,8 +10,8 @@
 
 use super::execution::Execute;
 use super::{HostContext, Replica};
-use crate::host::Effect;
-use crate::log::Rfc3339;
+use crate::effect::Effect;
+use crate::monitoring::log::Rfc3339;
 use cmsl_base::clock::Time;
 use cmsl_client::call::Call;
 use cmsl_object::{Executors, FROZEN_BEYOND, Timing};

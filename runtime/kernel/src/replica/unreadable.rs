@@ -12,8 +12,8 @@
 //! A replica whose state is damaged also votes without leading, until a snapshot of a peer has repaired it.
 
 use super::{ClientId, ForHost, HostContext, InternalInput, Replica};
+use crate::effect::Effect;
 use crate::fatal::Fatal;
-use crate::host::Effect;
 use cmsl_base::identity::ServerId;
 use cmsl_client::call::{Call, ROLL_BACK};
 use cmsl_client::message::{Refusal, ToClient};

@@ -8,9 +8,9 @@
 
 use super::unreadable::Readability;
 use super::{HostContext, InternalInput, Replica};
+use crate::effect::Effect;
 use crate::fatal::Fatal;
-use crate::host::Effect;
-use crate::membership::ProgramMajority;
+use crate::host::failure_detector::ProgramMajority;
 use cmsl_net::status::Running;
 use cmsl_object::Service;
 use cmsl_protocol::MayServe;

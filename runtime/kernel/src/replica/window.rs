@@ -4,7 +4,7 @@
 //! over, the samples cover one budget, and the window is their age. Until then it is extrapolated.
 
 use super::{HostContext, Replica};
-use crate::host::Effect;
+use crate::effect::Effect;
 use cmsl_base::clock::Time;
 use cmsl_net::status::RequestIds;
 use cmsl_object::ReplyUsage;

@@ -17,7 +17,7 @@ use cmsl_base::wire::{Part, Reader, Wire, WireError, Writer};
 use cmsl_client::call::directory::{DirectoryCall, DirectoryReply, ServerSpec};
 use cmsl_net::status::{ReplicaStatus, Unreadable};
 use cmsl_object::ServerClass;
-use cmsl_protocol::multicast::{Config, Group, Logical, Member, Proposal, Snapshot, Storage};
+use cmsl_protocol::logical::{Config, Group, Logical, Member, Proposal, Snapshot, Storage};
 use cmsl_protocol::{Output, Protocol, REPLICAS_MAX, ReplicaId, Status};
 use cmsl_storage::Kept;
 use std::time::Duration;

@@ -8,7 +8,7 @@ use cmsl_base::identity::{Secret, ServerId, SignedConfiguration, Signer};
 use cmsl_base::wire::Wire;
 use cmsl_object::Program;
 use cmsl_protocol::salvage::{Remnant, Salvage};
-use cmsl_protocol::{Authority, ReplicaId, Settings, bft, executive, multicast, register};
+use cmsl_protocol::{Authority, ReplicaId, Settings, bft, executive, logical, register};
 use std::sync::Arc;
 
 /// The facts about a cluster that its protocols need for a salvage.
@@ -29,7 +29,7 @@ impl Salvager {
             (ProtocolRecord::Executive(_), _) => executive::salvage(remnants),
             (ProtocolRecord::Logical(record), _) => {
                 let build = code_of(program.fingerprint, program.class(&entry.class));
-                multicast::salvage(remnants, &record.group, build)
+                logical::salvage(remnants, &record.group, build)
             }
             (ProtocolRecord::Register(record), _) => register::salvage(remnants, &record.0),
             (ProtocolRecord::Bft(_), None) => Salvage::default(),

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::directory::Change;
-use crate::membership::ProgramId;
+use crate::host::failure_detector::ProgramId;
 use cmsl_base::wire::Wire;
 use cmsl_client::message::Capacity;
 use std::sync::Arc;

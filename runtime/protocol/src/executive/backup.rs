@@ -92,7 +92,7 @@ impl Executive {
 mod tests {
     use super::*;
     use crate::executive::Role;
-    use crate::executive::bench::{Harness, bytes, command, up_to};
+    use crate::executive::harness::{Harness, bytes, command, up_to};
     use crate::executive::{Config, Message, Recovered};
     use crate::{Input, Protocol, Refusal, Request};
     use cmsl_base::clock::Time;

@@ -173,7 +173,7 @@ impl Log {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::executive::bench::command;
+    use crate::executive::harness::command;
 
     /// Returns a log of the first five commands.
     fn log() -> Log {

@@ -1,8 +1,8 @@
 //! Tests of a replica's status, its invariants and its handling of invalid messages.
 
-use super::bench::{Harness, command, frontier, id, read, receivers};
 use super::{Ballot, Candidacy, Executive, Message, Vote};
 use crate::executive::Role;
+use crate::executive::harness::{Harness, command, frontier, id, read, receivers};
 use crate::{Input, Protocol, ReplicaId, RequestId, Verdict};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
@@ -117,7 +117,7 @@ fn leader_resends_proposals_to_replicas_that_have_not_voted() {
         let asked = bench.ask(id(sequence));
         let out = bench.executed(&asked, "change", Verdict::Completed);
         assert_eq!(receivers(&out, proposes), [1, 2]);
-        proposed.extend(super::bench::messages(out, proposes).pop());
+        proposed.extend(crate::executive::harness::messages(out, proposes).pop());
     }
     let [
         _,

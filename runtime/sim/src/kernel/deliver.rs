@@ -2,11 +2,12 @@
 
 use super::super::events::ForKernel;
 use super::super::shared::Shared;
-use super::says::note;
 use super::{SimulatedHost, Stop};
+use crate::kernel::send::note;
 use cmsl_base::clock::Time;
 use cmsl_kernel::driver::POLL_INTERVAL;
-use cmsl_kernel::host::{Effect, Event as KernelEvent, Host, Kept};
+use cmsl_kernel::effect::Effect;
+use cmsl_kernel::host::{Event as KernelEvent, Host, Kept};
 use cmsl_net::transport::Rights;
 use cmsl_storage::Recovered;
 use std::sync::Arc;

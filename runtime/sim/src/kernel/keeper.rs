@@ -2,12 +2,12 @@
 
 use super::super::events::ForKernel;
 use super::super::shared::Shared;
-use super::says::note;
 use super::{SimulatedHost, Stop};
+use crate::kernel::send::note;
 use cmsl_base::wire::Wire;
 use cmsl_client::message::{ToClient, ToKernel};
-use cmsl_kernel::caretaker::Caretaker;
-use cmsl_kernel::keeper::Keeper;
+use cmsl_kernel::blobs::fragment_server::Keeper;
+use cmsl_kernel::blobs::repair::Caretaker;
 use std::sync::Arc;
 
 impl SimulatedHost {

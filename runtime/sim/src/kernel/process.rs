@@ -14,8 +14,8 @@ use cmsl_kernel::driver::{
     ANNOUNCE_AGAIN, Announced, Departure, Shutdown, announce_once, host_options,
 };
 use cmsl_kernel::host::{Host, HostOptions, Peer};
+use cmsl_kernel::monitoring::options::Watching;
 use cmsl_kernel::options::KernelOptions;
-use cmsl_kernel::watching::Watching;
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -9,7 +9,7 @@ use cmsl_client::message::{Question, ServerRequest, ToClient, ToKernel, ToPeer};
 use cmsl_protocol::RequestId;
 use cmsl_protocol::executive::{Answered, Message};
 use cmsl_protocol::{backoff, turns};
-use cmsl_protocol::{bft, multicast, register};
+use cmsl_protocol::{bft, logical, register};
 
 /// The category of a message, which determines its colour.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -77,7 +77,7 @@ pub(crate) fn of_peer(message: &[u8], names: &Names) -> Option<Content> {
     else {
         return None;
     };
-    if let Ok(messages) = multicast::Message::all(message) {
+    if let Ok(messages) = logical::Message::all(message) {
         let (sort, text) = super::logical::told(&messages)?;
         return content(sort, format!("{}: {text}", names.server(server)));
     }

@@ -3,7 +3,7 @@
 
 use super::content::Sort;
 use cmsl_base::wire::Wire;
-use cmsl_protocol::multicast::{Batch, Message, Traffic};
+use cmsl_protocol::logical::{Batch, Message, Traffic};
 
 /// Describes the first of these concatenated messages. Returns `None` for heartbeats.
 pub(super) fn told(messages: &[Message]) -> Option<(Sort, String)> {

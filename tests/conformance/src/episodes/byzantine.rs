@@ -6,7 +6,7 @@ use crate::operator::{OFFICE, Operator, SECOND, Step};
 use crate::versions::Version;
 use cmsl_runtime::identity::HostId;
 use cmsl_runtime::kernel::backup::MemoryBackup;
-use cmsl_runtime::kernel::rollback::{Confirmation, rollback as roll_back};
+use cmsl_runtime::kernel::commands::rollback::{Confirmation, rollback as roll_back};
 use cmsl_runtime::sim::Cluster;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -5,8 +5,8 @@ use crate::operator::{Operator, SECOND, Step};
 use crate::protocols::Takeover;
 use crate::versions::Version;
 use cmsl_runtime::identity::{HostId, Reads};
-use cmsl_runtime::kernel::remedies::abandon;
-use cmsl_runtime::kernel::rollback::{Confirmation, rollback as roll_back};
+use cmsl_runtime::kernel::commands::polling::abandon;
+use cmsl_runtime::kernel::commands::rollback::{Confirmation, rollback as roll_back};
 use cmsl_runtime::sim::Kind;
 use cmsl_runtime::world;
 

@@ -8,7 +8,7 @@ mod holds;
 use std::collections::BTreeMap;
 
 use cmsl_conformance::Storage;
-use cmsl_runtime::protocol::multicast::{Epoch, Group, Logical, Message};
+use cmsl_runtime::protocol::logical::{Epoch, Group, Logical, Message};
 use cmsl_runtime::protocol::{Output, PACKET_BYTES_MAX, Protocol, ReplicaId};
 
 use crate::Violation;

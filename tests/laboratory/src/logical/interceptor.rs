@@ -9,7 +9,7 @@ use std::time::Duration;
 use cmsl_runtime::clock::Time;
 use cmsl_runtime::identity::{Caller, HostId, ServerId};
 use cmsl_runtime::kernel::replication::Starter;
-use cmsl_runtime::protocol::multicast::{Group, Logical};
+use cmsl_runtime::protocol::logical::{Group, Logical};
 use cmsl_runtime::protocol::{
     Footprint, Input, LogIndex, Output, Protocol, Refusal, ReplicaId, Status,
 };

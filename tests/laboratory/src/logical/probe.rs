@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use cmsl_runtime::clock::Time;
 use cmsl_runtime::identity::{HostId, ServerId};
 use cmsl_runtime::kernel::replication::ProtocolRecord;
-use cmsl_runtime::protocol::multicast::Group;
+use cmsl_runtime::protocol::logical::Group;
 use cmsl_runtime::protocol::{Bytes, ReplicaId, Status};
 use cmsl_runtime::random::Random;
 

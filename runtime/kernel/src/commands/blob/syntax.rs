@@ -1,9 +1,9 @@
 //! The command line of `kernel blob`.
 
-use super::super::arguments::{NEXT_USAGE_LINE, command, option, usage, value};
 use super::super::syntax::cluster_command;
 use super::super::{Command as Parsed, cluster, cluster_to_read, positional};
 use super::{BlobAction, BlobCommand};
+use crate::options::arguments::{NEXT_USAGE_LINE, command, option, usage, value};
 use clap::{Arg, ArgMatches, Command};
 use std::path::PathBuf;
 

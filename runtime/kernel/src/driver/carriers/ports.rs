@@ -2,7 +2,7 @@
 //! because `CMSL_CARRIERS` excludes it or the operating system cannot provide it.
 
 use crate::host::{Host, Peer};
-use crate::log::Level;
+use crate::monitoring::log::Level;
 use cmsl_net::transport::Carrier;
 use cmsl_net::transport::udp::{Datagrams, Port, Sources, group_of};
 use std::net::{IpAddr, SocketAddr};

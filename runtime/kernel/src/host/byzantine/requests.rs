@@ -7,8 +7,9 @@ use std::collections::{BTreeMap, VecDeque};
 
 use super::Byzantine;
 use crate::directory::privilege;
+use crate::effect::Effect;
 use crate::fatal::Fatal;
-use crate::host::{Effect, Host};
+use crate::host::Host;
 use crate::replica::ClientId;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{Caller, PublicKey, RequestId, ServerId};

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::executive::Role;
-use crate::executive::bench::{self, Harness, command, frontier, messages, up_to};
+use crate::executive::harness::{self, Harness, command, frontier, messages, up_to};
 use crate::{Input, Protocol};
 use cmsl_base::wire::Wire;
 
@@ -180,7 +180,7 @@ fn proposal_for_committed_index_gets_the_committed_command() {
     let other = Message::BeginBallot {
         ballot: ballot(1, 2),
         command: Arc::new(other),
-        frontier: bench::frontier(),
+        frontier: harness::frontier(),
     };
     let commands = vec![command(1)];
     let told = said(&mut bench, 2, &other);

@@ -3,7 +3,7 @@
 use super::*;
 use crate::Input;
 use crate::executive::Role;
-use crate::executive::bench::{Harness, command, frontier, receivers, up_to};
+use crate::executive::harness::{Harness, command, frontier, receivers, up_to};
 use std::time::Duration;
 
 /// Advances the clock one millisecond at a time until `is_so` holds. Returns the elapsed
@@ -102,7 +102,7 @@ fn promising_replica_receives_the_commands_it_lacks() {
     let out = bench.promises(1, up_to(2));
     assert_eq!(receivers(&out, tells), [] as [u16; 0]);
     let out = bench.promises(2, up_to(1));
-    let told = crate::executive::bench::messages(out, tells);
+    let told = crate::executive::harness::messages(out, tells);
     let commands = vec![command(2)];
     assert_eq!(told, [Message::Commands { commands, frontier }]);
 }

@@ -4,7 +4,7 @@
 
 use super::*;
 use crate::executive::Role;
-use crate::executive::bench::{Harness, frontier};
+use crate::executive::harness::{Harness, frontier};
 use crate::executive::{Advice, Executive, Heartbeat, Message, Timing};
 use crate::{Input, Protocol};
 use std::collections::BTreeSet;

@@ -3,7 +3,7 @@
 //! The *window* limits the number and total size of the leader's uncommitted proposals.
 
 use super::*;
-use crate::executive::bench::{
+use crate::executive::harness::{
     self, Harness, bytes, command, id, proposals, read, refused, reply, ticket, up_to,
 };
 use crate::executive::{Command, CommandId, Message};
@@ -41,7 +41,7 @@ fn proposed(out: &[Output]) -> Vec<Vec<u64>> {
 
 /// Returns the sequence numbers of the requests to be executed.
 fn executes(out: &[Output]) -> Vec<u64> {
-    let ids = bench::executes(out).into_iter();
+    let ids = harness::executes(out).into_iter();
     ids.map(|id| id.sequence).collect()
 }
 

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::executive::Role;
-use crate::executive::bench::{Harness, executes, id, proposals, receivers};
+use crate::executive::harness::{Harness, executes, id, proposals, receivers};
 use crate::executive::{Advice, Candidacy, Configuration, Message};
 use crate::{Input, Verdict};
 

@@ -6,7 +6,7 @@
 //! uncommitted proposals.
 
 use super::*;
-use crate::executive::bench::{Harness, bytes, executes, id, messages, proposals, ticket};
+use crate::executive::harness::{Harness, bytes, executes, id, messages, proposals, ticket};
 use crate::executive::{CommandId, Message};
 use crate::{Execution, Input, LogIndex, Protocol, Verdict};
 use cmsl_base::wire::Wire;
@@ -186,7 +186,7 @@ fn step_waits_for_room_in_the_window() {
 #[test]
 fn an_open_request_is_executed_before_all_others() {
     let mut bench = Harness::trying(3);
-    let mut command = Command::clone(&crate::executive::bench::command(1));
+    let mut command = Command::clone(&crate::executive::harness::command(1));
     command.entries = vec![journals(1, step(7, &[(2, 1)], "first"))];
     let log_index = command.log_index();
     let precedent_ballot = command.id.ballot;
@@ -201,7 +201,7 @@ fn an_open_request_is_executed_before_all_others() {
             ballot,
             committed: Vec::new(),
             votes: vec![vote],
-            frontier: crate::executive::bench::frontier(),
+            frontier: crate::executive::harness::frontier(),
         },
     );
     assert_eq!(bench.ask(id(2)), []);

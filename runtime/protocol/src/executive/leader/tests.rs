@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::Verdict;
-use crate::executive::bench::{Harness, id, messages};
+use crate::executive::harness::{Harness, id, messages};
 
 /// Returns a leader with one committed command and three proposals.
 fn proposing() -> Harness {

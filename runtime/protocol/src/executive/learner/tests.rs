@@ -1,7 +1,7 @@
 //! Tests of how a replica learns committed commands and requests missing ones.
 
 use super::*;
-use crate::executive::bench::{Harness, command, frontier, messages, up_to};
+use crate::executive::harness::{Harness, command, frontier, messages, up_to};
 use crate::executive::{Ballot, CommandId};
 use std::time::Duration;
 

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::executive::Message;
-use crate::executive::bench::{Harness, id, receivers};
+use crate::executive::harness::{Harness, id, receivers};
 use crate::{Input, Verdict};
 
 const fn ms(milliseconds: u64) -> Duration {

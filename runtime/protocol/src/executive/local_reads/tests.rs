@@ -1,7 +1,7 @@
 //! Tests of which state a local read sees, and of when a replica refuses it.
 
 use super::*;
-use crate::executive::bench::{
+use crate::executive::harness::{
     Harness, bytes, command, executes, frontier, id, messages, proposals, read, refused, reply,
     up_to,
 };

@@ -1,7 +1,7 @@
 //! Tests of recovery from lost storage.
 
 use super::*;
-use crate::executive::bench::{Harness, command, frontier, messages, up_to};
+use crate::executive::harness::{Harness, command, frontier, messages, up_to};
 use crate::executive::{Ballot, Command, Config, Configuration, Entry, Vote};
 use crate::{Input, LogIndex};
 use std::sync::Arc;

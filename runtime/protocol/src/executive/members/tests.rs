@@ -4,7 +4,7 @@
 
 use super::*;
 use crate::executive::Role;
-use crate::executive::bench::{
+use crate::executive::harness::{
     Harness, command, frontier, proposals, read, receivers, reply, up_to,
 };
 use crate::executive::{Advice, Candidacy, Heartbeat, Timing, Vote};

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::*;
 use crate::executive::Message;
 use crate::executive::Role;
-use crate::executive::bench::{Harness, receivers};
+use crate::executive::harness::{Harness, receivers};
 use crate::{Input, Protocol};
 
 fn pass(bench: &mut Harness, millis: u64) {

@@ -3,7 +3,7 @@
 //! A *round* is one exchange of `Confirm` messages, in which a quorum confirms the leader's ballot.
 
 use super::*;
-use crate::executive::bench::{
+use crate::executive::harness::{
     Harness, executes, id, messages, proposals, read, refused, reply, ticket,
 };
 use crate::{Input, Protocol, Step};

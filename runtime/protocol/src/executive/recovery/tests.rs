@@ -4,7 +4,7 @@ use super::*;
 use crate::Bytes;
 use crate::executive::Configuration;
 use crate::executive::Role;
-use crate::executive::bench::{Harness, command};
+use crate::executive::harness::{Harness, command};
 use crate::journal::Journal;
 use crate::sessions::Sessions;
 use crate::{Input, LogIndex, ReplicaId};

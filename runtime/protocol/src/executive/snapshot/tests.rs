@@ -1,7 +1,7 @@
 //! Tests of taking snapshots and of transferring them in pieces.
 
 use super::*;
-use crate::executive::bench::{Harness, bytes, command, id, messages, reply, up_to};
+use crate::executive::harness::{Harness, bytes, command, id, messages, reply, up_to};
 
 use crate::executive::transfer::REQUESTS_MAX;
 use crate::executive::{Entry, EntryKind};

@@ -1,7 +1,7 @@
 //! Tests of recovery from stale storage.
 
 use super::*;
-use crate::executive::bench::{Harness, command, frontier, messages, up_to};
+use crate::executive::harness::{Harness, command, frontier, messages, up_to};
 
 fn ballot(round: u64, replica_id: u16) -> Ballot {
     Ballot {

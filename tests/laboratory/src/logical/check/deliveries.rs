@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use cmsl_runtime::protocol::multicast::{Batch, Logical};
+use cmsl_runtime::protocol::logical::{Batch, Logical};
 use cmsl_runtime::protocol::{LogIndex, ReplicaId};
 
 /// Remembers the first batch delivered at each log index.

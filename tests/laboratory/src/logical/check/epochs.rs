@@ -10,7 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cmsl_runtime::protocol::ReplicaId;
-use cmsl_runtime::protocol::multicast::{Epoch, Group, Message};
+use cmsl_runtime::protocol::logical::{Epoch, Group, Message};
 
 pub struct Epochs {
     group: Group,

@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use cmsl_conformance::Storage;
-use cmsl_runtime::protocol::multicast::{Ack, Batch, Epoch, Record, Traffic};
+use cmsl_runtime::protocol::logical::{Ack, Batch, Epoch, Record, Traffic};
 use cmsl_runtime::protocol::{Bytes, ReplicaId, WriteSequence};
 use cmsl_runtime::wire::{Reader, Wire};
 

@@ -3,9 +3,10 @@
 //! The client sends that call as soon as the directory has answered, which is before the replicas
 //! have opened their logs and elected a leader. Redirecting it then would make it wait and guess.
 
-use super::{Effect, Host};
+use super::Host;
+use crate::effect::Effect;
 use crate::fatal::Fatal;
-use crate::membership::HEARTBEAT;
+use crate::host::failure_detector::HEARTBEAT;
 use crate::replica::ClientId;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::RequestId;

@@ -5,7 +5,7 @@
 //! repaired by the first reachable host in its entry.
 
 use super::{Context, Report};
-use crate::log::Level;
+use crate::monitoring::log::Level;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::ServerId;
 use cmsl_client::blob::{

@@ -6,10 +6,10 @@
 //! call becomes an ordinary entry in the server's log, so restarts, new replicas and backups need
 //! no special handling.
 
-use super::commands::CommandError;
 use super::compact::compact;
-use super::remedies::status_of;
-use super::replication::kept_in_rollback;
+use crate::commands::CommandError;
+use crate::commands::polling::status_of;
+use crate::replication::kept_in_rollback;
 use cmsl_base::identity::ServerId;
 use cmsl_base::wire::Wire;
 use cmsl_client::call::ROLL_BACK;

@@ -1,8 +1,8 @@
 //! A host's metrics, in the Prometheus text format.
 
 use super::counters::{BUCKET_BOUNDS, Counters, Times};
-use super::host::ListedReplica;
-use super::keeper::Traffic;
+use crate::blobs::fragment_server::Traffic;
+use crate::host::ListedReplica;
 
 use cmsl_net::status::{DiskSpace, MemoryStatus, WriteTimes};
 use std::collections::BTreeMap;

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::directory::{Affinity, Array, Change};
-use crate::membership::{FailureDetector, ProgramId};
+use crate::host::failure_detector::{FailureDetector, ProgramId};
 use crate::memory::Room;
 use crate::replication::ProtocolRecord;
 use cmsl_base::clock::Time;

@@ -1,8 +1,8 @@
 //! Tests of fragmentation, retransmission and flow control.
 
 use super::at;
-use crate::multicast::link::{Fragment, Link, Nak};
-use crate::multicast::{Message, PACKET_BYTES_MAX, Traffic};
+use crate::logical::link::{Fragment, Link, Nak};
+use crate::logical::{Message, PACKET_BYTES_MAX, Traffic};
 use cmsl_base::clock::Time;
 use cmsl_base::random::Random;
 use cmsl_base::wire::{FRAME_BYTES_MAX, Wire};

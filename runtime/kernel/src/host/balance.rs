@@ -13,9 +13,9 @@
 mod tests;
 
 #[cfg(doc)]
-use super::directory::Affinity;
-use super::directory::{Catalogue, Entry};
-use super::replication::ClusterView;
+use crate::directory::Affinity;
+use crate::directory::{Catalogue, Entry};
+use crate::replication::ClusterView;
 use cmsl_base::identity::{HostId, ServerId};
 use cmsl_client::call::directory::DirectoryCall;
 use std::cmp::Reverse;

@@ -2,8 +2,8 @@
 
 use super::at;
 use super::damage::config;
-use crate::multicast::Logical;
-use crate::multicast::local_reads::fingerprint;
+use crate::logical::Logical;
+use crate::logical::local_reads::fingerprint;
 use crate::{
     CommitPoint, Input, LogIndex, Output, Protocol, Recovered, ReplicaId, Request, RequestId,
 };

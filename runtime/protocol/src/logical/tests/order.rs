@@ -3,8 +3,8 @@
 
 use super::stamp;
 use crate::ReplicaId;
-use crate::multicast::Stamp;
-use crate::multicast::order::Order;
+use crate::logical::Stamp;
+use crate::logical::order::Order;
 
 fn three() -> [Order; 3] {
     [0, 1, 2].map(|me| Order::new(me, &[0, 1, 2].map(ReplicaId), Stamp::ZERO))

@@ -3,7 +3,7 @@
 use super::at;
 use super::damage::config;
 use crate::Recovered;
-use crate::multicast::{Group, Logical, Proposal};
+use crate::logical::{Group, Logical, Proposal};
 use crate::{
     Execution, Input, Mode, Output, Protocol, ReplicaId, Request, RequestId, Ticket, Verdict,
 };

@@ -50,7 +50,7 @@ impl Host {
     pub(super) fn known_incarnation(&self, host: HostId) -> u64 {
         match host {
             _ if host == self.options.me => self.options.incarnation,
-            _ if self.membership.is_alive(host) => self.membership.incarnation(host),
+            _ if self.detector.is_alive(host) => self.detector.incarnation(host),
             _ => 0,
         }
     }
@@ -78,8 +78,8 @@ impl Host {
 mod tests {
     use super::*;
     use crate::directory::Change;
+    use crate::host::failure_detector::ProgramId;
     use crate::host::testing::first_of_four;
-    use crate::membership::ProgramId;
     use crate::replication::ProtocolRecord;
     use cmsl_base::clock::Time;
     use cmsl_base::identity::RequestId;
@@ -106,8 +106,8 @@ mod tests {
             begin: vec![Arc::new(entry)],
             ..Change::default()
         });
-        host.membership.heard(hosts[1], Time::ZERO);
-        host.membership
+        host.detector.heard(hosts[1], Time::ZERO);
+        host.detector
             .record_incarnation(hosts[1], second, ProgramId::default());
         let id = RequestId {
             session: 1,

@@ -5,10 +5,10 @@
 
 use super::{at, stamp};
 use crate::Settings;
-use crate::multicast::executor::Executor;
-use crate::multicast::hashes::Hashes;
-use crate::multicast::snapshot::Executed;
-use crate::multicast::{Batch, Mark, RecordedValue, Rules};
+use crate::logical::executor::Executor;
+use crate::logical::hashes::Hashes;
+use crate::logical::snapshot::Executed;
+use crate::logical::{Batch, Mark, RecordedValue, Rules};
 use crate::{
     Bytes, Execution, LogIndex, Mode, Output, Refusal, ReplicaId, Request, RequestId, Step, Ticket,
     Verdict,

@@ -1,8 +1,8 @@
 //! Tests of membership proposals, and of how the directory applies them.
 
 use super::at;
-use crate::multicast::epoch::Epochs;
-use crate::multicast::{Group, Heartbeat, Mark, Member, Proposal};
+use crate::logical::epoch::Epochs;
+use crate::logical::{Group, Heartbeat, Mark, Member, Proposal};
 use crate::{LogIndex, ReplicaId};
 use cmsl_base::wire::Wire;
 

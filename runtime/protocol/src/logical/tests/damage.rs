@@ -1,7 +1,7 @@
 //! Checks that corrupted or truncated messages and records never trigger an assertion.
 
 use super::at;
-use crate::multicast::{Config, Group, Logical, Member, Message, Proposal, Storage};
+use crate::logical::{Config, Group, Logical, Member, Message, Proposal, Storage};
 use crate::{Bytes, Input, Output, Protocol, ReplicaId, Request, RequestId};
 use crate::{MayServe, Recovered, Settings};
 use cmsl_base::wire::Wire;

@@ -1,8 +1,9 @@
 //! The core's part in blob stores: it starts the caretaker, keeps it informed, and reports the redundancy of the data.
 
-use super::{Effect, Host};
-use crate::caretaker::{Board, Caretaker, Cluster, lock};
+use super::Host;
+use crate::blobs::repair::{Board, Caretaker, Cluster, lock};
 use crate::directory::Catalogue;
+use crate::effect::Effect;
 use crate::replica::Replica;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, ServerId};
@@ -88,7 +89,7 @@ impl Host {
     fn host_states(&self, catalogue: &Catalogue, now: Time) -> HostStates {
         let (members, peers) = (catalogue.members(), self.peers.keys().copied());
         let is_silent =
-            |host: &HostId| self.membership.silent_for(*host, now) > self.options.replace_after;
+            |host: &HostId| self.detector.silent_for(*host, now) > self.options.replace_after;
         let given = (0..)
             .map(HostId)
             .take_while(|host| members.was_given(*host));
@@ -97,7 +98,7 @@ impl Host {
         HostStates {
             reachable: peers
                 .clone()
-                .filter(|it| self.membership.is_alive(*it))
+                .filter(|it| self.detector.is_alive(*it))
                 .collect(),
             leaving: leaving.map(|(host, _)| host).collect(),
             lost: peers.filter(is_silent).chain(gone).collect(),

@@ -3,9 +3,9 @@
 //! Hosts compact one after the other, so that only one disk is busy at a time. The hosts of a
 //! Byzantine cluster compact together, because they must agree on a checkpoint.
 
-use super::commands::CommandError;
-use super::link::Link;
-use super::remedies::status_of;
+use crate::admin::link::Link;
+use crate::commands::CommandError;
+use crate::commands::polling::status_of;
 use cmsl_base::identity::HostInfo;
 use cmsl_client::contact::Contact;
 use cmsl_client::message::{ToClient, ToKernel};

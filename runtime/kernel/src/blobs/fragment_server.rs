@@ -3,7 +3,7 @@
 //! It works on the thread of the connection that brought the request, and takes no lock of the kernel, so bulk data
 //! never delays a vote. A disk error fails the request, but does not stop the host.
 
-use super::log::Level;
+use crate::monitoring::log::Level;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, ServerId};
 use cmsl_base::wire::{Part, checksum};

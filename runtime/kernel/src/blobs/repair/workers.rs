@@ -5,7 +5,7 @@
 
 use super::store::Store;
 use super::{Caretaker, Cluster, Context, lock};
-use crate::keeper::Keeper;
+use crate::blobs::fragment_server::Keeper;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::ServerId;
 use cmsl_client::Connector;

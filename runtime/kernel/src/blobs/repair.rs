@@ -6,8 +6,8 @@
 mod store;
 mod workers;
 
-use super::keeper::Keeper;
-use super::log::Level;
+use crate::blobs::fragment_server::Keeper;
+use crate::monitoring::log::Level;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, ServerId};
 use cmsl_client::Connector;

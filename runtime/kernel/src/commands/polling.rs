@@ -1,0 +1,59 @@
+//! Queries and polls the status of a cluster for the commands.
+
+use crate::admin::link::simulated_status;
+use crate::commands::CommandError;
+use cmsl_client::contact::Contact;
+use cmsl_client::world::{self, Clock};
+use cmsl_net::status::{self, ClusterStatus, ServerView};
+use cmsl_net::transport::Access;
+use std::time::Duration;
+
+/// Time for which a command waits for its effect.
+pub(super) const TIMEOUT: Duration = Duration::from_secs(20);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// Timeout for a host to acknowledge a message.
+pub(crate) const ANSWER: Duration = Duration::from_secs(2);
+
+pub(crate) fn status_of(cluster: &Contact, access: &Access) -> Result<ClusterStatus, CommandError> {
+    match world::here() {
+        Some(_) => simulated_status(&cluster.addresses, access).map_err(CommandError::Link),
+        None => status::ask_with(&cluster.addresses, access).map_err(CommandError::NoAnswer),
+    }
+}
+
+/// Polls until the condition holds. Returns false if that takes too long.
+pub(crate) fn wait_for(
+    mut condition: impl FnMut() -> Result<bool, CommandError>,
+) -> Result<bool, CommandError> {
+    let clock = Clock::here();
+    let deadline = clock.now() + TIMEOUT;
+    while !condition()? {
+        if clock.now() >= deadline {
+            return Ok(false);
+        }
+        world::sleep(POLL_INTERVAL);
+    }
+    Ok(true)
+}
+
+/// Finds the server with this name or, failing that, with this class or id.
+pub(crate) fn named<'a>(
+    status: &'a ClusterStatus,
+    name: &str,
+) -> Result<&'a ServerView, CommandError> {
+    let all = || status.servers.iter();
+    let mut found: Vec<&ServerView> = all()
+        .filter(|view| view.about.name.as_deref() == Some(name))
+        .collect();
+    if found.is_empty() {
+        let number = name.trim_start_matches("server ").parse().ok();
+        found.extend(
+            all().filter(|view| view.about.class == name || Some(view.about.server.0) == number),
+        );
+    }
+    match found[..] {
+        [view] => Ok(view),
+        [] => Err(CommandError::NoSuchServer(name.to_owned())),
+        _ => Err(CommandError::AmbiguousServer(name.to_owned())),
+    }
+}
