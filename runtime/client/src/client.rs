@@ -343,7 +343,7 @@ impl Client {
     /// Makes this client use the bookmarks of a program's other sessions. Call it before the first
     /// request.
     pub fn sharing(mut self, bookmarks: Bookmarks) -> Self {
-        self.session.bookmarks = bookmarks;
+        self.session.common.bookmarks = bookmarks;
         self
     }
 

@@ -79,6 +79,13 @@ pub fn here() -> Option<Arc<dyn World>> {
     HERE.with(|here| here.borrow().clone())
 }
 
+/// Whether the current thread is part of a simulation.
+#[inline]
+#[must_use]
+pub fn is_simulated() -> bool {
+    IS_SIMULATING.load(Ordering::Relaxed) && HERE.with_borrow(Option::is_some)
+}
+
 /// The clock of the current thread's world.
 #[derive(Clone)]
 pub enum Clock {

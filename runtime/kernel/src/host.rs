@@ -21,6 +21,7 @@ mod disks;
 mod divergence;
 mod events;
 pub mod failure_detector;
+mod invariants;
 mod joining;
 mod members;
 mod memory;
@@ -48,7 +49,7 @@ mod visits;
 use super::directory::{HostIncarnation, Shared};
 use super::fatal::Fatal;
 use super::memory::Memory;
-use super::replica::{ClientId, Done, ForHost, Replica};
+use super::replica::{Done, ForHost, Replica};
 use crate::effect::Effect;
 pub use balancing::BALANCE_AFTER;
 use blob_stores::Stores;
@@ -56,12 +57,13 @@ use bootstrap::Bootstrap;
 use byzantine::Byzantine;
 pub use byzantine::{ByzantineOptions, build_of};
 use change_log::Observations;
+use clients::Clients;
 pub use clients::ListedReplica;
 use clocks::Clocks;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, ServerId};
 use cmsl_base::random::Random;
-use cmsl_net::transport::{Listed, Rights};
+use cmsl_net::transport::Listed;
 use cmsl_object::ServerClass;
 use cmsl_protocol::{Input, ReplicaId};
 use disks::Disks;
@@ -72,7 +74,7 @@ pub use members::{Peer, Stranger};
 pub use options::HostOptions;
 use orphans::Presence;
 use programs::Record;
-use schedule::Schedule;
+use replicas::Replicas;
 pub(crate) use schedule::{Activity, Slot, Urgency};
 use space::Space;
 use stopping::Stopping;
@@ -88,29 +90,23 @@ use std::time::Duration;
 pub struct Host {
     options: HostOptions,
     peers: BTreeMap<HostId, Peer>,
-    /// Servers whose local leader has been told to change its set of replicas. The instruction is
-    /// cancelled when it no longer applies.
-    servers_changing_members: BTreeSet<ServerId>,
     planning: moves::Planning,
     outdated: outdated::Outdated,
     balancing: balancing::Balancing,
     detector: FailureDetector,
     shared: Arc<Mutex<Shared>>,
     generation: u64,
-    replicas: BTreeMap<ServerId, Replica>,
-    schedule: Schedule,
-    /// The server at which the next heartbeat continues to visit quiet replicas.
-    rotated: ServerId,
-    opening: BTreeSet<ServerId>,
+    replicas: Replicas,
+    /// Whether the periodic work of the last heartbeat has yet to be done.
+    has_chores: bool,
+    /// Number of events until the invariants are next checked.
+    unchecked: usize,
     incidents: damage::Incidents,
     /// Constructor calls that wait for their replicas, each with its deadline.
     early: Vec<(Time, constructors::Arrival)>,
     /// Tasks that replicas have passed to the host during the current event.
     for_host: Vec<(ServerId, ForHost)>,
-    /// The connected clients, with their sessions.
-    clients: BTreeMap<ClientId, Option<u128>>,
-    /// The clients with restricted rights.
-    limited: BTreeMap<ClientId, Rights>,
+    clients: Clients,
     /// The keys that are currently accepted.
     listed: Listed,
     /// Whether a host's address has changed since `listed` was computed.
@@ -120,18 +116,12 @@ pub struct Host {
     bootstrap: Bootstrap,
     started: Time,
     told: Logged,
-    /// Servers whose state is lost: their only replica was on this host, or one was [stranded] here.
-    lost: BTreeSet<ServerId>,
     /// Whether the directory's replica votes again, and the data folder does not record it yet.
     has_directory_recovered: bool,
     seen: Observations,
     /// A hash of the program's fingerprint and of the code of its server classes.
     program: u64,
-    clocks: Clocks,
-    /// Whether the log has said that the system clock is far from the cluster clock.
-    has_wrong_clock: bool,
-    /// The lowest offset of the cluster clock since all replicas last checked their timers.
-    followed_offset: i64,
+    time: time::ClockState,
     record: Record,
     stopping: Stopping,
     space: Space,
@@ -175,22 +165,19 @@ impl Host {
             stores: Stores::of(options.classes),
             options,
             peers,
-            servers_changing_members: BTreeSet::new(),
             planning: moves::Planning::new(now),
             outdated: outdated::Outdated::default(),
             balancing: balancing::Balancing::default(),
             detector,
             shared: Arc::default(),
             generation: 0,
-            replicas: BTreeMap::new(),
-            schedule: Schedule::default(),
-            rotated: ServerId::DIRECTORY,
-            opening: BTreeSet::new(),
+            replicas: Replicas::new(),
+            has_chores: false,
+            unchecked: 0,
             incidents: damage::Incidents::default(),
             early: Vec::new(),
             for_host: Vec::new(),
-            clients: BTreeMap::new(),
-            limited: BTreeMap::new(),
+            clients: Clients::default(),
             listed: Listed::default(),
             has_moved: false,
             presence: Presence::default(),
@@ -198,13 +185,10 @@ impl Host {
             bootstrap,
             started: now,
             told: Logged::default(),
-            lost: BTreeSet::new(),
             has_directory_recovered: false,
             seen: Observations::default(),
             program,
-            clocks,
-            has_wrong_clock: false,
-            followed_offset: i64::MAX,
+            time: time::ClockState::new(clocks),
             stopping: Stopping::default(),
             space: Space::default(),
             disks: Disks::default(),
@@ -217,7 +201,7 @@ impl Host {
         host.publish_hosts();
         host.listed = host.keys();
         if host.bootstrap.cluster().is_some() {
-            host.opening.insert(ServerId::DIRECTORY);
+            host.replicas.begin_opening(ServerId::DIRECTORY);
         }
         host
     }
@@ -234,6 +218,10 @@ impl Host {
         }
         self.record_program(effects);
         self.record_recovery(effects);
+        let has_failed = || effects.iter().any(|it| matches!(it, Effect::Fail(_)));
+        if (cfg!(test) || cmsl_client::world::is_simulated()) && !has_failed() {
+            self.assert_invariants();
+        }
     }
 
     fn follow_directory(&mut self, now: Time, effects: &mut Vec<Effect>) -> Result<(), Fatal> {
@@ -368,7 +356,7 @@ impl Host {
     /// Returns the time at which the next [`Event::Tick`] is due.
     #[must_use]
     pub fn wake(&self) -> Time {
-        self.schedule.wake().min(self.detector.due())
+        self.replicas.schedule().wake().min(self.detector.due())
     }
 
     pub(crate) fn heartbeat_due(&self) -> Time {
@@ -377,28 +365,28 @@ impl Host {
 
     /// Sets the time for which messages that have arrived may have been waiting in the driver.
     pub(crate) fn set_lag(&mut self, lag: std::time::Duration, now: Time) {
-        self.detector.lag = lag + self.schedule.patience(now);
+        self.detector.lag = lag + self.replicas.schedule().patience(now);
     }
 
     /// Whether so many replicas are awake that the driver must limit the time that it spends on ticks.
     pub(crate) fn is_crowded(&self) -> bool {
-        self.schedule.is_crowded()
+        self.replicas.schedule().is_crowded()
     }
 
     /// Sends the heartbeat if it is due. Returns whether a host has become unreachable.
     fn beat(&mut self, now: Time, effects: &mut Vec<Effect>) -> bool {
         let (is_due, changed) = self.detector.tick(now);
         effects.extend(is_due.then(|| Effect::Heartbeat(self.heartbeat())));
-        self.schedule.has_chores |= is_due;
+        self.has_chores |= is_due;
         changed
     }
 
     fn tick(&mut self, now: Time, effects: &mut Vec<Effect>) -> Result<(), Fatal> {
         let changed = self.beat(now, effects);
-        if std::mem::take(&mut self.schedule.has_chores) {
+        if std::mem::take(&mut self.has_chores) {
             self.follow_version(effects)?;
             self.end_orphans(now, effects)?;
-            let attended = self.next_attended(now);
+            let attended = self.replicas.next_attended(now);
             match self.byzantine {
                 Some(_) => self.tend_configuration(now, effects)?,
                 None => self.tend_placement(&attended, now, effects)?,
@@ -412,7 +400,7 @@ impl Host {
             self.tend_stores(now, effects);
         }
         self.tick_essentials(changed, now, effects)?;
-        for server in self.schedule.due(now) {
+        for server in self.replicas.schedule().due(now) {
             self.visit(server, now, effects, Replica::tick)?;
         }
         Ok(())
@@ -449,7 +437,7 @@ impl Host {
         for server in servers {
             self.tell_reachable(server, now, effects)?;
         }
-        self.greet(self.clients.keys(), effects);
+        self.greet(self.clients.ids(), effects);
         Ok(())
     }
 

@@ -14,6 +14,7 @@ mod class;
 mod execution;
 mod hash;
 mod local_reads;
+mod machine;
 mod monitor;
 mod outputs;
 mod oversized;
@@ -128,11 +129,7 @@ pub struct Replica {
     /// Whether the replica has started without stored data, and has not lost any.
     is_new: bool,
     blank: blank::Blank,
-    machine: Box<dyn Protocol>,
-    /// The outputs of `machine` that have not been handled yet.
-    outputs: Vec<Output>,
-    /// The time of the state machine's next tick, by its own clock.
-    wake: Time,
+    machine: machine::Machine,
     quiet: quiet::Quiet,
     /// The slot under which the host's schedule lists the replica.
     pub(crate) slot: Slot,
@@ -151,16 +148,7 @@ pub struct Replica {
     watched: Watched,
     space: Space,
     size: size::Size,
-    /// The time until which `now ()` is frozen because it is ahead of the clock, if it is.
-    frozen_until: Option<Time>,
-    /// The latest bound on `now ()`. A busy service is away with a job at almost every heartbeat.
-    time_bound: Option<i64>,
-    /// The latest census of a blob store, for the same reason.
-    census: Option<Census>,
-    /// The offset and the skew of the cluster clock, as the state machine knows them.
-    told_clock: Option<(i64, std::time::Duration)>,
-    /// The cluster version, as the state machine knows it.
-    told_version: u16,
+    time: time::Bound,
 }
 
 impl Replica {
@@ -180,9 +168,7 @@ impl Replica {
             class,
             incarnation: Incarnation::default(),
             volatile,
-            machine,
-            outputs: Vec::new(),
-            wake: Time::NEVER,
+            machine: machine::Machine::new(machine),
             quiet: quiet::Quiet::default(),
             slot: Slot::NONE,
             state: State::new(service),
@@ -198,11 +184,7 @@ impl Replica {
             watched: Watched::default(),
             space: Space::default(),
             size: size::Size::default(),
-            frozen_until: None,
-            time_bound: None,
-            census: None,
-            told_clock: None,
-            told_version: cmsl_base::identity::VERSION_MIN,
+            time: time::Bound::default(),
         }
     }
 
@@ -211,7 +193,7 @@ impl Replica {
         if self.attendant.wake() <= cx.now {
             self.attend(cx)?;
         }
-        if self.quiet.state.host_time(self.wake) > cx.now {
+        if self.quiet.state.host_time(self.machine.wake) > cx.now {
             return Ok(());
         }
         self.tick_machine(cx)
@@ -235,7 +217,7 @@ impl Replica {
                 )
             }
         };
-        let wake = self.quiet.state.host_time(self.wake);
+        let wake = self.quiet.state.host_time(self.machine.wake);
         let wake = match activity {
             Activity::Disturbed(Urgency::Timer(_)) => wake,
             Activity::Awake | Activity::Disturbed(_) | Activity::Quiet => {
@@ -251,7 +233,7 @@ impl Replica {
         recovered: Vec<Output>,
         cx: &mut HostContext<'_>,
     ) -> Result<(), Fatal> {
-        self.outputs = recovered;
+        self.machine.outputs = recovered;
         let mut inner = VecDeque::new();
         self.review(cx, &mut inner)?;
         self.distribute(cx, &mut inner);
@@ -309,7 +291,6 @@ impl Replica {
         let waits = 1 + u32::from(self.reads_any());
         let now = self.advance_clock(cx);
         let offset = (cx.clocks.offset()).saturating_add(cx.now.nanos() - now.nanos());
-        let clock @ (offset, skew) = (offset, cx.clocks.skew() * waits);
         match input {
             Input::Request(_) | Input::LocalRead { .. } | Input::Signed { .. } => {
                 self.quiet.state.note_work(cx.now)
@@ -319,21 +300,28 @@ impl Replica {
             _ => self.quiet.state.disturb(),
         }
         // Only protocols that put the time into their log need the clock.
-        if self.entry.all_execute() && self.told_clock.replace(clock) != Some(clock) {
+        if self.entry.all_execute() {
             self.machine
-                .step(Input::Clock { offset, skew }, now, &mut self.outputs);
-        }
-        if self.entry.all_execute() && self.told_version < cx.cluster_version {
-            self.told_version = cx.cluster_version;
-            self.machine.step(
-                Input::ClusterVersion(cx.cluster_version),
-                now,
-                &mut self.outputs,
-            );
+                .tell_clock(offset, cx.clocks.skew() * waits, now);
+            self.machine.tell_version(cx.cluster_version, now);
         }
         self.local_reads.commit_point = None;
-        self.machine.step(input, now, &mut self.outputs);
+        self.machine.step(input, now);
         self.follow_membership(cx);
+    }
+
+    /// Asserts what holds between the events of the host. Only for tests and simulations.
+    pub(crate) fn assert_invariants(&self) {
+        self.state.assert_invariants();
+        self.requests.assert_invariants();
+        assert!(
+            self.machine.outputs.is_empty(),
+            "all outputs have been handled"
+        );
+        assert!(
+            self.entry.may_quiesce() || !self.is_quiet(),
+            "the directory stays awake"
+        );
     }
 
     /// Forgets a disconnected client and its pending replies.
@@ -384,7 +372,7 @@ impl Replica {
     }
 
     pub(crate) fn census(&self) -> Option<&Census> {
-        self.census.as_ref()
+        self.state.census.as_ref()
     }
 
     pub(crate) fn may_call_servers(&self) -> bool {

@@ -137,7 +137,7 @@ impl Outside {
             return None;
         };
         assert!(
-            world::here().is_some(),
+            world::is_simulated(),
             "this thread cannot use `Outside` in a simulation: start it with `Outside::spawn`"
         );
         Some(world)

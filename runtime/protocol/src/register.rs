@@ -200,6 +200,16 @@ impl Register {
             self.pull_from_all(out);
             out.push(Output::Wake { at: self.next_beat });
         }
+        self.assert_invariants();
+    }
+
+    /// Takes constant time, so it runs in production too. A violation stops only this replica.
+    fn assert_invariants(&self) {
+        self.table.assert_invariants();
+        assert!(
+            self.next_beat > self.now,
+            "the next `Hello` must be scheduled"
+        );
         assert!(
             self.snapshots.applied <= self.table.changes(),
             "the service must not be ahead of the table"

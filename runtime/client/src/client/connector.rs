@@ -409,7 +409,7 @@ impl Connector {
             match self.shared.try_lock() {
                 Ok(shared) => return shared,
                 // A simulated thread must yield to the scheduler instead of blocking.
-                Err(TryLockError::WouldBlock) if world::here().is_some() => {
+                Err(TryLockError::WouldBlock) if world::is_simulated() => {
                     world::sleep(BACKGROUND_PAUSE);
                 }
                 Err(TryLockError::WouldBlock) => return lock(&self.shared),

@@ -17,6 +17,7 @@
 
 mod answers;
 mod backoff;
+mod common;
 mod coordinator;
 mod direct;
 mod failure;
@@ -26,23 +27,24 @@ mod register;
 mod stream;
 #[cfg(test)]
 mod tests;
+mod tickets;
 mod turns;
 mod voting;
 mod waits;
 
 use crate::client::nested::Completed;
-use crate::client::{Bookmarks, CallError, Reply, Ticket};
+use crate::client::{CallError, Ticket};
 use crate::message::{ServerRequest, ToKernel};
 use backoff::Orderings;
 use cmsl_base::clock::Time;
-use cmsl_base::identity::{Caller, Configuration, HostId, HostInfo, ServerId, random_bits_of};
-use coordinator::{Coordinator, Offered};
+use cmsl_base::identity::{HostId, HostInfo, ServerId, random_bits_of};
+use common::Common;
+use coordinator::{Coordinator, Coordinators, Offered};
 use failure::{failed, name_of};
 use local_reads::{LocalReads, Queued};
 pub(super) use register::Continuation;
 use register::Registers;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::time::Duration;
 use stream::{Numbering, Origin, Stream, StreamKey};
 use turns::Turns;
@@ -55,14 +57,6 @@ const TIMEOUT: Duration = Duration::from_millis(400);
 
 /// Idle streams stay in `Session::busy` while it has at most this many, because most are used again soon.
 const BUSY_KEPT: usize = 4;
-
-/// The protocols whose steps the client performs itself.
-const COORDINATORS: [Coordinator; 4] = [
-    local_reads::COORDINATOR,
-    register::COORDINATOR,
-    turns::COORDINATOR,
-    backoff::COORDINATOR,
-];
 
 /// The kind of a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -91,75 +85,25 @@ pub(super) struct Numbered {
 /// A message and its destination.
 pub(super) type Outgoing = (HostId, ToKernel);
 
-/// A request's position in the order of completion, and its result.
-type Outcome<'a> = (u64, &'a Result<Reply, CallError>);
-
 pub(super) struct Session {
-    id: u128,
-    unavailable_after: Duration,
-    streams: BTreeMap<StreamKey, Stream>,
-    /// The streams that have requests, and a few that have become idle.
-    busy: BTreeSet<StreamKey>,
-    local: LocalReads,
-    registers: Registers,
-    turns: Turns,
-    orderings: Orderings,
-    pub(super) waits: waits::Waits,
-    /// `None` unless the cluster is Byzantine.
-    pub(super) configuration: Option<Arc<Configuration>>,
-    pub(super) bookmarks: Bookmarks,
-    tickets: BTreeMap<Ticket, TicketState>,
-    next_ticket: u64,
-    arrivals: u64,
-    hosts: Vec<HostId>,
-    /// The latest information about all hosts, for error messages.
-    known: Vec<HostInfo>,
-    home: HostId,
-    connected: BTreeSet<HostId>,
-    /// Servers that this session deleted. Calls to them fail locally, because their hosts may not
-    /// have applied the deletion yet.
-    deleted: BTreeSet<ServerId>,
+    pub(super) common: Common,
+    coordinators: Coordinators,
     driven: Time,
-    /// The highest generation that any host has reported, initially 0.
-    generation: u64,
+    /// Number of ticks until the invariants are next checked.
+    unchecked: usize,
     /// For each server that has rejected the session of a nested call as expired: that session, and
     /// the generation that the server accepts.
     pub(super) expired: BTreeMap<ServerId, (u128, u64)>,
     pub(super) completed: Completed,
 }
 
-struct TicketState {
-    /// The position in the order of completion, and the result.
-    outcome: Option<(u64, Result<Reply, CallError>)>,
-    forgotten: bool,
-    /// Set once the call is queued in its server.
-    place: Option<Place>,
-}
-
 impl Session {
     pub(super) fn new(id: u128, unavailable_after: Duration, now: Time) -> Self {
         Self {
-            id,
-            unavailable_after,
-            streams: BTreeMap::new(),
-            busy: BTreeSet::new(),
-            local: LocalReads::default(),
-            registers: Registers::default(),
-            turns: Turns::default(),
-            orderings: Orderings::default(),
-            waits: waits::Waits::default(),
-            configuration: None,
-            bookmarks: Bookmarks::default(),
-            tickets: BTreeMap::new(),
-            next_ticket: 1,
-            arrivals: 0,
-            hosts: Vec::new(),
-            known: Vec::new(),
-            home: HostId(0),
-            connected: BTreeSet::new(),
-            deleted: BTreeSet::new(),
+            common: Common::new(id, unavailable_after),
+            coordinators: Coordinators::default(),
             driven: now,
-            generation: 0,
+            unchecked: 0,
             expired: BTreeMap::new(),
             completed: Completed::default(),
         }
@@ -167,29 +111,29 @@ impl Session {
 
     /// Takes over the outcomes that an earlier session has received, so that its tickets stay valid.
     pub(super) fn inherit(&mut self, earlier: Session) {
-        (self.tickets, self.next_ticket) = (earlier.tickets, earlier.next_ticket);
-        (self.arrivals, self.completed) = (earlier.arrivals, earlier.completed);
-        (self.deleted, self.expired) = (earlier.deleted, earlier.expired);
+        self.common.tickets.inherit(earlier.common.tickets);
+        self.common.deleted = earlier.common.deleted;
+        (self.completed, self.expired) = (earlier.completed, earlier.expired);
     }
 
     pub(super) fn id(&self) -> u128 {
-        self.id
+        self.common.id
     }
 
     /// Sets the ids of all hosts, and the home host, which new streams try first.
     pub(super) fn set_hosts(&mut self, home: HostId, hosts: Vec<HostId>) {
-        self.home = home;
-        self.hosts = hosts;
+        self.common.home = home;
+        self.common.hosts = hosts;
     }
 
     /// Updates the host information that error messages use.
     pub(super) fn update_hosts(&mut self, hosts: &[HostInfo]) {
-        self.known = hosts.to_vec();
+        self.common.known = hosts.to_vec();
     }
 
     /// Raises the minimum generation for new streams.
     pub(super) fn advance_to(&mut self, generation: u64) {
-        self.generation = self.generation.max(generation);
+        self.common.generation = self.common.generation.max(generation);
     }
 
     /// Queues a call.
@@ -201,21 +145,17 @@ impl Session {
         now: Time,
         out: &mut Vec<Outgoing>,
     ) -> Ticket {
-        if kind == Kind::Construction {
-            let numbers = Numbering::Construction;
-            let key = StreamKey { server, numbers };
-            return self.queue((key, kind, Origin::Shared), None, call, now, out);
-        }
-        let ticket = self.new_ticket();
-        self.route(server, Queued { ticket, kind, call }, now, out);
-        ticket
-    }
-
-    /// Adds a call to the stream of the client's own session.
-    fn push_own(&mut self, server: ServerId, queued: Queued, now: Time, out: &mut Vec<Outgoing>) {
-        let numbers = Numbering::Own;
-        let key = StreamKey { server, numbers };
-        self.push((key, Origin::Own), None, queued, now, out);
+        let (numbers, origin) = match kind {
+            Kind::Construction => (Numbering::Construction, Origin::Shared),
+            Kind::Change | Kind::Read | Kind::LatestRead => (Numbering::Own, Origin::Own),
+        };
+        self.queue(
+            (StreamKey { server, numbers }, kind, origin),
+            None,
+            call,
+            now,
+            out,
+        )
     }
 
     /// Queues a nested call.
@@ -229,13 +169,14 @@ impl Session {
     ) -> Ticket {
         let numbers = Numbering::Journal(numbered.session);
         let key = StreamKey { server, numbers };
-        if !self.streams.contains_key(&key) {
+        if !self.common.streams.contains_key(&key) {
             // Keep the streams of earlier sessions until their requests are answered.
             let is_replaced = |old: &StreamKey| {
                 matches!(old.numbers, Numbering::Journal(session)
                 if old.server == server || random_bits_of(session) != random_bits_of(numbered.session))
             };
-            self.streams
+            self.common
+                .streams
                 .retain(|old, stream| !is_replaced(old) || !stream.is_idle());
         }
         let origin = if numbered.is_shared {
@@ -272,18 +213,9 @@ impl Session {
         let is_needed = |key: &StreamKey, stream: &Stream| {
             !matches!(key.numbers, Numbering::Of(_)) || !stream.is_idle()
         };
-        self.streams.retain(|key, stream| is_needed(key, stream));
-    }
-
-    /// Replaces the unknown outcome of a request with its reply, if its ticket is still held.
-    pub(super) fn mark_settled(&mut self, request: ServerRequest, reply: &Reply) {
-        for state in self.tickets.values_mut() {
-            if let Some((_, outcome)) = &mut state.outcome
-                && matches!(outcome, Err(CallError::OutcomeUnknown { call, .. }) if call.request == request)
-            {
-                *outcome = Ok(reply.clone());
-            }
-        }
+        self.common
+            .streams
+            .retain(|key, stream| is_needed(key, stream));
     }
 
     fn queue(
@@ -294,7 +226,7 @@ impl Session {
         now: Time,
         out: &mut Vec<Outgoing>,
     ) -> Ticket {
-        let ticket = self.new_ticket();
+        let ticket = self.common.tickets.open();
         self.push(
             (key, origin),
             number,
@@ -302,18 +234,6 @@ impl Session {
             now,
             out,
         );
-        ticket
-    }
-
-    fn new_ticket(&mut self) -> Ticket {
-        let ticket = Ticket(self.next_ticket);
-        self.next_ticket += 1;
-        let state = TicketState {
-            outcome: None,
-            forgotten: false,
-            place: None,
-        };
-        self.tickets.insert(ticket, state);
         ticket
     }
 
@@ -330,73 +250,24 @@ impl Session {
             number,
             queued,
         };
-        let offer = |call, to: &Coordinator| (to.take)(self, call, now, out);
-        let Some(Offered { queued, .. }) = COORDINATORS.iter().try_fold(offered, offer) else {
+        let offer = |call, to: &mut dyn Coordinator| to.take(&mut self.common, call, now, out);
+        let Some(Offered { queued, .. }) = self.coordinators.all_mut().try_fold(offered, offer)
+        else {
             return;
         };
-        self.push_to_stream((key, origin), number, queued, now, out);
-    }
-
-    fn push_to_stream(
-        &mut self,
-        (key, origin): (StreamKey, Origin),
-        number: Option<(u64, u64)>,
-        Queued { ticket, kind, call }: Queued,
-        now: Time,
-        out: &mut Vec<Outgoing>,
-    ) {
-        let own = match self.generation {
-            0 => self.id,
-            generation => Caller::Program.session(generation, random_bits_of(self.id)),
-        };
-        let (home, session) = (self.home, key.session(own));
-        let stream = self
-            .streams
-            .entry(key)
-            .or_insert_with(|| Stream::new(home, session, self.bookmarks.clone(), now));
-        if let Some((number, settled)) = number {
-            stream.number_from(number, settled);
-        }
-        stream.push(ticket, (kind, origin), call, now);
-        self.busy.insert(key);
-        if self.deleted.contains(&key.server) {
-            self.deleted(&[key.server]);
-        } else if self.connected.contains(&stream.target()) && stream.retry_at.is_none() {
-            stream.send_more(key.server, out);
-        }
+        self.common
+            .push_to_stream((key, origin), number, queued, now, out);
     }
 
     /// Marks servers as deleted, and fails their pending requests.
     pub(super) fn deleted(&mut self, servers: &[ServerId]) {
         for server in servers {
-            self.deleted.insert(*server);
+            self.common.deleted.insert(*server);
             // The bookmark stays, because other sessions of the program may still read the server.
-            for coordinator in &COORDINATORS {
-                (coordinator.deleted)(self, *server);
+            for coordinator in self.coordinators.all_mut() {
+                coordinator.deleted(&mut self.common, *server);
             }
-            let first = StreamKey {
-                server: *server,
-                numbers: Numbering::Own,
-            };
-            let keys = self.streams.range(first..).map(|(key, _)| *key);
-            let keys: Vec<StreamKey> = keys.take_while(|key| key.server == *server).collect();
-            for key in keys {
-                let given_up = self.streams.remove(&key).map(Stream::fail_deleted);
-                for given_up in given_up.unwrap_or_default() {
-                    let why = format!("{server} was deleted");
-                    let error = match key.numbers {
-                        // This stream settles a call. `Client::settle` turns this error into
-                        // `Settled::Forgotten`.
-                        Numbering::Of(_) => CallError::ServerFailed(why),
-                        Numbering::Own
-                        | Numbering::Construction
-                        | Numbering::Journal(_)
-                        | Numbering::Direct
-                        | Numbering::Waits => failed(*server, given_up, why),
-                    };
-                    self.answer(given_up.ticket, Err(error));
-                }
-            }
+            self.common.fail_deleted(*server);
         }
     }
 
@@ -404,11 +275,11 @@ impl Session {
     /// reads.
     pub(super) fn wanted(&self) -> BTreeSet<HostId> {
         let busy = self.all_busy_streams();
-        let is_missing = |target: &HostId| !self.connected.contains(target);
+        let is_missing = |target: &HostId| !self.common.connected.contains(target);
         let mut wanted = BTreeSet::new();
         wanted.extend(busy.map(Stream::target).filter(is_missing));
-        for coordinator in &COORDINATORS {
-            (coordinator.targets)(self, &mut wanted);
+        for coordinator in self.coordinators.all() {
+            coordinator.targets(&self.common, &mut wanted);
         }
         if !wanted.is_empty() {
             wanted.retain(is_missing);
@@ -418,11 +289,11 @@ impl Session {
 
     /// Handles a new connection by sending the requests that wait for it.
     pub(super) fn connected(&mut self, host: HostId, now: Time, out: &mut Vec<Outgoing>) {
-        self.connected.insert(host);
-        for coordinator in &COORDINATORS {
-            (coordinator.connected)(self, host, now, out);
+        self.common.connected.insert(host);
+        for coordinator in self.coordinators.all_mut() {
+            coordinator.connected(&mut self.common, host, now, out);
         }
-        for (key, stream) in &mut self.streams {
+        for (key, stream) in &mut self.common.streams {
             if stream.target() == host {
                 stream.send_all(key.server, now, out);
             }
@@ -431,13 +302,13 @@ impl Session {
 
     /// Handles a lost or failed connection by moving its streams to other hosts.
     pub(super) fn disconnected(&mut self, host: HostId, now: Time) {
-        self.connected.remove(&host);
-        for coordinator in &COORDINATORS {
-            (coordinator.disconnected)(self, host, now);
+        self.common.connected.remove(&host);
+        for coordinator in self.coordinators.all_mut() {
+            coordinator.disconnected(&mut self.common, host, now);
         }
-        for stream in self.streams.values_mut() {
+        for stream in self.common.streams.values_mut() {
             if stream.target() == host && !stream.is_idle() {
-                stream.switch_host(&self.hosts, now);
+                stream.switch_host(&self.common.hosts, now);
             }
         }
     }
@@ -445,11 +316,11 @@ impl Session {
     /// Sends the requests that were held back by unanswered reads or by the stream's limit on
     /// requests in flight.
     fn send_held(&mut self, key: StreamKey, now: Time, out: &mut Vec<Outgoing>) {
-        let Some(stream) = self.streams.get_mut(&key) else {
+        let Some(stream) = self.common.streams.get_mut(&key) else {
             return;
         };
         let released = stream.release();
-        if stream.retry_at.is_some() || !self.connected.contains(&stream.target()) {
+        if stream.retry_at.is_some() || !self.common.connected.contains(&stream.target()) {
             return;
         }
         if released {
@@ -459,75 +330,96 @@ impl Session {
         }
     }
 
-    fn answer(&mut self, ticket: Ticket, outcome: Result<Reply, CallError>) {
-        self.arrivals += 1;
-        let Some(state) = self.tickets.get_mut(&ticket) else {
-            return;
-        };
-        self.waits.expected.remove(&ticket);
-        let outcome = match state.place {
-            Some(place) => {
-                self.waits
-                    .finished
-                    .iter_mut()
-                    .for_each(|all| all.push(ticket));
-                waits::outcome_at(place, outcome)
-            }
-            None => outcome,
-        };
-        state.outcome = Some((self.arrivals, outcome));
-        if state.forgotten {
-            self.tickets.remove(&ticket);
-        }
-    }
-
     /// Handles expired timers: retries, probes, switches hosts or fails requests.
     pub(super) fn tick(&mut self, now: Time, out: &mut Vec<Outgoing>) {
+        if cfg!(test) || crate::world::is_simulated() {
+            self.assert_invariants();
+        }
         self.resume(now);
-        for coordinator in &COORDINATORS {
-            (coordinator.tick)(self, now, out);
+        for coordinator in self.coordinators.all_mut() {
+            coordinator.tick(&mut self.common, now, out);
         }
         let mut given_up = Vec::new();
-        let is_busy = |key: &StreamKey| self.streams.get(key).is_some_and(|it| !it.is_idle());
-        if self.busy.len() > BUSY_KEPT {
-            self.busy.retain(is_busy);
+        let is_busy =
+            |key: &StreamKey| self.common.streams.get(key).is_some_and(|it| !it.is_idle());
+        if self.common.busy.len() > BUSY_KEPT {
+            self.common.busy.retain(is_busy);
         }
-        for key in &self.busy {
-            let Some(stream) = self.streams.get_mut(key).filter(|it| !it.is_idle()) else {
+        for key in &self.common.busy {
+            let Some(stream) = self.common.streams.get_mut(key).filter(|it| !it.is_idle()) else {
                 continue;
             };
-            let is_overdue = now.since(stream.alive) > self.unavailable_after;
-            if is_overdue && !stream.try_another(&self.hosts, now) {
-                let reason = stream.explain_silence(&self.known);
-                let all = stream.fail_all(self.generation).into_iter();
+            let is_overdue = now.since(stream.alive) > self.common.unavailable_after;
+            if is_overdue && !stream.try_another(&self.common.hosts, now) {
+                let reason = stream.explain_silence(&self.common.known);
+                let all = stream.fail_all(self.common.generation).into_iter();
                 given_up.extend(all.map(|given_up| (given_up, key.server, reason.clone())));
             } else if stream.retry_at.is_some_and(|at| at <= now) {
                 stream.retry_at = None;
-                if self.connected.contains(&stream.target()) {
+                if self.common.connected.contains(&stream.target()) {
                     stream.send_all(key.server, now, out);
                 }
             } else if stream.retry_at.is_none() {
                 if now.since(stream.last_activity) > TIMEOUT + PROBE {
-                    stream.switch_host(&self.hosts, now);
+                    stream.switch_host(&self.common.hosts, now);
                 } else if now.since(stream.last_activity) > PROBE
                     && !std::mem::replace(&mut stream.probed, true)
-                    && self.connected.contains(&stream.target())
+                    && self.common.connected.contains(&stream.target())
                     && let Some(message) = stream.probe(key.server)
                 {
                     out.push((stream.target(), message));
                 }
             }
         }
-        let seconds = self.unavailable_after.as_secs_f64();
+        let seconds = self.common.unavailable_after.as_secs_f64();
         for (given_up, server, reason) in given_up {
             let name = name_of(server);
             let why = format!("{name} has been unavailable for more than {seconds} s: {reason}");
-            self.answer(given_up.ticket, Err(failed(server, given_up, why)));
+            self.common
+                .tickets
+                .answer(given_up.ticket, Err(failed(server, given_up, why)));
         }
     }
 
+    /// Only for tests and simulations. A large session is checked less often, so that the cost per tick is
+    /// constant.
+    fn assert_invariants(&mut self) {
+        if let Some(left) = self.unchecked.checked_sub(1) {
+            return self.unchecked = left;
+        }
+        self.unchecked = (self.common.tickets.len() + self.common.streams.len()) / 8;
+        let mut held = Vec::new();
+        for (key, stream) in &self.common.streams {
+            assert!(
+                stream.is_idle() || self.common.busy.contains(key),
+                "a stream with requests gets ticks"
+            );
+            held.extend(stream.tickets());
+        }
+        for coordinator in self.coordinators.all() {
+            coordinator.tickets(&mut held);
+        }
+        self.common.tickets.assert_held(held);
+    }
+
+    /// Returns the outcome of a request, or `None` if it is still pending.
+    pub(super) fn outcome(
+        &self,
+        ticket: Ticket,
+    ) -> Result<Option<tickets::Outcome<'_>>, CallError> {
+        self.common.tickets.outcome(ticket)
+    }
+
+    pub(super) fn forget(&mut self, ticket: Ticket) {
+        self.common.tickets.forget(ticket);
+    }
+
     fn all_busy_streams(&self) -> impl Iterator<Item = &Stream> {
-        let streams = self.busy.iter().filter_map(|key| self.streams.get(key));
+        let streams = self
+            .common
+            .busy
+            .iter()
+            .filter_map(|key| self.common.streams.get(key));
         streams.filter(|stream| !stream.is_idle())
     }
 
@@ -535,28 +427,12 @@ impl Session {
     pub(super) fn due(&self) -> Option<Time> {
         self.all_busy_streams()
             .map(Stream::due)
-            .chain(COORDINATORS.iter().filter_map(|it| (it.due)(self)))
+            .chain(
+                self.coordinators
+                    .all()
+                    .filter_map(|it| it.due(&self.common)),
+            )
             .min()
-    }
-
-    /// Returns the outcome of a request, or `None` if it is still pending.
-    pub(super) fn outcome(&self, ticket: Ticket) -> Result<Option<Outcome<'_>>, CallError> {
-        let state = self.tickets.get(&ticket).ok_or(CallError::UnknownTicket)?;
-        Ok(state
-            .outcome
-            .as_ref()
-            .map(|(arrival, outcome)| (*arrival, outcome)))
-    }
-
-    /// Releases a ticket. A pending request is still sent, and its reply is discarded.
-    pub(super) fn forget(&mut self, ticket: Ticket) {
-        if let Some(state) = self.tickets.get_mut(&ticket) {
-            if state.outcome.is_some() {
-                self.tickets.remove(&ticket);
-            } else {
-                state.forgotten = true;
-            }
-        }
     }
 }
 

@@ -23,7 +23,10 @@ impl Client {
         timeout: Option<Duration>,
     ) -> Result<Ticket, CallError> {
         self.session.resume(self.clock.now());
-        (self.session.waits.is_delegated, self.session.waits.finished) = (true, None);
+        (
+            self.session.common.tickets.waits.is_delegated,
+            self.session.common.tickets.waits.finished,
+        ) = (true, None);
         self.session
             .set_timeout(timeout.map_or(self.unavailable_after, |_| Duration::MAX));
         let Some(id) = request_id.filter(|_| !is_read_only(method) && method != CONTEND) else {
@@ -63,7 +66,12 @@ impl Client {
     /// Prepares the client for following queued calls with [`Client::progress_of_waits`].
     pub fn collect_waits(&mut self) {
         self.session.set_timeout(self.unavailable_after);
-        self.session.waits.finished.get_or_insert_default();
+        self.session
+            .common
+            .tickets
+            .waits
+            .finished
+            .get_or_insert_default();
     }
 
     /// Processes events and timers, and reports the queued calls that have completed. Returns the time
@@ -75,6 +83,8 @@ impl Client {
         self.drive();
         for ticket in self
             .session
+            .common
+            .tickets
             .waits
             .finished
             .as_mut()

@@ -165,7 +165,10 @@ impl Client {
             // The commit of a write to a blob was executed, but the write did not take effect.
             Ok(reply) if !reply.raised && crate::blob::is_rejection(&reply.body) => Settled::Never,
             Ok(reply) => {
-                self.session.mark_settled(call.request, &reply);
+                self.session
+                    .common
+                    .tickets
+                    .mark_settled(call.request, &reply);
                 Settled::Executed(reply)
             }
             Err(CallError::Never) => Settled::Never,

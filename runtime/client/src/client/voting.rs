@@ -167,7 +167,7 @@ impl Client {
             self.by_link.insert(link, new.id);
         }
         self.home = latest.hosts.first().map_or(self.home, |host| host.id);
-        self.session.configuration = Some(Arc::clone(&latest));
+        self.session.common.configuration = Some(Arc::clone(&latest));
         voting.ballots.configuration = latest;
         self.list_hosts();
     }
@@ -260,7 +260,7 @@ impl Client {
             voting.swept = now;
             voting
                 .ballots
-                .retain(|request| self.session.is_pending(request));
+                .retain(|request| self.session.common.is_pending(request));
         }
         voting.ballots.tick(now, out);
         if is_sweep_due {

@@ -16,7 +16,7 @@ impl Client {
     /// Notes that a call is to a waiting method, so that a sleeping program still follows it.
     pub fn expect_waiting(&mut self, ticket: Ticket) {
         if matches!(self.session.outcome(ticket), Ok(None)) {
-            self.session.waits.expected.insert(ticket);
+            self.session.common.tickets.waits.expected.insert(ticket);
         }
     }
 
@@ -78,7 +78,12 @@ impl Client {
                 return Ok(Some(NOT_QUEUED));
             };
             let is_answered = !matches!(client.session.outcome(sent), Ok(None));
-            let number = client.session.place_of(sent).map(|(_, number)| number);
+            let number = client
+                .session
+                .common
+                .tickets
+                .place_of(sent)
+                .map(|(_, number)| number);
             Ok(number.or(is_answered.then_some(NOT_QUEUED)))
         })?;
         self.keep_or(number.unwrap_or(UNDECIDED), &UNDECIDED)
@@ -129,7 +134,10 @@ impl Client {
             .for_each(|it| self.session.forget(it));
         Ok(match outcome {
             Ok(reply) if Standing::of(&reply.body).is_none() => {
-                self.session.mark_settled(call.request, &reply);
+                self.session
+                    .common
+                    .tickets
+                    .mark_settled(call.request, &reply);
                 Settled::Executed(reply)
             }
             Ok(_) | Err(CallError::ServerFailed(_)) => Settled::Never,
@@ -143,9 +151,16 @@ impl Client {
     pub(super) fn withdraw_all(&mut self, limit: Duration) {
         let deadline = Some(self.clock.now() + limit);
         let _ = self.drive_until(deadline, |it| {
-            Ok(it.session.waits.expected.is_empty().then_some(()))
+            Ok(it
+                .session
+                .common
+                .tickets
+                .waits
+                .expected
+                .is_empty()
+                .then_some(()))
         });
-        for place in self.session.places() {
+        for place in self.session.common.tickets.places() {
             let _ = self.send_withdrawal(place);
         }
         let _ = self.drive_until(deadline, |it| {

@@ -284,6 +284,39 @@ impl Catalogue {
         self.moves.insert(id, moves)
     }
 
+    /// Asserts that the names and the index follow from the entries. Only for tests and simulations.
+    pub(crate) fn assert_invariants(&self) {
+        let (mut index, mut named) = (Index::default(), 0);
+        for (id, entry) in &self.entries {
+            assert!(
+                *id == entry.id && id.0 < self.next,
+                "{id} has been allocated"
+            );
+            if let Some(name) = &entry.name {
+                assert_eq!(
+                    self.named(&entry.class, name),
+                    Some(*id),
+                    "names are unique"
+                );
+                named += 1;
+            }
+            index.add(entry);
+        }
+        assert_eq!(
+            self.names.len(),
+            named,
+            "only servers that exist have names"
+        );
+        for (id, moves) in &self.moves {
+            assert!(
+                self.entries.contains_key(id),
+                "only servers that exist move"
+            );
+            index.moving.extend(moves.coming.as_ref().map(|_| id));
+        }
+        assert!(self.index == index, "the index follows from the entries");
+    }
+
     /// Undoes a change, given its inverse and the previous value of `next`. The ids that the change
     /// allocated become free again.
     pub fn undo(&mut self, inverse: &Change, next: u64) {

@@ -237,7 +237,7 @@ impl Host {
             };
             let note = format!("configuration {} is committed{advice}", configuration.epoch);
             effects.push(Effect::Note(note));
-            self.greet(self.clients.keys(), effects);
+            self.greet(self.clients.ids(), effects);
         }
         self.follow_configuration(now, effects)
     }
@@ -267,7 +267,8 @@ impl Host {
 
     /// Brings the replicas and the set of peers up to date with the known configurations.
     fn follow_configuration(&mut self, now: Time, effects: &mut Vec<Effect>) -> Result<(), Fatal> {
-        let is_started = self.opening.is_empty() && self.shared().generation == self.generation;
+        let is_started =
+            self.replicas.opening().is_empty() && self.shared().generation == self.generation;
         let Some(byzantine) = &mut self.byzantine else {
             return Ok(());
         };

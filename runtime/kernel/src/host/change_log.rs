@@ -117,7 +117,8 @@ impl Host {
         let mut lines = self.notice_hosts(&mut noticed);
         lines.extend(self.notice_leaders(servers, &mut noticed, now));
         let waits = self
-            .awake_replicas()
+            .replicas
+            .awake()
             .map(|replica| replica.waits_for_disk(now));
         let disk = noticed.disk.look(waits.max().unwrap_or_default(), now);
         let lines = lines.into_iter();

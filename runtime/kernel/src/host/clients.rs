@@ -1,6 +1,10 @@
 //! Handling of client messages: requests for local replicas, redirects to other hosts, and status
 //! queries.
 
+mod table;
+
+pub(super) use table::Clients;
+
 use super::Host;
 use crate::effect::Effect;
 use crate::fatal::Fatal;
@@ -33,11 +37,10 @@ impl Host {
     ) {
         // A host that lies could keep any orphan alive by naming the session of its owner.
         let is_host = self.byzantine.is_some() && self.peers.values().any(|peer| peer.key == key);
-        self.clients.insert(client, session.filter(|_| !is_host));
+        self.clients
+            .add(client, session.filter(|_| !is_host), rights);
         if let Some(byzantine) = &mut self.byzantine {
             byzantine.keys.extend(key.map(|key| (client, key)));
-        } else if rights != Rights::All {
-            self.limited.insert(client, rights);
         }
         self.greet([&client], effects);
     }
@@ -50,7 +53,7 @@ impl Host {
         clients: impl IntoIterator<Item = &'c ClientId>,
         effects: &mut Vec<Effect>,
     ) {
-        if !self.opening.contains(&ServerId::DIRECTORY) {
+        if !self.replicas.opening().contains(&ServerId::DIRECTORY) {
             let configuration = self.byzantine.as_ref().map(|it| it.committed().clone());
             let messages = [
                 Some(self.hosts_message()),
@@ -63,8 +66,7 @@ impl Host {
     }
 
     pub(super) fn client_left(&mut self, client: ClientId, effects: &mut Vec<Effect>) {
-        self.clients.remove(&client);
-        self.limited.remove(&client);
+        self.clients.remove(client);
         if let Some(byzantine) = &mut self.byzantine {
             byzantine.keys.remove(&client);
         }
@@ -261,7 +263,7 @@ impl Host {
         }
         // Until the clocks of the other hosts are known, a method could read a local clock that is
         // far ahead.
-        let is_early = !self.clocks.are_known() && request.server != ServerId::DIRECTORY;
+        let is_early = !self.time.clocks.are_known() && request.server != ServerId::DIRECTORY;
         if is_early || self.drains(request.server, is_nested) {
             return Some(ToClient::Redirect {
                 request,
@@ -316,7 +318,7 @@ impl Host {
             absence: self.absence(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             writes: self.write_times(),
-            clock: self.clocks.status(),
+            clock: self.time.clocks.status(),
             hosts: self.hosts(),
             servers,
             cluster: self.cluster(),
@@ -368,9 +370,9 @@ impl Host {
             program: self.options.fingerprint,
             counters: self.seen.counters.clone(),
             writes: self.write_times(),
-            clock: self.clocks.status(),
+            clock: self.time.clocks.status(),
             hosts: others.map(|host| (host.name, host.alive)).collect(),
-            clients: self.clients.len(),
+            clients: self.clients.ids().len(),
             damaged: self.incidents.unrepaired(),
             memory: self.memory_status(),
             replicas: self.list_replicas(),

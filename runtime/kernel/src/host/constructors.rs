@@ -42,7 +42,10 @@ impl Host {
     fn is_starting(&self, ServerRequest { server, .. }: ServerRequest) -> bool {
         match self.replicas.get(&server) {
             Some(replica) => replica.serving_host().is_none(),
-            None => self.opening.contains(&server) || server.0 >= self.shared().committed.next(),
+            None => {
+                self.replicas.opening().contains(&server)
+                    || server.0 >= self.shared().committed.next()
+            }
         }
     }
 
@@ -55,7 +58,7 @@ impl Host {
         for (until, arrival) in std::mem::take(&mut self.early) {
             if now < until && self.is_starting(arrival.request) {
                 self.early.push((until, arrival));
-            } else if self.clients.contains_key(&arrival.client) {
+            } else if self.clients.contains(arrival.client) {
                 self.take_request(arrival, now, effects)?;
             }
         }

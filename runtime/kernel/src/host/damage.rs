@@ -213,7 +213,7 @@ impl Host {
         let is_known =
             incident.is_some_and(|it| (it.fault, it.phase) == (Fault::Divergence, Phase::Opening));
         if !is_known {
-            self.opening.remove(&server);
+            self.replicas.end_opening(server);
             let why =
                 "the state of this replica had diverged from the majority before its host stopped";
             self.stop_replica(server, Fault::Divergence, why.to_owned(), effects);
@@ -240,7 +240,7 @@ impl Host {
         why: &StorageError,
         effects: &mut Vec<Effect>,
     ) {
-        self.opening.remove(&server);
+        self.replicas.end_opening(server);
         // Any other error means that the files could not be set aside, which is tried again.
         let is_damaged = matches!(why, StorageError::Damaged { .. });
         let earlier = self.incidents.open.get_mut(&server).filter(|_| !is_damaged);
@@ -397,7 +397,7 @@ impl Host {
             }
         };
         (incident.phase, incident.started) = (Phase::Opening, self.seen.now);
-        self.opening.insert(server);
+        self.replicas.begin_opening(server);
         effects.push(open);
     }
 

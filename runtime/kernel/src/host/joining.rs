@@ -78,7 +78,7 @@ impl Host {
     pub(super) fn bootstrapped(&mut self, effects: &mut Vec<Effect>) {
         self.bootstrap.stored();
         if self.bootstrap.cluster().is_some() {
-            self.opening.insert(ServerId::DIRECTORY);
+            self.replicas.begin_opening(ServerId::DIRECTORY);
             effects.push(Effect::Open(ServerId::DIRECTORY));
         }
     }
@@ -156,7 +156,7 @@ impl Host {
             join_state: self.bootstrap.join_state(),
             program: self.options.fingerprint.to_owned(),
             code: self.program,
-            clock: self.clocks.report(self.seen.now),
+            clock: self.time.clocks.report(self.seen.now),
             stop: self.stopping.own,
             short_disk: self.disks.own(),
             at: self.announced_address(),

@@ -44,6 +44,9 @@ pub(super) struct Planning {
     awaited: Option<Time>,
     /// The server after which the next search begins.
     last: ServerId,
+    /// Servers whose local leader has been told to change its set of replicas. The instruction is
+    /// cancelled when it no longer applies.
+    changing_members: BTreeSet<ServerId>,
     /// While a move waits for memory: the time at which that is logged.
     starved: Option<Time>,
     /// The number of heartbeats for which each local replica has been [stranded](super::stranded).
@@ -59,6 +62,7 @@ impl Planning {
             balanced: Time::ZERO,
             awaited: None,
             last: ServerId::DIRECTORY,
+            changing_members: BTreeSet::new(),
             starved: None,
             stranded: BTreeMap::new(),
         }
@@ -153,12 +157,12 @@ impl Host {
             }
         }
         // An empty set cancels a target that was given earlier and no longer applies.
-        for server in std::mem::take(&mut self.servers_changing_members) {
+        for server in std::mem::take(&mut self.planning.changing_members) {
             wanted.entry(server).or_default();
         }
         for (server, replica_ids) in wanted {
             if !replica_ids.is_empty() {
-                self.servers_changing_members.insert(server);
+                self.planning.changing_members.insert(server);
             }
             inputs.push((server, Input::Members { replica_ids }));
         }
@@ -188,7 +192,7 @@ impl Host {
                 .report(entry, &status)
                 .filter(|_| moves.number == 0)
         };
-        self.awake_replicas().filter_map(report).collect()
+        self.replicas.awake().filter_map(report).collect()
     }
 
     /// Returns the calls that begin the next moves.

@@ -99,7 +99,7 @@ impl Presence {
 impl Host {
     /// Returns the sessions that are connected to this host and own servers.
     pub(super) fn owners_here(&self) -> Vec<u128> {
-        let present = self.clients.values().flatten();
+        let present = self.clients.sessions();
         present
             .filter(|session| self.presence.seen.contains_key(session))
             .copied()
@@ -123,7 +123,7 @@ impl Host {
         now: Time,
         effects: &mut Vec<Effect>,
     ) -> Result<(), Fatal> {
-        let here: BTreeSet<u128> = self.clients.values().flatten().copied().collect();
+        let here: BTreeSet<u128> = self.clients.sessions().copied().collect();
         if let Some(byzantine) = &self.byzantine {
             let (presence, membership) = (&mut self.presence, &self.detector);
             presence.reported.retain(|id, _| membership.is_alive(*id));

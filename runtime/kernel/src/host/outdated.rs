@@ -160,7 +160,7 @@ impl Host {
         }
         let outdated = &mut self.outdated;
         if outdated.marker.is_none() {
-            outdated.marked = &outdated.unneeded - &self.opening;
+            outdated.marked = &outdated.unneeded - self.replicas.opening();
             let is_needed = must_catch_up || !outdated.marked.is_empty();
             outdated.marker = is_needed.then(|| (ServerId(self.seeds.bits() | MARKER), now));
         }

@@ -79,7 +79,8 @@ impl Host {
                 self.stopping.heard(from, stop);
                 self.disks.heard(from, short_disk);
                 self.expire_memory(from, incarnation);
-                self.clocks
+                self.time
+                    .clocks
                     .heard((from, incarnation), self.options.me, &clock, now);
                 let at = at.filter(|_| !is_byzantine);
                 changed |= at.is_some_and(|at| self.record_peer_address(from, &at, effects));

@@ -51,7 +51,7 @@ impl Host {
         }
         if effects.iter().any(|it| matches!(it, Effect::Fail(_))) {
             self.record = Record::Refused;
-        } else if self.opening.is_empty()
+        } else if self.replicas.opening().is_empty()
             && self.replicas.contains_key(&ServerId::DIRECTORY)
             && self.replicas.values().all(Replica::has_read_its_data)
         {

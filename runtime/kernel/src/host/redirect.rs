@@ -68,7 +68,7 @@ impl Host {
                 directory.serving_host().is_some() && directory.protocol_status().behind == 0
             });
         match entry.hosts == [me] {
-            true => has_restarted || self.lost.contains(&entry.id),
+            true => has_restarted || self.replicas.is_lost(entry.id),
             false => has_restarted && is_current && entry.policy().is_lost(entry, &incarnation),
         }
     }

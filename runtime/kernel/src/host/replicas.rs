@@ -1,5 +1,9 @@
 //! Starting and stopping replicas to match the committed catalogue (the directory's state).
 
+mod table;
+
+pub(super) use table::Replicas;
+
 use super::{Host, Kept, Stored};
 use crate::effect::Effect;
 
@@ -32,6 +36,7 @@ impl Host {
         for (server, entry) in self.changed_entries() {
             self.note_placement(server, entry.as_deref(), effects);
             let is_here = entry.as_ref().is_some_and(|entry| self.belongs_here(entry));
+            let is_opening = self.replicas.opening().contains(&server);
             match (self.replicas.get_mut(&server), entry) {
                 (Some(_), None) => ended.push(server),
                 (Some(_), Some(entry)) if !is_here => left.push(entry),
@@ -40,9 +45,7 @@ impl Host {
                     replica.entry = entry;
                 }
                 (None, _) if self.incidents.is_stopped(server) => {}
-                (None, Some(entry)) if is_here && !self.opening.contains(&server) => {
-                    begun.push(entry)
-                }
+                (None, Some(entry)) if is_here && !is_opening => begun.push(entry),
                 (None, _) => {}
             }
         }
@@ -69,7 +72,7 @@ impl Host {
             }
         }
         for entry in begun {
-            self.opening.insert(entry.id);
+            self.replicas.begin_opening(entry.id);
             effects.push(Effect::Open(entry.id));
         }
         changed
@@ -102,7 +105,7 @@ impl Host {
 
     /// Whether this host has a replica of the server, or is about to receive one.
     pub(super) fn belongs_here(&self, entry: &Entry) -> bool {
-        if !entry.durable && self.lost.contains(&entry.id) {
+        if !entry.durable && self.replicas.is_lost(entry.id) {
             return false;
         }
         let is_coming = |it: &PendingMove| it.is_for(self.options.me, self.options.incarnation);
@@ -144,7 +147,7 @@ impl Host {
         let server = ServerId::DIRECTORY;
 
         if self.has_directory_recovered
-            && self.opening.is_empty()
+            && self.replicas.opening().is_empty()
             && self
                 .replicas
                 .get(&server)
@@ -166,14 +169,14 @@ impl Host {
         now: Time,
         effects: &mut Vec<Effect>,
     ) -> Result<(), Fatal> {
-        self.opening.remove(&server);
+        self.replicas.end_opening(server);
         // A replica in memory that was stopped has forgotten its votes.
         let has_forgotten = self.incidents.has_restarted(server) && self.keeps_in_memory(server);
         let kept = if has_forgotten { Kept::Lost } else { kept };
         self.start_replica(server, (stored, kept), now, effects)
             .or_else(|error| self.contain(error, effects))?;
         if server == ServerId::DIRECTORY {
-            self.greet(self.clients.keys(), effects);
+            self.greet(self.clients.ids(), effects);
         }
         Ok(())
     }
@@ -212,7 +215,7 @@ impl Host {
             note_kept(&entry, (kept, is_alone), effects);
         }
         if kept == Kept::Lost && is_alone {
-            self.lost.insert(server);
+            self.replicas.mark_lost(server);
             return Ok(());
         }
         let volatile = self.is_volatile(&entry);

@@ -23,7 +23,7 @@ impl Host {
         if let Some(byzantine) = &self.byzantine {
             return byzantine.refuses(client, message);
         }
-        let rights = *self.limited.get(&client)?;
+        let rights = self.clients.restriction(client)?;
         let why = match rights {
             Rights::Reads => Refusal::ReadOnly,
             Rights::All | Rights::Calls | Rights::Joins(_) => Refusal::NotAllowed,
@@ -133,7 +133,7 @@ mod tests {
         let stored = (Stored::default(), Kept::All);
         host.opened(server, stored, Time::ZERO, &mut Vec::new())
             .unwrap();
-        host.limited.insert(client, Rights::Reads);
+        host.clients.add(client, None, Rights::Reads);
         let is_allowed = |session| {
             let id = RequestId {
                 session,

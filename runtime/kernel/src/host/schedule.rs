@@ -68,8 +68,6 @@ pub(super) struct Schedule {
     disturbed: BTreeSet<(Urgency, ServerId)>,
     /// The start of each turn.
     turns: BTreeMap<ServerId, Time>,
-    /// Whether the periodic work of the last heartbeat has yet to be done.
-    pub has_chores: bool,
 }
 
 impl Schedule {
@@ -97,6 +95,18 @@ impl Schedule {
             Activity::Disturbed(urgency) => drop(self.disturbed.insert((urgency, server))),
             Activity::Quiet => {}
         }
+    }
+
+    /// Asserts that the indexes list exactly these replicas, in these slots.
+    pub fn assert_lists(&self, slots: impl Iterator<Item = (ServerId, Slot)>) {
+        let mut expected = Self::default();
+        slots.for_each(|(server, slot)| expected.update(server, Slot::NONE, slot));
+        assert!(self.timers == expected.timers, "each replica has its timer");
+        assert!(
+            self.awake == expected.awake && self.disturbed == expected.disturbed,
+            "each replica is listed under its activity"
+        );
+        assert!(self.turns.len() <= TURNS_MAX);
     }
 
     /// Returns the time of the earliest timer.

@@ -111,7 +111,7 @@ impl Host {
         now: Time,
         effects: &mut Vec<Effect>,
     ) -> Result<(), Fatal> {
-        self.space.waiting_bytes = (self.awake_replicas())
+        self.space.waiting_bytes = (self.replicas.awake())
             .map(|replica| replica.footprint().waiting_bytes)
             .sum();
         for replica in servers.iter().filter_map(|it| self.replicas.get(it)) {
@@ -138,7 +138,7 @@ impl Host {
 
     fn watch_disk(&mut self, effects: &mut Vec<Effect>) {
         let was_behind = self.space.is_disk_behind();
-        self.space.unwritten_bytes = self.awake_replicas().map(Replica::unwritten_bytes).sum();
+        self.space.unwritten_bytes = self.replicas.awake().map(Replica::unwritten_bytes).sum();
         if self.space.is_disk_behind() && !was_behind {
             let line = format!(
                 "more than {} MiB of writes are waiting for the disk; replication pauses until the \
@@ -194,7 +194,7 @@ impl Host {
                     .servers()
                     .filter(|it| !self.replicas.contains_key(it));
                 let skipped = Vec::from_iter(pending.map(|(server, _)| *server).chain(stopped));
-                if is_over || (now >= deadline && self.schedule.is_calm()) {
+                if is_over || (now >= deadline && self.replicas.schedule().is_calm()) {
                     self.space.compaction = None;
                     for to in std::mem::take(&mut self.space.clients) {
                         let skipped = skipped.clone();

@@ -160,8 +160,7 @@ impl Host {
     /// crash. No event may be delivered afterwards.
     pub fn end(&mut self) {
         self.stores = None;
-        self.schedule = Default::default();
-        for replica in std::mem::take(&mut self.replicas).into_values() {
+        for replica in self.replicas.remove_all() {
             replica.end(&mut Vec::new());
         }
     }

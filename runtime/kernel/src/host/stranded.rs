@@ -54,7 +54,7 @@ impl Host {
                 self.planning.stranded.insert(server, beats);
                 continue;
             }
-            self.lost.insert(server);
+            self.replicas.mark_lost(server);
             if let Some(replica) = self.remove_replica(server) {
                 replica.leave(effects);
                 effects.push(Effect::Close(server));

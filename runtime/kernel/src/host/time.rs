@@ -1,6 +1,7 @@
 //! Drives the cluster clock, and logs when the system clock is far from it.
 
 use super::Host;
+use super::clocks::Clocks;
 use crate::effect::Effect;
 use crate::fatal::Fatal;
 use cmsl_base::clock::Time;
@@ -12,39 +13,32 @@ const LOGGED_MIN: u64 = 250_000_000;
 /// Once corrections have advanced the cluster clock by this much, all replicas check their timers.
 const ADVANCE_MAX_NANOS: i64 = 10_000_000;
 
-impl Host {
-    /// Sets the host's system time. If this is never called, the `now` of events is used instead.
-    pub fn set_system_time(&mut self, system: Time, now: Time) {
-        self.clocks.set_own(system, now);
+/// The cluster clock, and what the host has done about its corrections.
+pub(super) struct ClockState {
+    pub clocks: Clocks,
+    /// Whether the log has said that the system clock is far from the cluster clock.
+    has_wrong_clock: bool,
+    /// The lowest offset of the cluster clock since all replicas last checked their timers.
+    followed_offset: i64,
+}
+
+impl ClockState {
+    pub fn new(clocks: Clocks) -> Self {
+        Self {
+            clocks,
+            has_wrong_clock: false,
+            followed_offset: i64::MAX,
+        }
     }
 
-    /// Corrects the cluster clock, and lets these replicas check their timers and whether their
-    /// `now ()` is frozen. Called at each heartbeat.
-    pub(super) fn tend_clocks(
-        &mut self,
-        servers: &[ServerId],
-        now: Time,
-        effects: &mut Vec<Effect>,
-    ) -> Result<(), Fatal> {
-        self.clocks
-            .tick(self.peers.len(), now.since(self.started), now);
-        effects.extend(self.clock_note().map(Effect::Note));
+    /// Whether all replicas must check their timers now.
+    fn has_advanced(&mut self) -> bool {
         let offset = self.clocks.offset();
-        self.followed_offset = self.followed_offset.min(offset);
-        if offset.saturating_sub(self.followed_offset) > ADVANCE_MAX_NANOS {
+        let has_advanced = offset.saturating_sub(self.followed_offset) > ADVANCE_MAX_NANOS;
+        if has_advanced || offset < self.followed_offset {
             self.followed_offset = offset;
-            self.visit_all(now, effects, |replica, cx| {
-                replica.follow_clock(cx);
-                Ok(())
-            })?;
         }
-        servers.iter().try_for_each(|server| {
-            self.visit(*server, now, effects, |replica, cx| {
-                replica.follow_clock(cx);
-                replica.watch_time(cx);
-                Ok(())
-            })
-        })
+        has_advanced
     }
 
     /// Returns the log line for a system clock that has become wrong, or right again.
@@ -69,5 +63,39 @@ impl Host {
             (true, false) => Some("the clock of this host agrees with most hosts again".to_owned()),
             (false, false) | (true, true) => None,
         }
+    }
+}
+
+impl Host {
+    /// Sets the host's system time. If this is never called, the `now` of events is used instead.
+    pub fn set_system_time(&mut self, system: Time, now: Time) {
+        self.time.clocks.set_own(system, now);
+    }
+
+    /// Corrects the cluster clock, and lets these replicas check their timers and whether their
+    /// `now ()` is frozen. Called at each heartbeat.
+    pub(super) fn tend_clocks(
+        &mut self,
+        servers: &[ServerId],
+        now: Time,
+        effects: &mut Vec<Effect>,
+    ) -> Result<(), Fatal> {
+        self.time
+            .clocks
+            .tick(self.peers.len(), now.since(self.started), now);
+        effects.extend(self.time.clock_note().map(Effect::Note));
+        if self.time.has_advanced() {
+            self.visit_all(now, effects, |replica, cx| {
+                replica.follow_clock(cx);
+                Ok(())
+            })?;
+        }
+        servers.iter().try_for_each(|server| {
+            self.visit(*server, now, effects, |replica, cx| {
+                replica.follow_clock(cx);
+                replica.watch_time(cx);
+                Ok(())
+            })
+        })
     }
 }

@@ -44,7 +44,7 @@ impl Methods for Offered {
     fn execute(&self, batch: Batch) -> Result<Executed, String> {
         let class = self.0.class(&batch.class);
         let class = class.ok_or_else(|| format!("this program has no class `{}`", batch.class))?;
-        if world::here().is_some() {
+        if world::is_simulated() {
             return execute(class, &batch);
         }
         // The caller's stack may be small, or already in use.

@@ -45,7 +45,7 @@ impl Replica {
             )
         };
         let is_over = self.blank != Blank::No
-            && (self.outputs.iter().any(stores) || self.machine.status().votes);
+            && (self.machine.outputs.iter().any(stores) || self.machine.status().votes);
         if is_over && std::mem::replace(&mut self.blank, Blank::No) == Blank::Postponed {
             let server = self.entry.id;
             cx.effects.push(Effect::Votes {

@@ -74,7 +74,7 @@ impl Replica {
         let not_before = sent.time.filter(|time| *time <= latest);
         // The time at which `now ()` is frozen is in the state. It must not be passed on, because the
         // call might be executed after `kernel reset-clock`, and would undo the reset.
-        let is_time_rejected = not_before != sent.time && sent.time > self.frozen_until;
+        let is_time_rejected = not_before != sent.time && sent.time > self.time.frozen_until();
         let is_local = request.id.is_read()
             && call.chain.is_empty()
             && call.method() != REFRESH

@@ -114,7 +114,10 @@ impl Replica {
             waiting_calls: self.attendant.counts().0,
             timers: self.attendant.counts().1,
             request_ids: self.window.status(now),
-            stands_still_until: self.frozen_until.map(|until| Rfc3339(until).to_string()),
+            stands_still_until: self
+                .time
+                .frozen_until()
+                .map(|until| Rfc3339(until).to_string()),
         }
     }
 

@@ -40,7 +40,7 @@ impl Replica {
     ) {
         let server = self.entry.id;
         self.end_blank_period(cx);
-        let mut outputs = std::mem::take(&mut self.outputs);
+        let mut outputs = std::mem::take(&mut self.machine.outputs);
         for output in outputs.drain(..) {
             let Some(output) = self.quiet.hold(output) else {
                 continue;
@@ -120,14 +120,14 @@ impl Replica {
                     let message = self.refusal(id, why);
                     self.answer(id, message, cx);
                 }
-                Output::Wake { at } => self.wake = at,
+                Output::Wake { at } => self.machine.wake = at,
                 Output::Votes { again: true } if self.postpones_vote() => {}
                 Output::Votes { again } => self.votes(again, cx),
                 other => self.store_or_queue(other, cx, inner),
             }
         }
         // Reuse the allocation for the next step.
-        self.outputs = outputs;
+        self.machine.outputs = outputs;
         self.requests.arriving = None;
     }
 

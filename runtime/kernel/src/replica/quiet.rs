@@ -57,7 +57,7 @@ impl Replica {
     pub(crate) fn wake_up(&mut self, cx: &mut HostContext<'_>) {
         if self.quiet.state.wake(cx.now) {
             self.machine.resume();
-            self.outputs = std::mem::take(&mut self.quiet.held);
+            self.machine.outputs = std::mem::take(&mut self.quiet.held);
             self.distribute(cx, &mut Default::default());
         }
     }
@@ -65,7 +65,7 @@ impl Replica {
     /// Stops the timers. A replica that is not settled then waits for its turn to wake.
     pub(crate) fn quiesce(&mut self, cx: &mut HostContext<'_>) {
         self.quiet.state.quiesce(cx.now);
-        self.outputs = Vec::new();
+        self.machine.outputs = Vec::new();
         self.state.work.shrink_to_fit();
         self.executions.disconnect();
         if !self.volatile {
@@ -116,7 +116,11 @@ impl Replica {
     /// Returns the time of the state machine. On a crowded host, it does not pass an overdue tick.
     pub(super) fn advance_clock(&mut self, cx: &HostContext<'_>) -> Time {
         let may_stall = cx.is_crowded && self.entry.may_quiesce();
-        let limit = if may_stall { self.wake } else { Time::NEVER };
+        let limit = if may_stall {
+            self.machine.wake
+        } else {
+            Time::NEVER
+        };
         self.quiet.state.advance(cx.now, limit)
     }
 
@@ -127,7 +131,7 @@ impl Replica {
         self.advance_clock(cx);
         self.quiet.state.end_stall();
         // No further tick is due unless the state machine requests one.
-        self.wake = Time::NEVER;
+        self.machine.wake = Time::NEVER;
         self.step(Input::Tick, cx)?;
         let token = self.token();
         let others = token.map(|_| self.other_hosts(cx.me)).unwrap_or_default();

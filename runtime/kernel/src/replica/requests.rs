@@ -49,6 +49,17 @@ impl Requests {
         }
     }
 
+    pub fn assert_invariants(&self) {
+        assert!(
+            self.arriving.is_none() && self.signed.is_none(),
+            "a request arrives within one event"
+        );
+        assert!(
+            !self.also_waiting.values().any(BTreeSet::is_empty),
+            "requests without clients are dropped"
+        );
+    }
+
     pub fn forget(&mut self, client: ClientId) {
         self.waiting.retain(|_, (waiting, _)| *waiting != client);
         self.also_waiting.retain(|_, others| {

@@ -14,12 +14,30 @@ use crate::effect::Effect;
 use crate::monitoring::log::Rfc3339;
 use cmsl_base::clock::Time;
 use cmsl_client::call::Call;
-use cmsl_object::{Executors, FROZEN_BEYOND, Timing};
+use cmsl_object::{Executors, FROZEN_BEYOND, Service, Timing};
 use cmsl_protocol::Mode;
 use std::time::Duration;
 
 /// A frozen `now ()` counts as following the clock again once the bound is within this distance.
 const RESUMES_WITHIN: Duration = Duration::from_secs(1);
+
+/// The latest bound on `now ()`. A busy service is away with a job at almost every heartbeat.
+#[derive(Default)]
+pub(super) struct Bound {
+    nanos: Option<i64>,
+    frozen_until: Option<Time>,
+}
+
+impl Bound {
+    pub fn follow(&mut self, service: &dyn Service) {
+        self.nanos = service.time_bound();
+    }
+
+    /// Returns the time until which `now ()` is frozen because it is ahead of the clock, if it is.
+    pub fn frozen_until(&self) -> Option<Time> {
+        self.frozen_until
+    }
+}
 
 impl Replica {
     /// Returns the clock reading for an execution, and the rules for using it.
@@ -59,18 +77,18 @@ impl Replica {
     /// Checks whether `now ()` is frozen, and logs each transition.
     pub(crate) fn watch_time(&mut self, cx: &mut HostContext<'_>) {
         if let Some(service) = &self.state.service {
-            self.time_bound = service.time_bound();
+            self.time.follow(service.as_ref());
         }
         let clock = cx.clocks.time(cx.now);
-        let bound = self.time_bound.map(Time::from_nanos);
-        let margin = if self.frozen_until.is_some() {
+        let bound = self.time.nanos.map(Time::from_nanos);
+        let margin = if self.time.frozen_until.is_some() {
             RESUMES_WITHIN
         } else {
             FROZEN_BEYOND
         };
         let until = bound.filter(|bound| *bound > clock + margin && cx.clocks.are_known());
         let (server, class) = (self.entry.id, &self.entry.class);
-        let line = match (std::mem::replace(&mut self.frozen_until, until), until) {
+        let line = match (std::mem::replace(&mut self.time.frozen_until, until), until) {
             (None, Some(until)) => format!(
                 "{server} ({class}): now () is frozen until {}, because it has already returned \
                  that time and the clock of this host is {:.0} s behind it. If that time was \

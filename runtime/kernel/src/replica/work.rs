@@ -6,6 +6,7 @@ use super::unreadable::load;
 use super::{HostContext, InternalInput, Replica};
 use crate::fatal::Fatal;
 use cmsl_base::wire::Part;
+use cmsl_client::blob::Census;
 use cmsl_object::{Garbage, Service};
 use cmsl_protocol::{Bytes, LogIndex, Output};
 use std::collections::VecDeque;
@@ -21,6 +22,8 @@ pub(super) struct State {
     pub committed: u64,
     /// Whether the data stored before this start is still being loaded.
     pub is_loading: bool,
+    /// The latest census of a blob store, which is needed even while the service is away.
+    pub census: Option<Census>,
 }
 
 impl State {
@@ -31,6 +34,17 @@ impl State {
             work: VecDeque::new(),
             committed: 0,
             is_loading: true,
+            census: None,
+        }
+    }
+
+    pub fn assert_invariants(&self) {
+        if self.service.is_some() {
+            assert!(self.work.is_empty(), "no work waits for an idle service");
+            assert!(
+                !self.is_applying,
+                "a delta in the background has the service"
+            );
         }
     }
 }
@@ -169,7 +183,7 @@ impl Replica {
         if let Some(mut service) = self.state.service.take() {
             self.mark_in_background(service.as_mut(), cx);
             self.note_incumbent(service.as_ref(), cx.program, inner);
-            self.census = service.census();
+            self.state.census = service.census();
             self.note_service(service.as_ref(), cx);
             self.state.service = Some(service);
         }
@@ -185,9 +199,9 @@ impl Replica {
         inner: &mut VecDeque<InternalInput>,
     ) {
         self.note_surplus(service.as_ref(), cx, inner);
-        self.time_bound = service.time_bound();
+        self.time.follow(service.as_ref());
         self.note_service(service.as_ref(), cx);
-        self.census = service.census();
+        self.state.census = service.census();
         self.state.service = Some(service);
     }
 

@@ -48,7 +48,7 @@ fn assert_readable(class: &str, what: &str, result: Result<(), Damaged>) {
 impl Replica {
     /// A state of another version of the program is exempt, because loading converts it.
     fn keeps_second_copy(&self) -> bool {
-        let is_simulated = world::here().is_some();
+        let is_simulated = world::is_simulated();
         (is_simulated || IS_REQUESTED.load(Ordering::Relaxed))
             && self.heap().has_same_classes()
             && !self.heap().skipped.has_any()

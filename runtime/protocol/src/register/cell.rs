@@ -55,6 +55,14 @@ impl Table {
         self.bytes
     }
 
+    pub fn assert_invariants(&self) {
+        assert_eq!(
+            self.changes.len(),
+            self.cells.len(),
+            "each cell must have exactly one change"
+        );
+    }
+
     fn find(&self, name: &str) -> Option<&(Cell, bool)> {
         self.cells.get(self.changes.get(name)?)
     }

@@ -2,7 +2,7 @@
 
 use super::failure::outcome_of;
 use super::stream::Numbering;
-use super::{COORDINATORS, Coordinator, Outgoing, Session, find};
+use super::{Coordinator, Outgoing, Session, find};
 use crate::call::queued::Standing;
 use crate::client::{CallError, Reply};
 use crate::message::{Refusal, ServerRequest, ToClient};
@@ -22,12 +22,15 @@ impl Session {
             request, receipt, ..
         } = &message
         {
-            let random = random_bits_of(self.id);
-            self.bookmarks
+            let random = random_bits_of(self.common.id);
+            self.common
+                .bookmarks
                 .note(request.server, receipt.as_deref(), random);
         }
-        let offer = |message, to: &Coordinator| (to.handle)(self, from, message, now, out);
-        let Some(message) = COORDINATORS.iter().try_fold(message, offer) else {
+        let offer = |message, to: &mut dyn Coordinator| {
+            to.handle(&mut self.common, from, message, now, out)
+        };
+        let Some(message) = self.coordinators.all_mut().try_fold(message, offer) else {
             return;
         };
         match message {
@@ -40,7 +43,7 @@ impl Session {
                 request,
                 why: Refusal::NeedsCommand,
             } => {
-                if let Some((key, stream)) = find(&mut self.streams, request) {
+                if let Some((key, stream)) = find(&mut self.common.streams, request) {
                     if key.numbers == Numbering::Direct {
                         return self.refuse(request, Refusal::NeedsCommand, now, out);
                     }
@@ -60,7 +63,7 @@ impl Session {
                 hosts,
                 is_untaken,
             } => {
-                if is_untaken && let Some((_, stream)) = find(&mut self.streams, request) {
+                if is_untaken && let Some((_, stream)) = find(&mut self.common.streams, request) {
                     stream.was_not_taken(request.id.sequence);
                 }
                 self.redirect(from, request, (leader, hosts), now, out);
@@ -69,12 +72,12 @@ impl Session {
                 self.take_answer(request, Err(CallError::Invalid(why)), now, out);
             }
             ToClient::Working { request } => {
-                if let Some((_, stream)) = find(&mut self.streams, request) {
+                if let Some((_, stream)) = find(&mut self.common.streams, request) {
                     stream.served(now);
                 }
             }
             ToClient::Unknown { request } => {
-                if let Some((key, stream)) = find(&mut self.streams, request)
+                if let Some((key, stream)) = find(&mut self.common.streams, request)
                     && stream.has(request.id.sequence)
                     && stream.target() == from
                     && stream.retry_at.is_none()
@@ -108,8 +111,8 @@ impl Session {
         now: Time,
         out: &mut Vec<Outgoing>,
     ) {
-        let (all, connected) = (&self.hosts, &self.connected);
-        let Some((key, stream)) = find(&mut self.streams, request) else {
+        let (all, connected) = (&self.common.hosts, &self.common.connected);
+        let Some((key, stream)) = find(&mut self.common.streams, request) else {
             return;
         };
         let is_stale = stream.target() != from || stream.retry_at.is_some();
@@ -133,7 +136,7 @@ impl Session {
         now: Time,
         out: &mut Vec<Outgoing>,
     ) {
-        let Some((key, stream)) = find(&mut self.streams, request) else {
+        let Some((key, stream)) = find(&mut self.common.streams, request) else {
             return;
         };
         stream.served(now);
@@ -143,7 +146,7 @@ impl Session {
         let Some(ticket) = stream.take(request.id.sequence) else {
             return;
         };
-        let is_followed = !self.waits.is_delegated
+        let is_followed = !self.common.tickets.waits.is_delegated
             && request.server != ServerId::DIRECTORY
             && matches!(key.numbers, Numbering::Own | Numbering::Journal(_));
         match outcome
@@ -155,11 +158,11 @@ impl Session {
                 let asked = (stream.target(), (request.server, number));
                 self.ask_for_outcome(ticket, asked, now, out);
             }
-            _ => self.answer(ticket, outcome),
+            _ => self.common.tickets.answer(ticket, outcome),
         }
         if key.numbers != Numbering::Construction {
-            for coordinator in &COORDINATORS {
-                (coordinator.answered)(self, request.server);
+            for coordinator in self.coordinators.all_mut() {
+                coordinator.answered(&mut self.common, request.server);
             }
         }
         self.send_held(key, now, out);

@@ -7,6 +7,7 @@
 #[cfg(test)]
 mod tests;
 
+use super::Common;
 use super::coordinator::Coordinator;
 use super::failure::{failed, name_of};
 use super::stream::{Numbering, Stream, StreamKey};
@@ -34,21 +35,6 @@ const PAUSE: Duration = Duration::from_millis(10);
 /// The end of the error message for a caller that cannot run the methods.
 const OTHER_BUILD: &str =
     "this program is not the build that the hosts run; start it from the hosts' version";
-
-/// Its calls are in the streams. Its messages arrive through [`Session::handle_direct`].
-pub(super) const COORDINATOR: Coordinator = Coordinator {
-    answered: |session, server| {
-        if session.configuration.is_some() {
-            session.orderings.served(server);
-        }
-    },
-    due: Session::rounds_due,
-    tick: Session::tick_orderings,
-    extend_timeouts: |session, pause, now| session.orderings.extend_timeouts(pause, now),
-    has_unfinished: Session::may_need_rounds,
-    deleted: |session, server| session.orderings.forget(server),
-    ..Coordinator::PASSIVE
-};
 
 /// The servers with `protocol backoff` that one session has called.
 #[derive(Default)]
@@ -91,6 +77,71 @@ struct Ordering {
     seeds: Random,
 }
 
+/// Its calls are in the streams. Its messages arrive through [`Session::handle_direct`].
+impl Coordinator for Orderings {
+    fn answered(&mut self, common: &mut Common, server: ServerId) {
+        if common.configuration.is_some() {
+            self.served(server);
+        }
+    }
+
+    /// Returns the time at which a round needs attention, or `None` if no call is waiting for one.
+    fn due(&self, common: &Common) -> Option<Time> {
+        let servers = self.servers.iter();
+        let busy = servers.filter(|(server, _)| common.busy_streams(**server).next().is_some());
+        let due = |(_, ordering): (_, &Ordering)| match ordering.stage {
+            Stage::Resting(until) => until,
+            Stage::Contending => ordering.contender.due(),
+            Stage::Asking(deadline) => deadline.unwrap_or(Time::ZERO),
+        };
+        busy.map(due).min()
+    }
+
+    fn tick(&mut self, common: &mut Common, now: Time, out: &mut Vec<Outgoing>) {
+        let mut overdue = Vec::new();
+        for (server, ordering) in &mut self.servers {
+            if common.busy_streams(*server).next().is_none() {
+                ordering.silent_since = None;
+            } else if now.since(*ordering.silent_since.get_or_insert(now))
+                > common.unavailable_after
+            {
+                overdue.push(*server);
+            } else {
+                ordering.advance(common, *server, now, out);
+            }
+        }
+        for server in overdue {
+            let (name, seconds) = (name_of(server), common.unavailable_after.as_secs_f64());
+            let why = format!(
+                "{name} has been unavailable for more than {seconds} s: no round of protocol backoff \
+                 has found a quorum; see `status`"
+            );
+            self.fail_calls(common, server, &why);
+        }
+    }
+
+    fn extend_timeouts(&mut self, pause: Duration, now: Time) {
+        for ordering in self.servers.values_mut() {
+            ordering.silent_since = ordering.silent_since.map(|it| (it + pause).min(now));
+        }
+    }
+
+    /// Whether a call is waiting that this client must order, or may have to.
+    fn has_unfinished(&self, common: &Common) -> bool {
+        let is_unknown = |(key, stream): (&StreamKey, &Stream)| {
+            !stream.is_idle() && !self.answered.contains(&key.server)
+        };
+        self.due(common).is_some()
+            || (common.configuration.is_some() && common.streams.iter().any(is_unknown))
+    }
+
+    fn deleted(&mut self, _: &mut Common, server: ServerId) {
+        self.servers.remove(&server);
+        self.claims.remove(&server);
+        self.answered.remove(&server);
+    }
+}
+
 impl Orderings {
     /// Notes that a call other than the constructor has been answered.
     fn served(&mut self, server: ServerId) {
@@ -100,117 +151,94 @@ impl Orderings {
         }
     }
 
-    fn forget(&mut self, server: ServerId) {
-        self.servers.remove(&server);
-        self.claims.remove(&server);
-        self.answered.remove(&server);
-    }
-
-    fn extend_timeouts(&mut self, pause: Duration, now: Time) {
-        for ordering in self.servers.values_mut() {
-            ordering.silent_since = ordering.silent_since.map(|it| (it + pause).min(now));
-        }
-    }
-}
-
-impl Session {
-    fn busy_streams(&self, server: ServerId) -> impl Iterator<Item = &Stream> {
-        let numbers = Numbering::Own;
-        let streams = self.streams.range(StreamKey { server, numbers }..);
-        let streams = streams.take_while(move |(key, _)| key.server == server);
-        streams.map(|(_, stream)| stream).filter(|it| !it.is_idle())
-    }
-
-    /// Returns the time at which a round needs attention, or `None` if no call is waiting for one.
-    fn rounds_due(&self) -> Option<Time> {
-        let servers = self.orderings.servers.iter();
-        let busy = servers.filter(|(server, _)| self.busy_streams(**server).next().is_some());
-        let due = |(_, ordering): (_, &Ordering)| match ordering.stage {
-            Stage::Resting(until) => until,
-            Stage::Contending => ordering.contender.due(),
-            Stage::Asking(deadline) => deadline.unwrap_or(Time::ZERO),
-        };
-        busy.map(due).min()
-    }
-
-    /// Whether a call is waiting that this client must order, or may have to.
-    fn may_need_rounds(&self) -> bool {
-        let is_unknown = |(key, stream): (&StreamKey, &Stream)| {
-            !stream.is_idle() && !self.orderings.answered.contains(&key.server)
-        };
-        self.rounds_due().is_some()
-            || (self.configuration.is_some() && self.streams.iter().any(is_unknown))
-    }
-
-    fn epoch(&self) -> u64 {
-        self.configuration.as_ref().map_or(0, |it| it.epoch)
-    }
-
-    fn sizes(&self) -> Sizes {
-        let (replicas, liars) = (self.known.len(), self.rule().liars);
-        Sizes { replicas, liars }
-    }
-
     /// Handles the answer of one host of a Byzantine cluster to a question or a call.
     fn handle_ordering(
         &mut self,
+        common: &mut Common,
         (from, request): (HostId, ServerRequest),
         answer: Vec<u8>,
         now: Time,
         out: &mut Vec<Outgoing>,
     ) {
         let (server, replica_id) = (request.server, ReplicaId(from.0));
-        let Some(mut ordering) = self.orderings.servers.remove(&server) else {
-            return self.count_claim((from, request), answer, now);
+        let Some(ordering) = self.servers.get_mut(&server) else {
+            return self.count_claim(common, (from, request), answer, now);
         };
         let mut result = Ok(());
-        if let Some(number) = self.number_of(request, FOR_TURN)
+        if let Some(number) = common.number_of(request, FOR_TURN)
             && let Ok(verdict) = Wire::from_bytes(&answer)
             && ordering.stage == Stage::Contending
             && ordering.contender.count((replica_id, number), verdict, now)
         {
             (ordering.won, ordering.stage) = (Some(now), Stage::Resting(now));
-        } else if self.number_of(request, FOR_ROUND) == Some(ordering.number)
+        } else if common.number_of(request, FOR_ROUND) == Some(ordering.number)
             && matches!(ordering.stage, Stage::Asking(_))
             && let Ok(answer) = Wire::from_bytes(&answer)
         {
-            let step = if ordering.epoch == self.epoch() {
-                ordering.proposer.count(replica_id, answer, self.sizes())
+            let step = if ordering.epoch == common.epoch() {
+                ordering.proposer.count(replica_id, answer, common.sizes())
             } else {
                 Step::Unavailable
             };
-            result = self.take_step((server, &mut ordering), step, now, out);
+            result = ordering.take_step(common, server, step, now, out);
         }
-        self.orderings.servers.insert(server, ordering);
         if let Err(why) = result {
             let name = name_of(server);
             let why =
                 format!("{name} has protocol backoff, whose callers run the methods, but {why}");
-            self.fail_calls(server, &why);
+            self.fail_calls(common, server, &why);
         }
     }
 
     /// Starts to order the calls of a server once t + 1 hosts have asked for that.
-    fn count_claim(&mut self, (from, request): (HostId, ServerRequest), class: Vec<u8>, now: Time) {
-        if !self.is_pending(request) {
+    fn count_claim(
+        &mut self,
+        common: &Common,
+        (from, request): (HostId, ServerRequest),
+        class: Vec<u8>,
+        now: Time,
+    ) {
+        if !common.is_pending(request) {
             return;
         }
-        let (server, needed) = (request.server, self.sizes().witnesses());
-        let claims = self.orderings.claims.entry(server).or_default();
+        let (server, needed) = (request.server, common.sizes().witnesses());
+        let claims = self.claims.entry(server).or_default();
         claims.insert(from, class.clone());
         if claims.values().filter(|it| **it == class).count() < needed {
             return;
         }
-        let ordering = self.new_ordering(server, String::from_utf8_lossy(&class).into_owned(), now);
-        self.orderings.claims.remove(&server);
-        self.orderings.servers.insert(server, ordering);
+        let ordering = Ordering::new(
+            common,
+            server,
+            String::from_utf8_lossy(&class).into_owned(),
+            now,
+        );
+        self.claims.remove(&server);
+        self.servers.insert(server, ordering);
     }
 
-    fn new_ordering(&self, server: ServerId, class: String, now: Time) -> Ordering {
+    fn fail_calls(&mut self, common: &mut Common, server: ServerId, why: &str) {
+        let streams = common
+            .streams
+            .iter_mut()
+            .filter(|(key, _)| key.server == server);
+        let given_up = streams.flat_map(|(_, stream)| stream.fail_all(common.generation));
+        for given_up in given_up.collect::<Vec<_>>() {
+            common.tickets.answer(
+                given_up.ticket,
+                Err(failed(server, given_up, why.to_owned())),
+            );
+        }
+        self.served(server);
+    }
+}
+
+impl Ordering {
+    fn new(common: &Common, server: ServerId, class: String, now: Time) -> Ordering {
         Ordering {
             class,
-            contender: self.new_contender(server),
-            proposer: Proposer::new(self.id),
+            contender: common.new_contender(server),
+            proposer: Proposer::new(common.id),
             stage: Stage::Resting(now),
             won: None,
             was_outranked: false,
@@ -219,67 +247,70 @@ impl Session {
             patience: PATIENCE.0,
             silent_since: None,
             methods: None,
-            seeds: Random::new(random_bits_of(self.id) ^ !server.0),
+            seeds: Random::new(random_bits_of(common.id) ^ !server.0),
         }
     }
 
     fn take_step(
-        &self,
-        (server, ordering): (ServerId, &mut Ordering),
+        &mut self,
+        common: &Common,
+        server: ServerId,
         step: Step,
         now: Time,
         out: &mut Vec<Outgoing>,
     ) -> Result<(), String> {
         match step {
             Step::Wait => {}
-            Step::Ask(question) => self.ask_round((server, ordering), &question, out),
+            Step::Ask(question) => self.ask_round(common, server, &question, out),
             Step::Execute(state, requests, time) => {
-                ordering.stage = Stage::Resting(now + PAUSE);
-                if let Some(next) = self.execute((server, ordering), (&state, requests), time)? {
-                    let question = ordering.proposer.propose(next);
-                    self.ask_round((server, ordering), &question, out);
+                self.stage = Stage::Resting(now + PAUSE);
+                if let Some(next) = self.execute(common, server, (&state, requests), time)? {
+                    let question = self.proposer.propose(next);
+                    self.ask_round(common, server, &question, out);
                 }
             }
             Step::Done => {
-                (ordering.patience, ordering.was_outranked) = (PATIENCE.0, false);
-                ordering.stage = Stage::Resting(now);
+                (self.patience, self.was_outranked) = (PATIENCE.0, false);
+                self.stage = Stage::Resting(now);
             }
             // The first round of a turn is usually outranked by those of earlier turns.
-            Step::Outranked if !std::mem::replace(&mut ordering.was_outranked, true) => {
-                ordering.stage = Stage::Resting(now);
+            Step::Outranked if !std::mem::replace(&mut self.was_outranked, true) => {
+                self.stage = Stage::Resting(now);
             }
             Step::Outranked => {
-                (ordering.won, ordering.was_outranked) = (None, false);
-                ordering.stage = Stage::Contending;
-                ordering.contender.back_off(now);
+                (self.won, self.was_outranked) = (None, false);
+                self.stage = Stage::Contending;
+                self.contender.back_off(now);
             }
-            Step::Unavailable => ordering.stage = Stage::Resting(now + PAUSE),
+            Step::Unavailable => self.stage = Stage::Resting(now + PAUSE),
         }
         Ok(())
     }
 
     fn ask_round(
-        &self,
-        (server, ordering): (ServerId, &mut Ordering),
+        &mut self,
+        common: &Common,
+        server: ServerId,
         question: &backoff::Question,
         out: &mut Vec<Outgoing>,
     ) {
-        (ordering.number, ordering.stage) = (ordering.number + 1, Stage::Asking(None));
-        let (id, question) = ((server, FOR_ROUND, ordering.number), question.to_bytes());
-        self.ask(id, &Question::Round(question), self.all_hosts(), out);
+        (self.number, self.stage) = (self.number + 1, Stage::Asking(None));
+        let (id, question) = ((server, FOR_ROUND, self.number), question.to_bytes());
+        common.ask(id, &Question::Round(question), common.all_hosts(), out);
     }
 
     /// Returns the next version of the state, or `None` if there is nothing to execute. A client with
     /// another build can still execute the calls that do nothing, which a backup needs.
     fn execute(
-        &self,
-        (server, ordering): (ServerId, &mut Ordering),
+        &mut self,
+        common: &Common,
+        server: ServerId,
         (state, mut requests): (&State, Vec<Request>),
         now: Time,
     ) -> Result<Option<State>, String> {
         let is_empty = |it: &Request| Call::decode(&it.call).is_ok_and(|it| it.method() == SETTLE);
         // The replicas know only what a call acknowledged when it was sent.
-        for stream in self.busy_streams(server) {
+        for stream in common.busy_streams(server) {
             let own = requests
                 .iter_mut()
                 .filter(|it| it.id.session == stream.session);
@@ -287,23 +318,23 @@ impl Session {
         }
         requests.retain(|it| state.has_room_for(it) || is_empty(it));
         requests = state.executable(requests);
-        let build = self.configuration.as_ref().map_or(0, |it| it.build);
-        ordering.methods.take_if(|(known, _)| *known != build);
-        let (_, methods) = *ordering
+        let build = common.configuration.as_ref().map_or(0, |it| it.build);
+        self.methods.take_if(|(known, _)| *known != build);
+        let (_, methods) = *self
             .methods
             .get_or_insert_with(|| (build, methods_of(build)));
         let executed = match methods {
             _ if requests.is_empty() => return Ok(None),
             Some(methods) => methods.execute(Batch {
                 server,
-                class: ordering.class.clone(),
+                class: self.class.clone(),
                 state: state.service().clone(),
                 calls: requests.iter().map(|it| it.call.clone()).collect(),
                 now,
-                seed: ordering.seeds.bits(),
+                seed: self.seeds.bits(),
             })?,
             None => {
-                let is_own = |it: &Request| self.is_pending(ServerRequest { server, id: it.id });
+                let is_own = |it: &Request| common.is_pending(ServerRequest { server, id: it.id });
                 if requests.iter().any(|it| is_own(it) && !is_empty(it)) {
                     return Err(OTHER_BUILD.to_owned());
                 }
@@ -319,80 +350,57 @@ impl Session {
         Ok((!requests.is_empty()).then(next))
     }
 
-    fn fail_calls(&mut self, server: ServerId, why: &str) {
-        let streams = self
-            .streams
-            .iter_mut()
-            .filter(|(key, _)| key.server == server);
-        let given_up = streams.flat_map(|(_, stream)| stream.fail_all(self.generation));
-        for given_up in given_up.collect::<Vec<_>>() {
-            self.answer(
-                given_up.ticket,
-                Err(failed(server, given_up, why.to_owned())),
-            );
-        }
-        self.orderings.served(server);
-    }
-
-    fn tick_orderings(&mut self, now: Time, out: &mut Vec<Outgoing>) {
-        let (mut servers, mut overdue) = (std::mem::take(&mut self.orderings.servers), Vec::new());
-        for (server, ordering) in &mut servers {
-            if self.busy_streams(*server).next().is_none() {
-                ordering.silent_since = None;
-            } else if now.since(*ordering.silent_since.get_or_insert(now)) > self.unavailable_after
-            {
-                overdue.push(*server);
-            } else {
-                self.advance_ordering((*server, ordering), now, out);
-            }
-        }
-        self.orderings.servers = servers;
-        for server in overdue {
-            let (name, seconds) = (name_of(server), self.unavailable_after.as_secs_f64());
-            let why = format!(
-                "{name} has been unavailable for more than {seconds} s: no round of protocol backoff \
-                 has found a quorum; see `status`"
-            );
-            self.fail_calls(server, &why);
-        }
-    }
-
-    fn advance_ordering(
-        &self,
-        (server, ordering): (ServerId, &mut Ordering),
-        now: Time,
-        out: &mut Vec<Outgoing>,
-    ) {
-        if let Stage::Asking(deadline) = &mut ordering.stage
-            && *deadline.get_or_insert(now + ordering.patience) <= now
+    fn advance(&mut self, common: &Common, server: ServerId, now: Time, out: &mut Vec<Outgoing>) {
+        if let Stage::Asking(deadline) = &mut self.stage
+            && *deadline.get_or_insert(now + self.patience) <= now
         {
-            ordering.patience = (ordering.patience * 2).min(PATIENCE.1);
-            ordering.stage = Stage::Resting(now);
+            self.patience = (self.patience * 2).min(PATIENCE.1);
+            self.stage = Stage::Resting(now);
         }
-        if matches!(ordering.stage, Stage::Resting(until) if until <= now) {
+        if matches!(self.stage, Stage::Resting(until) if until <= now) {
             // On a slow network a turn is over before its first round, which then runs all the same.
-            let has_turn = |won: &Time| now.since(*won) < TIMING.length || ordering.was_outranked;
-            if ordering.won.as_ref().is_some_and(has_turn) {
-                ordering.epoch = self.epoch();
-                let question = ordering.proposer.begin(ordering.epoch, self.sizes());
-                return self.ask_round((server, ordering), &question, out);
+            let has_turn = |won: &Time| now.since(*won) < TIMING.length || self.was_outranked;
+            if self.won.as_ref().is_some_and(has_turn) {
+                self.epoch = common.epoch();
+                let question = self.proposer.begin(self.epoch, common.sizes());
+                return self.ask_round(common, server, &question, out);
             }
             // An attempt while its own turn still locks the replicas would be lost.
-            let unlocked = ordering.won.take().map_or(now, |won| won + TIMING.lock());
-            ordering.contender.begin(unlocked.max(now));
-            ordering.stage = Stage::Contending;
+            let unlocked = self.won.take().map_or(now, |won| won + TIMING.lock());
+            self.contender.begin(unlocked.max(now));
+            self.stage = Stage::Contending;
         }
-        if ordering.stage == Stage::Contending {
-            ordering.contender.rule = Rule {
-                lenience: Some((PATIENCE.0 * 2, self.sizes().quorum())),
-                ..self.rule()
+        if self.stage == Stage::Contending {
+            self.contender.rule = Rule {
+                lenience: Some((PATIENCE.0 * 2, common.sizes().quorum())),
+                ..common.rule()
             };
-            if let Some(question) = ordering.contender.tick(now) {
-                self.ask_for_turn((server, &ordering.contender), question, out);
+            if let Some(question) = self.contender.tick(now) {
+                common.ask_for_turn((server, &self.contender), question, out);
             }
         }
     }
+}
 
+impl Common {
+    fn busy_streams(&self, server: ServerId) -> impl Iterator<Item = &Stream> {
+        let numbers = Numbering::Own;
+        let streams = self.streams.range(StreamKey { server, numbers }..);
+        let streams = streams.take_while(move |(key, _)| key.server == server);
+        streams.map(|(_, stream)| stream).filter(|it| !it.is_idle())
+    }
+
+    fn epoch(&self) -> u64 {
+        self.configuration.as_ref().map_or(0, |it| it.epoch)
+    }
+
+    fn sizes(&self) -> Sizes {
+        let (replicas, liars) = (self.known.len(), self.rule().liars);
+        Sizes { replicas, liars }
+    }
+}
+
+impl Session {
     /// Handles a message if it is for one host alone, and otherwise returns it to be voted on.
     pub(in crate::client) fn handle_direct(
         &mut self,
@@ -401,9 +409,19 @@ impl Session {
         now: Time,
         out: &mut Vec<Outgoing>,
     ) -> Option<ToClient> {
-        match self.handle_turn(from, message, now)? {
+        match self
+            .coordinators
+            .turns
+            .handle(&mut self.common, from, message, now, out)?
+        {
             ToClient::Answer { request, answer } => {
-                self.handle_ordering((from, request), answer, now, out);
+                self.coordinators.orderings.handle_ordering(
+                    &mut self.common,
+                    (from, request),
+                    answer,
+                    now,
+                    out,
+                );
                 None
             }
             message => Some(message),

@@ -6,7 +6,8 @@
 
 use super::local_reads::Queued;
 use super::stream::StreamKey;
-use super::{Outgoing, Session};
+use super::{Common, LocalReads, Orderings, Outgoing, Registers, Turns};
+use crate::client::Ticket;
 use crate::message::ToClient;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, ServerId};
@@ -22,47 +23,85 @@ pub(super) struct Offered {
     pub queued: Queued,
 }
 
-type Out = Vec<Outgoing>;
-
-/// The event handlers of one coordinator, whose state is a field of [`Session`].
-pub(super) struct Coordinator {
+/// The client's side of one protocol.
+pub(super) trait Coordinator {
     /// Takes over a call, or returns it.
-    pub take: fn(&mut Session, Offered, Time, &mut Out) -> Option<Offered>,
+    fn take(
+        &mut self,
+        _: &mut Common,
+        call: Offered,
+        _: Time,
+        _: &mut Vec<Outgoing>,
+    ) -> Option<Offered> {
+        Some(call)
+    }
+
     /// Handles a message from a host, or returns it.
-    pub handle: fn(&mut Session, HostId, ToClient, Time, &mut Out) -> Option<ToClient>,
+    fn handle(
+        &mut self,
+        _: &mut Common,
+        _: HostId,
+        message: ToClient,
+        _: Time,
+        _: &mut Vec<Outgoing>,
+    ) -> Option<ToClient> {
+        Some(message)
+    }
+
     /// Notes that a stream has received the reply to a call other than the constructor.
-    pub answered: fn(&mut Session, ServerId),
+    fn answered(&mut self, _: &mut Common, _: ServerId) {}
+
     /// Adds the hosts to which it needs connections.
-    pub targets: fn(&Session, &mut BTreeSet<HostId>),
-    pub connected: fn(&mut Session, HostId, Time, &mut Out),
-    pub disconnected: fn(&mut Session, HostId, Time),
+    fn targets(&self, _: &Common, _: &mut BTreeSet<HostId>) {}
+
+    fn connected(&mut self, _: &mut Common, _: HostId, _: Time, _: &mut Vec<Outgoing>) {}
+
+    fn disconnected(&mut self, _: &mut Common, _: HostId, _: Time) {}
+
     /// Returns the time of its next `tick`, or `None` if it is idle.
-    pub due: fn(&Session) -> Option<Time>,
-    pub tick: fn(&mut Session, Time, &mut Out),
+    fn due(&self, common: &Common) -> Option<Time>;
+
+    fn tick(&mut self, common: &mut Common, now: Time, out: &mut Vec<Outgoing>);
+
     /// Excludes a pause of the program from the time that counts toward timeouts.
-    pub extend_timeouts: fn(&mut Session, Duration, Time),
+    fn extend_timeouts(&mut self, pause: Duration, now: Time);
+
     /// Whether it has calls that would not take effect if the program stopped driving the session.
-    pub has_unfinished: fn(&Session) -> bool,
+    fn has_unfinished(&self, common: &Common) -> bool;
+
     /// Fails its calls to a server, because the caller's timeout of this length has expired.
-    pub give_up: fn(&mut Session, ServerId, Duration, Time),
+    fn give_up(&mut self, _: &mut Common, _: ServerId, _: Duration, _: Time) {}
+
     /// Fails its calls to a deleted server, and forgets the server.
-    pub deleted: fn(&mut Session, ServerId),
+    fn deleted(&mut self, common: &mut Common, server: ServerId);
+
+    /// Adds the tickets of the calls that it has taken over.
+    fn tickets(&self, _: &mut Vec<Ticket>) {}
 }
 
-impl Coordinator {
-    /// Ignores every event.
-    pub const PASSIVE: Self = Self {
-        take: |_, call, _, _| Some(call),
-        handle: |_, _, message, _, _| Some(message),
-        answered: |_, _| {},
-        targets: |_, _| {},
-        connected: |_, _, _, _| {},
-        disconnected: |_, _, _| {},
-        due: |_| None,
-        tick: |_, _, _| {},
-        extend_timeouts: |_, _, _| {},
-        has_unfinished: |_| false,
-        give_up: |_, _, _, _| {},
-        deleted: |_, _| {},
-    };
+/// The coordinators of a session, in the order in which they receive events.
+#[derive(Default)]
+pub(super) struct Coordinators {
+    local: LocalReads,
+    registers: Registers,
+    pub turns: Turns,
+    pub orderings: Orderings,
+}
+
+impl Coordinators {
+    pub fn all(&self) -> impl Iterator<Item = &dyn Coordinator> {
+        let all: [&dyn Coordinator; 4] =
+            [&self.local, &self.registers, &self.turns, &self.orderings];
+        all.into_iter()
+    }
+
+    pub fn all_mut(&mut self) -> impl Iterator<Item = &mut dyn Coordinator> {
+        let all: [&mut dyn Coordinator; 4] = [
+            &mut self.local,
+            &mut self.registers,
+            &mut self.turns,
+            &mut self.orderings,
+        ];
+        all.into_iter()
+    }
 }

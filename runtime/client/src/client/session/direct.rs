@@ -33,8 +33,15 @@ impl Session {
     ) {
         let key = |numbers| StreamKey { server, numbers };
         if matches!(self.outcome(direct), Ok(Some((_, Err(_)))))
-            && let Some(alive) = self.streams.get(&key(Numbering::Direct)).map(|it| it.alive)
-            && let Some(stream) = self.streams.get_mut(&key(Numbering::Journal(session)))
+            && let Some(alive) = self
+                .common
+                .streams
+                .get(&key(Numbering::Direct))
+                .map(|it| it.alive)
+            && let Some(stream) = self
+                .common
+                .streams
+                .get_mut(&key(Numbering::Journal(session)))
         {
             stream.alive = stream.alive.min(alive);
         }

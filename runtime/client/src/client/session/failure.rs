@@ -27,7 +27,7 @@ impl Session {
         now: Time,
         out: &mut Vec<Outgoing>,
     ) {
-        if let Some((key, stream)) = find(&mut self.streams, request) {
+        if let Some((key, stream)) = find(&mut self.common.streams, request) {
             if why == Refusal::Unreadable {
                 stream.is_unreadable = true;
                 return;
@@ -49,7 +49,7 @@ impl Session {
         now: Time,
         out: &mut Vec<Outgoing>,
     ) {
-        let Some((key, stream)) = find(&mut self.streams, request) else {
+        let Some((key, stream)) = find(&mut self.common.streams, request) else {
             return;
         };
         match key.numbers {
@@ -58,13 +58,15 @@ impl Session {
                 return stream.was_not_taken(request.id.sequence);
             }
             Numbering::Own => {
-                let generation = generation.max(self.generation);
+                let generation = generation.max(self.common.generation);
                 if stream.move_to_new_session(generation) {
                     return stream.send_all(key.server, now, out);
                 }
                 for given_up in stream.fail_all(generation) {
                     let why = format!("{} has forgotten this session", name_of(key.server));
-                    self.answer(given_up.ticket, Err(failed(key.server, given_up, why)));
+                    self.common
+                        .tickets
+                        .answer(given_up.ticket, Err(failed(key.server, given_up, why)));
                 }
                 return;
             }

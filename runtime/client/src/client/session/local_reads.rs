@@ -12,11 +12,12 @@
 #[cfg(test)]
 mod tests;
 
-use super::coordinator::Coordinator;
+use super::Common;
+use super::coordinator::{Coordinator, Offered};
 use super::failure::{UNREADABLE, name_of, outcome_of, refused};
 use super::patience::no_response;
 use super::stream::{Numbering, RETRY_MAX, RETRY_MIN, StreamKey};
-use super::{Kind, Outgoing, PROBE, Session, TIMEOUT};
+use super::{Kind, Outgoing, PROBE, TIMEOUT};
 use crate::client::{CallError, Reply, Ticket};
 use crate::message::{Refusal, ServerRequest, ToClient, ToKernel};
 use cmsl_base::clock::Time;
@@ -30,24 +31,6 @@ const IN_FLIGHT_MAX: usize = 256;
 const SILENT: &str = "no replica has responded";
 const REFUSED: &str = "the reachable replicas have no quorum, and none can answer alone; they may lack \
                        a change that this program has already seen";
-
-pub(super) const COORDINATOR: Coordinator = Coordinator {
-    handle: Session::handle_local,
-    targets: |session, hosts| {
-        hosts.extend(session.local.targets().map(|(_, host)| host));
-        for server in BTreeSet::from_iter(session.local.targets().map(|(server, _)| server)) {
-            hosts.extend(session.bookmarks.hosts(server));
-        }
-    },
-    connected: Session::local_connected,
-    disconnected: Session::local_disconnected,
-    due: |session| session.local.due(),
-    tick: Session::tick_local,
-    extend_timeouts: |session, pause, now| session.local.extend_timeouts(pause, now),
-    give_up: Session::give_up_local,
-    deleted: |session, server| session.fail_local(server, &format!("{server} was deleted")),
-    ..Coordinator::PASSIVE
-};
 
 /// The local reads of one session.
 #[derive(Default)]
@@ -94,23 +77,187 @@ enum Phase {
     Paused,
 }
 
-impl LocalReads {
-    fn due(&self) -> Option<Time> {
+impl Coordinator for LocalReads {
+    fn take(
+        &mut self,
+        common: &mut Common,
+        call: Offered,
+        now: Time,
+        out: &mut Vec<Outgoing>,
+    ) -> Option<Offered> {
+        let server = call.key.server;
+        let is_plain = self.in_flight(server) == 0
+            && !self.queues.contains_key(&server)
+            && !is_local(common, server, call.queued.kind);
+        if call.key.numbers != Numbering::Own || is_plain {
+            return Some(call);
+        }
+        if let Some(queue) = self.queues.get_mut(&server) {
+            queue.push_back(call.queued);
+        } else if let Some(call) = self.start(common, server, call.queued, now, out) {
+            self.queues.insert(server, VecDeque::from([call]));
+        }
+        None
+    }
+
+    fn handle(
+        &mut self,
+        common: &mut Common,
+        from: HostId,
+        message: ToClient,
+        now: Time,
+        out: &mut Vec<Outgoing>,
+    ) -> Option<ToClient> {
+        self.suspected.remove(&from);
+        let Some(request) = message.request() else {
+            return Some(message);
+        };
+        let (server, key) = (request.server, (request.server, request.id.sequence));
+        if request != common.local_request(key) {
+            return Some(message);
+        }
+        let is_awaited = |read: &Read| read.target == from && read.phase != Phase::Paused;
+        self.reads.get(&key).filter(|read| is_awaited(read))?;
+        let mut read = self.reads.remove(&key)?;
+        let outcome: Result<Reply, CallError> = match message {
+            ToClient::Reply { reply, .. } => match outcome_of(reply) {
+                Some(outcome) => outcome,
+                None => return self.retry(common, server, read, now, out),
+            },
+            ToClient::Working { .. } => {
+                (read.phase, read.due, read.alive) = (Phase::Sent, now + PROBE, now);
+                self.reads.insert(key, read);
+                return None;
+            }
+            ToClient::Refused {
+                why: Refusal::NeedsCommand,
+                ..
+            } => {
+                let (ticket, kind, call) = (read.ticket, Kind::Change, read.call);
+                common.push_own(server, Queued { ticket, kind, call }, now, out);
+                self.release(common, server, now, out);
+                return None;
+            }
+            ToClient::Refused {
+                why: Refusal::Unreadable,
+                ..
+            } => {
+                read.obstacle = UNREADABLE;
+                return self.retry(common, server, read, now, out);
+            }
+            ToClient::Refused { why, .. } => Err(refused(request, why, None)),
+            ToClient::TooLarge { why, .. } => Err(CallError::Invalid(why)),
+            other => {
+                if let ToClient::Redirect { hosts, .. } = other {
+                    let random = random_bits_of(common.id);
+                    common.bookmarks.set_hosts(server, &hosts, random);
+                    if read.obstacle == SILENT && hosts.contains(&from) {
+                        read.obstacle = REFUSED;
+                    }
+                }
+                return self.retry(common, server, read, now, out);
+            }
+        };
+        common.tickets.answer(read.ticket, outcome);
+        self.release(common, server, now, out);
+        None
+    }
+
+    fn targets(&self, common: &Common, hosts: &mut BTreeSet<HostId>) {
+        hosts.extend(self.destinations().map(|(_, host)| host));
+        for server in BTreeSet::from_iter(self.destinations().map(|(server, _)| server)) {
+            hosts.extend(common.bookmarks.hosts(server));
+        }
+    }
+
+    /// Sends the reads that have waited for a connection to `host`.
+    fn connected(&mut self, common: &mut Common, host: HostId, now: Time, out: &mut Vec<Outgoing>) {
+        self.suspected.remove(&host);
+        let waits = |_, read: &Read| read.target == host && read.phase == Phase::Connecting;
+        for key in self.keys(waits) {
+            self.transmit(common, key, now, out);
+        }
+    }
+
+    /// Makes the reads that were sent to `host` move on at the next tick.
+    fn disconnected(&mut self, _: &mut Common, host: HostId, now: Time) {
+        for read in self.reads.values_mut() {
+            if read.target == host && read.phase != Phase::Paused {
+                (read.phase, read.due) = (Phase::Connecting, now);
+            }
+        }
+    }
+
+    fn due(&self, _: &Common) -> Option<Time> {
         self.reads.values().map(|read| read.due).min()
     }
 
-    /// Returns the servers that have unanswered local reads, and the hosts that they are sent to.
-    fn targets(&self) -> impl Iterator<Item = (ServerId, HostId)> + '_ {
-        let reads = self.reads.iter();
-        reads.map(|((server, _), read)| (*server, read.target))
+    fn tick(&mut self, common: &mut Common, now: Time, out: &mut Vec<Outgoing>) {
+        let mut probed = BTreeSet::new();
+        for key @ (server, _) in self.keys(|_, read| read.due <= now) {
+            let Some(mut read) = self.reads.remove(&key) else {
+                continue;
+            };
+            if read.phase == Phase::Sent {
+                let others = probed
+                    .insert(server)
+                    .then(|| common.bookmarks.hosts(server));
+                let hosts = others.into_iter().flatten().chain([read.target]);
+                self.probe(common, key, BTreeSet::from_iter(hosts), now, out);
+                (read.phase, read.due) = (Phase::Probed, now + TIMEOUT);
+                self.reads.insert(key, read);
+            } else if read.phase == Phase::Paused
+                && now.since(read.alive) > common.unavailable_after
+            {
+                let (name, seconds) = (name_of(server), common.unavailable_after.as_secs_f64());
+                let reason = read.obstacle;
+                let why =
+                    format!("{name} has been unavailable for more than {seconds} s: {reason}");
+                common
+                    .tickets
+                    .answer(read.ticket, Err(CallError::ServerFailed(why)));
+                self.release(common, server, now, out);
+            } else {
+                self.send_to_next(common, server, read, now, out);
+            }
+        }
     }
 
-    /// Excludes `pause` from the time that counts toward timeouts.
     fn extend_timeouts(&mut self, pause: Duration, now: Time) {
         for read in self.reads.values_mut() {
             read.alive = (read.alive + pause).min(now);
             read.due = (read.due + pause).min(now + PROBE + TIMEOUT);
         }
+    }
+
+    fn has_unfinished(&self, _: &Common) -> bool {
+        false
+    }
+
+    /// Like `fail_local`, for a caller whose timeout has expired. Its timeout may be too short for a
+    /// probe, so the session suspects the hosts that have not replied.
+    fn give_up(&mut self, common: &mut Common, server: ServerId, waited: Duration, now: Time) {
+        let targets = self.destinations().filter(|(of, _)| *of == server);
+        let targets: Vec<(HostId, Time)> = targets.map(|(_, host)| (host, now)).collect();
+        self.suspected.extend(targets);
+        self.fail_local(common, server, &no_response(server, waited));
+    }
+
+    fn deleted(&mut self, common: &mut Common, server: ServerId) {
+        self.fail_local(common, server, &format!("{server} was deleted"));
+    }
+
+    fn tickets(&self, held: &mut Vec<Ticket>) {
+        held.extend(self.reads.values().map(|read| read.ticket));
+        held.extend(self.queues.values().flatten().map(|call| call.ticket));
+    }
+}
+
+impl LocalReads {
+    /// Returns the servers that have unanswered local reads, and the hosts that they are sent to.
+    fn destinations(&self) -> impl Iterator<Item = (ServerId, HostId)> + '_ {
+        let reads = self.reads.iter();
+        reads.map(|((server, _), read)| (*server, read.target))
     }
 
     fn keys(&self, select: impl Fn(ServerId, &Read) -> bool) -> Vec<(ServerId, u64)> {
@@ -122,51 +269,29 @@ impl LocalReads {
     fn in_flight(&self, server: ServerId) -> usize {
         self.reads.range((server, 0)..=(server, u64::MAX)).count()
     }
-}
-
-impl Session {
-    /// Sends a call of the program itself as a local read, queues it behind local reads, or passes it
-    /// to the server's stream.
-    pub(super) fn route(
-        &mut self,
-        server: ServerId,
-        call: Queued,
-        now: Time,
-        out: &mut Vec<Outgoing>,
-    ) {
-        if let Some(queue) = self.local.queues.get_mut(&server) {
-            queue.push_back(call);
-        } else if let Some(call) = self.start(server, call, now, out) {
-            self.local.queues.insert(server, VecDeque::from([call]));
-        }
-    }
 
     /// Starts a call, or returns it if it must wait for local reads.
     fn start(
         &mut self,
+        common: &mut Common,
         server: ServerId,
         queued: Queued,
         now: Time,
         out: &mut Vec<Outgoing>,
     ) -> Option<Queued> {
-        let numbers = Numbering::Own;
-        let stream = self.streams.get(&StreamKey { server, numbers });
-        let is_local = queued.kind == Kind::Read
-            && stream.is_none_or(|stream| !stream.has_changes())
-            && !self.deleted.contains(&server)
-            && self.bookmarks.of(server).is_some();
-        let in_flight = self.local.in_flight(server);
+        let is_local = is_local(common, server, queued.kind);
+        let in_flight = self.in_flight(server);
         if in_flight >= if is_local { IN_FLIGHT_MAX } else { 1 } {
             return Some(queued);
         }
         if !is_local {
-            self.push_own(server, queued, now, out);
+            common.push_own(server, queued, now, out);
             return None;
         }
         let read = Read {
             ticket: queued.ticket,
             call: queued.call,
-            target: self.home,
+            target: common.home,
             phase: Phase::Connecting,
             due: now,
             alive: now,
@@ -174,17 +299,23 @@ impl Session {
             pause: RETRY_MIN,
             obstacle: SILENT,
         };
-        self.send_to_next(server, read, now, out);
+        self.send_to_next(common, server, read, now, out);
         None
     }
 
     /// Starts the queued calls that need not wait any longer.
-    fn release(&mut self, server: ServerId, now: Time, out: &mut Vec<Outgoing>) {
-        let mut queue = self.local.queues.remove(&server).unwrap_or_default();
+    fn release(
+        &mut self,
+        common: &mut Common,
+        server: ServerId,
+        now: Time,
+        out: &mut Vec<Outgoing>,
+    ) {
+        let mut queue = self.queues.remove(&server).unwrap_or_default();
         while let Some(call) = queue.pop_front() {
-            if let Some(call) = self.start(server, call, now, out) {
+            if let Some(call) = self.start(common, server, call, now, out) {
                 queue.push_front(call);
-                self.local.queues.insert(server, queue);
+                self.queues.insert(server, queue);
                 return;
             }
         }
@@ -193,52 +324,58 @@ impl Session {
     /// Gives a read a new number, and sends it to the next replica or pauses it.
     fn send_to_next(
         &mut self,
+        common: &Common,
         server: ServerId,
         mut read: Read,
         now: Time,
         out: &mut Vec<Outgoing>,
     ) {
-        self.local.numbered += 1;
-        let key = (server, RequestId::READS + self.local.numbered);
-        match self.choose_host(server, &read.tried) {
+        self.numbered += 1;
+        let key = (server, RequestId::READS + self.numbered);
+        match self.choose_host(common, server, &read.tried) {
             Some(host) => {
                 read.tried.insert(host);
                 (read.target, read.phase, read.due) = (host, Phase::Connecting, now + TIMEOUT);
-                self.local.reads.insert(key, read);
-                if self.connected.contains(&host) {
-                    self.transmit(key, now, out);
+                self.reads.insert(key, read);
+                if common.connected.contains(&host) {
+                    self.transmit(common, key, now, out);
                 }
             }
             None => {
                 read.tried.clear();
                 (read.phase, read.due) = (Phase::Paused, now + read.pause);
                 read.pause = (read.pause * 2).min(RETRY_MAX);
-                self.local.reads.insert(key, read);
+                self.reads.insert(key, read);
             }
         }
-        let suspected = self.local.suspected.iter();
+        let suspected = self.suspected.iter();
         let overdue = suspected.filter(|(_, probed)| now.since(**probed) > TIMEOUT);
         let overdue: Vec<HostId> = overdue.map(|(host, _)| *host).collect();
-        self.probe(key, overdue, now, out);
+        self.probe(common, key, overdue, now, out);
     }
 
     /// Returns the host for the next attempt of a read, or `None` if it must pause first.
-    fn choose_host(&self, server: ServerId, tried: &BTreeSet<HostId>) -> Option<HostId> {
-        let is_suspected = |host| self.local.suspected.contains_key(&host);
-        let is_doubtful = |host| is_suspected(host) || !self.connected.contains(&host);
+    fn choose_host(
+        &self,
+        common: &Common,
+        server: ServerId,
+        tried: &BTreeSet<HostId>,
+    ) -> Option<HostId> {
+        let is_suspected = |host| self.suspected.contains_key(&host);
+        let is_doubtful = |host| is_suspected(host) || !common.connected.contains(&host);
         // Waiting for a doubtful host takes long. If another replica has refused, asking that one
         // again is quicker, so only the first attempt after a pause goes to a doubtful host.
         let rank = |host| (tried.contains(&host), is_doubtful(host), is_suspected(host));
-        let replica = self.bookmarks.next_host(server, rank);
+        let replica = common.bookmarks.next_host(server, rank);
         let replica = replica.filter(|host| !tried.contains(host));
-        let hosts = self.bookmarks.hosts(server);
+        let hosts = common.bookmarks.hosts(server);
         let has_response = || {
             hosts
                 .iter()
                 .any(|it| tried.contains(it) && !is_doubtful(*it))
         };
         // The replicas may all have moved, in which case any other host can name them.
-        let others = self.hosts.iter().copied();
+        let others = common.hosts.iter().copied();
         let other = || {
             others
                 .filter(|it| !tried.contains(it))
@@ -249,23 +386,21 @@ impl Session {
             .filter(|host| !is_doubtful(*host) || !has_response())
     }
 
-    /// Returns the id of a local read. Its session differs from that of the streams, which use the
-    /// same sequence numbers. Servers do not record the sessions of reads.
-    fn local_request(&self, (server, sequence): (ServerId, u64)) -> ServerRequest {
-        let session = self.id ^ 1;
-        let id = RequestId { session, sequence };
-        ServerRequest { server, id }
-    }
-
-    fn transmit(&mut self, key: (ServerId, u64), now: Time, out: &mut Vec<Outgoing>) {
-        let request = self.local_request(key);
-        if let Some(read) = self.local.reads.get_mut(&key) {
+    fn transmit(
+        &mut self,
+        common: &Common,
+        key: (ServerId, u64),
+        now: Time,
+        out: &mut Vec<Outgoing>,
+    ) {
+        let request = common.local_request(key);
+        if let Some(read) = self.reads.get_mut(&key) {
             (read.phase, read.due) = (Phase::Sent, now + PROBE);
             let message = ToKernel::Request {
                 request,
                 acknowledged: 0,
                 call: read.call.clone(),
-                bookmark: self.bookmarks.of(request.server),
+                bookmark: common.bookmarks.of(request.server),
             };
             out.push((read.target, message));
         }
@@ -274,155 +409,67 @@ impl Session {
     /// Asks hosts about a read, and suspects them until they send anything.
     fn probe(
         &mut self,
+        common: &Common,
         key: (ServerId, u64),
         hosts: impl IntoIterator<Item = HostId>,
         now: Time,
         out: &mut Vec<Outgoing>,
     ) {
-        let request = self.local_request(key);
-        for host in hosts.into_iter().filter(|it| self.connected.contains(it)) {
-            self.local.suspected.insert(host, now);
+        let request = common.local_request(key);
+        for host in hosts.into_iter().filter(|it| common.connected.contains(it)) {
+            self.suspected.insert(host, now);
             out.push((host, ToKernel::Probe { request }));
         }
     }
 
-    /// Handles a message if it concerns a local read, and otherwise returns it.
-    fn handle_local(
-        &mut self,
-        from: HostId,
-        message: ToClient,
-        now: Time,
-        out: &mut Vec<Outgoing>,
-    ) -> Option<ToClient> {
-        self.local.suspected.remove(&from);
-        let Some(request) = message.request() else {
-            return Some(message);
-        };
-        let (server, key) = (request.server, (request.server, request.id.sequence));
-        if request != self.local_request(key) {
-            return Some(message);
-        }
-        let is_awaited = |read: &Read| read.target == from && read.phase != Phase::Paused;
-        self.local.reads.get(&key).filter(|read| is_awaited(read))?;
-        let mut read = self.local.reads.remove(&key)?;
-        let outcome: Result<Reply, CallError> = match message {
-            ToClient::Reply { reply, .. } => match outcome_of(reply) {
-                Some(outcome) => outcome,
-                None => return self.retry(server, read, now, out),
-            },
-            ToClient::Working { .. } => {
-                (read.phase, read.due, read.alive) = (Phase::Sent, now + PROBE, now);
-                self.local.reads.insert(key, read);
-                return None;
-            }
-            ToClient::Refused {
-                why: Refusal::NeedsCommand,
-                ..
-            } => {
-                let (ticket, kind, call) = (read.ticket, Kind::Change, read.call);
-                self.push_own(server, Queued { ticket, kind, call }, now, out);
-                self.release(server, now, out);
-                return None;
-            }
-            ToClient::Refused {
-                why: Refusal::Unreadable,
-                ..
-            } => {
-                read.obstacle = UNREADABLE;
-                return self.retry(server, read, now, out);
-            }
-            ToClient::Refused { why, .. } => Err(refused(request, why, None)),
-            ToClient::TooLarge { why, .. } => Err(CallError::Invalid(why)),
-            other => {
-                if let ToClient::Redirect { hosts, .. } = other {
-                    let random = random_bits_of(self.id);
-                    self.bookmarks.set_hosts(server, &hosts, random);
-                    if read.obstacle == SILENT && hosts.contains(&from) {
-                        read.obstacle = REFUSED;
-                    }
-                }
-                return self.retry(server, read, now, out);
-            }
-        };
-        self.answer(read.ticket, outcome);
-        self.release(server, now, out);
-        None
-    }
-
     fn retry(
         &mut self,
+        common: &Common,
         server: ServerId,
         read: Read,
         now: Time,
         out: &mut Vec<Outgoing>,
     ) -> Option<ToClient> {
-        self.send_to_next(server, read, now, out);
+        self.send_to_next(common, server, read, now, out);
         None
     }
 
-    /// Sends the reads that have waited for a connection to `host`.
-    fn local_connected(&mut self, host: HostId, now: Time, out: &mut Vec<Outgoing>) {
-        self.local.suspected.remove(&host);
-        let waits = |_, read: &Read| read.target == host && read.phase == Phase::Connecting;
-        for key in self.local.keys(waits) {
-            self.transmit(key, now, out);
-        }
-    }
-
-    /// Makes the reads that were sent to `host` move on at the next tick.
-    fn local_disconnected(&mut self, host: HostId, now: Time) {
-        for read in self.local.reads.values_mut() {
-            if read.target == host && read.phase != Phase::Paused {
-                (read.phase, read.due) = (Phase::Connecting, now);
-            }
-        }
-    }
-
-    /// Handles the expired timers of local reads.
-    fn tick_local(&mut self, now: Time, out: &mut Vec<Outgoing>) {
-        let mut probed = BTreeSet::new();
-        for key @ (server, _) in self.local.keys(|_, read| read.due <= now) {
-            let Some(mut read) = self.local.reads.remove(&key) else {
-                continue;
-            };
-            if read.phase == Phase::Sent {
-                let others = probed.insert(server).then(|| self.bookmarks.hosts(server));
-                let hosts = others.into_iter().flatten().chain([read.target]);
-                self.probe(key, BTreeSet::from_iter(hosts), now, out);
-                (read.phase, read.due) = (Phase::Probed, now + TIMEOUT);
-                self.local.reads.insert(key, read);
-            } else if read.phase == Phase::Paused && now.since(read.alive) > self.unavailable_after
-            {
-                let (name, seconds) = (name_of(server), self.unavailable_after.as_secs_f64());
-                let reason = read.obstacle;
-                let why =
-                    format!("{name} has been unavailable for more than {seconds} s: {reason}");
-                self.answer(read.ticket, Err(CallError::ServerFailed(why)));
-                self.release(server, now, out);
-            } else {
-                self.send_to_next(server, read, now, out);
-            }
-        }
-    }
-
     /// Fails the local reads of a server, and the calls that wait for them.
-    fn fail_local(&mut self, server: ServerId, why: &str) {
-        let keys = self.local.keys(|of, _| of == server);
-        let reads = keys.iter().filter_map(|key| self.local.reads.remove(key));
+    fn fail_local(&mut self, common: &mut Common, server: ServerId, why: &str) {
+        let keys = self.keys(|of, _| of == server);
+        let reads = keys.iter().filter_map(|key| self.reads.remove(key));
         let mut tickets: Vec<Ticket> = reads.map(|read| read.ticket).collect();
-        let queued = self.local.queues.remove(&server).into_iter().flatten();
+        let queued = self.queues.remove(&server).into_iter().flatten();
         tickets.extend(queued.map(|call| call.ticket));
         for ticket in tickets {
-            self.answer(ticket, Err(CallError::ServerFailed(why.to_owned())));
+            common
+                .tickets
+                .answer(ticket, Err(CallError::ServerFailed(why.to_owned())));
         }
     }
+}
 
-    /// Like `fail_local`, for a caller whose timeout has expired. Its timeout may be too short for a
-    /// probe, so the session suspects the hosts that have not replied.
-    fn give_up_local(&mut self, server: ServerId, waited: Duration, now: Time) {
-        let targets = self.local.targets().filter(|(of, _)| *of == server);
-        let targets: Vec<(HostId, Time)> = targets.map(|(_, host)| (host, now)).collect();
-        self.local.suspected.extend(targets);
-        self.fail_local(server, &no_response(server, waited));
+impl Common {
+    /// Returns the id of a local read. Its session differs from that of the streams, which use the
+    /// same sequence numbers. Servers do not record the sessions of reads.
+    fn local_request(&self, (server, sequence): (ServerId, u64)) -> ServerRequest {
+        let session = self.id ^ 1;
+        let id = RequestId { session, sequence };
+        ServerRequest { server, id }
     }
+}
+
+/// Whether a call of the program itself may be sent as a local read.
+fn is_local(common: &Common, server: ServerId, kind: Kind) -> bool {
+    let key = StreamKey {
+        server,
+        numbers: Numbering::Own,
+    };
+    kind == Kind::Read
+        && common
+            .streams
+            .get(&key)
+            .is_none_or(|stream| !stream.has_changes())
+        && !common.deleted.contains(&server)
+        && common.bookmarks.of(server).is_some()
 }

@@ -1,7 +1,7 @@
 //! The time that counts toward timeouts, and support for callers that set their own.
 
 use super::stream::{Numbering, StreamKey};
-use super::{COORDINATORS, Session, failed, name_of};
+use super::{Session, failed, name_of};
 use cmsl_base::clock::Time;
 use cmsl_base::identity::ServerId;
 use std::time::Duration;
@@ -21,10 +21,10 @@ impl Session {
     pub(in crate::client) fn resume(&mut self, now: Time) {
         let pause = now.since(std::mem::replace(&mut self.driven, now));
         if pause > IDLE_GAP {
-            for coordinator in &COORDINATORS {
-                (coordinator.extend_timeouts)(self, pause, now);
+            for coordinator in self.coordinators.all_mut() {
+                coordinator.extend_timeouts(pause, now);
             }
-            for stream in self.streams.values_mut() {
+            for stream in self.common.streams.values_mut() {
                 stream.extend_timeouts(pause, now);
             }
         }
@@ -32,33 +32,38 @@ impl Session {
 
     /// Whether calls are unfinished that advance only while the session is driven.
     pub(in crate::client) fn has_operations(&self) -> bool {
-        COORDINATORS.iter().any(|it| (it.has_unfinished)(self)) || self.has_waits()
+        self.coordinators
+            .all()
+            .any(|it| it.has_unfinished(&self.common))
+            || self.has_waits()
     }
 
     /// Sets the time after which a server counts as unavailable.
     pub(in crate::client) fn set_timeout(&mut self, patience: Duration) {
-        self.unavailable_after = patience;
+        self.common.unavailable_after = patience;
     }
 
     /// Fails all pending requests to a server. `waited` is the timeout to report in the error.
     pub(in crate::client) fn give_up(&mut self, server: ServerId, waited: Duration, now: Time) {
-        for coordinator in &COORDINATORS {
-            (coordinator.give_up)(self, server, waited, now);
+        for coordinator in self.coordinators.all_mut() {
+            coordinator.give_up(&mut self.common, server, waited, now);
         }
         let mut why = no_response(server, waited);
         let numbers = Numbering::Own;
-        let stream = self.streams.get_mut(&StreamKey { server, numbers });
+        let stream = self.common.streams.get_mut(&StreamKey { server, numbers });
         let Some(stream) = stream.filter(|stream| !stream.is_idle()) else {
             return;
         };
         // Add a reason only if the leader has been silent for long enough. Otherwise it is working
         // on the call, or the timeout was too short to tell.
         if now.since(stream.alive) > super::PROBE + super::TIMEOUT {
-            why = format!("{why}: {}", stream.explain_silence(&self.known));
+            why = format!("{why}: {}", stream.explain_silence(&self.common.known));
         }
         stream.silent = now.since(stream.last_activity);
-        for given_up in stream.fail_all(self.generation) {
-            self.answer(given_up.ticket, Err(failed(server, given_up, why.clone())));
+        for given_up in stream.fail_all(self.common.generation) {
+            self.common
+                .tickets
+                .answer(given_up.ticket, Err(failed(server, given_up, why.clone())));
         }
     }
 }

@@ -15,11 +15,13 @@ mod operation;
 #[cfg(test)]
 mod tests;
 
+use super::Common;
 use super::coordinator::{Coordinator, Offered};
 use super::failure::{name_of, outcome_of, refused};
+use super::local_reads::Queued;
 use super::patience::no_response;
 use super::stream::{Numbering, RETRY_MAX, RETRY_MIN, StreamKey};
-use super::{Kind, Outgoing, PROBE, Session, TIMEOUT, find};
+use super::{Kind, Outgoing, PROBE, TIMEOUT, find};
 use crate::call::{self, is_read_only};
 use crate::client::{CallError, Reply, Ticket, UnknownCall};
 use crate::message::{Refusal, ServerRequest, ToClient, ToKernel};
@@ -34,36 +36,6 @@ pub(in crate::client) use continuation::Continuation;
 
 /// Maximum number of operations in flight to one server. Further ones wait.
 const IN_FLIGHT_MAX: usize = 64;
-
-pub(super) const COORDINATOR: Coordinator = Coordinator {
-    take: |session, call, now, out| {
-        if !session.registers.knows(call.key.server) || call.queued.kind == Kind::Construction {
-            return Some(call);
-        }
-        let Offered {
-            key,
-            number,
-            queued,
-        } = call;
-        session.push_operation(key, number, (queued.ticket, queued.call), now, out);
-        None
-    },
-    handle: Session::handle_register,
-    targets: |session, hosts| hosts.extend(session.registers.targets()),
-    connected: |session, host, now, out| {
-        session.registers.connected(host, now);
-        session.tick_registers(now, out);
-    },
-    due: |session| session.registers.due(),
-    tick: Session::tick_registers,
-    extend_timeouts: |session, pause, now| session.registers.extend_timeouts(pause, now),
-    has_unfinished: |session| session.registers.due().is_some(),
-    give_up: |session, server, waited, _| {
-        session.fail_operations(server, &no_response(server, waited))
-    },
-    deleted: Session::forget_register,
-    ..Coordinator::PASSIVE
-};
 
 /// The register servers that one session has called.
 #[derive(Default)]
@@ -114,17 +86,61 @@ struct Call {
     widens_at: Time,
 }
 
-impl Registers {
-    fn knows(&self, server: ServerId) -> bool {
-        self.servers.contains_key(&server)
+impl Coordinator for Registers {
+    fn take(
+        &mut self,
+        common: &mut Common,
+        call: Offered,
+        now: Time,
+        out: &mut Vec<Outgoing>,
+    ) -> Option<Offered> {
+        if !self.servers.contains_key(&call.key.server) || call.queued.kind == Kind::Construction {
+            return Some(call);
+        }
+        self.push_operation(common, call, now, out);
+        None
     }
 
-    fn in_flight(&self) -> impl Iterator<Item = &Call> {
-        let servers = self.servers.values();
-        servers.flat_map(|register| register.calls.iter().take(IN_FLIGHT_MAX))
+    fn handle(
+        &mut self,
+        common: &mut Common,
+        from: HostId,
+        message: ToClient,
+        now: Time,
+        out: &mut Vec<Outgoing>,
+    ) -> Option<ToClient> {
+        let Some(request) = message.request() else {
+            return Some(message);
+        };
+        let response = match &message {
+            ToClient::Reply { reply, .. } => Response::in_reply(reply),
+            _ => None,
+        };
+        let is_own = request == common.register_request(request.server, request.id.sequence);
+        match response {
+            _ if is_own && request.id.is_read() => {
+                self.handle_response(common, (from, request), (message, response), now)
+            }
+            Some(response) => self.adopt_stream(common, request, &response, now, out),
+            None => return Some(message),
+        }
+        self.advance(common, request.server, now, out);
+        None
     }
 
-    fn due(&self) -> Option<Time> {
+    fn targets(&self, _: &Common, hosts: &mut BTreeSet<HostId>) {
+        hosts.extend(self.in_flight().flat_map(|call| call.targets.keys()));
+    }
+
+    fn connected(&mut self, common: &mut Common, host: HostId, now: Time, out: &mut Vec<Outgoing>) {
+        for call in self.servers.values_mut().flat_map(|it| &mut it.calls) {
+            call.sent.remove(&host);
+            call.targets.entry(host).and_modify(|at| *at = now);
+        }
+        self.tick(common, now, out);
+    }
+
+    fn due(&self, _: &Common) -> Option<Time> {
         let due = |call: &Call| {
             call.targets
                 .values()
@@ -134,62 +150,91 @@ impl Registers {
         self.in_flight().map(due).min()
     }
 
-    fn targets(&self) -> impl Iterator<Item = HostId> + '_ {
-        self.in_flight()
-            .flat_map(|call| call.targets.keys().copied())
+    fn tick(&mut self, common: &mut Common, now: Time, out: &mut Vec<Outgoing>) {
+        if self.due(common).is_none_or(|due| due > now) {
+            return;
+        }
+        for server in Vec::from_iter(self.servers.keys().copied()) {
+            let first = self.servers.get(&server).and_then(|it| it.calls.front());
+            let is_overdue = |began| now.since(began) > common.unavailable_after;
+            if let Some(call) = first.filter(|call| call.began.is_some_and(is_overdue)) {
+                let (name, seconds) = (name_of(server), common.unavailable_after.as_secs_f64());
+                let reason = call.operation.explain();
+                let why =
+                    format!("{name} has been unavailable for more than {seconds} s: {reason}");
+                self.fail_operations(common, server, &why);
+            }
+            self.advance(common, server, now, out);
+        }
     }
 
-    /// Excludes `pause` from the time that counts toward timeouts.
     fn extend_timeouts(&mut self, pause: Duration, now: Time) {
         for call in self.servers.values_mut().flat_map(|it| &mut it.calls) {
             call.began = call.began.map(|began| (began + pause).min(now));
         }
     }
 
-    /// Makes the calls ask `host` again, because its connection is new.
-    fn connected(&mut self, host: HostId, now: Time) {
-        for call in self.servers.values_mut().flat_map(|it| &mut it.calls) {
-            call.sent.remove(&host);
-            call.targets.entry(host).and_modify(|at| *at = now);
-        }
+    fn has_unfinished(&self, common: &Common) -> bool {
+        self.due(common).is_some()
+    }
+
+    fn give_up(&mut self, common: &mut Common, server: ServerId, waited: Duration, _: Time) {
+        self.fail_operations(common, server, &no_response(server, waited));
+    }
+
+    /// Fails the operations of a server that no longer exists.
+    fn deleted(&mut self, common: &mut Common, server: ServerId) {
+        self.fail_operations(common, server, &format!("{server} was deleted"));
+        self.servers.remove(&server);
+    }
+
+    fn tickets(&self, held: &mut Vec<Ticket>) {
+        held.extend(
+            self.servers
+                .values()
+                .flat_map(|it| &it.calls)
+                .map(|call| call.ticket),
+        );
     }
 }
 
-impl Session {
-    /// Returns the id of a request. Its session differs from that of the streams and the local reads.
-    fn register_request(&self, server: ServerId, sequence: u64) -> ServerRequest {
-        let session = self.id ^ 2;
-        let id = RequestId { session, sequence };
-        ServerRequest { server, id }
+impl Registers {
+    fn in_flight(&self) -> impl Iterator<Item = &Call> {
+        let servers = self.servers.values();
+        servers.flat_map(|register| register.calls.iter().take(IN_FLIGHT_MAX))
     }
 
-    /// Starts a call to a register. If its caller has a journal, `number` is its sequence number, and the
-    /// one up to which the journal has all replies.
+    /// Starts a call to a register.
     fn push_operation(
         &mut self,
-        StreamKey { server, numbers }: StreamKey,
-        number: Option<(u64, u64)>,
-        (ticket, call): (Ticket, Vec<u8>),
+        common: &mut Common,
+        offered: Offered,
         now: Time,
         out: &mut Vec<Outgoing>,
     ) {
+        let (StreamKey { server, numbers }, number) = (offered.key, offered.number);
+        let Queued { ticket, call, .. } = offered.queued;
         if let Numbering::Of(_) = numbers {
             let why = "a register cannot tell whether a write has taken effect".to_owned();
-            return self.answer(ticket, Err(CallError::ServerFailed(why)));
+            return common
+                .tickets
+                .answer(ticket, Err(CallError::ServerFailed(why)));
         }
         if numbers == Numbering::Direct {
             let why = "the calls of a register are ordered by their numbers".to_owned();
-            return self.answer(ticket, Err(CallError::Invalid(why)));
+            return common.tickets.answer(ticket, Err(CallError::Invalid(why)));
         }
         let (call, is_continued) = Continuation::unmarked(call);
-        let register = self.registers.servers.entry(server).or_default();
+        let register = self.servers.entry(server).or_default();
         if !is_continued && number.is_some_and(|number| register.must_defer(&call, number)) {
-            return self.answer(ticket, Ok(Continuation::reply(call, None)));
+            return common
+                .tickets
+                .answer(ticket, Ok(Continuation::reply(call, None)));
         }
-        self.registers.numbered += 1;
+        self.numbered += 1;
         let writer = Writer {
-            session: self.id,
-            write: self.registers.numbered,
+            session: common.id,
+            write: self.numbered,
             has_journal: number.is_some(),
         };
         register.calls.push_back(Call {
@@ -203,70 +248,53 @@ impl Session {
             widens_at: now,
         });
         if register.calls.len() <= IN_FLIGHT_MAX {
-            self.advance(server, now, out);
+            self.advance(common, server, now, out);
         }
-    }
-
-    /// Fails the operations of a server that no longer exists.
-    fn forget_register(&mut self, server: ServerId) {
-        self.fail_operations(server, &format!("{server} was deleted"));
-        self.registers.servers.remove(&server);
-    }
-
-    /// Handles a message if it concerns a register, and otherwise returns it.
-    fn handle_register(
-        &mut self,
-        from: HostId,
-        message: ToClient,
-        now: Time,
-        out: &mut Vec<Outgoing>,
-    ) -> Option<ToClient> {
-        let Some(request) = message.request() else {
-            return Some(message);
-        };
-        let response = match &message {
-            ToClient::Reply { reply, .. } => Response::in_reply(reply),
-            _ => None,
-        };
-        let is_own = request == self.register_request(request.server, request.id.sequence);
-        match response {
-            _ if is_own && request.id.is_read() => {
-                self.handle_response((from, request), (message, response), now)
-            }
-            Some(response) => self.adopt_stream(request, &response, now, out),
-            None => return Some(message),
-        }
-        self.advance(request.server, now, out);
-        None
     }
 
     /// Turns the requests of a stream into operations, now that its server is known to be a register.
     fn adopt_stream(
         &mut self,
+        common: &mut Common,
         request: ServerRequest,
         response: &Response,
         now: Time,
         out: &mut Vec<Outgoing>,
     ) {
-        let key = find(&mut self.streams, request).map(|(key, _)| key);
-        let Some((key, stream)) = key.and_then(|key| self.streams.remove_entry(&key)) else {
+        let key = find(&mut common.streams, request).map(|(key, _)| key);
+        let Some((key, stream)) = key.and_then(|key| common.streams.remove_entry(&key)) else {
             return;
         };
-        let register = self.registers.servers.entry(key.server).or_default();
+        let register = self.servers.entry(key.server).or_default();
         register.members = members_of(response).collect();
-        for (number, request) in stream.drain() {
-            self.push_operation(key, number, request, now, out);
+        for (number, (ticket, call)) in stream.drain() {
+            let queued = Queued {
+                ticket,
+                kind: Kind::Change,
+                call,
+            };
+            self.push_operation(
+                common,
+                Offered {
+                    key,
+                    number,
+                    queued,
+                },
+                now,
+                out,
+            );
         }
     }
 
     fn handle_response(
         &mut self,
+        common: &mut Common,
         (from, request): (HostId, ServerRequest),
         (message, response): (ToClient, Option<Response>),
         now: Time,
     ) {
         let (server, sequence) = (request.server, Some(request.id.sequence));
-        let Some(register) = self.registers.servers.get_mut(&server) else {
+        let Some(register) = self.servers.get_mut(&server) else {
             return;
         };
         let calls = register.calls.iter_mut().take(IN_FLIGHT_MAX);
@@ -299,7 +327,7 @@ impl Session {
                     why: Refusal::NeedsCommand,
                     ..
                 },
-            ) => return self.forget_register(server),
+            ) => return self.deleted(common, server),
             (None, ToClient::Refused { why, .. }) if why != Refusal::Unreadable => {
                 Err(refused(request, why, None))
             }
@@ -310,65 +338,59 @@ impl Session {
                 return call.retry_soon(from, now);
             }
         };
-        self.finish(server, position, outcome);
+        self.finish(common, server, position, outcome);
     }
 
     /// Ends an operation. A failure after a store of a new value leaves the outcome unknown.
-    fn finish(&mut self, server: ServerId, position: usize, outcome: Result<Reply, CallError>) {
-        let register = self.registers.servers.get_mut(&server);
+    fn finish(
+        &mut self,
+        common: &mut Common,
+        server: ServerId,
+        position: usize,
+        outcome: Result<Reply, CallError>,
+    ) {
+        let register = self.servers.get_mut(&server);
         let Some(call) = register.and_then(|it| it.calls.remove(position)) else {
             return;
         };
         let outcome = match outcome {
             Err(error) if call.operation.is_in_doubt() => {
                 let since = call.operation.writer.write;
-                let request = self.register_request(server, since);
+                let request = common.register_request(server, since);
                 let (call, why) = (UnknownCall { request, since }, error.to_string());
                 Err(CallError::OutcomeUnknown { call, why })
             }
             outcome => outcome,
         };
-        self.answer(call.ticket, outcome);
+        common.tickets.answer(call.ticket, outcome);
     }
 
-    fn fail_operations(&mut self, server: ServerId, why: &str) {
-        let calls = self.registers.servers.get(&server).map(|it| it.calls.len());
+    fn fail_operations(&mut self, common: &mut Common, server: ServerId, why: &str) {
+        let calls = self.servers.get(&server).map(|it| it.calls.len());
         for _ in 0..calls.unwrap_or(0) {
-            self.finish(server, 0, Err(CallError::ServerFailed(why.to_owned())));
-        }
-    }
-
-    /// Handles the expired timers of operations.
-    fn tick_registers(&mut self, now: Time, out: &mut Vec<Outgoing>) {
-        if self.registers.due().is_none_or(|due| due > now) {
-            return;
-        }
-        for server in Vec::from_iter(self.registers.servers.keys().copied()) {
-            let first = self
-                .registers
-                .servers
-                .get(&server)
-                .and_then(|it| it.calls.front());
-            let is_overdue = |began| now.since(began) > self.unavailable_after;
-            if let Some(call) = first.filter(|call| call.began.is_some_and(is_overdue)) {
-                let (name, seconds) = (name_of(server), self.unavailable_after.as_secs_f64());
-                let reason = call.operation.explain();
-                let why =
-                    format!("{name} has been unavailable for more than {seconds} s: {reason}");
-                self.fail_operations(server, &why);
-            }
-            self.advance(server, now, out);
+            self.finish(
+                common,
+                server,
+                0,
+                Err(CallError::ServerFailed(why.to_owned())),
+            );
         }
     }
 
     /// Moves the operations on to their next phases, and sends the requests that are due.
-    fn advance(&mut self, server: ServerId, now: Time, out: &mut Vec<Outgoing>) {
+    fn advance(
+        &mut self,
+        common: &mut Common,
+        server: ServerId,
+        now: Time,
+        out: &mut Vec<Outgoing>,
+    ) {
         while let Some((position, reply, complete)) = self.next_finished(server, now) {
-            self.finish(server, position, Ok(reply));
-            self.announce(server, complete, out);
+            self.finish(common, server, position, Ok(reply));
+            self.announce(common, server, complete, out);
         }
-        let template = self.register_request(server, 0);
-        let Registers { servers, numbered } = &mut self.registers;
+        let template = common.register_request(server, 0);
+        let Registers { servers, numbered } = self;
         let Some(Register { members, calls, .. }) = servers.get_mut(&server) else {
             return;
         };
@@ -381,9 +403,9 @@ impl Session {
                 call.began.get_or_insert(now);
             } else if call.widens_at <= now {
                 call.widens_at = now + PROBE;
-                call.add_targets(self.hosts.iter().copied(), now);
+                call.add_targets(common.hosts.iter().copied(), now);
             }
-            call.send(template, &self.connected, now, out);
+            call.send(template, &common.connected, now, out);
         }
     }
 
@@ -394,7 +416,7 @@ impl Session {
         server: ServerId,
         now: Time,
     ) -> Option<(usize, Reply, Option<Store>)> {
-        let Register { members, calls, .. } = self.registers.servers.get_mut(&server)?;
+        let Register { members, calls, .. } = self.servers.get_mut(&server)?;
         let (mut busy, mut is_any_unknown) = (BTreeSet::new(), false);
         for (position, call) in calls.iter_mut().take(IN_FLIGHT_MAX).enumerate() {
             let cell = call.operation.cell();
@@ -424,17 +446,32 @@ impl Session {
     }
 
     /// Tells the members that a write quorum has a tag, so that reads of it need only a read quorum.
-    fn announce(&mut self, server: ServerId, complete: Option<Store>, out: &mut Vec<Outgoing>) {
-        let Some((store, register)) = complete.zip(self.registers.servers.get(&server)) else {
+    fn announce(
+        &mut self,
+        common: &Common,
+        server: ServerId,
+        complete: Option<Store>,
+        out: &mut Vec<Outgoing>,
+    ) {
+        let Some((store, register)) = complete.zip(self.servers.get(&server)) else {
             return;
         };
-        self.registers.numbered += 1;
-        let request = self.register_request(server, RequestId::READS + self.registers.numbered);
+        self.numbered += 1;
+        let request = common.register_request(server, RequestId::READS + self.numbered);
         let members = register
             .members
             .iter()
-            .filter(|it| self.connected.contains(it));
+            .filter(|it| common.connected.contains(it));
         out.extend(members.map(|host| (*host, message(request, store.to_call()))));
+    }
+}
+
+impl Common {
+    /// Returns the id of a request. Its session differs from that of the streams and the local reads.
+    fn register_request(&self, server: ServerId, sequence: u64) -> ServerRequest {
+        let session = self.id ^ 2;
+        let id = RequestId { session, sequence };
+        ServerRequest { server, id }
     }
 }
 

@@ -186,6 +186,13 @@ impl Stream {
         self.pending.is_empty() && self.reads.is_empty()
     }
 
+    pub(super) fn tickets(&self) -> impl Iterator<Item = Ticket> {
+        self.pending
+            .values()
+            .chain(self.reads.values())
+            .map(|it| it.ticket)
+    }
+
     /// Whether sequenced requests are unanswered.
     pub(super) fn has_changes(&self) -> bool {
         !self.pending.is_empty()

@@ -289,7 +289,7 @@ fn a_call_is_settled_under_its_own_number() {
         };
         assert!(settled);
         // The ticket of the original call gets the reply too.
-        session.mark_settled(call, &reply);
+        session.common.tickets.mark_settled(call, &reply);
         assert_eq!(session.outcome(ticket).unwrap().unwrap().1, &Ok(reply));
     }
 }

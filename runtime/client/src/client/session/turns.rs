@@ -1,5 +1,6 @@
 //! The client's side of `turns`: each call of `contend` waits until its contender has won.
 
+use super::Common;
 use super::coordinator::Coordinator;
 use super::failure::{name_of, refused};
 use super::{Outgoing, Session};
@@ -16,25 +17,6 @@ use std::time::Duration;
 /// Distinguishes the ids of questions for a turn from the session's other requests.
 pub(super) const FOR_TURN: u128 = 3;
 
-pub(super) const COORDINATOR: Coordinator = Coordinator {
-    handle: |session, from, message, now, _| session.handle_turn(from, message, now),
-    targets: |session, hosts| hosts.extend(session.turns.targets(&session.hosts)),
-    due: |session| session.turns.due(),
-    tick: Session::tick_turns,
-    extend_timeouts: |session, pause, now| session.turns.extend_timeouts(pause, now),
-    has_unfinished: |session| session.turns.due().is_some(),
-    give_up: |session, server, waited, _| {
-        let (name, seconds) = (name_of(server), waited.as_secs_f64());
-        let why = format!("{name} has not granted a turn within {seconds} s");
-        session.fail_turns(server, &CallError::ServerFailed(why));
-    },
-    deleted: |session, server| {
-        let why = format!("{server} was deleted");
-        session.fail_turns(server, &CallError::ServerFailed(why));
-    },
-    ..Coordinator::PASSIVE
-};
-
 /// The servers of class `turns` that one session has called.
 #[derive(Default)]
 pub(super) struct Turns {
@@ -49,28 +31,6 @@ struct Contention {
     refusers: BTreeSet<HostId>,
 }
 
-impl Turns {
-    fn busy(&self) -> impl Iterator<Item = &Contender> {
-        let busy = self.servers.values().filter(|it| !it.calls.is_empty());
-        busy.map(|it| &it.contender)
-    }
-
-    fn due(&self) -> Option<Time> {
-        self.busy().map(Contender::due).min()
-    }
-
-    /// Returns the hosts that will be asked next, out of `all`.
-    fn targets(&self, all: &[HostId]) -> Vec<HostId> {
-        self.busy().flat_map(|it| targets_of(it, all)).collect()
-    }
-
-    fn extend_timeouts(&mut self, pause: Duration, now: Time) {
-        for contention in self.servers.values_mut() {
-            contention.contender.extend_timeout(pause, now);
-        }
-    }
-}
-
 fn targets_of(contender: &Contender, all: &[HostId]) -> Vec<HostId> {
     match contender.group() {
         Some(group) => group.replica_ids.iter().map(|id| HostId(id.0)).collect(),
@@ -78,32 +38,127 @@ fn targets_of(contender: &Contender, all: &[HostId]) -> Vec<HostId> {
     }
 }
 
-impl Session {
-    /// Queues a call of `contend`.
-    pub(in crate::client) fn contend(
+impl Coordinator for Turns {
+    fn handle(
         &mut self,
-        server: ServerId,
+        common: &mut Common,
+        from: HostId,
+        message: ToClient,
         now: Time,
-        out: &mut Vec<Outgoing>,
-    ) -> Ticket {
-        let (ticket, contender) = (self.new_ticket(), self.new_contender(server));
-        let contention = self.turns.servers.entry(server).or_insert(Contention {
-            contender,
-            calls: VecDeque::new(),
-            refusers: BTreeSet::new(),
-        });
-        if contention.calls.is_empty() {
-            contention.contender.begin(now);
-            contention.refusers.clear();
+        _: &mut Vec<Outgoing>,
+    ) -> Option<ToClient> {
+        let request = message.request();
+        let Some((request, number)) =
+            request.and_then(|it| Some((it, common.number_of(it, FOR_TURN)?)))
+        else {
+            return Some(message);
+        };
+        let Some(contention) = self.servers.get_mut(&request.server) else {
+            return Some(message);
+        };
+        let contender = &mut contention.contender;
+        match message {
+            ToClient::Answer { answer, .. } => {
+                let verdict = Wire::from_bytes(&answer).ok()?;
+                if contender.count((ReplicaId(from.0), number), verdict, now) {
+                    let ticket = contention.calls.pop_front()?;
+                    contender.begin(now);
+                    common.tickets.answer(ticket, Ok(Reply::of_nothing()));
+                }
+            }
+            ToClient::Refused { why, .. } if why != Refusal::Unreadable => {
+                contention.refusers.insert(from);
+                if contention.refusers.len() > contender.rule.liars {
+                    self.fail_turns(common, request.server, &refused(request, why, None));
+                }
+            }
+            _ => {}
         }
-        contention.calls.push_back(ticket);
-        if self.deleted.contains(&server) {
-            self.deleted(&[server]);
-        }
-        self.tick_turns(now, out);
-        ticket
+        None
     }
 
+    fn targets(&self, common: &Common, hosts: &mut BTreeSet<HostId>) {
+        hosts.extend(self.busy().flat_map(|it| targets_of(it, &common.hosts)));
+    }
+
+    fn due(&self, _: &Common) -> Option<Time> {
+        self.busy().map(Contender::due).min()
+    }
+
+    fn tick(&mut self, common: &mut Common, now: Time, out: &mut Vec<Outgoing>) {
+        if self.due(common).is_none() {
+            return;
+        }
+        let mut failed = Vec::new();
+        for (
+            server,
+            Contention {
+                contender, calls, ..
+            },
+        ) in &mut self.servers
+        {
+            if calls.is_empty() {
+                continue;
+            }
+            contender.rule = common.rule();
+            if let Some(why) = contender.failure(common.unavailable_after, now) {
+                failed.push((*server, why));
+            } else if let Some(question) = contender.tick(now) {
+                common.ask_for_turn((*server, contender), question, out);
+            }
+        }
+        for (server, why) in failed {
+            let (name, seconds) = (name_of(server), common.unavailable_after.as_secs_f64());
+            let why = format!("{name} has been unavailable for more than {seconds} s: {why}");
+            self.fail_turns(common, server, &CallError::ServerFailed(why));
+        }
+    }
+
+    fn extend_timeouts(&mut self, pause: Duration, now: Time) {
+        for contention in self.servers.values_mut() {
+            contention.contender.extend_timeout(pause, now);
+        }
+    }
+
+    fn has_unfinished(&self, common: &Common) -> bool {
+        self.due(common).is_some()
+    }
+
+    fn give_up(&mut self, common: &mut Common, server: ServerId, waited: Duration, _: Time) {
+        let (name, seconds) = (name_of(server), waited.as_secs_f64());
+        let why = format!("{name} has not granted a turn within {seconds} s");
+        self.fail_turns(common, server, &CallError::ServerFailed(why));
+    }
+
+    fn deleted(&mut self, common: &mut Common, server: ServerId) {
+        let why = format!("{server} was deleted");
+        self.fail_turns(common, server, &CallError::ServerFailed(why));
+    }
+
+    fn tickets(&self, held: &mut Vec<Ticket>) {
+        held.extend(self.servers.values().flat_map(|it| &it.calls));
+    }
+}
+
+impl Turns {
+    fn busy(&self) -> impl Iterator<Item = &Contender> {
+        let busy = self.servers.values().filter(|it| !it.calls.is_empty());
+        busy.map(|it| &it.contender)
+    }
+
+    /// Fails the calls of `contend`. A turn has no lasting effect, so their outcome is never unknown.
+    fn fail_turns(&mut self, common: &mut Common, server: ServerId, error: &CallError) {
+        let contention = self.servers.get_mut(&server);
+        for ticket in contention
+            .map(|it| std::mem::take(&mut it.calls))
+            .unwrap_or_default()
+        {
+            common.tickets.answer(ticket, Err(error.clone()));
+        }
+    }
+}
+
+impl Common {
     pub(super) fn new_contender(&self, server: ServerId) -> Contender {
         Contender::new(self.rule(), random_bits_of(self.id) ^ server.0)
     }
@@ -166,82 +221,39 @@ impl Session {
         let hosts = targets_of(contender, &self.all_hosts());
         self.ask((server, FOR_TURN, number), &question, hosts, out);
     }
+}
 
-    /// Handles a message if it concerns a call of `contend`, and otherwise returns it.
-    pub(super) fn handle_turn(
+impl Session {
+    /// Queues a call of `contend`.
+    pub(in crate::client) fn contend(
         &mut self,
-        from: HostId,
-        message: ToClient,
+        server: ServerId,
         now: Time,
-    ) -> Option<ToClient> {
-        let request = message.request();
-        let Some((request, number)) =
-            request.and_then(|it| Some((it, self.number_of(it, FOR_TURN)?)))
-        else {
-            return Some(message);
-        };
-        let Some(contention) = self.turns.servers.get_mut(&request.server) else {
-            return Some(message);
-        };
-        let contender = &mut contention.contender;
-        match message {
-            ToClient::Answer { answer, .. } => {
-                let verdict = Wire::from_bytes(&answer).ok()?;
-                if contender.count((ReplicaId(from.0), number), verdict, now) {
-                    let ticket = contention.calls.pop_front()?;
-                    contender.begin(now);
-                    self.answer(ticket, Ok(Reply::of_nothing()));
-                }
-            }
-            ToClient::Refused { why, .. } if why != Refusal::Unreadable => {
-                contention.refusers.insert(from);
-                if contention.refusers.len() > contender.rule.liars {
-                    self.fail_turns(request.server, &refused(request, why, None));
-                }
-            }
-            _ => {}
+        out: &mut Vec<Outgoing>,
+    ) -> Ticket {
+        let (ticket, contender) = (
+            self.common.tickets.open(),
+            self.common.new_contender(server),
+        );
+        let contention = self
+            .coordinators
+            .turns
+            .servers
+            .entry(server)
+            .or_insert(Contention {
+                contender,
+                calls: VecDeque::new(),
+                refusers: BTreeSet::new(),
+            });
+        if contention.calls.is_empty() {
+            contention.contender.begin(now);
+            contention.refusers.clear();
         }
-        None
-    }
-
-    /// Fails the calls of `contend`. A turn has no lasting effect, so their outcome is never unknown.
-    fn fail_turns(&mut self, server: ServerId, error: &CallError) {
-        let contention = self.turns.servers.get_mut(&server);
-        for ticket in contention
-            .map(|it| std::mem::take(&mut it.calls))
-            .unwrap_or_default()
-        {
-            self.answer(ticket, Err(error.clone()));
+        contention.calls.push_back(ticket);
+        if self.common.deleted.contains(&server) {
+            self.deleted(&[server]);
         }
-    }
-
-    fn tick_turns(&mut self, now: Time, out: &mut Vec<Outgoing>) {
-        if self.turns.due().is_none() {
-            return;
-        }
-        let (mut turns, mut failed) = (std::mem::take(&mut self.turns), Vec::new());
-        for (
-            server,
-            Contention {
-                contender, calls, ..
-            },
-        ) in &mut turns.servers
-        {
-            if calls.is_empty() {
-                continue;
-            }
-            contender.rule = self.rule();
-            if let Some(why) = contender.failure(self.unavailable_after, now) {
-                failed.push((*server, why));
-            } else if let Some(question) = contender.tick(now) {
-                self.ask_for_turn((*server, contender), question, out);
-            }
-        }
-        self.turns = turns;
-        for (server, why) in failed {
-            let (name, seconds) = (name_of(server), self.unavailable_after.as_secs_f64());
-            let why = format!("{name} has been unavailable for more than {seconds} s: {why}");
-            self.fail_turns(server, &CallError::ServerFailed(why));
-        }
+        self.coordinators.turns.tick(&mut self.common, now, out);
+        ticket
     }
 }

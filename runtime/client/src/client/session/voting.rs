@@ -11,31 +11,21 @@ impl Session {
     /// Addresses all requests to [`ALL_HOSTS`].
     pub(in crate::client) fn vote_among_all_hosts(&mut self) {
         self.set_hosts(ALL_HOSTS, vec![ALL_HOSTS]);
-        self.connected.insert(ALL_HOSTS);
-    }
-
-    /// Whether a request is still waiting for its answer.
-    pub(in crate::client) fn is_pending(
-        &self,
-        ServerRequest { server, id }: ServerRequest,
-    ) -> bool {
-        let numbers = Numbering::Own;
-        let streams = self.streams.range(StreamKey { server, numbers }..);
-        let mut streams = streams.take_while(|(key, _)| key.server == server);
-        streams.any(|(_, stream)| stream.session == id.session && stream.has(id.sequence))
+        self.common.connected.insert(ALL_HOSTS);
     }
 
     /// Returns the id of this client's latest request to a server.
     pub(in crate::client) fn last_request(&self, server: ServerId) -> Option<RequestId> {
         let numbers = Numbering::Own;
-        self.streams
+        self.common
+            .streams
             .get(&StreamKey { server, numbers })
             .map(Stream::last)
     }
 
     /// Records that a request may have been executed, even if it is refused.
     pub(in crate::client) fn doubt(&mut self, request: ServerRequest) {
-        if let Some((_, stream)) = find(&mut self.streams, request) {
+        if let Some((_, stream)) = find(&mut self.common.streams, request) {
             stream.doubt(request.id.sequence);
         }
     }

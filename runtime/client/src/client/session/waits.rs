@@ -33,8 +33,8 @@ impl Session {
         now: Time,
         out: &mut Vec<Outgoing>,
     ) -> Ticket {
-        let ticket = self.new_ticket();
-        self.ask_for_outcome(ticket, (self.home, place), now, out);
+        let ticket = self.common.tickets.open();
+        self.ask_for_outcome(ticket, (self.common.home, place), now, out);
         ticket
     }
 
@@ -45,18 +45,22 @@ impl Session {
         now: Time,
         out: &mut Vec<Outgoing>,
     ) {
-        self.waits.expected.remove(&ticket);
-        if let Some(state) = self.tickets.get_mut(&ticket) {
-            state.place = Some((server, number));
-        }
+        self.common.tickets.set_place(ticket, (server, number));
         let key = StreamKey {
             server,
             numbers: Numbering::Waits,
         };
-        let new = || Stream::new(host, key.session(self.id), self.bookmarks.clone(), now);
-        self.streams.entry(key).or_insert_with(new);
+        let new = || {
+            Stream::new(
+                host,
+                key.session(self.common.id),
+                self.common.bookmarks.clone(),
+                now,
+            )
+        };
+        self.common.streams.entry(key).or_insert_with(new);
         let (kind, call) = (Kind::Change, about(AWAIT, number));
-        self.push_to_stream(
+        self.common.push_to_stream(
             (key, Origin::Own),
             None,
             Queued { ticket, kind, call },
@@ -65,24 +69,10 @@ impl Session {
         );
     }
 
-    /// Returns the place of a call that is or was queued.
-    pub(in crate::client) fn place_of(&self, ticket: Ticket) -> Option<Place> {
-        self.tickets.get(&ticket)?.place
-    }
-
-    /// Returns the places of the calls that are still waiting.
-    pub(in crate::client) fn places(&self) -> Vec<Place> {
-        let open = self
-            .tickets
-            .values()
-            .filter(|state| state.outcome.is_none());
-        open.filter_map(|state| state.place).collect()
-    }
-
     /// Whether a call is waiting or may start to. The session must then stay in touch with the server.
     pub(super) fn has_waits(&self) -> bool {
-        let mut streams = self.streams.iter();
-        !self.waits.expected.is_empty()
+        let mut streams = self.common.streams.iter();
+        !self.common.tickets.waits.expected.is_empty()
             || streams.any(|(key, stream)| key.numbers == Numbering::Waits && !stream.is_idle())
     }
 }

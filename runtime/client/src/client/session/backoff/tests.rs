@@ -49,7 +49,7 @@ fn session_in(configuration: Arc<Configuration>) -> Session {
         next_key: None,
     };
     session.update_hosts(&(0..7).map(host).collect::<Vec<_>>());
-    session.configuration = Some(configuration);
+    session.common.configuration = Some(configuration);
     session
 }
 
@@ -68,13 +68,17 @@ fn asked(out: &mut Vec<Outgoing>) -> Option<(ServerRequest, backoff::Question)> 
 /// that the client then proposes.
 fn proposal(begun_in: Arc<Configuration>, answered_in: Arc<Configuration>) -> Option<Vec<u8>> {
     let (mut session, mut out) = (session_in(begun_in), Vec::new());
-    let mut ordering = session.new_ordering(SERVER, "journal".to_owned(), Time::ZERO);
+    let mut ordering = Ordering::new(&session.common, SERVER, "journal".to_owned(), Time::ZERO);
     ordering.won = Some(Time::ZERO);
-    session.advance_ordering((SERVER, &mut ordering), Time::ZERO, &mut out);
-    session.orderings.servers.insert(SERVER, ordering);
+    ordering.advance(&session.common, SERVER, Time::ZERO, &mut out);
+    session
+        .coordinators
+        .orderings
+        .servers
+        .insert(SERVER, ordering);
     let (request, get) = asked(&mut out).unwrap();
 
-    session.configuration = Some(answered_in);
+    session.common.configuration = Some(answered_in);
     let first = State::first(0, Default::default(), vec![0].into());
     let pending = Request {
         id: RequestId {
@@ -85,8 +89,14 @@ fn proposal(begun_in: Arc<Configuration>, answered_in: Arc<Configuration>) -> Op
         call: Call::encode(&[], &[b"call"]).into(),
     };
     let got = Acceptor::first(0).answer(get, (&first, Time::ZERO), || vec![pending]);
-    for host in session.all_hosts() {
-        session.handle_ordering((host, request), got.to_bytes(), Time::ZERO, &mut out);
+    for host in session.common.all_hosts() {
+        session.coordinators.orderings.handle_ordering(
+            &mut session.common,
+            (host, request),
+            got.to_bytes(),
+            Time::ZERO,
+            &mut out,
+        );
     }
     match asked(&mut out)?.1 {
         backoff::Question::Propose(.., state) => Some(state.service().to_vec()),

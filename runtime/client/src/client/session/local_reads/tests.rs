@@ -215,7 +215,7 @@ fn deletion_fails_later_reads_and_keeps_the_bookmark_for_other_sessions() {
     script.invoke(Kind::Change);
     let late = script.only();
     script.session.deleted(&[SERVER]);
-    assert!(script.session.bookmarks.of(SERVER).is_some());
+    assert!(script.session.common.bookmarks.of(SERVER).is_some());
     script.reply(late, 6);
     let read = script.invoke(Kind::Read);
     assert_eq!(script.sent(), []);
