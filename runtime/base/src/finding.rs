@@ -1,6 +1,6 @@
 //! The record of a wrong replica. Clients need it too, to merge the status of a Byzantine cluster.
 
-use crate::wire::{Reader, Wire, WireError, Writer};
+use crate::wire_struct;
 
 /// The latest occasion on which the state of a replica was wrong.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -27,16 +27,4 @@ impl Finding {
     }
 }
 
-impl Wire for Finding {
-    const BYTES_MIN: usize = 9;
-    fn write(&self, to: &mut Writer) {
-        to.u64(self.log_index);
-        to.bool(self.is_repaired);
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Ok(Self {
-            log_index: from.u64()?,
-            is_repaired: from.bool()?,
-        })
-    }
-}
+wire_struct!(Finding, 9, { log_index, is_repaired });

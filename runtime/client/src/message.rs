@@ -21,6 +21,7 @@ pub use cmsl_net::transport::{FROM_CLIENT, TO_CLIENT};
 use crate::blob;
 use cmsl_base::identity::{HostId, HostInfo, JoinState, RequestId, ServerId, SignedConfiguration};
 use cmsl_base::wire::{Reader, Wire, WireError, Writer};
+use cmsl_base::wire_struct;
 use cmsl_net::status::{DiskSpace, HostStatus, MemorySpace, Versions};
 use cmsl_net::transport::KIND_MIN;
 use cmsl_protocol::Endorsement;
@@ -561,19 +562,7 @@ impl<'a> ToPeer<'a> {
     }
 }
 
-impl Wire for Sender {
-    const BYTES_MIN: usize = 18;
-    fn write(&self, to: &mut Writer) {
-        to.u128(self.cluster);
-        self.host.write(to);
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Ok(Self {
-            cluster: from.u128()?,
-            host: from.value()?,
-        })
-    }
-}
+wire_struct!(Sender, 18, { cluster, host });
 
 impl Wire for ServerRequest {
     const BYTES_MIN: usize = 32;

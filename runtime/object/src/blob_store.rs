@@ -63,7 +63,7 @@ enum Delta {
     Updates(Vec<Update>),
 }
 
-wire_enum!(Delta, "state of a blob store" {
+wire_enum!(Delta, 1, "state of a blob store" {
     1 => Whole(map),
     2 => Updates(updates),
 });

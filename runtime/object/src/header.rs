@@ -17,7 +17,8 @@
 use super::heap::DEFINED;
 use super::{Damaged, Environment};
 use cmsl_base::clock::Time;
-use cmsl_base::wire::{Reader, Wire, WireError, Writer};
+use cmsl_base::wire::{Reader, Wire, Writer};
+use cmsl_base::wire_struct;
 use std::collections::VecDeque;
 use std::time::Duration;
 
@@ -73,21 +74,7 @@ pub(crate) struct Header {
     pub program: Option<u64>,
 }
 
-impl Wire for Header {
-    const BYTES_MIN: usize = 2;
-
-    fn write(&self, to: &mut Writer) {
-        to.option(self.time_bound, Writer::i64);
-        to.option(self.program, Writer::u64);
-    }
-
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Ok(Self {
-            time_bound: from.option(Reader::i64)?,
-            program: from.option(Reader::u64)?,
-        })
-    }
-}
+wire_struct!(Header, 2, { time_bound, program });
 
 impl Header {
     /// Splits a delta or snapshot into its header, if any, and the remaining bytes.

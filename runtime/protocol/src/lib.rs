@@ -43,9 +43,6 @@
     reason = "internal items have no comments that only repeat their names"
 )]
 
-#[macro_use]
-mod encode;
-
 pub mod backoff;
 pub mod bft;
 pub mod executive;

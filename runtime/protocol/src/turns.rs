@@ -14,6 +14,7 @@ mod tests;
 
 pub use contender::{Attempt, Contender, Rule};
 
+use cmsl_base::wire_struct;
 use std::time::Duration;
 
 use super::ReplicaId;
@@ -130,8 +131,8 @@ impl Gate {
     }
 }
 
-fields!(Group, 11, { epoch, replica_ids, timing });
-fields!(Verdict, 12, { group, is_free });
+wire_struct!(Group, 11, { epoch, replica_ids, timing });
+wire_struct!(Verdict, 12, { group, is_free });
 
 impl Wire for Timing {
     const BYTES_MIN: usize = 2;

@@ -4,6 +4,7 @@
 //! The *operator key*, which no host has, signs each configuration. Configurations are numbered by
 //! *epoch*, from 1. Each differs from the previous one in at most one host.
 
+use crate::wire_struct;
 use std::collections::BTreeSet;
 use std::fmt::{self, Write as _};
 use std::str::FromStr;
@@ -235,25 +236,7 @@ impl SignedConfiguration {
     }
 }
 
-impl Wire for ConfiguredHost {
-    const BYTES_MIN: usize = 36;
-
-    fn write(&self, to: &mut Writer) {
-        self.id.write(to);
-        to.str(&self.name);
-        to.str(&self.address);
-        self.key.write(to);
-    }
-
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Ok(Self {
-            id: from.value()?,
-            name: from.value()?,
-            address: from.value()?,
-            key: from.value()?,
-        })
-    }
-}
+wire_struct!(ConfiguredHost, 36, { id, name, address, key });
 
 impl Wire for Configuration {
     const BYTES_MIN: usize = 36;
@@ -283,21 +266,9 @@ impl Wire for Configuration {
     }
 }
 
-impl Wire for SignedConfiguration {
-    const BYTES_MIN: usize = Configuration::BYTES_MIN + Signature::BYTES_MIN;
-
-    fn write(&self, to: &mut Writer) {
-        self.configuration.write(to);
-        self.signature.write(to);
-    }
-
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Ok(Self {
-            configuration: from.value()?,
-            signature: from.value()?,
-        })
-    }
-}
+wire_struct!(SignedConfiguration, Configuration::BYTES_MIN + Signature::BYTES_MIN, {
+    configuration, signature,
+});
 
 impl fmt::Display for SignedConfiguration {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -2,51 +2,17 @@
 
 use super::{HostId, HostInfo, JoinState, PublicKey, ServerId};
 use crate::wire::{Reader, Wire, WireError, Writer};
+use crate::{wire_enum, wire_struct};
 
-impl Wire for ServerId {
-    const BYTES_MIN: usize = 8;
-    fn write(&self, to: &mut Writer) {
-        to.u64(self.0);
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        from.u64().map(Self)
-    }
-}
+wire_struct!(ServerId, 8, { 0 });
 
-impl Wire for HostId {
-    const BYTES_MIN: usize = 2;
-    fn write(&self, to: &mut Writer) {
-        to.u16(self.0);
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        from.u16().map(Self)
-    }
-}
+wire_struct!(HostId, 2, { 0 });
 
-impl Wire for JoinState {
-    const BYTES_MIN: usize = 1;
-    fn write(&self, to: &mut Writer) {
-        match self {
-            Self::New => to.u8(0),
-            Self::Bootstrap(cluster) => {
-                to.u8(1);
-                to.u128(*cluster);
-            }
-            Self::Member(cluster) => {
-                to.u8(2);
-                to.u128(*cluster);
-            }
-        }
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        match from.u8()? {
-            0 => Ok(Self::New),
-            1 => from.u128().map(Self::Bootstrap),
-            2 => from.u128().map(Self::Member),
-            _ => Err(WireError::BadTag("join state")),
-        }
-    }
-}
+wire_enum!(JoinState, 1, "join state" {
+    0 => New,
+    1 => Bootstrap(cluster),
+    2 => Member(cluster),
+});
 
 impl Wire for HostInfo {
     const BYTES_MIN: usize = 6;

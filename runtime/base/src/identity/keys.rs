@@ -1,7 +1,7 @@
 //! Keys that authenticate hosts and remote programs. As with SSH, a peer presents its public key,
 //! and is authorized if the key is on a list. The directory stores that list.
 
-use crate::wire::{Reader, Wire, WireError, Writer};
+use crate::wire_struct;
 use ring::digest::{SHA256, digest};
 use ring::rand::{SecureRandom as _, SystemRandom};
 use ring::signature::{Ed25519KeyPair, KeyPair as _};
@@ -75,15 +75,7 @@ impl fmt::Display for PublicKey {
     }
 }
 
-impl Wire for PublicKey {
-    const BYTES_MIN: usize = BYTES;
-    fn write(&self, to: &mut Writer) {
-        to.raw(&self.0);
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        from.array().map(Self)
-    }
-}
+wire_struct!(PublicKey, BYTES, { 0 });
 
 /// Error for a string that is not a valid key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

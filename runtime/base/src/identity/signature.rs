@@ -3,13 +3,13 @@
 //! Every signed text begins with `cmsl` and the kind of the message. A signature is therefore valid
 //! neither for another kind of message nor in a TLS handshake, which uses the same keys.
 
+use crate::wire_struct;
 use std::fmt;
 use std::sync::Arc;
 
 use ring::signature::{ED25519, Ed25519KeyPair, UnparsedPublicKey};
 
 use super::{PublicKey, Secret};
-use crate::wire::{Reader, Wire, WireError, Writer};
 
 const BYTES: usize = 64;
 
@@ -70,14 +70,4 @@ impl fmt::Debug for Signature {
     }
 }
 
-impl Wire for Signature {
-    const BYTES_MIN: usize = BYTES;
-
-    fn write(&self, to: &mut Writer) {
-        to.raw(&self.0);
-    }
-
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        from.array().map(Self)
-    }
-}
+wire_struct!(Signature, BYTES, { 0 });

@@ -1,47 +1,78 @@
 //! Macros that implement `Wire` by encoding the fields of a type in the order listed.
+//!
+//! The second argument of each is `BYTES_MIN`. A field has the encoding of its type, unless it is a `u64`
+//! that is listed as `NAME as varint`. Decoders that validate or read older forms are written by hand.
 
 #[macro_export]
 macro_rules! wire_struct {
-    ($name:ident { $($field:ident),* }) => {
+    ($name:ty, $bytes_min:expr, { $($field:tt $(as $form:ident)?),+ $(,)? }) => {
         impl $crate::wire::Wire for $name {
-            // Every field takes at least one byte.
-            const BYTES_MIN: usize = [$(stringify!($field)),*].len();
+            const BYTES_MIN: usize = $bytes_min;
             fn write(&self, to: &mut $crate::wire::Writer) {
-                $(to.value(&self.$field);)*
+                $($crate::wire_field!(write to, &self.$field $(, $form)?);)+
             }
             fn read(from: &mut $crate::wire::Reader<'_>) -> Result<Self, $crate::wire::WireError> {
-                Ok(Self { $($field: from.value()?),* })
+                Ok(Self { $($field: $crate::wire_field!(read from $(, $form)?)),+ })
             }
         }
     };
 }
 
+/// Each variant begins with a tag of one byte. `$what` names the type in the error for an unknown tag.
 #[macro_export]
 macro_rules! wire_enum {
-    ($name:ident, $what:literal {
-        $($tag:literal => $variant:ident $(($($item:ident),*))? $({ $($field:ident),* })?,)*
-    }) => {
+    ($name:ty, $bytes_min:expr, $what:literal {$(
+        $tag:tt => $variant:ident
+            $(($($item:ident $(as $item_form:ident)?),+))?
+            $({ $($field:ident $(as $form:ident)?),+ $(,)? })?,
+    )+}) => {
         impl $crate::wire::Wire for $name {
-            const BYTES_MIN: usize = 1;
+            const BYTES_MIN: usize = $bytes_min;
             fn write(&self, to: &mut $crate::wire::Writer) {
                 match self {$(
-                    Self::$variant $(($($item),*))? $({ $($field),* })? => {
+                    Self::$variant $(($($item),+))? $({ $($field),+ })? => {
                         to.u8($tag);
-                        $($(to.value($item);)*)?
-                        $($(to.value($field);)*)?
+                        $($($crate::wire_field!(write to, $item $(, $item_form)?);)+)?
+                        $($($crate::wire_field!(write to, $field $(, $form)?);)+)?
                     }
-                )*}
+                )+}
             }
             fn read(from: &mut $crate::wire::Reader<'_>) -> Result<Self, $crate::wire::WireError> {
                 match from.u8()? {
                     $($tag => {
-                        $($(let $item = from.value()?;)*)?
-                        $($(let $field = from.value()?;)*)?
-                        Ok(Self::$variant $(($($item),*))? $({ $($field),* })?)
-                    })*
+                        $($(let $item = $crate::wire_field!(read from $(, $item_form)?);)+)?
+                        $($(let $field = $crate::wire_field!(read from $(, $form)?);)+)?
+                        Ok(Self::$variant $(($($item),+))? $({ $($field),+ })?)
+                    })+
                     _ => Err($crate::wire::WireError::BadTag($what)),
                 }
             }
         }
     };
+}
+
+#[doc(hidden)]
+#[macro_export]
+macro_rules! wire_field {
+    (write $to:ident, $value:expr) => {
+        $crate::wire::Wire::write($value, $to)
+    };
+    (write $to:ident, $value:expr, varint) => {
+        $to.varint(*$value)
+    };
+    (read $from:ident) => {
+        $crate::wire::Wire::read($from)?
+    };
+    (read $from:ident, varint) => {
+        $from.varint()?
+    };
+}
+
+/// Writes a tag followed by the values, for encodings that are written by hand.
+#[macro_export]
+macro_rules! tagged {
+    ($to:ident, $tag:expr, $($value:expr),+) => {{
+        $to.u8($tag);
+        $($to.value($value);)+
+    }};
 }

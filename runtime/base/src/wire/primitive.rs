@@ -165,6 +165,47 @@ impl<A: Wire, B: Wire> Wire for (A, B) {
     }
 }
 
+impl<T: Wire> Wire for Box<T> {
+    const BYTES_MIN: usize = T::BYTES_MIN;
+    fn write(&self, to: &mut Writer) {
+        T::write(self, to);
+    }
+    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
+        T::read(from).map(Box::new)
+    }
+}
+
+impl Wire for Arc<[u8]> {
+    const BYTES_MIN: usize = 1;
+    fn write(&self, to: &mut Writer) {
+        to.bytes(self);
+    }
+    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
+        from.bytes().map(Arc::from)
+    }
+}
+
+impl<const N: usize> Wire for [u8; N] {
+    const BYTES_MIN: usize = N;
+    fn write(&self, to: &mut Writer) {
+        to.raw(self);
+    }
+    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
+        from.array()
+    }
+}
+
+/// In nanoseconds, saturating.
+impl Wire for std::time::Duration {
+    const BYTES_MIN: usize = 8;
+    fn write(&self, to: &mut Writer) {
+        to.u64(u64::try_from(self.as_nanos()).unwrap_or(u64::MAX));
+    }
+    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
+        from.u64().map(Self::from_nanos)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -258,7 +258,7 @@ pub fn is_rejection(body: &[u8]) -> bool {
     )
 }
 
-wire_enum!(Command, "blob command" {
+wire_enum!(Command, 1, "blob command" {
     0 => Create(name),
     1 => FindOrCreate(name),
     2 => Remove(name),
@@ -274,13 +274,13 @@ wire_enum!(Command, "blob command" {
     12 => Drain(host),
 });
 
-wire_enum!(SizeChange, "size change" {
+wire_enum!(SizeChange, 1, "size change" {
     0 => None,
     1 => AtLeast(size),
     2 => Exactly { from, to },
 });
 
-wire_enum!(Query, "blob query" {
+wire_enum!(Query, 1, "blob query" {
     0 => Find(name),
     1 => List { after, count },
     2 => Look { blob, start, length, epoch },
@@ -290,12 +290,12 @@ wire_enum!(Query, "blob query" {
     6 => Names(blobs),
 });
 
-wire_enum!(Start, "start of a range" {
+wire_enum!(Start, 1, "start of a range" {
     0 => At(offset),
     1 => End,
 });
 
-wire_enum!(Reply, "reply of a blob store" {
+wire_enum!(Reply, 1, "reply of a blob store" {
     0 => Done { is_pinned },
     1 => Conflict,
     2 => Failed(failure),
@@ -307,7 +307,7 @@ wire_enum!(Reply, "reply of a blob store" {
     8 => Census(census, is_expiry_due),
 });
 
-wire_enum!(Failure, "blob failure" {
+wire_enum!(Failure, 1, "blob failure" {
     0 => Unavailable(why),
     1 => Exhausted(why),
     2 => Missing(why),
@@ -315,27 +315,7 @@ wire_enum!(Failure, "blob failure" {
     4 => Raised(exception),
 });
 
-wire_struct!(Commit {
-    blob,
-    id,
-    changes,
-    size
-});
-wire_struct!(Change {
-    stripe,
-    expected,
-    entry
-});
-wire_struct!(View {
-    layout,
-    size,
-    stripes,
-    is_epoch_open,
-    draining
-});
-wire_struct!(Page {
-    stripes,
-    next,
-    epochs,
-    is_pinned
-});
+wire_struct!(Commit, 4, { blob, id, changes, size });
+wire_struct!(Change, 3, { stripe, expected, entry });
+wire_struct!(View, 5, { layout, size, stripes, is_epoch_open, draining });
+wire_struct!(Page, 4, { stripes, next, epochs, is_pinned });

@@ -215,30 +215,8 @@ impl Census {
     }
 }
 
-wire_struct!(Census {
-    layout,
-    blobs,
-    bytes,
-    rebuilt,
-    sweeps,
-    draining,
-    patterns
-});
-wire_struct!(Pattern {
-    holders,
-    damaged,
-    missing
-});
-
-impl Wire for Box<Census> {
-    const BYTES_MIN: usize = Census::BYTES_MIN;
-    fn write(&self, to: &mut Writer) {
-        Census::write(self, to);
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Census::read(from).map(Self::new)
-    }
-}
+wire_struct!(Census, 7, { layout, blobs, bytes, rebuilt, sweeps, draining, patterns });
+wire_struct!(Pattern, 3, { holders, damaged, missing });
 
 impl Wire for Patterns {
     const BYTES_MIN: usize = 1;

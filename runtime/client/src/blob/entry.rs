@@ -156,14 +156,9 @@ impl Name {
     }
 }
 
-wire_struct!(Id { epoch, count });
-wire_struct!(Name {
-    store,
-    key,
-    index,
-    id
-});
-wire_struct!(Stripe { key, entry, length });
+wire_struct!(Id, 2, { epoch, count });
+wire_struct!(Name, 4, { store, key, index, id });
+wire_struct!(Stripe, 3, { key, entry, length });
 
 impl Wire for StripeKey {
     const BYTES_MIN: usize = 2;

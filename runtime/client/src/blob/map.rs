@@ -245,7 +245,7 @@ impl Wire for Map {
     }
 }
 
-wire_enum!(Update, "update of a blob store" {
+wire_enum!(Update, 1, "update of a blob store" {
     0 => Counters(counters),
     1 => Blob(number, blob),
     2 => Stripe(key, entry),
@@ -253,16 +253,11 @@ wire_enum!(Update, "update of a blob store" {
     4 => Drain(host),
 });
 
-wire_enum!(Owner, "owner of a blob" {
+wire_enum!(Owner, 1, "owner of a blob" {
     0 => Name(name),
     1 => Epoch(epoch),
 });
 
-wire_struct!(Counters {
-    last_blob,
-    sweeps,
-    rebuilt,
-    rebuilding_until
-});
-wire_struct!(Blob { owner, size });
-wire_struct!(Epoch { until, is_pin });
+wire_struct!(Counters, 4, { last_blob, sweeps, rebuilt, rebuilding_until });
+wire_struct!(Blob, 2, { owner, size });
+wire_struct!(Epoch, 2, { until, is_pin });

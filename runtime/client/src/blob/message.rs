@@ -51,13 +51,13 @@ impl Request {
     }
 }
 
-wire_enum!(Request, "fragment request" {
+wire_enum!(Request, 1, "fragment request" {
     0 => Put { name, base, offset, delta },
     1 => Get { name, offset, length },
     2 => Free(names),
 });
 
-wire_enum!(Answer, "fragment answer" {
+wire_enum!(Answer, 1, "fragment answer" {
     0 => Durable,
     1 => Bytes(bytes),
     2 => Gone,

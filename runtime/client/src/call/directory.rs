@@ -5,6 +5,7 @@ mod tokens;
 
 use cmsl_base::identity::{HostId, PublicKey, ServerId, SignedConfiguration};
 use cmsl_base::wire::{Reader, Wire, WireError, Writer};
+use cmsl_base::{wire_enum, wire_struct};
 
 pub use cmsl_base::identity::{Reads, Replication};
 pub use keys::{Holder, ListedKey};
@@ -161,83 +162,6 @@ pub enum DirectoryCall {
 }
 
 impl DirectoryCall {
-    /// Encodes a call that changes the set of hosts or the authorized keys.
-    fn write_members(&self, to: &mut Writer) {
-        match self {
-            Self::Invite {
-                name,
-                replaces,
-                admission,
-            } => {
-                to.u8(3);
-                to.str(name);
-                replaces.write(to);
-                admission.write(to);
-            }
-            Self::Admit { name, key } => {
-                to.u8(9);
-                to.str(name);
-                key.write(to);
-            }
-            Self::RequireKeys => to.u8(10),
-            Self::Configure(signed) => {
-                to.u8(13);
-                signed.write(to);
-            }
-            Self::Join {
-                host,
-                folder,
-                address,
-                key,
-            } => {
-                to.u8(4);
-                host.write(to);
-                to.u64(*folder);
-                to.str(address);
-                key.write(to);
-            }
-            Self::Remove(name) => {
-                to.u8(5);
-                to.str(name);
-            }
-            Self::Left(host) => {
-                to.u8(6);
-                host.write(to);
-            }
-            Self::Keys => to.u8(15),
-            Self::AdmitReader(name, key) => {
-                to.u8(16);
-                to.str(name);
-                key.write(to);
-            }
-            Self::RotateClient(name, key) => {
-                to.u8(17);
-                to.str(name);
-                key.write(to);
-            }
-            Self::Rotate { old, next } => {
-                to.u8(18);
-                (*old, *next).write(to);
-            }
-            // `Wire::write`, which calls this function, encodes these variants itself.
-            Self::Create { .. }
-            | Self::Find { .. }
-            | Self::Delete(_)
-            | Self::Move { .. }
-            | Self::Moved { .. }
-            | Self::CancelMove(..)
-            | Self::MoveEnded { .. }
-            | Self::DiscardMoved
-            | Self::Regroup(..)
-            | Self::Place(..)
-            | Self::SetTolerance { .. }
-            | Self::AllowMoves(_)
-            | Self::Token(_)
-            | Self::Finalize(_)
-            | Self::Activate(_) => {}
-        }
-    }
-
     /// Whether ordinary programs may make this call. The others are for hosts and operators.
     #[must_use]
     pub const fn is_allowed_for_programs(&self) -> bool {
@@ -328,227 +252,48 @@ impl Wire for ServerSpec {
     }
 }
 
-impl Wire for Admission {
-    const BYTES_MIN: usize = 40;
-    fn write(&self, to: &mut Writer) {
-        to.raw(&self.digest);
-        to.u64(self.until);
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Ok(Self {
-            digest: from.array()?,
-            until: from.u64()?,
-        })
-    }
-}
+wire_struct!(Admission, 40, { digest, until });
 
-impl Wire for DirectoryCall {
-    const BYTES_MIN: usize = 1;
-    fn write(&self, to: &mut Writer) {
-        match self {
-            Self::Create {
-                spec,
-                patient,
-                owner,
-            } => {
-                to.u8(0);
-                spec.write(to);
-                to.bool(*patient);
-                to.option(*owner, |to, session| to.u128(session));
-            }
-            Self::Find { classes, name } => {
-                to.u8(1);
-                classes.write(to);
-                to.str(name);
-            }
-            Self::Delete(servers) => {
-                to.u8(2);
-                servers.write(to);
-            }
-            Self::Move {
-                server,
-                hosts,
-                instead_of,
-            } => {
-                to.u8(7);
-                server.write(to);
-                hosts.write(to);
-                instead_of.write(to);
-            }
-            Self::Moved { server, hosts } => {
-                to.u8(8);
-                server.write(to);
-                hosts.write(to);
-            }
-            Self::CancelMove(server, number) => (23_u8, (*server, *number)).write(to),
-            Self::MoveEnded {
-                server,
-                number,
-                hosts,
-            } => {
-                (24_u8, (*server, *number)).write(to);
-                hosts.write(to);
-            }
-            Self::DiscardMoved => to.u8(25),
-            Self::Regroup(server, proposal) => {
-                to.u8(11);
-                server.write(to);
-                to.bytes(proposal);
-            }
-            Self::Place(server, hosts) => {
-                to.u8(12);
-                server.write(to);
-                hosts.write(to);
-            }
-            Self::SetTolerance {
-                server,
-                tolerance,
-                replicas,
-            } => {
-                to.u8(14);
-                (*server, *tolerance).write(to);
-                replicas.write(to);
-            }
-            Self::AllowMoves(servers) => {
-                to.u8(22);
-                servers.write(to);
-            }
-            Self::Finalize(version) => (19_u8, *version).write(to),
-            Self::Activate(version) => (20_u8, *version).write(to),
-            Self::Token(call) => {
-                to.u8(21);
-                call.write(to);
-            }
-            members => members.write_members(to),
-        }
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        match from.u8()? {
-            0 => Ok(Self::Create {
-                spec: from.value()?,
-                patient: from.bool()?,
-                owner: from.option(Reader::u128)?,
-            }),
-            1 => Ok(Self::Find {
-                classes: from.value()?,
-                name: from.value()?,
-            }),
-            2 => Ok(Self::Delete(from.value()?)),
-            3 => Ok(Self::Invite {
-                name: from.value()?,
-                replaces: from.value()?,
-                admission: from.value()?,
-            }),
-            4 => Ok(Self::Join {
-                host: from.value()?,
-                folder: from.u64()?,
-                address: from.value()?,
-                key: from.value()?,
-            }),
-            5 => Ok(Self::Remove(from.value()?)),
-            6 => Ok(Self::Left(from.value()?)),
-            7 => Ok(Self::Move {
-                server: from.value()?,
-                hosts: from.value()?,
-                instead_of: from.value()?,
-            }),
-            8 => Ok(Self::Moved {
-                server: from.value()?,
-                hosts: from.value()?,
-            }),
-            9 => Ok(Self::Admit {
-                name: from.value()?,
-                key: from.value()?,
-            }),
-            10 => Ok(Self::RequireKeys),
-            13 => Ok(Self::Configure(from.value()?)),
-            11 => Ok(Self::Regroup(from.value()?, from.bytes()?.to_vec())),
-            12 => Ok(Self::Place(from.value()?, from.value()?)),
-            14 => Ok(Self::SetTolerance {
-                server: from.value()?,
-                tolerance: from.u32()?,
-                replicas: from.value()?,
-            }),
-            15 => Ok(Self::Keys),
-            16 => Ok(Self::AdmitReader(from.value()?, from.value()?)),
-            17 => Ok(Self::RotateClient(from.value()?, from.value()?)),
-            18 => Ok(Self::Rotate {
-                old: from.value()?,
-                next: from.value()?,
-            }),
-            19 => Ok(Self::Finalize(from.u16()?)),
-            20 => Ok(Self::Activate(from.u16()?)),
-            21 => Ok(Self::Token(from.value()?)),
-            22 => Ok(Self::AllowMoves(from.value()?)),
-            23 => Ok(Self::CancelMove(from.value()?, from.value()?)),
-            24 => Ok(Self::MoveEnded {
-                server: from.value()?,
-                number: from.value()?,
-                hosts: from.value()?,
-            }),
-            25 => Ok(Self::DiscardMoved),
-            _ => Err(WireError::BadTag("directory call")),
-        }
-    }
-}
+wire_enum!(DirectoryCall, 1, "directory call" {
+    0 => Create { spec, patient, owner },
+    1 => Find { classes, name },
+    2 => Delete(servers),
+    3 => Invite { name, replaces, admission },
+    4 => Join { host, folder, address, key },
+    5 => Remove(name),
+    6 => Left(host),
+    7 => Move { server, hosts, instead_of },
+    8 => Moved { server, hosts },
+    9 => Admit { name, key },
+    10 => RequireKeys,
+    13 => Configure(signed),
+    11 => Regroup(server, proposal),
+    12 => Place(server, hosts),
+    14 => SetTolerance { server, tolerance, replicas },
+    15 => Keys,
+    16 => AdmitReader(name, key),
+    17 => RotateClient(name, key),
+    18 => Rotate { old, next },
+    19 => Finalize(version),
+    20 => Activate(version),
+    21 => Token(call),
+    22 => AllowMoves(servers),
+    23 => CancelMove(server, number),
+    24 => MoveEnded { server, number, hosts },
+    25 => DiscardMoved,
+});
 
-impl Wire for DirectoryReply {
-    const BYTES_MIN: usize = 1;
-    fn write(&self, to: &mut Writer) {
-        match self {
-            Self::Created(servers) => {
-                to.u8(0);
-                servers.write(to);
-            }
-            Self::Found(server) => {
-                to.u8(1);
-                server.write(to);
-            }
-            Self::Deleted => to.u8(2),
-            Self::Exhausted(why) => {
-                to.u8(3);
-                to.str(why);
-            }
-            Self::Invalid(why) => {
-                to.u8(4);
-                to.str(why);
-            }
-            Self::Wait => to.u8(5),
-            Self::Invited(host) => {
-                to.u8(6);
-                host.write(to);
-            }
-            Self::Done => to.u8(7),
-            Self::Movable(servers) => {
-                to.u8(11);
-                servers.write(to);
-            }
-            Self::Replicas(count) => (8_u8, *count).write(to),
-            Self::Keys(keys) => {
-                to.u8(9);
-                keys.write(to);
-            }
-            Self::Tokens(tokens) => {
-                to.u8(10);
-                tokens.write(to);
-            }
-        }
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        match from.u8()? {
-            0 => Ok(Self::Created(from.value()?)),
-            1 => Ok(Self::Found(from.value()?)),
-            2 => Ok(Self::Deleted),
-            3 => Ok(Self::Exhausted(from.value()?)),
-            4 => Ok(Self::Invalid(from.value()?)),
-            5 => Ok(Self::Wait),
-            6 => Ok(Self::Invited(from.value()?)),
-            7 => Ok(Self::Done),
-            8 => Ok(Self::Replicas(from.u16()?)),
-            9 => Ok(Self::Keys(from.value()?)),
-            10 => Ok(Self::Tokens(from.value()?)),
-            11 => Ok(Self::Movable(from.value()?)),
-            _ => Err(WireError::BadTag("directory reply")),
-        }
-    }
-}
+wire_enum!(DirectoryReply, 1, "directory reply" {
+    0 => Created(servers),
+    1 => Found(server),
+    2 => Deleted,
+    3 => Exhausted(why),
+    4 => Invalid(why),
+    5 => Wait,
+    6 => Invited(host),
+    7 => Done,
+    8 => Replicas(count),
+    9 => Keys(keys),
+    10 => Tokens(tokens),
+    11 => Movable(servers),
+});

@@ -54,7 +54,7 @@ enum Recorded {
     Failed(Failure),
 }
 
-wire_enum!(Recorded, "recorded blob operation" {
+wire_enum!(Recorded, 1, "recorded blob operation" {
     0 => Value(bytes),
     1 => Failed(failure),
 });

@@ -2,7 +2,8 @@
 
 use cmsl_base::clock::Time;
 use cmsl_base::identity::HostId;
-use cmsl_base::wire::{Reader, Wire, WireError, Writer};
+use cmsl_base::wire::Wire;
+use cmsl_base::wire_struct;
 use cmsl_protocol::CommitPoint;
 
 /// The latest state and time that a client has seen of a server. No replica answers the client from
@@ -27,34 +28,8 @@ pub struct Receipt {
     pub rejected_time: Option<Time>,
 }
 
-impl Wire for Bookmark {
-    const BYTES_MIN: usize = CommitPoint::BYTES_MIN + 1;
-    fn write(&self, to: &mut Writer) {
-        self.commit.write(to);
-        self.time.write(to);
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Ok(Self {
-            commit: from.value()?,
-            time: from.value()?,
-        })
-    }
-}
+wire_struct!(Bookmark, CommitPoint::BYTES_MIN + 1, { commit, time });
 
-impl Wire for Receipt {
-    const BYTES_MIN: usize = Bookmark::BYTES_MIN + 3;
-    fn write(&self, to: &mut Writer) {
-        self.bookmark.write(to);
-        self.hosts.write(to);
-        self.rejected_commit.write(to);
-        self.rejected_time.write(to);
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Ok(Self {
-            bookmark: from.value()?,
-            hosts: from.value()?,
-            rejected_commit: from.value()?,
-            rejected_time: from.value()?,
-        })
-    }
-}
+wire_struct!(Receipt, Bookmark::BYTES_MIN + 3, {
+    bookmark, hosts, rejected_commit, rejected_time,
+});

@@ -2,7 +2,7 @@
 
 use cmsl_base::clock::Time;
 use cmsl_base::identity::HostId;
-use cmsl_base::wire::{Reader, Wire, WireError, Writer};
+use cmsl_base::wire_struct;
 
 /// A host's clocks. Offsets are from its monotonic time, in nanoseconds.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,22 +20,4 @@ pub struct ClockReport {
     pub echoes: Vec<((HostId, u64), i64)>,
 }
 
-impl Wire for ClockReport {
-    const BYTES_MIN: usize = 26;
-    fn write(&self, to: &mut Writer) {
-        to.i64(self.sent.nanos());
-        to.i64(self.system);
-        to.i64(self.cluster);
-        self.is_settled.write(to);
-        self.echoes.write(to);
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Ok(Self {
-            sent: Time::from_nanos(from.i64()?),
-            system: from.i64()?,
-            cluster: from.i64()?,
-            is_settled: from.value()?,
-            echoes: from.value()?,
-        })
-    }
-}
+wire_struct!(ClockReport, 26, { sent, system, cluster, is_settled, echoes });

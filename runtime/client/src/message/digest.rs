@@ -1,7 +1,7 @@
 //! State digests, which replicas exchange to detect divergence.
 
 use cmsl_base::identity::ServerId;
-use cmsl_base::wire::{Reader, Wire, WireError, Writer};
+use cmsl_base::wire_struct;
 
 /// The digest of a state. It is equal on replicas that have committed the same commands with the
 /// same program.
@@ -39,39 +39,9 @@ pub struct StateMark {
     pub digest: Digest,
 }
 
-impl Wire for Digest {
-    const BYTES_MIN: usize = 41;
-    fn write(&self, to: &mut Writer) {
-        to.raw(&self.hash);
-        to.u64(self.bytes);
-        self.parts.write(to);
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Ok(Self {
-            hash: from.array()?,
-            bytes: from.u64()?,
-            parts: from.value()?,
-        })
-    }
-}
+wire_struct!(Digest, 41, { hash, bytes, parts });
 
-impl Wire for StateMark {
-    const BYTES_MIN: usize = 58;
-    fn write(&self, to: &mut Writer) {
-        self.server.write(to);
-        to.u64(self.committed);
-        to.str(&self.program);
-        self.digest.write(to);
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Ok(Self {
-            server: from.value()?,
-            committed: from.u64()?,
-            program: from.value()?,
-            digest: from.value()?,
-        })
-    }
-}
+wire_struct!(StateMark, 58, { server, committed, program, digest });
 
 #[cfg(test)]
 mod tests {

@@ -2,7 +2,7 @@
 //! state may be too large for one message, so the client requests it in consecutive byte ranges,
 //! called *pieces*.
 
-use cmsl_base::wire::{Reader, Wire, WireError, Writer};
+use cmsl_base::wire_struct;
 
 /// A piece of the committed state of one replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,42 +33,6 @@ pub struct BackupPiece {
     pub piece: Vec<u8>,
 }
 
-impl Wire for BackupPiece {
-    const BYTES_MIN: usize = 25;
-    fn write(&self, to: &mut Writer) {
-        to.u64(self.number);
-        to.u64(self.total);
-        to.u64(self.offset);
-        to.bytes(&self.piece);
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Ok(Self {
-            number: from.u64()?,
-            total: from.u64()?,
-            offset: from.u64()?,
-            piece: from.bytes()?.to_vec(),
-        })
-    }
-}
+wire_struct!(BackupPiece, 25, { number, total, offset, piece });
 
-impl Wire for StatePiece {
-    const BYTES_MIN: usize = 58;
-    fn write(&self, to: &mut Writer) {
-        to.str(&self.class);
-        to.u64(self.committed);
-        to.raw(&self.hash);
-        to.u64(self.total);
-        to.u64(self.offset);
-        to.bytes(&self.piece);
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Ok(Self {
-            class: from.str()?.to_owned(),
-            committed: from.u64()?,
-            hash: from.array()?,
-            total: from.u64()?,
-            offset: from.u64()?,
-            piece: from.bytes()?.to_vec(),
-        })
-    }
-}
+wire_struct!(StatePiece, 58, { class, committed, hash, total, offset, piece });

@@ -4,6 +4,7 @@ use super::{ClusterStatus, size_text};
 use cmsl_base::identity::{HostId, ServerId};
 use cmsl_base::json::Json;
 use cmsl_base::wire::{Reader, Wire, WireError, Writer};
+use cmsl_base::wire_struct;
 use std::fmt;
 
 /// The first cluster version whose hosts and clients can read reports about memory.
@@ -176,16 +177,4 @@ impl Wire for MemorySpace {
     }
 }
 
-impl Wire for MemoryStatus {
-    const BYTES_MIN: usize = 2;
-    fn write(&self, to: &mut Writer) {
-        self.space.write(to);
-        self.state_bytes.write(to);
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Ok(Self {
-            space: from.value()?,
-            state_bytes: from.value()?,
-        })
-    }
-}
+wire_struct!(MemoryStatus, 2, { space, state_bytes });

@@ -3,7 +3,7 @@
 use super::{Availability, ClusterStatus, HostStatus, ServerView, size_text};
 use cmsl_base::identity::{HostId, ServerId};
 use cmsl_base::json::Json;
-use cmsl_base::wire::{Reader, Wire, WireError, Writer};
+use cmsl_base::{wire_enum, wire_struct};
 use std::fmt::Write as _;
 
 /// The content and the redundancy of a blob store.
@@ -148,49 +148,13 @@ impl StoreStatus {
     }
 }
 
-impl Wire for StoreReport {
-    const BYTES_MIN: usize = 10;
-    fn write(&self, to: &mut Writer) {
-        to.value(&self.server);
-        to.option(self.status.as_ref(), |to, it| {
-            for number in [it.data_fragments, it.check_fragments, it.survives] {
-                to.u32(number);
-            }
-            for number in [
-                it.blobs,
-                it.bytes,
-                it.unreadable_stripes,
-                it.pending_fragments,
-                it.rebuilt_fragments,
-            ] {
-                to.u64(number);
-            }
-            to.value(&it.holders);
-        });
-        to.u8(self.care as u8);
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Ok(Self {
-            server: from.value()?,
-            status: from.option(|from| {
-                Ok(StoreStatus {
-                    data_fragments: from.u32()?,
-                    check_fragments: from.u32()?,
-                    survives: from.u32()?,
-                    blobs: from.u64()?,
-                    bytes: from.u64()?,
-                    unreadable_stripes: from.u64()?,
-                    pending_fragments: from.u64()?,
-                    rebuilt_fragments: from.u64()?,
-                    holders: from.value()?,
-                })
-            })?,
-            care: match from.u8()? {
-                0 => Care::Checking,
-                1 => Care::Rebuilding,
-                2 => Care::Done,
-                _ => return Err(WireError::BadTag("care of a blob store")),
-            },
-        })
-    }
-}
+wire_struct!(StoreReport, 10, { server, status, care });
+wire_struct!(StoreStatus, 53, {
+    data_fragments, check_fragments, survives, blobs, bytes, unreadable_stripes, pending_fragments,
+    rebuilt_fragments, holders,
+});
+wire_enum!(Care, 1, "care of a blob store" {
+    0 => Checking,
+    1 => Rebuilding,
+    2 => Done,
+});

@@ -6,15 +6,7 @@ use super::{
 };
 use cmsl_base::identity::{Reads, Replication, RequestId};
 use cmsl_base::wire::{Reader, Wire, WireError, Writer};
-use std::time::Duration;
-
-fn write_duration(duration: Duration, to: &mut Writer) {
-    to.u64(u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX));
-}
-
-fn read_duration(from: &mut Reader<'_>) -> Result<Duration, WireError> {
-    from.u64().map(Duration::from_nanos)
-}
+use cmsl_base::wire_struct;
 
 impl Wire for Running {
     const BYTES_MIN: usize = 34;
@@ -22,7 +14,7 @@ impl Wire for Running {
         to.str(&self.method);
         to.u128(self.request.session);
         to.u64(self.request.sequence);
-        write_duration(self.age, to);
+        self.age.write(to);
         self.calls.write(to);
     }
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
@@ -32,93 +24,21 @@ impl Wire for Running {
                 session: from.u128()?,
                 sequence: from.u64()?,
             },
-            age: read_duration(from)?,
+            age: from.value()?,
             calls: from.value()?,
         })
     }
 }
 
-impl Wire for MainStatus {
-    const BYTES_MIN: usize = 9;
-    fn write(&self, to: &mut Writer) {
-        to.option(self.running, |to, time| write_duration(time, to));
-        to.u64(self.exits);
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Ok(Self {
-            running: from.option(read_duration)?,
-            exits: from.u64()?,
-        })
-    }
-}
+wire_struct!(MainStatus, 9, { running, exits });
 
-impl Wire for Versions {
-    const BYTES_MIN: usize = 7;
-    fn write(&self, to: &mut Writer) {
-        for version in [self.supported, self.stored, self.active] {
-            to.u16(version);
-        }
-        to.bool(self.may_finalize);
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Ok(Self {
-            supported: from.u16()?,
-            stored: from.u16()?,
-            active: from.u16()?,
-            may_finalize: from.bool()?,
-        })
-    }
-}
+wire_struct!(Versions, 7, { supported, stored, active, may_finalize });
 
-impl Wire for Unreadable {
-    const BYTES_MIN: usize = 10;
-    fn write(&self, to: &mut Writer) {
-        to.str(&self.reason);
-        self.surplus.write(to);
-        to.u64(self.stored);
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Ok(Self {
-            reason: from.value()?,
-            surplus: from.value()?,
-            stored: from.u64()?,
-        })
-    }
-}
+wire_struct!(Unreadable, 10, { reason, surplus, stored });
 
-impl Wire for WriteTimes {
-    const BYTES_MIN: usize = 24;
-    fn write(&self, to: &mut Writer) {
-        for duration in [self.usual, self.slowest, self.waiting] {
-            write_duration(duration, to);
-        }
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Ok(Self {
-            usual: read_duration(from)?,
-            slowest: read_duration(from)?,
-            waiting: read_duration(from)?,
-        })
-    }
-}
+wire_struct!(WriteTimes, 24, { usual, slowest, waiting });
 
-impl Wire for DiskSpace {
-    const BYTES_MIN: usize = 25;
-    fn write(&self, to: &mut Writer) {
-        to.u64(self.free_bytes);
-        to.u64(self.total_bytes);
-        to.u64(self.reserve_bytes);
-        to.bool(self.is_full);
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Ok(Self {
-            free_bytes: from.u64()?,
-            total_bytes: from.u64()?,
-            reserve_bytes: from.u64()?,
-            is_full: from.bool()?,
-        })
-    }
-}
+wire_struct!(DiskSpace, 25, { free_bytes, total_bytes, reserve_bytes, is_full });
 
 impl Wire for ReplicaStatus {
     const BYTES_MIN: usize = 55;
@@ -230,7 +150,7 @@ impl Wire for HostStatus {
         to.str(&self.version);
         self.writes.write(to);
         to.i64(self.clock.difference);
-        write_duration(self.clock.skew, to);
+        self.clock.skew.write(to);
         self.clock.is_synchronised.write(to);
         self.disk.write(to);
         self.hosts.write(to);
@@ -257,7 +177,7 @@ impl Wire for HostStatus {
             writes: from.value()?,
             clock: super::ClockStatus {
                 difference: from.i64()?,
-                skew: read_duration(from)?,
+                skew: from.value()?,
                 is_synchronised: from.value()?,
             },
             disk: from.value()?,

@@ -10,6 +10,7 @@ use super::Access;
 use super::Closed;
 use cmsl_base::identity::{Secret, VERSION_MAX, VERSION_MIN};
 use cmsl_base::wire::{self, Frame, Reader, Wire, WireError, Writer};
+use cmsl_base::wire_enum;
 #[cfg(feature = "host")]
 use std::sync::atomic::{AtomicU16, Ordering};
 #[cfg(feature = "host")]
@@ -126,26 +127,12 @@ impl From<Identity> for Introduction {
     }
 }
 
-impl Wire for Role {
-    const BYTES_MIN: usize = 1;
-    fn write(&self, to: &mut Writer) {
-        to.u8(match self {
-            Self::Kernel => 1,
-            Self::Client => 2,
-            Self::Status => 3,
-            Self::Data => 4,
-        });
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        match from.u8()? {
-            1 => Ok(Self::Kernel),
-            2 => Ok(Self::Client),
-            3 => Ok(Self::Status),
-            4 => Ok(Self::Data),
-            _ => Err(WireError::BadTag("role")),
-        }
-    }
-}
+wire_enum!(Role, 1, "role" {
+    1 => Kernel,
+    2 => Client,
+    3 => Status,
+    4 => Data,
+});
 
 impl Wire for Identity {
     const BYTES_MIN: usize = 27;

@@ -4,7 +4,8 @@
 use super::{Stamp, State};
 use crate::Request;
 use cmsl_base::clock::Time;
-use cmsl_base::wire::{Reader, Wire, WireError, Writer};
+use cmsl_base::wire::Wire;
+use cmsl_base::{wire_enum, wire_struct};
 
 /// The priority of a round. No two rounds have the same.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
@@ -61,61 +62,18 @@ pub enum Answer {
     Unavailable,
 }
 
-fields!(Rank, 24, { number, client });
-fields!(Holdings, 90, { committed, proposed, proposer });
+wire_struct!(Rank, 24, { number, client });
+wire_struct!(Holdings, 90, { committed, proposed, proposer });
 
-impl Wire for Question {
-    const BYTES_MIN: usize = 33;
+wire_enum!(Question, 33, "backoff question" {
+    0 => Get(epoch, rank),
+    1 => Propose(term, rank, state),
+    2 => Commit(term, rank, state),
+});
 
-    fn write(&self, to: &mut Writer) {
-        match self {
-            Self::Get(epoch, rank) => tagged!(to, 0, epoch, rank),
-            Self::Propose(term, rank, state) => tagged!(to, 1, term, rank, state),
-            Self::Commit(term, rank, state) => tagged!(to, 2, term, rank, state),
-        }
-    }
-
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Ok(match from.u8()? {
-            0 => Self::Get(from.value()?, from.value()?),
-            1 => Self::Propose(from.value()?, from.value()?, from.value()?),
-            2 => Self::Commit(from.value()?, from.value()?, from.value()?),
-            _ => return Err(WireError::BadTag("backoff question")),
-        })
-    }
-}
-
-impl Wire for Answer {
-    const BYTES_MIN: usize = 1;
-
-    fn write(&self, to: &mut Writer) {
-        match self {
-            Self::Got {
-                term,
-                holdings,
-                states,
-                pending,
-                time,
-            } => tagged!(to, 0, term, holdings, states, pending, time),
-            Self::Accepted => to.u8(1),
-            Self::Outranked(rank) => tagged!(to, 2, rank),
-            Self::Unavailable => to.u8(3),
-        }
-    }
-
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Ok(match from.u8()? {
-            0 => Self::Got {
-                term: from.value()?,
-                holdings: from.value()?,
-                states: from.value()?,
-                pending: from.value()?,
-                time: from.value()?,
-            },
-            1 => Self::Accepted,
-            2 => Self::Outranked(from.value()?),
-            3 => Self::Unavailable,
-            _ => return Err(WireError::BadTag("backoff answer")),
-        })
-    }
-}
+wire_enum!(Answer, 1, "backoff answer" {
+    0 => Got { term, holdings, states, pending, time },
+    1 => Accepted,
+    2 => Outranked(rank),
+    3 => Unavailable,
+});

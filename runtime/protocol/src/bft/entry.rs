@@ -3,6 +3,8 @@
 //! Every item carries a proof that a client or enough hosts asked for it. A leader can therefore
 //! choose the order of the items, but cannot invent one.
 
+use cmsl_base::tagged;
+use cmsl_base::{wire_enum, wire_struct};
 use std::fmt;
 use std::sync::Arc;
 
@@ -182,22 +184,12 @@ impl std::ops::Deref for Entry {
     }
 }
 
-fields!(Position, 33, { index, hash });
-fields!(Witness, 74, { replica_id, acknowledged, signature });
-fields!(Item, 3, { content, proof });
-fields!(Body, 43, { parent, time, items, next });
+wire_struct!(Position, 33, { index, hash });
+wire_struct!(Witness, 74, { replica_id, acknowledged, signature });
+wire_struct!(Item, 3, { content, proof });
+wire_struct!(Body, 43, { parent, time, items, next });
 
-impl Wire for Hash {
-    const BYTES_MIN: usize = 32;
-
-    fn write(&self, to: &mut Writer) {
-        to.raw(&self.0);
-    }
-
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        from.array().map(Self)
-    }
-}
+wire_struct!(Hash, 32, { 0 });
 
 impl Wire for Entry {
     const BYTES_MIN: usize = Body::BYTES_MIN;
@@ -251,23 +243,8 @@ impl Wire for Content {
     }
 }
 
-impl Wire for Proof {
-    const BYTES_MIN: usize = 1;
-
-    fn write(&self, to: &mut Writer) {
-        match self {
-            Self::Constructor => to.u8(0),
-            Self::Client(endorsement) => tagged!(to, 1, endorsement),
-            Self::Hosts(witnesses) => tagged!(to, 2, witnesses),
-        }
-    }
-
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Ok(match from.u8()? {
-            0 => Self::Constructor,
-            1 => Self::Client(from.value()?),
-            2 => Self::Hosts(from.value()?),
-            _ => return Err(WireError::BadTag("proof")),
-        })
-    }
-}
+wire_enum!(Proof, 1, "proof" {
+    0 => Constructor,
+    1 => Client(endorsement),
+    2 => Hosts(witnesses),
+});

@@ -9,6 +9,7 @@ use crate::backoff::State;
 use crate::{Bytes, LogIndex, ReplicaId, Request};
 use cmsl_base::identity::Signature;
 use cmsl_base::wire::{Reader, Wire, WireError, Writer};
+use cmsl_base::{wire_enum, wire_struct};
 
 /// The number of a view. Each view of an epoch has one leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
@@ -175,14 +176,14 @@ impl Manifest {
     }
 }
 
-fields!(Rank, 34, { view, position });
-fields!(Certificate, 35, { rank, votes });
-fields!(ViewChange, 67, { replica_id, high, signature });
-fields!(Summary, 33, { index, digest });
-fields!(Checkpoint, 34, { summary, signatures });
-fields!(Manifest, 9, { bytes, pieces });
-fields!(Mark, 5, { index, results });
-fields!(Progress, 44, {
+wire_struct!(Rank, 34, { view, position });
+wire_struct!(Certificate, 35, { rank, votes });
+wire_struct!(ViewChange, 67, { replica_id, high, signature });
+wire_struct!(Summary, 33, { index, digest });
+wire_struct!(Checkpoint, 34, { summary, signatures });
+wire_struct!(Manifest, 9, { bytes, pieces });
+wire_struct!(Mark, 5, { index, results });
+wire_struct!(Progress, 44, {
     view, wish, locked, committed, executed, certified, abdicates, is_periodic
 });
 
@@ -199,77 +200,30 @@ impl Wire for View {
     }
 }
 
-impl Wire for Proposal {
-    const BYTES_MIN: usize = 37;
+wire_enum!(Proposal, 37, "proposal" {
+    0 => First(changes, entry),
+    1 => Again(changes, certificate),
+    2 => Next(certificate, entry),
+});
 
-    fn write(&self, to: &mut Writer) {
-        match self {
-            Self::First(changes, entry) => tagged!(to, 0, changes, entry),
-            Self::Again(changes, certificate) => tagged!(to, 1, changes, certificate),
-            Self::Next(certificate, entry) => tagged!(to, 2, certificate, entry),
-        }
-    }
+// Tags start at 0xa0, a range that the other protocols do not use.
+wire_struct!(Message, 2, { payload, epoch as varint });
 
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Ok(match from.u8()? {
-            0 => Self::First(from.value()?, from.value()?),
-            1 => Self::Again(from.value()?, from.value()?),
-            2 => Self::Next(from.value()?, from.value()?),
-            _ => return Err(WireError::BadTag("proposal")),
-        })
-    }
-}
-
-/// Tags start at 0xa0, a range that the other protocols do not use.
-impl Wire for Message {
-    const BYTES_MIN: usize = 2;
-
-    fn write(&self, to: &mut Writer) {
-        match &self.payload {
-            Payload::Progress(progress) => tagged!(to, 0xa0, progress),
-            Payload::Propose(view, proposal) => tagged!(to, 0xa1, view, proposal),
-            Payload::Vote(rank, signature) => tagged!(to, 0xa2, rank, signature),
-            Payload::Certificate(certificate) => tagged!(to, 0xa3, certificate),
-            Payload::ViewChange(view, high, signature) => tagged!(to, 0xa4, view, high, signature),
-            Payload::Forward(items) => tagged!(to, 0xa5, items),
-            Payload::Own(request, signature) => tagged!(to, 0xbf, request, signature),
-            Payload::Statements(statements) => tagged!(to, 0xa6, statements),
-            Payload::WantEntries(last, after) => tagged!(to, 0xa7, last, after),
-            Payload::Entries(entries) => tagged!(to, 0xa8, entries),
-            Payload::Checkpoint(checkpoint) => tagged!(to, 0xa9, checkpoint),
-            Payload::WantManifest => to.u8(0xaa),
-            Payload::Manifest(checkpoint, manifest) => tagged!(to, 0xab, checkpoint, manifest),
-            Payload::WantPiece(index, number) => tagged!(to, 0xac, index, number),
-            Payload::Holdings(term, report, states) => tagged!(to, 0xae, term, report, states),
-            Payload::Piece(bytes) => {
-                to.u8(0xad);
-                to.bytes(bytes);
-            }
-        }
-        to.varint(self.epoch);
-    }
-
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        let payload = match from.u8()? {
-            0xa0 => Payload::Progress(from.value()?),
-            0xa1 => Payload::Propose(from.value()?, from.value()?),
-            0xa2 => Payload::Vote(from.value()?, from.value()?),
-            0xa3 => Payload::Certificate(from.value()?),
-            0xa4 => Payload::ViewChange(from.value()?, from.value()?, from.value()?),
-            0xa5 => Payload::Forward(from.value()?),
-            0xbf => Payload::Own(from.value()?, from.value()?),
-            0xa6 => Payload::Statements(from.value()?),
-            0xa7 => Payload::WantEntries(from.value()?, from.value()?),
-            0xa8 => Payload::Entries(from.value()?),
-            0xa9 => Payload::Checkpoint(from.value()?),
-            0xaa => Payload::WantManifest,
-            0xab => Payload::Manifest(from.value()?, from.value()?),
-            0xac => Payload::WantPiece(from.value()?, from.value()?),
-            0xad => Payload::Piece(from.bytes()?.into()),
-            0xae => Payload::Holdings(from.value()?, from.value()?, from.value()?),
-            _ => return Err(WireError::BadTag("bft message")),
-        };
-        let epoch = from.varint()?;
-        Ok(Self { epoch, payload })
-    }
-}
+wire_enum!(Payload, 1, "bft message" {
+    0xa0 => Progress(progress),
+    0xa1 => Propose(view, proposal),
+    0xa2 => Vote(rank, signature),
+    0xa3 => Certificate(certificate),
+    0xa4 => ViewChange(view, high, signature),
+    0xa5 => Forward(items),
+    0xbf => Own(request, signature),
+    0xa6 => Statements(statements),
+    0xa7 => WantEntries(last, after),
+    0xa8 => Entries(entries),
+    0xa9 => Checkpoint(checkpoint),
+    0xaa => WantManifest,
+    0xab => Manifest(checkpoint, manifest),
+    0xac => WantPiece(index, number),
+    0xad => Piece(bytes),
+    0xae => Holdings(term, report, states),
+});

@@ -1,5 +1,6 @@
 //! The texts that replicas sign, and the verification of their signatures.
 
+use cmsl_base::tagged;
 use std::cell::Cell;
 use std::collections::BTreeSet;
 

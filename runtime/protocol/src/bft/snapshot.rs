@@ -4,6 +4,7 @@
 //! service. It is cut into pieces, whose hashes form the manifest that the replicas sign. On disk
 //! and in a backup, the checkpoint certificate precedes the body.
 
+use cmsl_base::wire_struct;
 use std::sync::Arc;
 
 use super::Config;
@@ -39,7 +40,7 @@ pub(super) struct Executed {
     pub term: Option<Term>,
 }
 
-fields!(Executed, 100, {
+wire_struct!(Executed, 100, {
     position, time, configuration, results, is_constructed, sessions, journal, term
 });
 

@@ -11,7 +11,8 @@ use super::message::{Certificate, View};
 use super::snapshot::Encoded;
 use crate::backoff::Acceptor;
 use crate::{Damaged, Output, Recovered};
-use cmsl_base::wire::{Part, Reader, Wire, WireError, Writer};
+use cmsl_base::wire::{Part, Wire, WireError};
+use cmsl_base::{wire_enum, wire_struct};
 
 /// The promises of a replica, which it must remember across restarts.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -28,7 +29,7 @@ pub struct Voting {
     pub suspended: Option<Attempt>,
 }
 
-fields!(Voting, 12, { epoch, view, voted, high, suspended });
+wire_struct!(Voting, 12, { epoch, view, voted, high, suspended });
 
 /// A record in the log of a replica.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -182,25 +183,9 @@ impl Bft {
     }
 }
 
-impl Wire for Record {
-    const BYTES_MIN: usize = 12;
-
-    fn write(&self, to: &mut Writer) {
-        match self {
-            Self::Entry(entry) => tagged!(to, 0xa0, entry),
-            Self::Voting(voting) => tagged!(to, 0xa1, voting),
-            Self::Committed(position) => tagged!(to, 0xa2, position),
-            Self::Acceptor(acceptor) => tagged!(to, 0xa3, acceptor),
-        }
-    }
-
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Ok(match from.u8()? {
-            0xa0 => Self::Entry(from.value()?),
-            0xa1 => Self::Voting(from.value()?),
-            0xa2 => Self::Committed(from.value()?),
-            0xa3 => Self::Acceptor(from.value()?),
-            _ => return Err(WireError::BadTag("bft record")),
-        })
-    }
-}
+wire_enum!(Record, 12, "bft record" {
+    0xa0 => Entry(entry),
+    0xa1 => Voting(voting),
+    0xa2 => Committed(position),
+    0xa3 => Acceptor(acceptor),
+});

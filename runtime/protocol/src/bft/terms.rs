@@ -6,6 +6,7 @@
 //! that includes every answered call. That state becomes version 0 of the next term, and is
 //! checkpointed. The epoch may end only after a final `Seal`, whose next term stays closed until then.
 
+use cmsl_base::wire_struct;
 use std::sync::Arc;
 
 use super::entry::{Content, Hash, Item, Proof};
@@ -56,9 +57,9 @@ pub struct Handover {
     pub state: Option<State>,
 }
 
-fields!(Term, 18, { number, earlier_rounds, is_sealed, is_final });
-fields!(Report, 156, { replica_id, holdings, signature });
-fields!(Handover, 10, { term, reports, state });
+wire_struct!(Term, 18, { number, earlier_rounds, is_sealed, is_final });
+wire_struct!(Report, 156, { replica_id, holdings, signature });
+wire_struct!(Handover, 10, { term, reports, state });
 
 impl Term {
     /// Whether clients may run rounds.

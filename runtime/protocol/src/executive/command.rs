@@ -3,6 +3,7 @@
 //! A command is created once, by the leader that executed its requests, and never changes. A leader
 //! that proposes it again keeps its id, which contains the ballot of its *first* proposal.
 
+use cmsl_base::wire_struct;
 use std::fmt;
 use std::sync::Arc;
 
@@ -331,21 +332,7 @@ pub struct Vote {
     pub command: Arc<Command>,
 }
 
-impl Wire for Vote {
-    const BYTES_MIN: usize = Ballot::BYTES_MIN + Command::BYTES_MIN;
-
-    fn write(&self, to: &mut Writer) {
-        self.ballot.write(to);
-        self.command.write(to);
-    }
-
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Ok(Vote {
-            ballot: Ballot::read(from)?,
-            command: Arc::new(Command::read(from)?),
-        })
-    }
-}
+wire_struct!(Vote, Ballot::BYTES_MIN + Command::BYTES_MIN, { ballot, command });
 
 #[cfg(test)]
 mod tests {

@@ -20,6 +20,7 @@
 #[cfg(test)]
 mod tests;
 
+use cmsl_base::wire_struct;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Executive;
@@ -78,23 +79,9 @@ impl Answered {
     }
 }
 
-impl Wire for PeerState {
-    const BYTES_MIN: usize = Ballot::BYTES_MIN + 1 + Frontier::BYTES_MIN;
-
-    fn write(&self, to: &mut Writer) {
-        self.promised.write(to);
-        to.sequence(&self.votes, |to, vote| vote.write(to));
-        self.frontier.write(to);
-    }
-
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Ok(Self {
-            promised: Ballot::read(from)?,
-            votes: from.sequence(Vote::BYTES_MIN, Vote::read)?,
-            frontier: Frontier::read(from)?,
-        })
-    }
-}
+wire_struct!(PeerState, Ballot::BYTES_MIN + 1 + Frontier::BYTES_MIN, {
+    promised, votes, frontier,
+});
 
 impl Wire for Answered {
     const BYTES_MIN: usize = Ballot::BYTES_MIN + 1;

@@ -1,5 +1,6 @@
 //! Signed requests, and the keys that may sign them. Only a Byzantine cluster has these.
 
+use cmsl_base::wire_struct;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,7 +24,7 @@ pub struct Endorsement {
     pub signature: Signature,
 }
 
-fields!(Endorsement, 96, { key, signature });
+wire_struct!(Endorsement, 96, { key, signature });
 
 impl Endorsement {
     /// Signs a request to a server of a cluster.

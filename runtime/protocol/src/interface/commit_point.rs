@@ -2,6 +2,7 @@
 
 use super::LogIndex;
 use cmsl_base::random::Random;
+use cmsl_base::wire_struct;
 
 /// A committed command, as a client reports it with a
 /// [local read](super::Input::LocalRead).
@@ -22,4 +23,4 @@ impl CommitPoint {
     }
 }
 
-fields!(CommitPoint, 2, { log_index, fingerprint });
+wire_struct!(CommitPoint, 2, { log_index, fingerprint });

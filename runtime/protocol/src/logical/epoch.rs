@@ -10,6 +10,7 @@
 //! *history*, the log of this protocol. A replica *holds* a batch once it has stored it, and holds
 //! an epoch if it has that epoch's cut and every batch that it acknowledged in the epoch.
 
+use cmsl_base::wire_struct;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -64,7 +65,7 @@ pub struct Heartbeat {
     pub hears: Vec<ReplicaId>,
 }
 
-fields!(Heartbeat, 58, {
+wire_struct!(Heartbeat, 58, {
     member, group, build, holds, delivered, length, mark, is_trusted, can_execute, is_slow, stops,
     execution, is_suspended, hears,
 });

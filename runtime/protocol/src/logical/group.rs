@@ -10,6 +10,7 @@
 
 use crate::{Output, REPLICAS_MAX, ReplicaId};
 use cmsl_base::wire::{Reader, Wire, WireError, Writer};
+use cmsl_base::wire_struct;
 
 /// One incarnation of a replica, which lasts from one start to the next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -154,17 +155,9 @@ impl Group {
     }
 }
 
-impl Wire for ReplicaId {
-    const BYTES_MIN: usize = 2;
-    fn write(&self, to: &mut Writer) {
-        to.u16(self.0);
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        from.u16().map(Self)
-    }
-}
+wire_struct!(ReplicaId, 2, { 0 });
 
-fields!(Member, 10, { replica_id, incarnation });
+wire_struct!(Member, 10, { replica_id, incarnation });
 
 impl Wire for Group {
     const BYTES_MIN: usize = 20;

@@ -4,6 +4,7 @@
 //! latest one to the others. A divergence carries over into all later checksums, so comparing any
 //! of them detects it.
 
+use cmsl_base::wire_struct;
 use std::collections::{BTreeMap, VecDeque};
 
 use crate::{LogIndex, ReplicaId};
@@ -20,7 +21,7 @@ pub struct Mark {
     pub hash: u32,
 }
 
-fields!(Mark, 5, { number, hash });
+wire_struct!(Mark, 5, { number, hash });
 
 /// The result of comparing checksums with another replica.
 #[derive(Debug, Clone, Copy, Default)]

@@ -4,6 +4,7 @@
 //! message. Batches are sent in numbered *fragments*. A *delivered* batch is committed, and is a
 //! command of the log.
 
+use cmsl_base::{wire_enum, wire_struct};
 use std::sync::Arc;
 
 use super::batch::Batch;
@@ -77,7 +78,7 @@ pub struct Install {
     pub batches: Vec<Arc<Batch>>,
 }
 
-fields!(Install, 26, { epoch, after, count, first, batches });
+wire_struct!(Install, 26, { epoch, after, count, first, batches });
 
 impl Message {
     /// Decodes concatenated messages.
@@ -160,49 +161,16 @@ impl Wire for Traffic {
     }
 }
 
-impl Wire for Message {
-    const BYTES_MIN: usize = 2;
-    fn write(&self, to: &mut Writer) {
-        match self {
-            Self::InEpoch(epoch, traffic) => tagged!(to, 0x80, epoch, traffic),
-            Self::Heartbeat(heartbeat) => tagged!(to, 0x81, &**heartbeat),
-            Self::Install(install) => tagged!(to, 0x82, install),
-            Self::MoreCut(epoch, first) => tagged!(to, 0x83, epoch, first),
-            Self::Installed(epoch) => tagged!(to, 0x84, epoch),
-            Self::CatchUp(after) => tagged!(to, 0x85, after),
-            Self::Commands(after, batches) => tagged!(to, 0x86, after, batches),
-            Self::MoreSnapshot {
-                number,
-                offset,
-                sum,
-            } => tagged!(to, 0x87, number, offset, sum),
-            Self::Snapshot(piece) => {
-                tagged!(to, 0x88, &piece.log_index, &piece.offset, &piece.total);
-                to.bytes(&piece.bytes);
-            }
-        }
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Ok(match from.u8()? {
-            0x80 => Self::InEpoch(from.value()?, from.value()?),
-            0x81 => Self::Heartbeat(Box::new(from.value()?)),
-            0x82 => Self::Install(from.value()?),
-            0x83 => Self::MoreCut(from.value()?, from.value()?),
-            0x84 => Self::Installed(from.value()?),
-            0x85 => Self::CatchUp(from.value()?),
-            0x86 => Self::Commands(from.value()?, from.value()?),
-            0x87 => Self::MoreSnapshot {
-                number: from.value()?,
-                offset: from.value()?,
-                sum: from.value()?,
-            },
-            0x88 => Self::Snapshot(Piece {
-                log_index: from.value()?,
-                offset: from.value()?,
-                total: from.value()?,
-                bytes: from.bytes()?.into(),
-            }),
-            _ => return Err(WireError::BadTag("message")),
-        })
-    }
-}
+wire_struct!(Piece, 4, { log_index, offset, total, bytes });
+
+wire_enum!(Message, 2, "message" {
+    0x80 => InEpoch(epoch, traffic),
+    0x81 => Heartbeat(heartbeat),
+    0x82 => Install(install),
+    0x83 => MoreCut(epoch, first),
+    0x84 => Installed(epoch),
+    0x85 => CatchUp(after),
+    0x86 => Commands(after, batches),
+    0x87 => MoreSnapshot { number, offset, sum },
+    0x88 => Snapshot(piece),
+});

@@ -20,6 +20,7 @@ use crate::sessions::Sessions;
 use crate::{LogIndex, Output, WriteSequence};
 use cmsl_base::clock::Time;
 use cmsl_base::wire::{Part, Reader, Wire, WireError, Writer};
+use cmsl_base::wire_struct;
 
 /// The protocol state that results from the executed commands, apart from the state of the service.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -33,7 +34,7 @@ pub(super) struct Executed {
     pub journal: Journal,
 }
 
-fields!(Executed, 36, { mark, last, time, sessions, journal });
+wire_struct!(Executed, 36, { mark, last, time, sessions, journal });
 
 impl Default for Executed {
     fn default() -> Self {

@@ -9,12 +9,12 @@
 //! this protocol. A replica *holds* a batch once it has stored it, and holds an epoch if it has
 //! that epoch's cut and every batch that it acknowledged in the epoch.
 
+use cmsl_base::wire_enum;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use super::batch::{Batch, Stamp};
 use crate::LogIndex;
-use cmsl_base::wire::{Reader, Wire, WireError, Writer};
 
 /// One change to the store. On stable storage, each record is followed by its serial number.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -224,30 +224,11 @@ pub(super) fn take_batches<'a>(
     batches.take_while(fits).cloned().collect()
 }
 
-impl Wire for Record {
-    const BYTES_MIN: usize = 4;
-    fn write(&self, to: &mut Writer) {
-        match self {
-            Self::Held(batch) => tagged!(to, 0x80, batch),
-            Self::Delivered(stamp) => tagged!(to, 0x81, stamp),
-            Self::Learnt(batch) => tagged!(to, 0x82, batch),
-            Self::PendingCut { epoch, count } => tagged!(to, 0x83, epoch, count),
-            Self::Cut(batch) => tagged!(to, 0x84, batch),
-            Self::Adopted(epoch) => tagged!(to, 0x85, epoch),
-        }
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Ok(match from.u8()? {
-            0x80 => Self::Held(from.value()?),
-            0x81 => Self::Delivered(from.value()?),
-            0x82 => Self::Learnt(from.value()?),
-            0x83 => Self::PendingCut {
-                epoch: from.value()?,
-                count: from.value()?,
-            },
-            0x84 => Self::Cut(from.value()?),
-            0x85 => Self::Adopted(from.value()?),
-            _ => return Err(WireError::BadTag("record")),
-        })
-    }
-}
+wire_enum!(Record, 4, "record" {
+    0x80 => Held(batch),
+    0x81 => Delivered(stamp),
+    0x82 => Learnt(batch),
+    0x83 => PendingCut { epoch, count },
+    0x84 => Cut(batch),
+    0x85 => Adopted(epoch),
+});

@@ -3,6 +3,7 @@
 use crate::{Output, REPLICAS_MAX, ReplicaId};
 use cmsl_base::replication::Quorum;
 use cmsl_base::wire::{Reader, Wire, WireError, Writer};
+use cmsl_base::{wire_enum, wire_struct};
 
 /// A replica, with the incarnation of its storage. Storage that was lost or copied gets a new one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -146,9 +147,9 @@ impl From<Proposal> for Output {
     }
 }
 
-fields!(Member, 9, { replica_id, incarnation });
-fields!(Base, 2, { delta, reply });
-fields!(Group, 24, { tolerance, base, active, next });
+wire_struct!(Member, 9, { replica_id, incarnation });
+wire_struct!(Base, 2, { delta, reply });
+wire_struct!(Group, 24, { tolerance, base, active, next });
 
 impl Wire for Epoch {
     const BYTES_MIN: usize = 18;
@@ -166,21 +167,8 @@ impl Wire for Epoch {
     }
 }
 
-impl Wire for Proposal {
-    const BYTES_MIN: usize = 3;
-    fn write(&self, to: &mut Writer) {
-        match self {
-            Self::Base(base) => tagged!(to, 0, base),
-            Self::Next(next) => tagged!(to, 1, next),
-            Self::Merged(number, member) => tagged!(to, 2, number, member),
-        }
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Ok(match from.u8()? {
-            0 => Self::Base(from.value()?),
-            1 => Self::Next(from.value()?),
-            2 => Self::Merged(from.value()?, from.value()?),
-            _ => return Err(WireError::BadTag("proposal")),
-        })
-    }
-}
+wire_enum!(Proposal, 3, "proposal" {
+    0 => Base(base),
+    1 => Next(next),
+    2 => Merged(number, member),
+});

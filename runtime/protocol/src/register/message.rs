@@ -2,7 +2,8 @@
 
 use super::cell::Cell;
 use super::group::Epoch;
-use cmsl_base::wire::{Reader, Wire, WireError, Writer, checksum};
+use cmsl_base::wire::{Wire, Writer, checksum};
+use cmsl_base::{wire_enum, wire_struct};
 
 /// A message from one replica to another.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -169,57 +170,23 @@ impl Response {
     }
 }
 
-fields!(Identity, 9, { incarnation, copy_of });
-fields!(Cursor, 16, { run, change });
-fields!(Hello, 27, { identity, serves, latest, has_copied });
-fields!(Pull, 32, { since, seal, round });
-fields!(Page, 84, { pull, cells, until, sender, sealed });
-fields!(Store, 25, { base, cell, is_complete });
-fields!(Evaluation, 22, { cell, is_write, is_usable });
-fields!(Response, 27, { epoch, tolerance, base, answer });
+wire_struct!(Identity, 9, { incarnation, copy_of });
+wire_struct!(Cursor, 16, { run, change });
+wire_struct!(Hello, 27, { identity, serves, latest, has_copied });
+wire_struct!(Pull, 32, { since, seal, round });
+wire_struct!(Page, 84, { pull, cells, until, sender, sealed });
+wire_struct!(Store, 25, { base, cell, is_complete });
+wire_struct!(Evaluation, 22, { cell, is_write, is_usable });
+wire_struct!(Response, 27, { epoch, tolerance, base, answer });
 
-impl Wire for Message {
-    const BYTES_MIN: usize = 28;
-    fn write(&self, to: &mut Writer) {
-        match self {
-            Self::Hello(hello) => tagged!(to, 0xd0, hello),
-            Self::Pull(pull) => tagged!(to, 0xd1, pull),
-            Self::Page(page) => tagged!(to, 0xd2, page),
-        }
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Ok(match from.u8()? {
-            0xd0 => Self::Hello(from.value()?),
-            0xd1 => Self::Pull(from.value()?),
-            0xd2 => Self::Page(from.value()?),
-            _ => return Err(WireError::BadTag("message")),
-        })
-    }
-}
+wire_enum!(Message, 28, "message" {
+    0xd0 => Hello(hello),
+    0xd1 => Pull(pull),
+    0xd2 => Page(page),
+});
 
-impl Wire for Answer {
-    const BYTES_MIN: usize = 1;
-    fn write(&self, to: &mut Writer) {
-        match self {
-            Self::IsRegister => to.u8(0),
-            Self::Value {
-                evaluation,
-                is_complete,
-                reply,
-            } => tagged!(to, 1, evaluation, is_complete, reply),
-            Self::Stored => to.u8(2),
-        }
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Ok(match from.u8()? {
-            0 => Self::IsRegister,
-            1 => Self::Value {
-                evaluation: from.value()?,
-                is_complete: from.value()?,
-                reply: from.value()?,
-            },
-            2 => Self::Stored,
-            _ => return Err(WireError::BadTag("answer")),
-        })
-    }
-}
+wire_enum!(Answer, 1, "answer" {
+    0 => IsRegister,
+    1 => Value { evaluation, is_complete, reply },
+    2 => Stored,
+});

@@ -6,6 +6,7 @@
 //! A backup must hold every write that was answered before it began. The replica therefore first pulls
 //! the cells of a read quorum, in a new *round*.
 
+use cmsl_base::wire_enum;
 use std::collections::BTreeMap;
 
 use super::cell::{Cell, State, Table};
@@ -286,21 +287,8 @@ impl Register {
     }
 }
 
-impl Wire for Record {
-    const BYTES_MIN: usize = 9;
-    fn write(&self, to: &mut Writer) {
-        match self {
-            Self::Cell(cell) => tagged!(to, 0xd0, cell),
-            Self::Sealed(epoch) => tagged!(to, 0xd1, epoch),
-            Self::Identity(identity) => tagged!(to, 0xd2, identity),
-        }
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Ok(match from.u8()? {
-            0xd0 => Self::Cell(from.value()?),
-            0xd1 => Self::Sealed(from.value()?),
-            0xd2 => Self::Identity(from.value()?),
-            _ => return Err(WireError::BadTag("record")),
-        })
-    }
-}
+wire_enum!(Record, 9, "record" {
+    0xd0 => Cell(cell),
+    0xd1 => Sealed(epoch),
+    0xd2 => Identity(identity),
+});

@@ -1,6 +1,7 @@
 //! The bearer tokens of the HTTP gateway, as the directory stores them.
 
 use cmsl_base::wire::{Reader, Wire, WireError, Writer};
+use cmsl_base::wire_enum;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -151,30 +152,11 @@ impl Wire for Tokens {
     }
 }
 
-impl Wire for TokenCall {
-    const BYTES_MIN: usize = 1;
-    fn write(&self, to: &mut Writer) {
-        match self {
-            Self::List => to.u8(0),
-            Self::Add(token) => {
-                to.u8(1);
-                token.write(to);
-            }
-            Self::Retire(name) => {
-                to.u8(2);
-                to.str(name);
-            }
-        }
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        match from.u8()? {
-            0 => Ok(Self::List),
-            1 => Ok(Self::Add(Box::new(from.value()?))),
-            2 => Ok(Self::Retire(from.value()?)),
-            _ => Err(WireError::BadTag("token call")),
-        }
-    }
-}
+wire_enum!(TokenCall, 1, "token call" {
+    0 => List,
+    1 => Add(token),
+    2 => Retire(name),
+});
 
 #[cfg(test)]
 mod tests {

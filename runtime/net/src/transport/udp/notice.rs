@@ -4,6 +4,7 @@
 use crate::transport::Carrier;
 use cmsl_base::identity::Secret;
 use cmsl_base::wire::{Reader, Wire, WireError, Writer};
+use cmsl_base::wire_struct;
 
 /// A full-size datagram that tests whether a carrier works.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,19 +29,7 @@ pub enum Notice {
     Arrived(Probe),
 }
 
-impl Wire for Probe {
-    const BYTES_MIN: usize = 9;
-    fn write(&self, to: &mut Writer) {
-        self.carrier.write(to);
-        to.u64(self.round);
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Ok(Self {
-            carrier: from.value()?,
-            round: from.u64()?,
-        })
-    }
-}
+wire_struct!(Probe, 9, { carrier, round });
 
 impl Wire for Notice {
     const BYTES_MIN: usize = 10;
