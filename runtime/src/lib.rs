@@ -39,7 +39,7 @@ pub use {
 #[cfg(feature = "host")]
 #[doc(hidden)]
 pub use {
-    cmsl_base::{random, thread, wall},
+    cmsl_base::{random, sorted, thread, wall},
     cmsl_client::{self as client, blob, call, message, world},
     cmsl_kernel as kernel,
     cmsl_object::{self as object, limits, store},

@@ -3,6 +3,7 @@
 //! - [`wire`] and [`json`] encode data, and [`schema`] describes the data that a program stores.
 //! - [`identity`] has ids and keys. [`replication`] and [`finding`] have the facts about protocols
 //!   that are needed without their state machines.
+//! - [`sorted`] and [`once`] reduce the generic code that each build must compile.
 //! - [`clock`] and [`random`] are deterministic. Only [`wall`] reads the system clock.
 //! - [`thread`], [`signals`] and [`large`] adapt the operating system's threads, signals and memory.
 
@@ -21,6 +22,7 @@ pub mod random;
 pub mod replication;
 pub mod schema;
 pub mod signals;
+pub mod sorted;
 pub mod thread;
 pub mod wall;
 pub mod wire;

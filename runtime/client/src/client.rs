@@ -33,11 +33,11 @@ use crate::message::{ToClient, session_name};
 use crate::world::{self, Clock, Observation, random_bits};
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{Caller, HostId, HostInfo, ServerId, marked};
+use cmsl_base::sorted::SortedMap;
 use cmsl_base::wire::checksum;
 use cmsl_net::transport::{Access, Endpoint, Identity, Role, find_key};
 use link::Sockets;
 use session::Session;
-use std::collections::BTreeMap;
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -164,10 +164,10 @@ pub struct Client {
     chain: Vec<ServerId>,
     home: HostId,
     hosts: Vec<HostInfo>,
-    by_host: BTreeMap<HostId, LinkId>,
-    by_link: BTreeMap<LinkId, HostId>,
+    by_host: SortedMap<HostId, LinkId>,
+    by_link: SortedMap<LinkId, HostId>,
     /// For each link, the address that the host list gave for its host when the link was dialed.
-    known_at: BTreeMap<LinkId, SocketAddr>,
+    known_at: SortedMap<LinkId, SocketAddr>,
     unavailable_after: Duration,
     /// Number of requests sent since incoming events were last processed.
     sent_since_poll: u32,
@@ -180,13 +180,13 @@ pub struct Client {
     voting: Option<voting::Voting>,
     keepers: blob::Keepers,
     /// The epoch in each blob store to which the client has written.
-    epochs: BTreeMap<ServerId, blob::OwnEpoch>,
+    epochs: SortedMap<ServerId, blob::OwnEpoch>,
 }
 
 /// The state that a disconnected client leaves to its successor.
 struct Remains {
     session: Session,
-    epochs: BTreeMap<ServerId, blob::OwnEpoch>,
+    epochs: SortedMap<ServerId, blob::OwnEpoch>,
 }
 
 impl Client {
@@ -254,16 +254,16 @@ impl Client {
             chain: Vec::new(),
             home: HostId(0),
             hosts: Vec::new(),
-            by_host: BTreeMap::new(),
-            by_link: BTreeMap::new(),
-            known_at: BTreeMap::new(),
+            by_host: SortedMap::new(),
+            by_link: SortedMap::new(),
+            known_at: SortedMap::new(),
             unavailable_after,
             sent_since_poll: 0,
             owned: Vec::new(),
             nested: None,
             voting,
             keepers: blob::Keepers::default(),
-            epochs: BTreeMap::new(),
+            epochs: SortedMap::new(),
         }
     }
 

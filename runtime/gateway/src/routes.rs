@@ -18,7 +18,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::any;
 use cmsl_runtime::embed::Node;
 use cmsl_runtime::kernel::gateway::NOT_BYZANTINE;
-use cmsl_runtime::kernel::log::Level;
+use cmsl_runtime::kernel::monitoring::log::Level;
 use std::sync::Arc;
 use std::time::Duration;
 use tower_http::cors::{AllowOrigin, CorsLayer};

@@ -13,7 +13,7 @@ use axum::response::Redirect;
 use axum::routing::get;
 use cmsl_runtime::kernel::gateway as kernel;
 use cmsl_runtime::kernel::gateway::{GatewayOptions, LocalHost};
-use cmsl_runtime::kernel::log::Level;
+use cmsl_runtime::kernel::monitoring::log::Level;
 use rustix::process::{Resource, getrlimit};
 use std::io;
 use std::net::SocketAddr;

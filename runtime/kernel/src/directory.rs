@@ -33,12 +33,13 @@ pub use version::ClusterVersion;
 
 use super::replication::{ProtocolRecord, Requirements, requirements};
 use cmsl_base::identity::{HostId, PublicKey, ServerId};
+use cmsl_base::sorted::SortedMap;
 use cmsl_base::wire::Wire;
 use cmsl_client::call::directory::{DirectoryCall, DirectoryReply, STAMP, ServerSpec};
 use cmsl_object::ServerClass;
 use cmsl_object::{Damaged, Environment, Execution, Service, Verdict};
 use cmsl_protocol::REPLICAS_MAX;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// Maximum number of servers that one CMSL expression `server C[n]` may create.
@@ -50,7 +51,7 @@ pub struct Shared {
     /// Written by the kernel: the hosts, with their reachability and incarnations.
     pub hosts: Vec<HostIncarnation>,
     /// Written by the kernel: the number of new replicas that fit into the memory of each host, if known.
-    pub room: BTreeMap<HostId, u64>,
+    pub room: SortedMap<HostId, u64>,
     /// Written by the kernel: the operator key, if the cluster is Byzantine.
     pub operator: Option<PublicKey>,
     /// Written by the kernel: the id of this host's build, if the cluster is Byzantine.

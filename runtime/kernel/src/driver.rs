@@ -71,6 +71,7 @@ use crate::monitoring::log::Level;
 use carriers::Carriers;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, Known, ServerId};
+use cmsl_base::sorted::SortedMap;
 use cmsl_base::thread;
 use cmsl_base::wall::{WallClock, system_time};
 use cmsl_net::transport::{Access, Connection};
@@ -83,7 +84,7 @@ use logger::Logger;
 use oversized_methods::Greedy;
 use priority::Turns;
 use replies::Replies;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, Once, OnceLock, PoisonError};
@@ -150,18 +151,18 @@ struct Core {
     peers: outbox::Peers,
     outbox: outbox::Outbox,
     carriers: Carriers,
-    clients: BTreeMap<ClientId, Connection>,
+    clients: SortedMap<ClientId, Connection>,
     replies: Replies,
-    stores: BTreeMap<ServerId, StoreId>,
+    stores: SortedMap<ServerId, StoreId>,
     /// The inverse of `stores`.
-    store_owners: BTreeMap<StoreId, ServerId>,
+    store_owners: SortedMap<StoreId, ServerId>,
     /// Servers whose stores are being closed. Reopening a store waits for that.
     closing: BTreeSet<ServerId>,
     /// The servers whose closed stores are being deleted.
     discarding: BTreeSet<ServerId>,
     /// For each server, the size of a snapshot that did not fit on the disk. The entry is removed
     /// when the server's next compaction begins.
-    without_room: BTreeMap<ServerId, u64>,
+    without_room: SortedMap<ServerId, u64>,
     /// Bytes of log records submitted to the disk since a completed write last triggered a
     /// measurement of the free space.
     unmeasured_bytes: usize,
@@ -178,16 +179,16 @@ impl Core {
         Self {
             host,
             effects: Vec::new(),
-            peers: BTreeMap::new(),
+            peers: SortedMap::new(),
             outbox: outbox::Outbox::default(),
             carriers,
-            clients: BTreeMap::new(),
+            clients: SortedMap::new(),
             replies: Replies::default(),
-            stores: BTreeMap::new(),
-            store_owners: BTreeMap::new(),
+            stores: SortedMap::new(),
+            store_owners: SortedMap::new(),
             closing: BTreeSet::new(),
             discarding: BTreeSet::new(),
-            without_room: BTreeMap::new(),
+            without_room: SortedMap::new(),
             unmeasured_bytes: 0,
             turned_away: BTreeSet::new(),
             ready: Vec::new(),

@@ -7,13 +7,13 @@ use crate::job::Job;
 use crate::monitoring::log::Level;
 use crate::replica::{BackgroundTask, ClientId, HashJob};
 use cmsl_base::identity::{HostId, JoinState, ServerId};
+use cmsl_base::sorted::SortedMap;
 use cmsl_base::wire::Part;
 use cmsl_client::message::{Offer, ToClient};
 use cmsl_net::status::HostStatus;
 use cmsl_net::transport::Listed;
 use cmsl_protocol::{Bytes, LogIndex, WriteSequence};
 use cmsl_storage::SetAside;
-use std::collections::BTreeMap;
 
 /// An action that the core asks its driver to perform.
 pub enum Effect {
@@ -110,7 +110,7 @@ pub enum Effect {
     /// Durably record that the program version with this id has run on this host's data folder.
     RecordProgram(u64),
     /// Replace the set of hosts: connect to these, and disconnect from all others.
-    Peers(BTreeMap<HostId, Peer>),
+    Peers(SortedMap<HostId, Peer>),
     /// Replace the set of accepted keys.
     Access(Box<Listed>),
     /// Send a message other than a replication message to another host.

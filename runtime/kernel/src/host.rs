@@ -63,6 +63,7 @@ use clocks::Clocks;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, ServerId};
 use cmsl_base::random::Random;
+use cmsl_base::sorted::SortedMap;
 use cmsl_net::transport::Listed;
 use cmsl_object::ServerClass;
 use cmsl_protocol::{Input, ReplicaId};
@@ -82,14 +83,14 @@ pub use version::FINALIZE_AFTER;
 use version::Upgrade;
 
 pub use cmsl_storage::{Kept, Recovered as Stored};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 /// The core of a kernel. See the module documentation.
 pub struct Host {
     options: HostOptions,
-    peers: BTreeMap<HostId, Peer>,
+    peers: SortedMap<HostId, Peer>,
     planning: moves::Planning,
     outdated: outdated::Outdated,
     balancing: balancing::Balancing,

@@ -16,13 +16,13 @@ pub(crate) use offline::{Offline, StoredCall};
 pub use caller::offer_methods;
 
 use super::replica::ClientId;
+use cmsl_base::sorted::SortedMap;
 use cmsl_client::call::{Call, NEVER, REFRESH, REFUSE, SETTLE};
 
 use cmsl_base::identity::ServerId;
 use cmsl_object::limits::{ABANDONED, CallLimits, Interrupt, Shortage};
 use cmsl_object::{EFFECT_BYTES_MAX, Environment, Execution, Service, Verdict};
 use cmsl_protocol::{Bytes, Journaled, Step, Ticket};
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -324,7 +324,7 @@ fn convert(execution: Execution) -> cmsl_protocol::Execution {
 /// Tracks which methods of a server have been running quickly.
 #[derive(Debug, Default)]
 pub struct Quickness {
-    quick_runs: BTreeMap<u64, u32>,
+    quick_runs: SortedMap<u64, u32>,
 }
 
 impl Quickness {

@@ -18,9 +18,10 @@ use crate::effect::Effect;
 use crate::host::failure_detector::FailureDetector;
 use crate::monitoring::log::Level;
 use cmsl_base::identity::{HostId, ServerId};
+use cmsl_base::sorted::SortedMap;
 use cmsl_client::message::{Capacity, Sender, ToPeer};
 use cmsl_net::status::{MemoryPressure, MemorySource, MemorySpace, size_text};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 /// The limit of a host that knows none. Such a host still reports the sizes of its replicas.
 pub(crate) const UNLIMITED: u64 = 1 << 60;
@@ -124,7 +125,7 @@ pub(crate) struct Memory {
     calm_free_bytes: u64,
     /// Growth of the states since the measurement.
     grown_bytes: u64,
-    usages: BTreeMap<ServerId, Usage>,
+    usages: SortedMap<ServerId, Usage>,
     by_size: BTreeSet<(u64, ServerId)>,
     /// The sums over `usages`.
     upcoming_bytes: u64,
@@ -136,7 +137,7 @@ pub(crate) struct Memory {
     resident_bytes_peak: u64,
     /// The pressure of this host, regardless of whether it refuses anything.
     pressure: MemoryPressure,
-    reports: BTreeMap<HostId, Report>,
+    reports: SortedMap<HostId, Report>,
 }
 
 impl Memory {
@@ -153,7 +154,7 @@ impl Memory {
         self.pressure >= MemoryPressure::Short
     }
 
-    pub fn reports(&self) -> &BTreeMap<HostId, Report> {
+    pub fn reports(&self) -> &SortedMap<HostId, Report> {
         &self.reports
     }
 

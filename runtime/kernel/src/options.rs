@@ -6,8 +6,8 @@ use super::gateway::GatewayOptions;
 use super::host::{ByzantineOptions, Peer};
 use crate::monitoring::options::Watching;
 use cmsl_base::identity::{ConfiguredHost, HostId, JoinState, Known, Secret, Trust};
+use cmsl_base::sorted::SortedMap;
 use cmsl_storage::Folder;
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -33,7 +33,7 @@ pub struct KernelOptions {
     /// The id of this host.
     pub me: HostId,
     /// All known hosts, including this one.
-    pub peers: BTreeMap<HostId, Peer>,
+    pub peers: SortedMap<HostId, Peer>,
     /// The names of the hosts that bootstrapped the cluster, ordered by id.
     pub initial_hosts: Vec<String>,
     /// The id of the cluster to join, if the data folder does not record it yet.

@@ -36,6 +36,7 @@ mod work;
 pub use background::{BackgroundTask, Done};
 use backup::Backups;
 pub(crate) use class::Class;
+use cmsl_base::sorted::SortedMap;
 use execution::Executions;
 use hash::Hashes;
 pub use hash::{HashJob, Hashed};
@@ -71,7 +72,7 @@ use cmsl_client::message::{Refusal, Sender, ToClient};
 use cmsl_net::status::ReplicaStatus;
 use cmsl_object::Service;
 use cmsl_protocol::{Execution, Input, LogIndex, MayServe, Output, Protocol, Ticket};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 /// Identifies a client connection to this kernel.
@@ -402,7 +403,7 @@ impl Replica {
     }
 
     /// See [`Protocol::sessions_seen`].
-    pub(crate) fn sessions_seen(&self) -> BTreeMap<u128, u64> {
+    pub(crate) fn sessions_seen(&self) -> SortedMap<u128, u64> {
         self.machine.sessions_seen()
     }
 

@@ -2,24 +2,15 @@
 
 use crate::agenda::Agenda;
 use crate::call::decode_reply;
-use crate::call::{Arguments, Parameters};
 use crate::cells;
 use crate::cells::{CellAccess, CellAttributes};
-use crate::class::{Attribute, Class, Object};
 use crate::context::{Code, Context};
-use crate::external::ExternResult;
 use crate::header::Timing;
 use crate::heap::{Garbage, Marking};
 use crate::limits::CallLimits;
-use crate::loan::Sequence;
 use crate::program::ServerClass;
-use crate::relation::{Related, Relating};
-use crate::remote::Futures;
 use crate::replies::ReplyUsage;
-use crate::served::Served;
-use crate::store::{AnyStore, Holds, Store};
 use crate::surplus::Surplus;
-use crate::table::{AnyTable, Row};
 use cmsl_base::identity::{HostId, ServerId};
 use cmsl_client::Connector;
 use cmsl_client::blob::{Census, Coder};

@@ -14,6 +14,7 @@ use super::Damaged;
 use super::class::{Class, ClassInfo, Object};
 use super::definition::Definition;
 use super::heap::Heap;
+use cmsl_base::sorted::Sort;
 use std::any::TypeId;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -97,7 +98,7 @@ impl Heap {
         let reason = found.first()?.reason.clone();
         let attributes = found.iter().flat_map(|it| &it.attributes).cloned();
         let mut attributes: Vec<String> = attributes.collect();
-        attributes.sort();
+        attributes.order();
         attributes.dedup();
         Some(Surplus { reason, attributes })
     }

@@ -31,8 +31,8 @@ pub use message::{Answer, Holdings, Question, Rank};
 pub use proposer::{Proposer, Step};
 pub use state::{Stamp, State};
 
+use cmsl_base::sorted::{Sort, SortedMap};
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::turns::Timing;
@@ -73,13 +73,13 @@ impl Sizes {
     /// Returns the highest of the values that a correct replica has reached.
     fn vouched<T: Ord>(self, values: impl Iterator<Item = T>) -> Option<T> {
         let mut values: Vec<T> = values.collect();
-        values.sort_unstable_by(|one, other| other.cmp(one));
+        values.order_by(|one, other| other.cmp(one));
         values.into_iter().nth(self.witnesses() - 1)
     }
 
     /// Returns the first stamp that enough replicas have reported.
     fn first_confirmed(self, mut stamps: impl Iterator<Item = Stamp>) -> Option<Stamp> {
-        let mut counts: BTreeMap<Stamp, usize> = BTreeMap::new();
+        let mut counts: SortedMap<Stamp, usize> = SortedMap::new();
         stamps.find(|stamp| {
             let count = counts.entry(*stamp).or_default();
             *count += 1;
@@ -102,9 +102,9 @@ pub struct Choice {
 #[must_use]
 pub fn choose(all: &[Holdings], completed: u64, sizes: Sizes) -> Option<Choice> {
     let mut all = all.to_vec();
-    all.sort_by_key(|it| Reverse(it.committed.version));
+    all.order_by_key(|it| Reverse(it.committed.version));
     let committed = sizes.first_confirmed(all.iter().map(|it| it.committed));
-    all.sort_by_key(|it| Reverse((it.proposed.version, it.proposer)));
+    all.order_by_key(|it| Reverse((it.proposed.version, it.proposer)));
     let proposed = sizes.first_confirmed(all.iter().map(|it| it.proposed));
     // A version is proposed only when its predecessor is complete.
     let highest = sizes.vouched(all.iter().map(|it| it.proposed.version))?;

@@ -39,7 +39,9 @@ mod storage;
 mod terms;
 mod view;
 
-use std::collections::{BTreeMap, BTreeSet};
+use cmsl_base::sorted::Sort;
+use cmsl_base::sorted::SortedMap;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 pub use entry::{Attempt, Body, Content, Entry, ExecutionId, Hash, Item, Position, Proof, Witness};
@@ -129,7 +131,7 @@ pub struct Bft {
     checkpoints: Checkpoints,
     catch_up: CatchUp,
     rounds: Rounds,
-    peers: BTreeMap<ReplicaId, Peer>,
+    peers: SortedMap<ReplicaId, Peer>,
     /// The replicas whose hosts are connected to this one, once the driver has said so.
     reachable: Option<BTreeSet<ReplicaId>>,
     /// The time since which the next configuration has been known.
@@ -200,7 +202,7 @@ impl Bft {
             checkpoints: Checkpoints::default(),
             catch_up: CatchUp::default(),
             rounds: Rounds::default(),
-            peers: BTreeMap::new(),
+            peers: SortedMap::new(),
             reachable: None,
             closing: None,
             stops: false,
@@ -512,7 +514,7 @@ impl Protocol for Bft {
         connected.retain(|id| self.is_connected(*id));
         let mut reported: Vec<LogIndex> =
             self.members().map(|(_, peer)| peer.committed()).collect();
-        reported.sort_unstable_by(|one, other| other.cmp(one));
+        reported.order_by(|one, other| other.cmp(one));
         let proven = reported.get(self.configuration.witnesses() - 1).copied();
         let (leader, tip) = (self.leader_of(self.voting.view), self.chain.tip().index);
         let peers = self.peers.iter().map(|(id, peer)| (*id, peer.finding));
@@ -597,8 +599,8 @@ impl Protocol for Bft {
         self.want_handover();
     }
 
-    fn sessions_seen(&self) -> BTreeMap<u128, u64> {
-        let mut seen: BTreeMap<u128, u64> =
+    fn sessions_seen(&self) -> SortedMap<u128, u64> {
+        let mut seen: SortedMap<u128, u64> =
             self.executor.executed.sessions.all_executed().collect();
         let entries = self
             .chain

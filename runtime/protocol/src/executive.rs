@@ -108,7 +108,7 @@ mod stale_recovery;
 mod tests;
 mod transfer;
 
-use std::collections::BTreeMap;
+use cmsl_base::sorted::SortedMap;
 use std::sync::Arc;
 
 pub use super::{Damaged, Recovered, SessionLimits};
@@ -162,7 +162,7 @@ pub struct Executive {
     next_ballot: Ballot,
     /// The latest vote for each index that is not known to be committed. Persistent, and kept even
     /// if a leader has dropped the command.
-    prev_vote: BTreeMap<LogIndex, Vote>,
+    prev_vote: SortedMap<LogIndex, Vote>,
     /// The committed log. Persistent, together with the snapshot that it continues.
     log: Log,
     /// The session table as of the last command in `log`.
@@ -188,7 +188,7 @@ pub struct Executive {
     /// (`MayServe::NotAgain`), because no other replica became leader.
     leads_until: Time,
     /// Proposals that arrived before their precedents.
-    early: BTreeMap<LogIndex, (Ballot, Arc<Command>)>,
+    early: SortedMap<LogIndex, (Ballot, Arc<Command>)>,
     /// The time in the latest `Output::Wake`.
     wake: Time,
     garbage: u64,
@@ -226,7 +226,7 @@ impl Executive {
             now,
             last_tried: Ballot::ZERO,
             next_ballot: Ballot::ZERO,
-            prev_vote: BTreeMap::new(),
+            prev_vote: SortedMap::new(),
             log: Log::starting_after(CommandId::NULL, Time::ZERO),
             sessions: Sessions::default(),
             journal: Journal::default(),
@@ -243,7 +243,7 @@ impl Executive {
             members: Members::default(),
             may_lead: MayServe::Yes,
             leads_until: now,
-            early: BTreeMap::new(),
+            early: SortedMap::new(),
             wake: Time::NEVER,
             garbage: 0,
             config,

@@ -8,8 +8,8 @@ mod output;
 mod settings;
 mod status;
 
+use cmsl_base::sorted::SortedMap;
 use std::any::Any;
-use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
@@ -75,8 +75,8 @@ pub trait Protocol: Any + Send {
 
     /// Returns, for each session, the highest sequence number that this replica has executed or
     /// voted for. Only a protocol whose replicas accept requests from each other must implement it.
-    fn sessions_seen(&self) -> BTreeMap<u128, u64> {
-        BTreeMap::new()
+    fn sessions_seen(&self) -> SortedMap<u128, u64> {
+        SortedMap::new()
     }
 }
 

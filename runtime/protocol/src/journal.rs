@@ -4,7 +4,7 @@
 //! Before a method calls other servers, it submits a *step*, which lists the calls and the values
 //! recorded so far. All calls of one server use a single session. A read-only call may need no step.
 
-use std::collections::BTreeMap;
+use cmsl_base::sorted::SortedMap;
 use std::sync::Arc;
 
 use super::{Bytes, Journaled, Request, RequestId, Step};
@@ -14,7 +14,7 @@ use cmsl_base::wire::{Reader, Wire, WireError, Writer};
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Journal {
     session: u128,
-    last: Arc<BTreeMap<u64, u64>>,
+    last: Arc<SortedMap<u64, u64>>,
     pub(crate) open: Option<Open>,
 }
 

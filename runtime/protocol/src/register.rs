@@ -26,7 +26,8 @@ mod queries;
 mod salvage;
 mod storage;
 
-use std::collections::{BTreeMap, BTreeSet};
+use cmsl_base::sorted::SortedMap;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 pub use cell::{Cell, State, Tag};
@@ -83,9 +84,9 @@ pub struct Register {
     stable: Stable<Pending>,
     queries: Queries,
     snapshots: Snapshots,
-    peers: BTreeMap<ReplicaId, Peer>,
+    peers: SortedMap<ReplicaId, Peer>,
     /// For each replica, the number of pages for it in `stable`.
-    held_pages: BTreeMap<ReplicaId, u8>,
+    held_pages: SortedMap<ReplicaId, u8>,
     /// The target membership.
     wanted: BTreeSet<ReplicaId>,
     /// The replicas whose hosts are reachable, once the driver has reported them.

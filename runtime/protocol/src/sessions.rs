@@ -15,7 +15,9 @@
 //! A session belongs to a kind of `Caller`, such as a client program or another server, and each
 //! kind has its own watermark. A *restore* starts a new cluster from a backup.
 
-use std::collections::{BTreeMap, VecDeque};
+use cmsl_base::sorted::Sort;
+use cmsl_base::sorted::SortedMap;
+use std::collections::VecDeque;
 
 use crate::{Bytes, LogIndex, RequestId};
 use cmsl_base::identity::{Caller, generation_of, is_own_session};
@@ -65,7 +67,7 @@ pub struct Answer {
 /// The session table.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Sessions {
-    sessions: BTreeMap<u128, Session>,
+    sessions: SortedMap<u128, Session>,
     /// The watermark for each kind of [`Caller`]: the highest id of an evicted session.
     watermarks: [Option<u128>; 3],
     /// Number of sessions that belong to servers.
@@ -254,7 +256,7 @@ impl Sessions {
         ended.for_each(|id| self.forget(id));
         // The generation of a server's session does not indicate when the session started, so these
         // sessions are retired individually instead of by a watermark.
-        for (_, session) in self.sessions.range_mut(Caller::Server.session(0, 0)..) {
+        for (_, session) in self.sessions.iter_mut_from(&Caller::Server.session(0, 0)) {
             self.bytes -= session.bytes();
             session.replies.clear();
             session.acknowledged = RETIRED;
@@ -281,7 +283,7 @@ impl Sessions {
             .filter(|(id, session)| matches(**id, session));
         let mut idle: Vec<(LogIndex, u128)> =
             all.map(|(id, session)| (session.last_used, *id)).collect();
-        idle.sort_unstable();
+        idle.order();
         idle.truncate((idle.len() / EVICTED_PART).max(1));
         idle.into_iter().map(|(_, id)| id).collect()
     }
@@ -363,7 +365,7 @@ impl Wire for Sessions {
             };
             Ok((id, session))
         })?;
-        let sessions: BTreeMap<u128, Session> = sessions.into_iter().collect();
+        let sessions: SortedMap<u128, Session> = sessions.into_iter().collect();
         Ok(Sessions {
             bytes: sessions.values().map(Session::bytes).sum(),
             servers: sessions.keys().filter(|id| is_server(**id)).count(),

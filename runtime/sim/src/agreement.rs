@@ -4,8 +4,8 @@ use super::Simulation;
 use super::kernel::SimulatedHost;
 use cmsl_base::identity::{HostId, ServerId};
 use cmsl_base::replication::Quorum;
+use cmsl_base::sorted::SortedMap;
 use cmsl_kernel::host::Host;
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Time that a replica gets to catch up after a fault.
@@ -27,11 +27,11 @@ impl Simulation {
         if in_the_end {
             self.await_moves()?;
         }
-        let mut last: BTreeMap<ServerId, (HostId, u64)> = BTreeMap::new();
+        let mut last: SortedMap<ServerId, (HostId, u64)> = SortedMap::new();
         let mut correct: Vec<&mut SimulatedHost> = self.hosts.iter_mut().collect();
         correct.retain(|host| !liars.contains(&host.machine));
         let running = correct.iter().filter(|host| host.core.is_some());
-        let machines: BTreeMap<HostId, HostId> =
+        let machines: SortedMap<HostId, HostId> =
             running.map(|host| (host.id, host.machine)).collect();
         for host in correct {
             let machine = host.machine;
@@ -109,7 +109,7 @@ impl Simulation {
         let statuses: Vec<_> = hosts
             .filter_map(|it| Some(it.core.as_mut()?.status()))
             .collect();
-        let mut highest = BTreeMap::new();
+        let mut highest = SortedMap::new();
         for replica in statuses.iter().flat_map(|it| &it.replicas) {
             let index = highest.entry(replica.server).or_insert(0);
             *index = replica.issued.max(*index);

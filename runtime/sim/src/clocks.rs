@@ -7,7 +7,7 @@
 use super::BEGIN;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::HostId;
-use std::collections::BTreeMap;
+use cmsl_base::sorted::SortedMap;
 
 const MILLION: i128 = 1_000_000;
 
@@ -64,8 +64,8 @@ fn after_begin(nanos: i128) -> Time {
 /// All settings that the clocks have had. Number 0 is the true time.
 #[derive(Default)]
 pub(crate) struct Clocks {
-    settings: BTreeMap<u64, Skew>,
-    current: BTreeMap<HostId, u64>,
+    settings: SortedMap<u64, Skew>,
+    current: SortedMap<HostId, u64>,
 }
 
 impl Clocks {

@@ -5,11 +5,12 @@ mod damage;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::ServerId;
 use cmsl_base::random::Random;
+use cmsl_base::sorted::SortedMap;
 use cmsl_base::wire::Part;
 use cmsl_protocol::{Bytes, WriteSequence};
 use cmsl_storage::disk::{Disk, Simulated};
 use cmsl_storage::{Log, Owner, Recovered, Snapshot, StorageError, Store};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 /// When a host crashes, each log still completes a random number of its pending disk operations.
 /// That number is below one of these two bounds, picked at random. With the lower bound, the first
@@ -21,7 +22,7 @@ pub(crate) const LAST_OPERATIONS: u64 = 6;
 /// The storage of all replicas on a host.
 #[derive(Default)]
 pub(crate) struct Drives {
-    drives: BTreeMap<ServerId, Drive>,
+    drives: SortedMap<ServerId, Drive>,
     /// The folder for fragments of blobs, once it has been used.
     fragments: Option<Simulated>,
     /// Size of a log segment.
@@ -95,7 +96,7 @@ impl Drives {
             _ => 64 << 20,
         };
         Self {
-            drives: BTreeMap::new(),
+            drives: SortedMap::new(),
             fragments: None,
             segment_bytes,
         }

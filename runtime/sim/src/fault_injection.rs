@@ -10,9 +10,9 @@ use super::network::CutLinks;
 use super::{BEGIN, Faults, Simulation};
 use cmsl_base::identity::HostId;
 use cmsl_base::random::Random;
+use cmsl_base::sorted::SortedMap;
 use cmsl_kernel::host::Host;
 use cmsl_net::status::HostStatus;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -350,8 +350,8 @@ impl Simulation {
 /// Returns, for the name of each kind, the number of faults and the number of those that had an
 /// effect.
 #[must_use]
-pub fn effects(injected: &[InjectedFault]) -> BTreeMap<&'static str, (usize, usize)> {
-    let mut counts = BTreeMap::<_, (usize, usize)>::new();
+pub fn effects(injected: &[InjectedFault]) -> SortedMap<&'static str, (usize, usize)> {
+    let mut counts = SortedMap::<_, (usize, usize)>::new();
     for InjectedFault {
         strike: injection,
         times,

@@ -309,7 +309,7 @@ impl WriteFile for Written {
 }
 
 /// The overlay of each machine.
-pub(crate) type Overlays = std::collections::BTreeMap<End, Overlay>;
+pub(crate) type Overlays = cmsl_base::sorted::SortedMap<End, Overlay>;
 
 #[cfg(test)]
 mod tests {

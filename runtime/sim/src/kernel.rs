@@ -22,6 +22,7 @@ use super::folder::Folder;
 use super::shared::{Inner, Shared};
 use cmsl_base::clock::Time;
 use cmsl_base::identity::HostId;
+use cmsl_base::sorted::SortedMap;
 use cmsl_client::LinkId;
 use cmsl_kernel::blobs::fragment_server::Keeper;
 use cmsl_kernel::driver::Shutdown;
@@ -30,7 +31,6 @@ use cmsl_kernel::host::Host;
 use cmsl_kernel::replica::ClientId;
 use cmsl_object::Program;
 use cmsl_storage::StorageError;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -81,10 +81,10 @@ pub(crate) struct SimulatedHost {
     shutdown: Option<Shutdown>,
     keeper: Option<Arc<Keeper>>,
     /// The time at which the keeper finishes the last request of each busy connection.
-    keeper_until: BTreeMap<ClientId, Time>,
-    pub clients: BTreeMap<ClientId, (u64, LinkId)>,
+    keeper_until: SortedMap<ClientId, Time>,
+    pub clients: SortedMap<ClientId, (u64, LinkId)>,
     /// The connections to other kernels, by their ids in the cluster.
-    pub peers: BTreeMap<HostId, Connection>,
+    pub peers: SortedMap<HostId, Connection>,
     scheduled: Time,
     /// The host processes no events before this time.
     pub paused_until: Time,
@@ -116,9 +116,9 @@ impl SimulatedHost {
             clock: Skew::default(),
             shutdown: None,
             keeper: None,
-            keeper_until: BTreeMap::new(),
-            clients: BTreeMap::new(),
-            peers: BTreeMap::new(),
+            keeper_until: SortedMap::new(),
+            clients: SortedMap::new(),
+            peers: SortedMap::new(),
             scheduled: Time::NEVER,
             paused_until: Time::ZERO,
             slow_disk: (Time::ZERO, Duration::ZERO),

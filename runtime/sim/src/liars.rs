@@ -15,9 +15,10 @@ pub(crate) use twins::Twin;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, Signer};
 use cmsl_base::random::Random;
+use cmsl_base::sorted::SortedMap;
 use cmsl_base::wire::Wire;
 use cmsl_client::message::ToClient;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 /// Range of the time for which the liars keep one tactic.
@@ -38,7 +39,7 @@ struct Tactic {
 /// The liars of a run.
 pub(crate) struct Liars {
     /// The id and the key of the host on each lying machine.
-    hosts: BTreeMap<HostId, (HostId, Signer)>,
+    hosts: SortedMap<HostId, (HostId, Signer)>,
     random: Random,
     tactic: Tactic,
     /// Earlier messages to other hosts, which may be sent again.
@@ -52,7 +53,7 @@ pub(crate) struct Liars {
 impl Liars {
     pub(crate) fn new(seed: u64) -> Self {
         Self {
-            hosts: BTreeMap::new(),
+            hosts: SortedMap::new(),
             random: Random::new(seed.rotate_left(16) ^ 0x11e5),
             tactic: Tactic::default(),
             recorded: VecDeque::new(),

@@ -8,13 +8,14 @@ use super::scheduler::{Actor, Scheduler};
 use super::shared::{Inner, Place, Shared};
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, PublicKey};
+use cmsl_base::sorted::SortedMap;
 use cmsl_base::wire::Wire;
 use cmsl_client::message::{ToClient, ToKernel};
 use cmsl_client::world::Pinned;
 use cmsl_client::{LinkEvent, LinkId, Links};
 use cmsl_kernel::replica::ClientId;
 use cmsl_net::transport::Endpoint;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
@@ -57,7 +58,7 @@ pub(crate) struct Link {
 pub(crate) struct ClientLinks {
     pub place: Place,
     pub session: Option<u128>,
-    pub links: BTreeMap<LinkId, Link>,
+    pub links: SortedMap<LinkId, Link>,
     next: u32,
     events: VecDeque<(LinkId, LinkEvent)>,
     waiter: Option<Actor>,
@@ -70,7 +71,7 @@ impl ClientLinks {
         Self {
             place,
             session,
-            links: BTreeMap::new(),
+            links: SortedMap::new(),
             next: 0,
             events: VecDeque::new(),
             waiter: None,

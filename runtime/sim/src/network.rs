@@ -4,7 +4,7 @@ use super::shared::Place;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::HostId;
 use cmsl_base::random::Random;
-use std::collections::BTreeMap;
+use cmsl_base::sorted::SortedMap;
 use std::time::Duration;
 
 /// One end of a link: a host, or `None` for the machine that runs `main`.
@@ -64,12 +64,12 @@ pub(crate) struct Network {
     least: Duration,
     most: Duration,
     /// Arrival time of the latest message on each link, used to keep messages in order.
-    last: BTreeMap<(End, End), Time>,
+    last: SortedMap<(End, End), Time>,
     cuts: Vec<Cut>,
     /// Hosts with lossy links, each with the fault's end time and index.
-    bad: BTreeMap<HostId, (Time, usize)>,
+    bad: SortedMap<HostId, (Time, usize)>,
     /// Number of messages and connection attempts that each fault has affected.
-    injected: BTreeMap<usize, u64>,
+    injected: SortedMap<usize, u64>,
 }
 
 /// Returns the machine on which a thread at `place` runs.
@@ -85,10 +85,10 @@ impl Network {
         Self {
             least,
             most: least + width,
-            last: BTreeMap::new(),
+            last: SortedMap::new(),
             cuts: Vec::new(),
-            bad: BTreeMap::new(),
-            injected: BTreeMap::new(),
+            bad: SortedMap::new(),
+            injected: SortedMap::new(),
         }
     }
 

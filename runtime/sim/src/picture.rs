@@ -15,7 +15,7 @@ use super::record::{Delivery, HostEvent, Mark, Record, RecordedMessage, Sort};
 use axis::Axis;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::HostId;
-use std::collections::BTreeMap;
+use cmsl_base::sorted::SortedMap;
 use std::time::Duration;
 use svg::{Shape, Svg};
 
@@ -166,7 +166,7 @@ impl Scene<'_> {
 
     /// Marks the replicas that lead at the start of the picture.
     fn leaders(&self, from: Time, place: &Placed, svg: &mut Svg) {
-        let mut leaders = BTreeMap::new();
+        let mut leaders = SortedMap::new();
         for Mark { host, what, .. } in self.record.marks.iter().filter(|mark| mark.at < from) {
             match what {
                 HostEvent::Leads(server, ballot) => {
@@ -179,7 +179,7 @@ impl Scene<'_> {
                 HostEvent::Joins(..) | HostEvent::Committed(..) | HostEvent::Started => {}
             }
         }
-        let mut beside = BTreeMap::new();
+        let mut beside = SortedMap::new();
         for ((host, server), ballot) in leaders {
             let line: &mut f64 = beside.entry(host).or_default();
             let at = (x(Some(host)), place.y(from) - 12.0);

@@ -15,12 +15,13 @@ use super::network::End;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, ServerId};
 use cmsl_base::replication::Quorum;
+use cmsl_base::sorted::SortedMap;
 use cmsl_kernel::host::ListedReplica;
 use cmsl_protocol::Bytes;
 use commands::Commands;
 pub(crate) use content::{Content, Sort, of_client, of_link, of_peer};
 pub(crate) use names::Names;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 pub(crate) use story::{Execution, Executions, Step, Story};
 
 /// Maximum number of messages kept.
@@ -94,12 +95,12 @@ pub(crate) struct Record {
     /// Number of commands committed by all servers.
     pub count: u64,
     /// The highest committed log index of each server.
-    committed: BTreeMap<ServerId, u64>,
+    committed: SortedMap<ServerId, u64>,
     /// Commands committed since the last call of `take_committed`.
     newly: Vec<(ServerId, u64)>,
     /// The last observed state of each replica: whether it leads, its ballot, and its committed
     /// index.
-    seen: BTreeMap<(HostId, ServerId), (bool, u64, u64)>,
+    seen: SortedMap<(HostId, ServerId), (bool, u64, u64)>,
 }
 
 impl Record {

@@ -21,8 +21,8 @@ use super::{BEGIN, Simulation};
 use cmsl_base::clock::Time;
 use cmsl_base::identity::HostId;
 use cmsl_base::random::Random;
+use cmsl_base::sorted::SortedMap;
 use cmsl_kernel::replication::Starter;
-use std::collections::BTreeMap;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::mpsc::channel;
@@ -54,11 +54,11 @@ pub struct LogLine {
 /// The mutable part of the shared state.
 pub(crate) struct Inner {
     pub now: Time,
-    queue: BTreeMap<(Time, u64), Event>,
+    queue: SortedMap<(Time, u64), Event>,
     count: u64,
     pub random: Random,
-    pub threads: BTreeMap<Actor, Thread>,
-    pub ends: BTreeMap<u64, ClientLinks>,
+    pub threads: SortedMap<Actor, Thread>,
+    pub ends: SortedMap<u64, ClientLinks>,
     pub next: u64,
     pub network: Network,
     /// The files written by Rust code behind `extern`.
@@ -202,7 +202,7 @@ impl Shared {
             scheduler: Arc::default(),
             inner: Mutex::new(Inner {
                 now,
-                queue: BTreeMap::new(),
+                queue: SortedMap::new(),
                 count: 0,
                 network: Network::new(&mut random),
                 files: Overlays::new(),
@@ -210,8 +210,8 @@ impl Shared {
                 record: Record::default(),
                 starter: starter(&mut random),
                 random,
-                threads: BTreeMap::new(),
-                ends: BTreeMap::new(),
+                threads: SortedMap::new(),
+                ends: SortedMap::new(),
                 next: 0,
                 clocks: Clocks::default(),
                 inline: None,

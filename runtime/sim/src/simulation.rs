@@ -17,8 +17,8 @@ use crate::{liars, scheduler};
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, JoinState, ServerId};
 use cmsl_base::random::Random;
+use cmsl_base::sorted::SortedMap;
 use cmsl_object::Program;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -73,7 +73,7 @@ pub(crate) struct Simulation {
     /// The machines, by number.
     pub(crate) hosts: Vec<SimulatedHost>,
     /// The second kernel of each lying machine.
-    pub(crate) twins: BTreeMap<HostId, liars::Twin>,
+    pub(crate) twins: SortedMap<HostId, liars::Twin>,
     pub(crate) injected: Vec<InjectedFault>,
     /// Indexes into `injected` of the faults that are still active.
     pub(crate) failing: Vec<usize>,
@@ -92,7 +92,7 @@ pub(crate) struct Simulation {
     pub(crate) has_stopped: bool,
     /// The first state hash seen for each server, log index and version of the program, and the
     /// machine that reported it. Versions with different attributes hash a state differently.
-    pub(crate) seen: BTreeMap<(ServerId, u64, String), (HostId, [u8; 32])>,
+    pub(crate) seen: SortedMap<(ServerId, u64, String), (HostId, [u8; 32])>,
     pub(crate) events: u64,
     pub(crate) trace: u64,
     pub(crate) tell: fn(&str),
@@ -147,7 +147,7 @@ impl Simulation {
             program,
             options: options.clone(),
             hosts,
-            twins: BTreeMap::new(),
+            twins: SortedMap::new(),
             shared,
             injected: Vec::new(),
             failing: Vec::new(),
@@ -158,7 +158,7 @@ impl Simulation {
             chance: Random::new(!options.seed),
             progress: Progress::NONE,
             has_stopped: false,
-            seen: BTreeMap::new(),
+            seen: SortedMap::new(),
             events: 0,
             trace: 0xcbf2_9ce4_8422_2325,
             tell,

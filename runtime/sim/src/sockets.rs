@@ -15,7 +15,8 @@ use super::scheduler::Actor;
 use super::shared::{Inner, Place};
 use cmsl_base::clock::Time;
 use cmsl_base::identity::HostId;
-use std::collections::{BTreeMap, VecDeque};
+use cmsl_base::sorted::SortedMap;
+use std::collections::VecDeque;
 use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,7 +33,7 @@ const PIECE_BYTES_MAX: u64 = 4 << 10;
 const BETWEEN_PIECES: (Duration, Duration) = (Duration::from_micros(50), Duration::from_millis(5));
 
 /// The bytes that each external address sends, by address.
-pub type Recordings = BTreeMap<String, Arc<[u8]>>;
+pub type Recordings = SortedMap<String, Arc<[u8]>>;
 
 /// A socket event.
 pub(crate) enum ForSocket {
@@ -87,8 +88,8 @@ struct Listening {
 pub(crate) struct Sockets {
     hosts: u16,
     recordings: Recordings,
-    ends: BTreeMap<u64, Socket>,
-    listening: BTreeMap<(End, u16), Listening>,
+    ends: SortedMap<u64, Socket>,
+    listening: SortedMap<(End, u16), Listening>,
 }
 
 impl Sockets {

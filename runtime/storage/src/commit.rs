@@ -11,7 +11,8 @@
 
 mod saving;
 
-use std::collections::{BTreeMap, VecDeque};
+use cmsl_base::sorted::SortedMap;
+use std::collections::VecDeque;
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
@@ -61,7 +62,7 @@ struct Queue {
     requests: Vec<(StoreId, Request)>,
     next_store: u64,
     /// The tails of the stores that have failed.
-    tails: BTreeMap<StoreId, Tail>,
+    tails: SortedMap<StoreId, Tail>,
     /// Whether the thread may be waiting for a request. Waking it takes a system call.
     is_waiting: bool,
     stopping: bool,
@@ -113,9 +114,9 @@ impl GroupCommit {
         let shared = Arc::new(Shared::default());
         let mut writer = Writer {
             shared: Arc::clone(&shared),
-            stores: BTreeMap::new(),
-            failed: BTreeMap::new(),
-            saving: BTreeMap::new(),
+            stores: SortedMap::new(),
+            failed: SortedMap::new(),
+            saving: SortedMap::new(),
             shared_log: None,
             after_compactions: Vec::new(),
             completed,
@@ -277,11 +278,11 @@ const SHARED_BYTES_MAX: usize = 1 << 20;
 struct Writer<F> {
     shared: Arc<Shared>,
     /// Each store, with the replica that it belongs to.
-    stores: BTreeMap<StoreId, (u128, Box<dyn Store>)>,
+    stores: SortedMap<StoreId, (u128, Box<dyn Store>)>,
     /// The replica of each store that has failed. The shared log keeps its records until it is released.
-    failed: BTreeMap<StoreId, u128>,
+    failed: SortedMap<StoreId, u128>,
     /// The stores that have a snapshot in progress.
-    saving: BTreeMap<StoreId, Saving>,
+    saving: SortedMap<StoreId, Saving>,
     shared_log: Option<SharedLog>,
     /// Callbacks that wait for the compactions in progress.
     after_compactions: Vec<Box<dyn FnOnce() + Send>>,
@@ -323,7 +324,7 @@ impl<F: FnMut(Completed)> Writer<F> {
 
     fn round(&mut self, requests: Vec<(StoreId, Request)>) -> Completed {
         let mut completed = Completed::default();
-        let mut touched: BTreeMap<StoreId, Touched> = BTreeMap::new();
+        let mut touched: SortedMap<StoreId, Touched> = SortedMap::new();
         let mut requests = VecDeque::from(requests);
         while let Some((id, request)) = requests.pop_front() {
             let Some(request) = self.run_or_defer(id, request) else {
@@ -428,7 +429,7 @@ impl<F: FnMut(Completed)> Writer<F> {
         })
     }
 
-    fn make_durable(&mut self, touched: &BTreeMap<StoreId, Touched>, completed: &mut Completed) {
+    fn make_durable(&mut self, touched: &SortedMap<StoreId, Touched>, completed: &mut Completed) {
         let written = touched
             .iter()
             .filter(|(_, store)| !store.records.is_empty());

@@ -6,9 +6,9 @@
 //! When the process is at its limit, an operation closes an idle file or a reserved descriptor and
 //! retries. If none is left it waits, because a storage error would stop the host.
 
+use cmsl_base::sorted::SortedMap;
 use rustix::io::Errno;
 use rustix::process::{Resource, getrlimit};
-use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -35,7 +35,7 @@ pub(crate) struct Descriptors {
 
 #[derive(Debug, Default)]
 struct State {
-    idle: BTreeMap<IdleId, File>,
+    idle: SortedMap<IdleId, File>,
     next: u64,
     reserve: Vec<File>,
 }

@@ -37,8 +37,6 @@ mod room;
 mod shared;
 mod store;
 
-use disk::DiskFile;
-
 pub use commit::{Completed, GroupCommit, StoreId};
 pub use error::StorageError;
 pub use folder::StoppedFolder;

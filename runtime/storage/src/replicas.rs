@@ -10,7 +10,8 @@
 
 use super::{Room, StorageError, log_name, private};
 use cmsl_base::identity::ServerId;
-use std::collections::{BTreeMap, BTreeSet};
+use cmsl_base::sorted::SortedMap;
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
@@ -56,7 +57,7 @@ pub struct Replicas {
     /// `None` in a simulated folder.
     file: Option<Appender>,
 
-    lines: BTreeMap<String, Line>,
+    lines: SortedMap<String, Line>,
     /// Fingerprint of the data folder.
     fingerprint: u64,
 }
@@ -115,7 +116,7 @@ impl Replicas {
     pub fn simulated(fingerprint: u64, original: Option<&Self>) -> Self {
         Self {
             file: None,
-            lines: original.map_or_else(BTreeMap::new, |original| original.lines.clone()),
+            lines: original.map_or_else(SortedMap::new, |original| original.lines.clone()),
             fingerprint,
         }
     }
@@ -233,8 +234,8 @@ fn shown(name: &str, line: Line) -> String {
     }
 }
 
-fn parse(text: &str) -> BTreeMap<String, Line> {
-    let mut lines = BTreeMap::new();
+fn parse(text: &str) -> SortedMap<String, Line> {
+    let mut lines = SortedMap::new();
     // Text after the last newline was never durable, so nothing depends on it.
     let whole = text
         .rfind('\n')

@@ -6,7 +6,8 @@
 //! synced before the shared log is emptied. So any durable record that a replica log lacks is in
 //! the shared log. It is replayed at the next start, before anything else is written.
 
-use std::collections::{BTreeMap, BTreeSet};
+use cmsl_base::sorted::SortedMap;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::{Recovered, StorageError, Store};
@@ -16,7 +17,7 @@ use cmsl_base::wire::{Reader, WireError, Writer};
 const BYTES_MAX: usize = 32 << 20;
 
 /// Records of one log, keyed by record number.
-pub(crate) type Records = BTreeMap<u64, Arc<[u8]>>;
+pub(crate) type Records = SortedMap<u64, Arc<[u8]>>;
 
 /// The write side of the shared log.
 pub(crate) struct SharedLog {
@@ -117,8 +118,8 @@ pub(crate) fn replay(
 }
 
 /// Decodes the shared records and groups their contents by replica.
-pub(crate) fn read(shared: &[Arc<[u8]>]) -> Result<BTreeMap<u128, Records>, WireError> {
-    let mut logs: BTreeMap<u128, Records> = BTreeMap::new();
+pub(crate) fn read(shared: &[Arc<[u8]>]) -> Result<SortedMap<u128, Records>, WireError> {
+    let mut logs: SortedMap<u128, Records> = SortedMap::new();
     for record in shared {
         let mut from = Reader::new(record);
         while from.remaining() > 0 {

@@ -5,6 +5,7 @@
 
 use super::{Entry, Layout};
 use cmsl_base::identity::HostId;
+use cmsl_base::sorted::Sort;
 use cmsl_base::wire::{Reader, Wire, WireError, Writer};
 use cmsl_base::wire_struct;
 use imbl::OrdMap;
@@ -112,11 +113,11 @@ impl Patterns {
 impl Pattern {
     fn of(entry: &Entry) -> Self {
         let mut holders = Vec::from_iter(entry.holders());
-        holders.sort_unstable();
+        holders.order();
         let missing = entry.fragments.iter().filter(|it| it.is_missing()).count();
         let damaged = entry.fragments.iter().filter(|it| it.is_missing());
         let mut damaged = Vec::from_iter(damaged.filter_map(|it| Some(it.location()?.0)));
-        damaged.sort_unstable();
+        damaged.order();
         Self {
             holders,
             damaged,
@@ -132,7 +133,7 @@ impl Pattern {
             .check
             .checked_sub(self.missing + down.concat().len())?;
         let mut shares = Vec::from_iter(up.iter().map(|same| same.len()));
-        shares.sort_unstable();
+        shares.order();
         let mut losses = 0;
         while let Some(left) = spare.checked_sub(shares.pop().unwrap_or(1)) {
             (spare, losses) = (left, losses + 1);

@@ -4,12 +4,12 @@
 //! A write can therefore update the check fragments from the changes to the data alone.
 
 use super::Layout;
+use cmsl_base::sorted::SortedMap;
 use cmsl_base::wire::Part;
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 
 /// Fragments, or the same range of each, by index. A part that is shorter than the range is followed by zeros.
-pub(super) type Shards = BTreeMap<usize, Part>;
+pub(super) type Shards = SortedMap<usize, Part>;
 
 /// Shards of equal length, each with its index.
 type Padded<'a> = [(usize, Cow<'a, [u8]>)];
@@ -123,7 +123,7 @@ impl Code {
     /// Returns the indexes of the fewest fragments of a stripe without which the others are consistent. Returns
     /// `None` if there are too many wrong fragments to tell which they are.
     #[must_use]
-    pub fn wrong_fragments(&self, fragments: &BTreeMap<usize, Part>) -> Option<Vec<usize>> {
+    pub fn wrong_fragments(&self, fragments: &SortedMap<usize, Part>) -> Option<Vec<usize>> {
         let longest = fragments.values().map(|it| it.len()).max().unwrap_or(0);
         let length = self.layout.fragment_length(self.layout.data, longest);
         let spare = fragments.len().saturating_sub(self.layout.data);

@@ -8,8 +8,9 @@ use super::code::Shards;
 use super::layout::hull;
 use super::{Answer, Code, Fragment, Request, Stripe};
 use cmsl_base::identity::{HostId, ServerId};
+use cmsl_base::sorted::{Sort, SortedMap};
 use cmsl_base::wire::Part;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 /// A read of one stripe.
@@ -19,7 +20,7 @@ pub struct Fetch {
     code: Code,
     stripe: Stripe,
     wanted: Vec<(usize, Range<usize>)>,
-    received: BTreeMap<usize, (Range<usize>, Part)>,
+    received: SortedMap<usize, (Range<usize>, Part)>,
     asked: Vec<(usize, Range<usize>)>,
     /// The fragments that cannot be read at present.
     failed: BTreeSet<usize>,
@@ -136,7 +137,7 @@ impl Fetch {
         let have = self.shards(&window);
         let is_open = |index: &usize| !have.contains_key(index) && !self.failed.contains(index);
         let mut open = Vec::from_iter((0..self.code.layout.width()).filter(is_open));
-        open.sort_by_key(is_damaged);
+        open.order_by_key(is_damaged);
         let needed = self.code.layout.data.saturating_sub(have.len());
         // The new range replaces any earlier one, so it includes the wanted range of the same fragment.
         let range = |index: usize| {

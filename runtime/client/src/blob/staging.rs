@@ -5,8 +5,9 @@
 
 use super::{Answer, Change, Entry, Fragment, Id, Layout, Name, Request, Stripe};
 use cmsl_base::identity::{HostId, ServerId};
+use cmsl_base::sorted::SortedMap;
 use cmsl_base::wire::Part;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 /// The new fragments of one stripe.
 #[derive(Debug)]
@@ -61,7 +62,7 @@ impl StripeWrite {
         write
     }
 
-    pub(super) fn rewrite(old: Stripe, fragments: BTreeMap<usize, Part>) -> Self {
+    pub(super) fn rewrite(old: Stripe, fragments: SortedMap<usize, Part>) -> Self {
         let pieces = fragments
             .into_iter()
             .map(|(index, bytes)| (index, 0, bytes));

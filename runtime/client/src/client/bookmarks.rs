@@ -6,13 +6,13 @@
 
 use crate::message::{Bookmark, Receipt};
 use cmsl_base::identity::{HostId, ServerId};
+use cmsl_base::sorted::SortedMap;
 use cmsl_protocol::CommitPoint;
-use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// A handle to a program's bookmarks. Clones share them.
 #[derive(Clone, Debug, Default)]
-pub struct Bookmarks(Arc<Mutex<BTreeMap<ServerId, Server>>>);
+pub struct Bookmarks(Arc<Mutex<SortedMap<ServerId, Server>>>);
 
 #[derive(Debug)]
 struct Server {
@@ -91,7 +91,7 @@ impl Bookmarks {
         Some(host)
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<ServerId, Server>> {
+    fn lock(&self) -> MutexGuard<'_, SortedMap<ServerId, Server>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -3,7 +3,7 @@
 use super::{CallError, Client, LinkEvent, ReplicaState};
 use crate::message::{StatePiece, ToClient, ToKernel};
 use cmsl_base::identity::{HostId, ServerId};
-use std::collections::BTreeMap;
+use cmsl_base::sorted::SortedMap;
 use std::time::Duration;
 
 /// Time without progress after which the remaining hosts are skipped. It is long because
@@ -41,7 +41,7 @@ impl Client {
             committed,
             offset,
         };
-        let mut begun: BTreeMap<HostId, StatePiece> = BTreeMap::new();
+        let mut begun: SortedMap<HostId, StatePiece> = SortedMap::new();
         let found = self.survey(&piece(0, 0), |host, message| {
             let state = match message {
                 ToClient::ReplicaState { server: of, state } if of == server => state,
@@ -94,16 +94,16 @@ impl Client {
         &mut self,
         question: &ToKernel,
         mut pick: impl FnMut(HostId, ToClient) -> SurveyStep<T>,
-    ) -> BTreeMap<HostId, T> {
+    ) -> SortedMap<HostId, T> {
         let hosts: Vec<HostId> = self.hosts.iter().map(|host| host.id).collect();
         for host in &hosts {
             self.dial(*host);
             self.send(&[(*host, question.clone())]);
         }
-        let mut answers = BTreeMap::new();
-        let mut failures: BTreeMap<HostId, u32> = BTreeMap::new();
+        let mut answers = SortedMap::new();
+        let mut failures: SortedMap<HostId, u32> = SortedMap::new();
         let mut deadline = self.clock.now() + STATE_ANSWER;
-        let waits = |answers: &BTreeMap<HostId, T>, failures: &BTreeMap<HostId, u32>| {
+        let waits = |answers: &SortedMap<HostId, T>, failures: &SortedMap<HostId, u32>| {
             let open = |host: &HostId| {
                 !answers.contains_key(host) && failures.get(host).is_none_or(|count| *count < 2)
             };

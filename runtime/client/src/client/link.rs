@@ -13,6 +13,7 @@ use crate::world::Pinned;
 use crate::world::{LinkEvent, LinkId, Links};
 use cmsl_base::clock::Time;
 use cmsl_base::identity::HostInfo;
+use cmsl_base::sorted::SortedMap;
 use cmsl_base::thread;
 use cmsl_base::wall::WallClock;
 use cmsl_base::wire::{Wire, frame_with};
@@ -20,7 +21,7 @@ use cmsl_net::transport::{Access, Endpoint, Identity, Listed, Role};
 use dial::{Dialed, Target};
 use line::Connection;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::io::{self, Read};
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;
@@ -44,7 +45,7 @@ struct Link {
 
 /// The implementation of [`Links`] on real sockets.
 pub(super) struct Sockets {
-    links: BTreeMap<LinkId, Link>,
+    links: SortedMap<LinkId, Link>,
     events: VecDeque<(LinkId, LinkEvent)>,
     dialed: Receiver<(LinkId, Dialed)>,
     dialers: SyncSender<(LinkId, Dialed)>,
@@ -57,7 +58,7 @@ pub(super) struct Sockets {
     access: Arc<Access>,
     next: u32,
     /// The frames for each link, between `hold` and `release`.
-    held: Option<BTreeMap<LinkId, Vec<u8>>>,
+    held: Option<SortedMap<LinkId, Vec<u8>>>,
     clock: WallClock,
 }
 
@@ -158,7 +159,7 @@ impl Sockets {
         waiting.set_nonblocking(true)?;
         ringing.set_nonblocking(true)?;
         Ok(Self {
-            links: BTreeMap::new(),
+            links: SortedMap::new(),
             events: VecDeque::new(),
             dialed,
             dialers,

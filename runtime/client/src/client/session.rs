@@ -38,13 +38,14 @@ use crate::message::{ServerRequest, ToKernel};
 use backoff::Orderings;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, HostInfo, ServerId, random_bits_of};
+use cmsl_base::sorted::SortedMap;
 use common::Common;
 use coordinator::{Coordinator, Coordinators, Offered};
 use failure::{failed, name_of};
 use local_reads::{LocalReads, Queued};
 pub(super) use register::Continuation;
 use register::Registers;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 use stream::{Numbering, Origin, Stream, StreamKey};
 use turns::Turns;
@@ -93,7 +94,7 @@ pub(super) struct Session {
     unchecked: usize,
     /// For each server that has rejected the session of a nested call as expired: that session, and
     /// the generation that the server accepts.
-    pub(super) expired: BTreeMap<ServerId, (u128, u64)>,
+    pub(super) expired: SortedMap<ServerId, (u128, u64)>,
     pub(super) completed: Completed,
 }
 
@@ -104,7 +105,7 @@ impl Session {
             coordinators: Coordinators::default(),
             driven: now,
             unchecked: 0,
-            expired: BTreeMap::new(),
+            expired: SortedMap::new(),
             completed: Completed::default(),
         }
     }
@@ -438,7 +439,7 @@ impl Session {
 
 /// Returns the stream in which a request is pending.
 fn find(
-    streams: &mut BTreeMap<StreamKey, Stream>,
+    streams: &mut SortedMap<StreamKey, Stream>,
     request: ServerRequest,
 ) -> Option<(StreamKey, &mut Stream)> {
     let ServerRequest { server, id } = request;

@@ -7,7 +7,8 @@ mod ballots;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, BTreeSet};
+use cmsl_base::sorted::SortedMap;
+use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
@@ -39,8 +40,8 @@ pub(super) struct Voting {
     /// Whether the client calls on behalf of a server, with the key of its host.
     is_host: bool,
     /// The configuration and the session generation that each host has reported.
-    reports: BTreeMap<HostId, SignedConfiguration>,
-    generations: BTreeMap<HostId, u64>,
+    reports: SortedMap<HostId, SignedConfiguration>,
+    generations: SortedMap<HostId, u64>,
     /// The hosts to which an attempt to connect has failed, and the latest reason.
     failed: (BTreeSet<HostId>, String),
     swept: Time,
@@ -56,8 +57,8 @@ impl Voting {
             ballots: Ballots::new(configuration, own.clone()),
             access: Arc::clone(access),
             own,
-            reports: BTreeMap::new(),
-            generations: BTreeMap::new(),
+            reports: SortedMap::new(),
+            generations: SortedMap::new(),
             failed: (BTreeSet::new(), "no response".to_owned()),
             swept: Time::ZERO,
         })

@@ -1,9 +1,6 @@
 //! The encoding of the messages between a client and a kernel.
 
 use super::{FRAGMENT_TAG, Question, Refusal, ToClient, ToKernel};
-use cmsl_base::identity::ServerId;
-use cmsl_base::tagged;
-use cmsl_base::wire::{Reader, Wire, WireError, Writer};
 use cmsl_base::wire_enum;
 use cmsl_net::status::HostStatus;
 

@@ -17,7 +17,7 @@ use cmsl_runtime::client::{CallError, Reply};
 use cmsl_runtime::embed::upstream::{EncodedCall, Refused, inquiry, is_withdrawn};
 use cmsl_runtime::embed::{Reads, Replication};
 use cmsl_runtime::kernel::directory::Entry;
-use cmsl_runtime::kernel::log::Level;
+use cmsl_runtime::kernel::monitoring::log::Level;
 use cmsl_runtime::object::{Predefined, append_trailer};
 use futures_util::future::{Either, select};
 use std::pin::pin;

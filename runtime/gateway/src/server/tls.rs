@@ -1,7 +1,7 @@
 //! TLS with a certificate that is read again when its files change.
 
 use cmsl_runtime::kernel::gateway::LocalHost;
-use cmsl_runtime::kernel::log::Level;
+use cmsl_runtime::kernel::monitoring::log::Level;
 use rustls::ServerConfig;
 use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::pem::PemObject as _;

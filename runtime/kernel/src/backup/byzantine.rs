@@ -7,6 +7,7 @@
 //! For a restore, every new host keeps a copy of the file until it receives the first configuration,
 //! which names the file's hash.
 
+use cmsl_base::sorted::Sort;
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -107,7 +108,7 @@ impl Hosts {
         while clock.now() < deadline && links.iter().any(|(link, _)| link.is_some()) {
             // A liar could otherwise send a snapshot without end.
             let mut sizes: Vec<u64> = links.iter().map(|(_, offer)| offer.bytes).collect();
-            sizes.sort_unstable();
+            sizes.order();
             let limit = sizes
                 .iter()
                 .nth_back(configuration.tolerance.into())

@@ -7,6 +7,7 @@ use super::fetch::download;
 use super::file::BackupWriter;
 use super::{Failed, Selection, counted};
 use crate::monitoring::log::Rfc3339;
+use cmsl_base::sorted::Sort;
 use cmsl_base::wall::system_time;
 use cmsl_client::contact::Contact;
 use cmsl_object::Program;
@@ -72,6 +73,6 @@ fn names(folder: &Path, prefix: &str, suffix: &str) -> Vec<String> {
     let names = files.filter_map(|file| file.file_name().into_string().ok());
     let mut names =
         Vec::from_iter(names.filter(|it| it.starts_with(prefix) && it.ends_with(suffix)));
-    names.sort_unstable();
+    names.order();
     names
 }

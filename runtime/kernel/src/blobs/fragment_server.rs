@@ -6,6 +6,7 @@
 use crate::monitoring::log::Level;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, ServerId};
+use cmsl_base::sorted::Sort;
 use cmsl_base::wire::{Part, checksum};
 use cmsl_client::blob::{Answer, FRAGMENT_BYTES, Id, Name, Request, add};
 use cmsl_storage::FragmentFiles;
@@ -231,7 +232,7 @@ impl Keeper {
         };
         let names = files.iter().filter_map(|file| Name::parse(file));
         let mut names = Vec::from_iter(names.filter(|name| is_wanted(name.store)));
-        names.sort_unstable();
+        names.order();
         Ok(names)
     }
 

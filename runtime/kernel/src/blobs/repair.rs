@@ -10,11 +10,12 @@ use crate::blobs::fragment_server::Keeper;
 use crate::monitoring::log::Level;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, ServerId};
+use cmsl_base::sorted::SortedMap;
 use cmsl_client::Connector;
 use cmsl_client::blob::{Coder, HostStates};
 use cmsl_client::world::{self, Clock};
 use cmsl_net::status::Care;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use workers::Workers;
@@ -30,7 +31,7 @@ pub struct Board {
     pub cluster: Cluster,
     /// A connector with the current addresses and keys, until the caretaker takes it.
     pub connector: Option<Connector>,
-    pub reports: BTreeMap<ServerId, Report>,
+    pub reports: SortedMap<ServerId, Report>,
     /// Lines for the host's log.
     pub lines: Vec<(Level, String)>,
     pub is_stopped: bool,

@@ -4,6 +4,7 @@
 //! Every step can be repeated, so an interrupted command is completed by running it again. A change
 //! begins only once the previous one is complete.
 
+use cmsl_base::sorted::Sort;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -131,7 +132,7 @@ pub fn first_configuration(
 ) -> Result<Configuration, CommandError> {
     let highest = u16::try_from(hosts.len().saturating_sub(1) / 3).unwrap_or(u16::MAX);
     let mut hosts: Vec<&Introduced> = hosts.iter().collect();
-    hosts.sort_by_key(|host| &host.name);
+    hosts.order_by_key(|host| &host.name);
     let hosts = hosts
         .iter()
         .zip(0..=u16::MAX)
@@ -376,7 +377,7 @@ fn next_configuration(
         } else {
             HostId(unused)
         }));
-        next.hosts.sort_by_key(|host| host.id);
+        next.hosts.order_by_key(|host| host.id);
         next.check().map_err(CommandError::Refused)?;
     }
     Ok((next != *current).then(|| Configuration {

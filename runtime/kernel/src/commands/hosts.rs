@@ -10,9 +10,9 @@ use crate::options::arguments::{is_set, required, value, values};
 use crate::options::{KernelOptions, REPLACE_AFTER};
 use clap::ArgMatches;
 use cmsl_base::identity::{HostId, JoinState, Secret};
+use cmsl_base::sorted::SortedMap;
 use cmsl_client::contact::{address, is_address};
 use cmsl_storage::{NodeIdentity, read_invitation};
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -78,7 +78,7 @@ pub(super) fn first_host(matches: &ArgMatches) -> Result<KernelOptions, String> 
     let own = Peer::new(&name, &at).with_key(Some(key.public()));
     Ok(KernelOptions {
         me: HostId(0),
-        peers: BTreeMap::from([(HostId(0), own)]),
+        peers: SortedMap::from([(HostId(0), own)]),
         initial_hosts: Vec::from_iter(byzantine.is_none().then(|| name.clone())),
         joins: None,
         key: Some(key),
@@ -165,7 +165,7 @@ pub(super) fn host(
     let before = Some(node_identity.listen.as_str()).filter(|listen| !listen.is_empty());
     let me = HostId(node_identity.number);
     let known = node_identity.known.iter();
-    let mut peers: BTreeMap<HostId, Peer> = known
+    let mut peers: SortedMap<HostId, Peer> = known
         .map(|host| (HostId(host.number), Peer::listed(host, &host.address)))
         .collect();
     let moves = value(matches, "listen")

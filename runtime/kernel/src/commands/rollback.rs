@@ -11,6 +11,7 @@ use crate::commands::CommandError;
 use crate::commands::polling::status_of;
 use crate::replication::kept_in_rollback;
 use cmsl_base::identity::ServerId;
+use cmsl_base::sorted::Sort;
 use cmsl_base::wire::Wire;
 use cmsl_client::call::ROLL_BACK;
 use cmsl_client::contact::Contact;
@@ -207,7 +208,7 @@ fn plan<'a>(
         let advice = Vec::from_iter(advice).join("\n");
         return Err(CommandError::CannotRollBack { obstacles, advice });
     }
-    losses.sort_by_key(|(_, loss)| matches!(loss, Loss::Server));
+    losses.order_by_key(|(_, loss)| matches!(loss, Loss::Server));
     Ok(losses)
 }
 

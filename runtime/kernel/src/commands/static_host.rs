@@ -9,8 +9,8 @@ use crate::options::arguments::{NotRun, is_set, required, value, values};
 use crate::options::{Discovery, KernelOptions};
 use clap::ArgMatches;
 use cmsl_base::identity::{HostId, Secret};
+use cmsl_base::sorted::SortedMap;
 use cmsl_client::contact::{address, is_address};
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 impl KernelOptions {
@@ -45,7 +45,7 @@ impl KernelOptions {
         }
         let peers = match value(matches, "peers") {
             Some(list) => peers(list)?,
-            None => BTreeMap::from([(name.clone(), listen.clone())]),
+            None => SortedMap::from([(name.clone(), listen.clone())]),
         };
         if data.is_none() && peers.len() > 1 {
             return Err(
@@ -114,8 +114,8 @@ pub(crate) fn memory_bytes(matches: &ArgMatches) -> Result<Option<u64>, String> 
     value(matches, "memory-mib").map(parse).transpose()
 }
 
-fn peers(list: &str) -> Result<BTreeMap<String, String>, String> {
-    let mut peers = BTreeMap::new();
+fn peers(list: &str) -> Result<SortedMap<String, String>, String> {
+    let mut peers = SortedMap::new();
     for item in list.split(',') {
         let Some((peer, at)) = item.split_once('=').filter(|(peer, _)| !peer.is_empty()) else {
             return Err(format!("--peers: \"{item}\" is not NAME=ADDRESS"));

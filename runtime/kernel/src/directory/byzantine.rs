@@ -4,7 +4,7 @@
 //! and never on which hosts are reachable. The catalogue holds the *roster*: all configurations of
 //! the cluster, and the keys of its clients.
 
-use std::collections::BTreeMap;
+use cmsl_base::sorted::SortedMap;
 use std::sync::Arc;
 
 use super::{Change, Directory, Entry};
@@ -28,7 +28,7 @@ pub struct Roster {
     /// All configurations, oldest first.
     pub configurations: Vec<SignedConfiguration>,
     /// The key of each client program, by name.
-    pub clients: BTreeMap<String, PublicKey>,
+    pub clients: SortedMap<String, PublicKey>,
 }
 
 impl Roster {

@@ -10,9 +10,9 @@ use super::{Affinity, ClusterVersion, Roster};
 use crate::replication::{Policy, Properties, ProtocolRecord};
 use cmsl_base::identity::{HostId, Reads, Replication, ServerId};
 use cmsl_base::replication::Quorum;
+use cmsl_base::sorted::SortedMap;
 use cmsl_base::wire::{Reader, Wire, WireError, Writer};
 use cmsl_client::call::directory::Tokens;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// A running server.
@@ -139,10 +139,10 @@ impl Change {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Catalogue {
     pub(super) next: u64,
-    entries: BTreeMap<ServerId, Arc<Entry>>,
-    names: BTreeMap<(String, String), ServerId>,
+    entries: SortedMap<ServerId, Arc<Entry>>,
+    names: SortedMap<(String, String), ServerId>,
     /// Records of the servers whose replicas have moved or are about to move.
-    moves: BTreeMap<ServerId, Moves>,
+    moves: SortedMap<ServerId, Moves>,
     members: Members,
     /// Empty unless the cluster is Byzantine.
     pub(crate) roster: Arc<Roster>,
@@ -155,9 +155,9 @@ impl Default for Catalogue {
     fn default() -> Self {
         Self {
             next: ServerId::DIRECTORY.0 + 1,
-            entries: BTreeMap::new(),
-            names: BTreeMap::new(),
-            moves: BTreeMap::new(),
+            entries: SortedMap::new(),
+            names: SortedMap::new(),
+            moves: SortedMap::new(),
             members: Members::default(),
             roster: Arc::default(),
             version: ClusterVersion::default(),

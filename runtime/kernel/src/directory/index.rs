@@ -2,14 +2,15 @@
 
 use super::Entry;
 use cmsl_base::identity::{HostId, ServerId};
-use std::collections::{BTreeMap, BTreeSet};
+use cmsl_base::sorted::SortedMap;
+use std::collections::BTreeSet;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Index {
     /// Number of replicas on each host that has any.
-    pub loads: BTreeMap<HostId, usize>,
+    pub loads: SortedMap<HostId, usize>,
     /// The servers of each session that owns any.
-    pub owned: BTreeMap<u128, BTreeSet<ServerId>>,
+    pub owned: SortedMap<u128, BTreeSet<ServerId>>,
     pub blob_stores: BTreeSet<ServerId>,
     /// The servers that have a pending move.
     pub moving: BTreeSet<ServerId>,

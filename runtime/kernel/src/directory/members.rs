@@ -9,8 +9,9 @@ mod layout;
 
 use super::{Catalogue, Change, Directory, Entry};
 use cmsl_base::identity::{HostId, PublicKey, ServerId};
+use cmsl_base::sorted::SortedMap;
 use cmsl_client::call::directory::{Admission, DirectoryReply};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// Maximum length of the name of a host or a client program.
@@ -44,9 +45,9 @@ pub struct Member {
 pub struct Members {
     /// The id that the next host will get.
     next: u16,
-    hosts: BTreeMap<HostId, Member>,
+    hosts: SortedMap<HostId, Member>,
     /// The keys of client programs on other machines, by name.
-    programs: BTreeMap<String, PublicKey>,
+    programs: SortedMap<String, PublicKey>,
     /// The names of those programs that may only read.
     readers: BTreeSet<String>,
     /// Whether connections without a key are accepted, as they were before the hosts had keys.
@@ -188,7 +189,7 @@ impl Directory {
         Members {
             next,
             hosts: hosts.into_iter().map(member).collect(),
-            programs: BTreeMap::new(),
+            programs: SortedMap::new(),
             readers: BTreeSet::new(),
             open,
         }

@@ -12,6 +12,7 @@ mod tests;
 
 use super::{Catalogue, Change, Directory, Entry, Moves, PendingMove};
 use cmsl_base::identity::{HostId, ServerId};
+use cmsl_base::sorted::Sort;
 use cmsl_client::call::directory::DirectoryReply;
 
 /// The cluster version from which moves are numbered, and former hosts are recorded.
@@ -207,7 +208,7 @@ impl Moves {
     fn add_former(&mut self, hosts: impl IntoIterator<Item = HostId>, except: &[HostId]) {
         self.former
             .extend(hosts.into_iter().filter(|it| !except.contains(it)));
-        self.former.sort_unstable();
+        self.former.order();
         self.former.dedup();
     }
 

@@ -6,6 +6,7 @@
 //! is on reachable hosts.
 
 use cmsl_base::identity::HostId;
+use cmsl_base::sorted::Sort;
 
 /// A host as the directory's leader sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,7 +68,7 @@ pub fn place(
     }
     let mut order: Vec<&HostLoad> = hosts.iter().collect();
     order.retain(|host| host.alive || !wanted.alive_only);
-    order.sort_by_key(|host| {
+    order.order_by_key(|host| {
         let preference = wanted.preferred.iter().position(|id| *id == host.id);
         (
             !host.alive,

@@ -5,9 +5,9 @@ use super::Driver;
 use crate::host::Peer;
 use crate::options::KernelOptions;
 use cmsl_base::identity::{HostId, Secret};
+use cmsl_base::sorted::SortedMap;
 use cmsl_client::{CallError, Client, Connector};
 use cmsl_net::transport::{Access, Listed, NOT_INVITED, Seeds};
-use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -53,7 +53,7 @@ pub enum Announced {
 }
 
 /// Returns a client of the cluster with this host's credentials.
-fn connector(peers: &BTreeMap<HostId, Peer>, options: &KernelOptions, cluster: u128) -> Connector {
+fn connector(peers: &SortedMap<HostId, Peer>, options: &KernelOptions, cluster: u128) -> Connector {
     let own = peers.get(&options.me);
     // A host that this one replaces may have had the same address.
     let others = peers
@@ -76,7 +76,7 @@ fn connector(peers: &BTreeMap<HostId, Peer>, options: &KernelOptions, cluster: u
 
 /// Sends a host's address to the directory. `began` identifies the host's data folder.
 pub fn announce_once(
-    peers: &BTreeMap<HostId, Peer>,
+    peers: &SortedMap<HostId, Peer>,
     options: &KernelOptions,
     (cluster, began): (u128, u64),
 ) -> Announced {
@@ -102,7 +102,7 @@ pub fn announce_once(
 /// removed it meanwhile, and would not tell it.
 pub(super) fn announce(
     driver: &Weak<Driver>,
-    peers: &BTreeMap<HostId, Peer>,
+    peers: &SortedMap<HostId, Peer>,
     options: &KernelOptions,
 ) {
     let Some(cluster) = until_accepted(driver, peers, options) else {
@@ -155,7 +155,7 @@ fn require_keys(driver: &Weak<Driver>, connector: &Connector) {
 /// Returns the id of the cluster, or `None` if the host has stopped.
 fn until_accepted(
     driver: &Weak<Driver>,
-    peers: &BTreeMap<HostId, Peer>,
+    peers: &SortedMap<HostId, Peer>,
     options: &KernelOptions,
 ) -> Option<u128> {
     let began = driver.upgrade()?.folder.as_ref()?.began();

@@ -5,10 +5,11 @@ use super::Driver;
 use super::connections::Connections;
 use crate::host::{Event, Peer};
 use cmsl_base::identity::{HostId, JoinState, Known};
+use cmsl_base::sorted::SortedMap;
 use cmsl_base::thread;
 use cmsl_net::transport::tcp::Tcp;
 use cmsl_net::transport::{Dialing, Endpoint, Introduction, resolve_all};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::thread::Thread;
@@ -33,9 +34,9 @@ pub(super) struct Dialer {
 #[derive(Default)]
 struct State {
     /// The hosts being dialled, each with its address.
-    dialing: BTreeMap<HostId, (String, Dialing)>,
+    dialing: SortedMap<HostId, (String, Dialing)>,
     /// The hosts whose addresses are DNS names.
-    named: BTreeMap<HostId, String>,
+    named: SortedMap<HostId, String>,
     resolver: Option<Thread>,
 }
 
@@ -60,7 +61,7 @@ impl Dialer {
     }
 
     /// Replaces the set of hosts to connect to.
-    pub(super) fn follow(&self, driver: &Arc<Driver>, peers: &BTreeMap<HostId, Peer>) {
+    pub(super) fn follow(&self, driver: &Arc<Driver>, peers: &SortedMap<HostId, Peer>) {
         let mut state = self.state();
         let stays = |host: &HostId, at: &str| peers.get(host).is_some_and(|peer| peer.at == at);
         state.dialing.retain(|host, (at, _)| stays(host, at));
@@ -103,7 +104,7 @@ impl Dialer {
 /// Returns the hosts that `me` dials. In each pair of hosts, the one with the lower id dials.
 pub fn dialled(
     me: HostId,
-    peers: &BTreeMap<HostId, Peer>,
+    peers: &SortedMap<HostId, Peer>,
 ) -> impl Iterator<Item = (&HostId, &Peer)> {
     peers.iter().filter(move |(host, _)| **host > me)
 }
@@ -166,7 +167,7 @@ impl Driver {
 }
 
 /// Converts the hosts to the form in which the data folder lists them.
-pub fn known(peers: &BTreeMap<HostId, Peer>) -> Vec<Known> {
+pub fn known(peers: &SortedMap<HostId, Peer>) -> Vec<Known> {
     let known = |(id, peer): (&HostId, &Peer)| Known {
         number: id.0,
         name: peer.name.clone(),

@@ -11,13 +11,13 @@ use crate::effect::Effect;
 use crate::host::{Event, Peer, Stored};
 use crate::replica::BackgroundTask;
 use cmsl_base::identity::{HostId, JoinState, ServerId};
+use cmsl_base::sorted::SortedMap;
 use cmsl_base::thread;
 use cmsl_base::wire::{Part, Wire, frame_with};
 use cmsl_client::message::{BETWEEN_KERNELS, Offer, ToPeer};
 use cmsl_net::transport::{Connection, Listed, Rights};
 use cmsl_protocol::{Bytes, WriteSequence};
 use cmsl_storage::{Completed, Folder, GroupCommit, Kept, LOG_PREFIX, StorageError, StoreId};
-use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
@@ -206,7 +206,7 @@ impl Driver {
     }
 
     /// Applies a new set of hosts.
-    fn follow(self: &Arc<Self>, core: &mut Core, peers: &BTreeMap<HostId, Peer>) {
+    fn follow(self: &Arc<Self>, core: &mut Core, peers: &SortedMap<HostId, Peer>) {
         core.outbox.flush(&core.peers);
         core.outbox.clear();
         for (host, connection) in &core.peers {

@@ -8,6 +8,7 @@ use super::enrol::find_cluster;
 use super::shutdown::{Departure, PATIENCE, POLL_INTERVAL, Shutdown};
 use super::start::{self, Running, launch};
 use super::{Driver, LimitSettings, await_configuration, logger};
+use cmsl_base::sorted::SortedMap;
 use cmsl_object::output::log_line;
 
 use crate::gateway::LocalHost;
@@ -15,7 +16,6 @@ use crate::monitoring::log::Level;
 use crate::options::KernelOptions;
 use cmsl_base::thread;
 use cmsl_object::Program;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::Thread;
@@ -170,7 +170,7 @@ fn clean_up(runtime: Runtime, running: Running, done: impl FnOnce(Result<(), Str
     } = running;
     drop(listening);
     if let Some(dialer) = driver.dialer.get() {
-        dialer.follow(&driver, &BTreeMap::new());
+        dialer.follow(&driver, &SortedMap::new());
     }
     {
         let mut core = driver.core();

@@ -1,19 +1,19 @@
 //! Collects the messages of one round for each other host, so that they share a single write.
 
 use cmsl_base::identity::HostId;
+use cmsl_base::sorted::SortedMap;
 use cmsl_base::wire::{Writer, append_frame};
 use cmsl_client::message::BETWEEN_KERNELS;
 use cmsl_net::transport::Connection;
-use std::collections::BTreeMap;
 
 /// Size at which the frames for a host are sent without waiting for the end of the round.
 const BYTES_MAX: usize = 64 << 10;
 
 /// The connections to the other hosts.
-pub(super) type Peers = BTreeMap<HostId, Connection>;
+pub(super) type Peers = SortedMap<HostId, Connection>;
 
 #[derive(Default)]
-pub(super) struct Outbox(BTreeMap<HostId, Vec<u8>>);
+pub(super) struct Outbox(SortedMap<HostId, Vec<u8>>);
 
 impl Outbox {
     /// Queues the message that `write` produces, if the host is connected.

@@ -7,8 +7,8 @@
 //! returns causes only a short delay. One thread is started per queued method, but each thread
 //! takes the first method in the queue, which need not be the one that it was started for.
 
+use cmsl_base::sorted::SortedMap;
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -24,9 +24,9 @@ pub(super) struct Turns<T> {
 
 struct State<T> {
     /// By priority, then in the order of arrival.
-    waiting: BTreeMap<(Reverse<i32>, u64), T>,
+    waiting: SortedMap<(Reverse<i32>, u64), T>,
     /// The active turns, each with its priority and deadline.
-    turns: BTreeMap<u64, (i32, Instant)>,
+    turns: SortedMap<u64, (i32, Instant)>,
     cores: usize,
     next: u64,
     /// Whether a thread is already waiting, with a timeout, for the earliest turn to expire. The
@@ -44,8 +44,8 @@ impl<T> Turns<T> {
     pub(super) fn new(cores: usize) -> Arc<Self> {
         Arc::new(Self {
             state: Mutex::new(State {
-                waiting: BTreeMap::new(),
-                turns: BTreeMap::new(),
+                waiting: SortedMap::new(),
+                turns: SortedMap::new(),
                 cores,
                 next: 0,
                 is_watched: false,

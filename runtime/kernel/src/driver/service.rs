@@ -4,6 +4,7 @@
 
 use super::Driver;
 use cmsl_base::identity::HostId;
+use cmsl_base::sorted::Sort;
 use cmsl_base::thread;
 use cmsl_net::status::MainStatus;
 use rustix::process::{Pid, Signal, kill_process};
@@ -115,7 +116,7 @@ fn start(driver: &Driver, arguments: &[String]) -> io::Result<(Child, TcpListene
         let core = driver.core();
         // List this host first, so that `main` tries the local machine first.
         let mut peers: Vec<_> = core.host.peers().iter().collect();
-        peers.sort_by_key(|(host, _): &(&HostId, _)| (**host != driver.me, **host));
+        peers.order_by_key(|(host, _): &(&HostId, _)| (**host != driver.me, **host));
         let addresses: Vec<&str> = peers.iter().map(|(_, peer)| peer.at.as_str()).collect();
         addresses.join(",")
     };

@@ -22,6 +22,7 @@ use crate::replication::ProtocolRecord;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, JoinState, ServerId, VERSION_MIN};
 use cmsl_base::schema::Schema;
+use cmsl_base::sorted::SortedMap;
 use cmsl_base::thread;
 use cmsl_base::wall::{WallClock, random_bits};
 use cmsl_base::wire::checksum;
@@ -32,7 +33,6 @@ use cmsl_object::Program;
 use cmsl_object::limits::CallLimits;
 use cmsl_object::texts_of;
 use cmsl_storage::{Folder, GroupCommit, NodeIdentity, StorageError};
-use std::collections::BTreeMap;
 use std::fmt;
 use std::io;
 use std::num::NonZero;
@@ -305,7 +305,7 @@ pub fn host_options(
 fn host(
     program: &'static Program,
     options: &KernelOptions,
-    peers: &BTreeMap<HostId, Peer>,
+    peers: &SortedMap<HostId, Peer>,
     (folder, join_state): (Option<&Folder>, JoinState),
     now: Time,
 ) -> Result<Host, StartError> {
@@ -340,7 +340,7 @@ fn host(
 fn driver(
     program: &'static Program,
     options: &KernelOptions,
-    (peers, access, carriers): (&BTreeMap<HostId, Peer>, Arc<Access>, Carriers),
+    (peers, access, carriers): (&SortedMap<HostId, Peer>, Arc<Access>, Carriers),
     (folder, join_state, bootstrapped): (Option<Folder>, JoinState, Arc<OnceLock<u128>>),
     runtime: &Runtime,
     (ending, limits): (Arc<Ending>, CallLimits),

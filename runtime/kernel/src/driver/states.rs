@@ -5,6 +5,7 @@ use super::Driver;
 use super::replies::send_client;
 use crate::host::Event;
 use crate::replica::{ClientId, HashJob, Hashed};
+use cmsl_base::sorted::Sort;
 use cmsl_base::thread;
 use cmsl_client::message::ToClient;
 use cmsl_net::status::{HostStatus, MEMORY_VERSION};
@@ -65,7 +66,7 @@ impl Driver {
         mut status: Box<HostStatus>,
         mut jobs: Vec<HashJob>,
     ) {
-        jobs.sort_by_key(HashJob::effort);
+        jobs.order_by_key(HashJob::effort);
         let (sender, hashes) = channel();
         let hashing = Arc::clone(self);
         let has_jobs = !jobs.is_empty();

@@ -17,9 +17,10 @@ use crate::directory::Affinity;
 use crate::directory::{Catalogue, Entry};
 use crate::replication::ClusterView;
 use cmsl_base::identity::{HostId, ServerId};
+use cmsl_base::sorted::{Sort, SortedMap};
 use cmsl_client::call::directory::DirectoryCall;
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 /// Returns the calls that begin the next moves. All hosts must be reachable.
 pub(crate) fn next_moves(cluster: &ClusterView<'_>) -> Vec<DirectoryCall> {
@@ -27,7 +28,7 @@ pub(crate) fn next_moves(cluster: &ClusterView<'_>) -> Vec<DirectoryCall> {
         cluster,
         busy: BTreeSet::new(),
         movable: Vec::new(),
-        arrays: BTreeMap::new(),
+        arrays: SortedMap::new(),
         calls: Vec::new(),
     };
     for entry in cluster.catalogue.entries() {
@@ -47,7 +48,7 @@ struct Planner<'a> {
     /// The servers that may move, and are not moving.
     movable: Vec<&'a Entry>,
     /// For the first server of each array, the number of the array's replicas on each host.
-    arrays: BTreeMap<ServerId, BTreeMap<HostId, usize>>,
+    arrays: SortedMap<ServerId, SortedMap<HostId, usize>>,
     calls: Vec<DirectoryCall>,
 }
 
@@ -106,7 +107,7 @@ impl<'a> Planner<'a> {
     fn even_out(&mut self) {
         let catalogue = self.cluster.catalogue;
         let mut hosts = self.cluster.hosts.clone();
-        hosts.sort_by_key(|host| (Reverse(catalogue.load(*host)), *host));
+        hosts.order_by_key(|host| (Reverse(catalogue.load(*host)), *host));
         for &from in &hosts {
             for &to in hosts.iter().rev() {
                 let difference = catalogue.load(from).saturating_sub(catalogue.load(to));

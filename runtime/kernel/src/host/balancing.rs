@@ -10,9 +10,10 @@ use crate::fatal::Fatal;
 use crate::host::failure_detector::ProgramMajority;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, ServerId};
+use cmsl_base::sorted::SortedMap;
 use cmsl_client::message::Stop;
 use cmsl_protocol::{Input, ReplicaId};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// The default time for which the cluster must have been calm before anything moves for balance.
@@ -30,7 +31,7 @@ pub(super) struct Balancing {
     /// The servers that this host leads, without the directory.
     led: BTreeSet<ServerId>,
     /// The number of servers that each other host leads, if it takes part in balancing.
-    others: BTreeMap<HostId, u32>,
+    others: SortedMap<HostId, u32>,
     next_round: Time,
     /// The server that was handed over last. The next round continues after it.
     last: Option<ServerId>,

@@ -14,7 +14,7 @@
 //! before, so it is excluded.
 
 use cmsl_base::identity::{HostId, JoinState};
-use std::collections::BTreeMap;
+use cmsl_base::sorted::SortedMap;
 use std::fmt;
 
 /// The host that generates the cluster id.
@@ -29,7 +29,7 @@ pub struct Bootstrap {
     /// The join state that is being written to disk.
     storing: Option<JoinState>,
     /// The stored join state of each reachable host.
-    heard: BTreeMap<HostId, JoinState>,
+    heard: SortedMap<HostId, JoinState>,
     excluded: Option<Excluded>,
 }
 
@@ -66,7 +66,7 @@ impl Bootstrap {
             hosts,
             join_state,
             storing: None,
-            heard: BTreeMap::new(),
+            heard: SortedMap::new(),
             excluded: None,
         }
     }

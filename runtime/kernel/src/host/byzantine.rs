@@ -5,7 +5,8 @@
 
 mod requests;
 
-use std::collections::{BTreeMap, BTreeSet};
+use cmsl_base::sorted::SortedMap;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -59,7 +60,7 @@ pub(super) struct Byzantine {
     /// The credentials with which local methods call other servers.
     pub access: Arc<Access>,
     /// The key of each client's connection.
-    pub keys: BTreeMap<ClientId, PublicKey>,
+    pub keys: SortedMap<ClientId, PublicKey>,
     pub tombstones: Tombstones,
     gossiped: Time,
 }
@@ -103,7 +104,7 @@ impl Byzantine {
                 options.key.clone(),
                 options.joined.clone(),
             )),
-            keys: BTreeMap::new(),
+            keys: SortedMap::new(),
             tombstones: Tombstones::default(),
             gossiped: Time::ZERO,
             options,
@@ -179,7 +180,7 @@ impl Byzantine {
     }
 
     /// Returns the keys that may connect to a host with these peers.
-    pub fn listed(&self, peers: &BTreeMap<HostId, Peer>) -> Listed {
+    pub fn listed(&self, peers: &SortedMap<HostId, Peer>) -> Listed {
         let hosts = peers.iter().filter_map(|(id, peer)| Some((*id, peer.key?)));
         let clients = self.roster.clients.values().copied();
         Listed::pinned(hosts.collect(), clients.chain([self.operator()]).collect())
@@ -336,7 +337,7 @@ impl Host {
             let is_taken = committed.hosts.iter().any(|new| new.address == old.address);
             !byzantine.has_switched && !is_taken
         });
-        let mut peers = BTreeMap::new();
+        let mut peers = SortedMap::new();
         for host in leaving.chain(&committed.hosts).chain(&newest.hosts) {
             let known = self
                 .peers
@@ -345,11 +346,7 @@ impl Host {
             let new = || Peer::new(&host.name, &host.address).with_key(Some(host.key));
             peers.insert(host.id, known.cloned().unwrap_or_else(new));
         }
-        peers.extend(
-            self.peers
-                .get_key_value(&me)
-                .map(|(id, own)| (*id, own.clone())),
-        );
+        peers.extend(self.peers.get(&me).map(|own| (me, own.clone())));
         if newest.host(me).is_none() && !std::mem::replace(&mut self.told.removed, true) {
             effects.push(Effect::Note(
                 "this host was replaced; stop it once `kernel configure` has returned".to_owned(),

@@ -10,9 +10,10 @@ use crate::monitoring::log::Level;
 use crate::replica::Replica;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, ServerId};
+use cmsl_base::sorted::SortedMap;
 use cmsl_client::message::Stop;
 use cmsl_protocol::Reason;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;
 
@@ -46,7 +47,7 @@ impl Observations {
 #[derive(Debug, Default)]
 struct Noticed {
     heard: BTreeSet<HostId>,
-    servers: BTreeMap<ServerId, Server>,
+    servers: SortedMap<ServerId, Server>,
     disk: Disk,
 }
 
@@ -160,7 +161,7 @@ impl Host {
         noticed: &mut Noticed,
         now: Time,
     ) -> Vec<String> {
-        let mut led: BTreeMap<(HostId, String), Vec<String>> = BTreeMap::new();
+        let mut led: SortedMap<(HostId, String), Vec<String>> = SortedMap::new();
         let mut lines = Vec::new();
         let replicas = servers.iter().filter_map(|id| self.replicas.get(id));
         for replica in replicas.filter(|replica| !replica.is_disturbed()) {

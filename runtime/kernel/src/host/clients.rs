@@ -14,6 +14,7 @@ use crate::monitoring::metrics::Metrics;
 use crate::replica::{ClientId, ReadCounts, Replica, TurnCounts};
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{PublicKey, Replication, ServerId};
+use cmsl_base::sorted::Sort;
 use cmsl_base::wire::Wire;
 use cmsl_client::call::Call;
 use cmsl_client::message::{Refusal, ServerRequest, ToClient, ToKernel};
@@ -311,7 +312,7 @@ impl Host {
                 .values_mut()
                 .map(|it| it.status(self.seen.now)),
         );
-        replicas.sort_by_key(|it| it.server);
+        replicas.order_by_key(|it| it.server);
         HostStatus {
             me: self.options.me,
             program: self.options.fingerprint.to_owned(),

@@ -20,10 +20,11 @@ mod tests;
 
 use cmsl_base::clock::Time;
 use cmsl_base::identity::HostId;
+use cmsl_base::sorted::Sort;
+use cmsl_base::sorted::SortedMap;
 use cmsl_client::message::ClockReport;
 use cmsl_net::status::ClockStatus;
 use peer::{Peer, Reading};
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 const MILLISECOND: i64 = 1_000_000;
@@ -61,7 +62,7 @@ pub struct Clocks {
     slew: (i64, Option<Time>),
     /// The time of the last tick.
     ticked: Option<Time>,
-    peers: BTreeMap<HostId, Peer>,
+    peers: SortedMap<HostId, Peer>,
     /// Number of hosts in the cluster.
     hosts: usize,
     /// Number of hosts that may lie about their clocks.
@@ -76,7 +77,7 @@ pub struct Clocks {
 
 /// Returns the median. `picks_later` chooses between two middle values.
 fn median(mut offsets: Vec<i64>, picks_later: bool) -> Option<i64> {
-    offsets.sort_unstable();
+    offsets.order();
     let last = offsets.len().checked_sub(1)?;
     offsets.get((last + usize::from(picks_later)) / 2).copied()
 }
@@ -198,7 +199,7 @@ impl Clocks {
         let expected = if is_right { self.system } else { self.offset };
         let others = readings.iter().map(|it| it.judged(it.system, expected));
         let mut systems = Vec::from_iter(others.chain([self.system]));
-        systems.sort_unstable();
+        systems.order();
         // Liars must not move the clock beyond all honest system clocks.
         let common = match (systems.get(self.liars), systems.iter().nth_back(self.liars)) {
             (Some(earliest), Some(latest)) if self.liars > 0 => common.clamp(*earliest, *latest),

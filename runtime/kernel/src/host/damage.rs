@@ -14,11 +14,12 @@ use crate::fatal::Fatal;
 use crate::replica::Replica;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, ServerId};
+use cmsl_base::sorted::SortedMap;
 use cmsl_base::thread;
 use cmsl_net::status::{ReplicaStatus, Unreadable};
 use cmsl_protocol::{Bytes, Input};
 use cmsl_storage::{SetAside, StorageError};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -88,7 +89,7 @@ impl Incident {
 /// The replicas that are damaged, or were until recently.
 #[derive(Debug, Default)]
 pub(super) struct Incidents {
-    open: BTreeMap<ServerId, Incident>,
+    open: SortedMap<ServerId, Incident>,
     /// The servers whose replicas this process has ever stopped.
     restarted: BTreeSet<ServerId>,
     /// The faults that a simulation injects at the next heartbeat.

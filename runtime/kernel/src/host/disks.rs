@@ -13,10 +13,10 @@ use crate::replica::Replica;
 use crate::replication;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, ServerId};
+use cmsl_base::sorted::SortedMap;
 use cmsl_client::call::{Call, NO_SPACE, is_read_only, is_reserved_method};
 use cmsl_net::status::{DiskSpace, size_text};
 use cmsl_object::{encode_refusal, method_name};
-use std::collections::BTreeMap;
 
 /// Hysteresis: a shortage ends when the free space exceeds the reserve by 1/`MARGIN` of it.
 const MARGIN: u64 = 8;
@@ -25,7 +25,7 @@ const MARGIN: u64 = 8;
 #[derive(Debug, Default)]
 pub(super) struct Disks {
     own: Option<DiskSpace>,
-    others: BTreeMap<HostId, DiskSpace>,
+    others: SortedMap<HostId, DiskSpace>,
 }
 
 impl Disks {

@@ -10,9 +10,9 @@ use crate::effect::Effect;
 use crate::fatal::Fatal;
 use crate::replica::Hashed;
 use cmsl_base::identity::{HostId, ServerId};
+use cmsl_base::sorted::SortedMap;
 use cmsl_base::wire::{Wire as _, Writer};
 use cmsl_client::message::{StateMark, ToPeer};
-use std::collections::BTreeMap;
 
 /// Number of log indexes per server for which digests are kept.
 const REMEMBERED: usize = 4;
@@ -20,11 +20,11 @@ const REMEMBERED: usize = 4;
 const PARTS_MAX: usize = 5;
 
 /// The digests reported for one server, by log index and host.
-type Marks = BTreeMap<u64, BTreeMap<HostId, StateMark>>;
+type Marks = SortedMap<u64, SortedMap<HostId, StateMark>>;
 
 /// The recently reported digests of all servers.
 #[derive(Debug, Default)]
-pub(super) struct Agreement(BTreeMap<ServerId, Marks>);
+pub(super) struct Agreement(SortedMap<ServerId, Marks>);
 
 impl Agreement {
     pub fn forget(&mut self, server: ServerId) {
@@ -65,7 +65,7 @@ impl Agreement {
 }
 
 /// Counts the hosts that reported the same state as `one`.
-fn same(said: &BTreeMap<HostId, StateMark>, one: &StateMark) -> usize {
+fn same(said: &SortedMap<HostId, StateMark>, one: &StateMark) -> usize {
     let same = |other: &&StateMark| other.digest.hash == one.digest.hash;
     said.values().filter(same).count()
 }

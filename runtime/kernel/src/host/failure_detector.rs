@@ -8,7 +8,8 @@
 
 use cmsl_base::clock::Time;
 use cmsl_base::identity::HostId;
-use std::collections::{BTreeMap, BTreeSet};
+use cmsl_base::sorted::SortedMap;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// Interval between heartbeats.
@@ -79,7 +80,7 @@ impl Peer {
 #[derive(Debug)]
 pub struct FailureDetector {
     me: HostId,
-    peers: BTreeMap<HostId, Peer>,
+    peers: SortedMap<HostId, Peer>,
     beat_due: Time,
     /// The delay of messages that an overload explains. It does not count as silence.
     pub(crate) lag: Duration,
@@ -104,7 +105,7 @@ impl FailureDetector {
         };
         let mut membership = Self {
             me,
-            peers: BTreeMap::from([(me, own)]),
+            peers: SortedMap::from([(me, own)]),
             beat_due: now,
             lag: Duration::ZERO,
         };

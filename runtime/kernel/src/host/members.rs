@@ -10,6 +10,7 @@ use crate::fatal::Fatal;
 use crate::replica::Replica;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{Caller, HostId, HostInfo, Known, PublicKey, ServerId};
+use cmsl_base::sorted::SortedMap;
 use cmsl_base::wire::{Wire, Writer};
 use cmsl_client::Connector;
 use cmsl_client::call::Call;
@@ -17,7 +18,7 @@ use cmsl_client::call::directory::Admission;
 use cmsl_client::message::{ToClient, ToPeer};
 use cmsl_net::transport::{Access, Endpoint, Invited, Listed, Seeds};
 use cmsl_protocol::{Input, Request, RequestId};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
@@ -201,7 +202,7 @@ impl Host {
 
     /// Returns the hosts of the cluster, including this one.
     #[must_use]
-    pub fn peers(&self) -> &BTreeMap<HostId, Peer> {
+    pub fn peers(&self) -> &SortedMap<HostId, Peer> {
         &self.peers
     }
 
@@ -311,7 +312,7 @@ impl Host {
 
     /// Updates the set of hosts from the committed directory. Returns whether it has changed.
     pub(super) fn follow_members(&mut self, now: Time, effects: &mut Vec<Effect>) -> bool {
-        let joined: BTreeMap<HostId, Peer> = {
+        let joined: SortedMap<HostId, Peer> = {
             let shared = self.shared();
             if shared.generation == self.generation
                 || shared.committed.members().has_initial_members()

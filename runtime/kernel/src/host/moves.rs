@@ -16,10 +16,11 @@ use crate::replica::Replica;
 use crate::replication::{ClusterView, directory_voters};
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, ServerId};
+use cmsl_base::sorted::SortedMap;
 use cmsl_base::wire::Wire;
 use cmsl_client::call::directory::DirectoryCall;
 use cmsl_protocol::{Input, MoveStage, ReplicaId};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// Retry interval for placement requests to the directory.
@@ -50,7 +51,7 @@ pub(super) struct Planning {
     /// While a move waits for memory: the time at which that is logged.
     starved: Option<Time>,
     /// The number of heartbeats for which each local replica has been [stranded](super::stranded).
-    pub stranded: BTreeMap<ServerId, u32>,
+    pub stranded: SortedMap<ServerId, u32>,
 }
 
 impl Planning {
@@ -64,7 +65,7 @@ impl Planning {
             last: ServerId::DIRECTORY,
             changing_members: BTreeSet::new(),
             starved: None,
-            stranded: BTreeMap::new(),
+            stranded: SortedMap::new(),
         }
     }
 
@@ -113,7 +114,7 @@ impl Host {
 
     /// Passes the target membership to each local replica whose set of replicas has to change.
     fn change_groups(&mut self, now: Time, effects: &mut Vec<Effect>) -> Result<(), Fatal> {
-        let mut wanted: BTreeMap<ServerId, BTreeSet<ReplicaId>> = BTreeMap::new();
+        let mut wanted: SortedMap<ServerId, BTreeSet<ReplicaId>> = SortedMap::new();
         let mut inputs = Vec::new();
         {
             let shared = self.shared();

@@ -3,15 +3,15 @@
 use super::{ByzantineOptions, Peer};
 use crate::replication::Starter;
 use cmsl_base::identity::{HostId, JoinState, Secret};
+use cmsl_base::sorted::SortedMap;
 use cmsl_object::ServerClass;
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Startup configuration of a host.
 pub struct HostOptions {
     pub me: HostId,
     /// All hosts known before the directory has been read.
-    pub peers: BTreeMap<HostId, Peer>,
+    pub peers: SortedMap<HostId, Peer>,
     /// Number of hosts that bootstrapped the cluster. Their ids count up from 0.
     pub initial_hosts: u16,
     /// The server classes that this host can run.

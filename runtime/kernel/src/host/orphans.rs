@@ -13,9 +13,10 @@ use crate::fatal::Fatal;
 use crate::host::failure_detector::HEARTBEAT;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, ServerId};
+use cmsl_base::sorted::SortedMap;
 use cmsl_base::wire::Wire;
 use cmsl_client::call::directory::DirectoryCall;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// Interval at which a host of a Byzantine cluster signs deletions, and their maximum number.
@@ -25,10 +26,10 @@ const PROPOSALS_MAX: usize = 64;
 /// The time at which each session that owns servers was last seen on any host.
 #[derive(Debug, Default)]
 pub(super) struct Presence {
-    seen: BTreeMap<u128, Time>,
+    seen: SortedMap<u128, Time>,
     looked: Option<Time>,
     /// In a Byzantine cluster, the owners in the latest heartbeat of each host.
-    reported: BTreeMap<HostId, BTreeSet<u128>>,
+    reported: SortedMap<HostId, BTreeSet<u128>>,
     /// The time at which this host last signed the deletion of orphans.
     proposed: Time,
 }

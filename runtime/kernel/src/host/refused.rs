@@ -4,7 +4,7 @@
 use super::Host;
 use crate::effect::Effect;
 use cmsl_base::clock::Time;
-use std::collections::BTreeMap;
+use cmsl_base::sorted::SortedMap;
 use std::time::Duration;
 
 /// Hosts reconnect continually, so a reason that has not recurred for this long no longer applies.
@@ -16,7 +16,7 @@ const REASONS_MAX: usize = 32;
 
 /// The reasons for rejected connections, each with the time of its last occurrence.
 #[derive(Debug, Default)]
-pub(super) struct Refusals(BTreeMap<String, Time>);
+pub(super) struct Refusals(SortedMap<String, Time>);
 
 impl Refusals {
     /// Records a reason. Returns whether to log it, which happens once and not at every attempt.

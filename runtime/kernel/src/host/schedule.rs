@@ -12,7 +12,8 @@
 use crate::host::failure_detector::HEARTBEAT;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::ServerId;
-use std::collections::{BTreeMap, BTreeSet};
+use cmsl_base::sorted::SortedMap;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// Maximum number of replicas that have a turn at the same time.
@@ -67,7 +68,7 @@ pub(super) struct Schedule {
     awake: BTreeSet<ServerId>,
     disturbed: BTreeSet<(Urgency, ServerId)>,
     /// The start of each turn.
-    turns: BTreeMap<ServerId, Time>,
+    turns: SortedMap<ServerId, Time>,
 }
 
 impl Schedule {

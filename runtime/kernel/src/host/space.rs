@@ -10,9 +10,10 @@ use crate::monitoring::log::Level;
 use crate::replica::{ClientId, Replica};
 use cmsl_base::clock::Time;
 use cmsl_base::identity::ServerId;
+use cmsl_base::sorted::{Sort, SortedMap};
 use cmsl_protocol::Footprint;
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// Memory budget for *history*, the past commands that replicas keep in memory. Only the amount by
@@ -42,7 +43,7 @@ pub(super) struct Space {
     waiting_bytes: usize,
     unwritten_bytes: usize,
     /// The history of each replica in excess of its snapshot, when it was last visited, and the sum.
-    excesses: BTreeMap<ServerId, usize>,
+    excesses: SortedMap<ServerId, usize>,
     excess_bytes: usize,
     /// Clients that wait for the compaction.
     clients: BTreeSet<ClientId>,
@@ -91,7 +92,7 @@ fn over_budget(footprints: &[(ServerId, Footprint)]) -> Vec<ServerId> {
         return Vec::new();
     }
     let mut sorted = footprints.to_vec();
-    sorted.sort_by_key(|(_, footprint)| Reverse(excess(footprint)));
+    sorted.order_by_key(|(_, footprint)| Reverse(excess(footprint)));
     let mut chosen = Vec::new();
     for (server, footprint) in sorted.into_iter().take(RELEASES_MAX) {
         if total > HISTORY_BYTES_MAX / 2 {

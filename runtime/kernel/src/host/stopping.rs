@@ -15,8 +15,8 @@ use crate::host::failure_detector::HEARTBEAT;
 use crate::replica::Replica;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, ServerId};
+use cmsl_base::sorted::SortedMap;
 use cmsl_client::message::Stop;
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Time within which a stopping host detects other hosts that were stopped at the same moment.
@@ -29,7 +29,7 @@ pub(super) struct Stopping {
     since: Option<Time>,
     /// Whether draining is complete. No method needs this host any more, so no new one may start.
     is_over: bool,
-    others: BTreeMap<HostId, Stop>,
+    others: SortedMap<HostId, Stop>,
 }
 
 impl Stopping {

@@ -11,9 +11,9 @@ use super::{Host, HostOptions};
 use crate::effect::Effect;
 use crate::fatal::Fatal;
 use cmsl_base::identity::{HostId, JoinState, VERSION_MAX, VERSION_MIN};
+use cmsl_base::sorted::SortedMap;
 use cmsl_client::call::directory::DirectoryCall;
 use cmsl_net::status::Versions;
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The default time for which every host must run a later release before its version is finalized.
@@ -31,7 +31,7 @@ pub(super) struct Upgrade {
     /// The running time after which this host agrees to finalize.
     delay: Duration,
     /// The contents of the peers' latest heartbeats.
-    pub peers: BTreeMap<HostId, Versions>,
+    pub peers: SortedMap<HostId, Versions>,
 }
 
 impl Upgrade {
@@ -46,7 +46,7 @@ impl Upgrade {
                 Some(_) if is_new => Duration::ZERO,
                 delay => delay.unwrap_or(Duration::MAX),
             },
-            peers: BTreeMap::new(),
+            peers: SortedMap::new(),
         }
     }
 }

@@ -3,26 +3,27 @@
 use super::REPLICA_BYTES;
 use crate::directory::{Catalogue, Entry};
 use cmsl_base::identity::{HostId, ServerId};
+use cmsl_base::sorted::SortedMap;
 use cmsl_client::call::directory::DirectoryCall;
 use cmsl_client::message::Capacity;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 /// The memory that the hosts have left once the pending moves are complete.
 #[derive(Debug, Default)]
 pub(crate) struct Room {
-    free: BTreeMap<HostId, u64>,
+    free: SortedMap<HostId, u64>,
     /// The hosts whose first report is still expected.
     awaited: BTreeSet<HostId>,
     /// The memory that a replica of each large server needs.
-    needs: BTreeMap<ServerId, u64>,
+    needs: SortedMap<ServerId, u64>,
 }
 
 impl Room {
     pub fn unlimited() -> &'static Self {
         static UNLIMITED: Room = Room {
-            free: BTreeMap::new(),
+            free: SortedMap::new(),
             awaited: BTreeSet::new(),
-            needs: BTreeMap::new(),
+            needs: SortedMap::new(),
         };
         &UNLIMITED
     }
@@ -33,7 +34,7 @@ impl Room {
         unreported: u64,
         catalogue: &Catalogue,
     ) -> Self {
-        let (mut room, mut holders) = (Self::default(), BTreeMap::<_, Vec<HostId>>::new());
+        let (mut room, mut holders) = (Self::default(), SortedMap::<_, Vec<HostId>>::new());
         for (host, capacity) in hosts {
             room.free
                 .insert(*host, capacity.map_or(unreported, |it| it.room_bytes));

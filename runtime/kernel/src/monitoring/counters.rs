@@ -1,7 +1,7 @@
 //! Latency statistics: histograms for `/metrics`, and the recent values that `status` shows.
 
 use cmsl_base::clock::Time;
-use std::collections::BTreeMap;
+use cmsl_base::sorted::SortedMap;
 use std::time::Duration;
 
 /// Inclusive upper bounds of the histogram buckets, in microseconds. One more bucket holds longer
@@ -87,7 +87,7 @@ pub struct Counters {
     /// Time from the arrival of a request at this host until its response.
     pub calls: Times,
     /// For the name of each host, the number of its checkpoints that were wrong.
-    pub wrong_checkpoints: BTreeMap<String, u64>,
+    pub wrong_checkpoints: SortedMap<String, u64>,
     /// Number of times that a local replica has replaced a wrong state.
     pub repairs: u64,
 }

@@ -3,9 +3,9 @@
 use super::counters::{BUCKET_BOUNDS, Counters, Times};
 use crate::blobs::fragment_server::Traffic;
 use crate::host::ListedReplica;
+use cmsl_base::sorted::SortedMap;
 
 use cmsl_net::status::{DiskSpace, MemoryStatus, WriteTimes};
-use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::time::Duration;
 
@@ -439,7 +439,7 @@ impl Metrics {
         let help = "Checkpoints of the named host that differed from the certified one.";
         head(text, name, "counter", help);
         let others = self.hosts.iter().map(|(host, _)| (host, &0));
-        let counts: BTreeMap<_, _> = others.chain(&self.counters.wrong_checkpoints).collect();
+        let counts: SortedMap<_, _> = others.chain(&self.counters.wrong_checkpoints).collect();
         for (host, count) in counts {
             let _ = writeln!(text, "{name}{{host=\"{}\"}} {count}", escaped(host));
         }

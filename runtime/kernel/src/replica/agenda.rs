@@ -10,12 +10,13 @@ use crate::effect::Effect;
 use crate::fatal::Fatal;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{Caller, HostId, is_own_session, own_session};
+use cmsl_base::sorted::SortedMap;
 use cmsl_client::call::Call;
 use cmsl_client::call::queued::{AWAIT, ORPHAN, Standing, TICK, about, number_in};
 use cmsl_client::message::ToClient;
 use cmsl_object::{Agenda, Service, WAITING_MAX};
 use cmsl_protocol::{Input, Request, RequestId};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -38,8 +39,8 @@ pub(super) struct Attendant {
     /// While a method runs: the agenda after each command that was uncommitted when it started.
     pub uncommitted: Vec<Option<Arc<Agenda>>>,
     /// The held requests, each with the number of the call that it asks for.
-    held: BTreeMap<(ClientId, RequestId), u64>,
-    callers: BTreeMap<u64, Callers>,
+    held: SortedMap<(ClientId, RequestId), u64>,
+    callers: SortedMap<u64, Callers>,
     /// The highest sequence number of a tick that is known to be answered.
     answered: u64,
     /// The unanswered tick: its sequence number, the due time that it is for, and when it was sent.

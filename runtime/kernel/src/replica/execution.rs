@@ -8,12 +8,13 @@ use crate::fatal::Fatal;
 use crate::job::{Finished, Job, Journal, Outcome, Quickness, StepGate};
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, RequestId, ServerId};
+use cmsl_base::sorted::SortedMap;
 use cmsl_client::Connector;
 use cmsl_client::call::Call;
 use cmsl_object::limits::CallLimits;
 use cmsl_object::{Environment, Service};
 use cmsl_protocol::{Bytes, Execution, Input, Journaled, Mode, Stamped, Step, Ticket, Verdict};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -65,7 +66,7 @@ impl Executions {
 pub(super) struct Gates {
     running: Option<(Ticket, Arc<StepGate>)>,
     /// Gates of executions that received recorded values before they started.
-    early: BTreeMap<Ticket, Arc<StepGate>>,
+    early: SortedMap<Ticket, Arc<StepGate>>,
 }
 
 impl Gates {

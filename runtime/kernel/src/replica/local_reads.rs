@@ -8,16 +8,16 @@
 use super::{HostContext, Replica};
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{Reads, RequestId};
+use cmsl_base::sorted::SortedMap;
 use cmsl_client::call::{Call, REFRESH};
 use cmsl_client::message::{Bookmark, Receipt, ToClient};
 use cmsl_object::ARGUMENT_BYTES_MAX;
 use cmsl_protocol::{CommitPoint, Input, Request};
-use std::collections::BTreeMap;
 
 /// The reads of one replica of a server with `reads any`.
 #[derive(Debug, Default)]
 pub(super) struct LocalReads {
-    unanswered: BTreeMap<RequestId, Read>,
+    unanswered: SortedMap<RequestId, Read>,
     counts: ReadCounts,
     /// Caches the state machine's commit point until its next step, because all replies of a batch
     /// need it.

@@ -6,6 +6,7 @@ use crate::directory::Entry;
 use crate::effect::Effect;
 use crate::fatal::Fatal;
 use crate::replica::Class;
+use cmsl_base::sorted::SortedMap;
 use cmsl_base::wire::{Reader, Wire};
 use cmsl_client::call::{Call, TURNS_WITH_DELAY};
 use cmsl_client::message::{Question, ToClient};
@@ -13,7 +14,6 @@ use cmsl_object::raised;
 pub use cmsl_protocol::turns::Counts as TurnCounts;
 use cmsl_protocol::turns::{Attempt, Gate, Timing};
 use cmsl_protocol::{Bytes, Input, ReplicaId, Request, RequestId, backoff};
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The assumed delay of a message, unless the constructor of `turns` names another.
@@ -23,7 +23,7 @@ const DELAY: Duration = Duration::from_millis(20);
 pub(super) struct Questions {
     gate: Gate,
     /// The senders of the questions that the state machine has not answered yet.
-    askers: BTreeMap<RequestId, ClientId>,
+    askers: SortedMap<RequestId, ClientId>,
 }
 
 impl Questions {
@@ -36,7 +36,7 @@ impl Questions {
         };
         Some(Self {
             gate: Gate::new(timing, is_new),
-            askers: BTreeMap::new(),
+            askers: SortedMap::new(),
         })
     }
 }

@@ -16,8 +16,8 @@
 
 use cmsl_base::clock::Time;
 use cmsl_base::identity::HostId;
+use cmsl_base::sorted::SortedMap;
 use cmsl_client::message::Offer;
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Time since the last request or commit after which a replica may offer to quiesce.
@@ -41,7 +41,7 @@ pub(super) struct Quiescence {
     token: Option<(u64, Time)>,
     last_work: Option<Time>,
     /// The peers whose latest message was an offer. `None` is a host that has no replica.
-    offers: BTreeMap<HostId, Option<Offer>>,
+    offers: SortedMap<HostId, Option<Offer>>,
 }
 
 /// The result of a tick.

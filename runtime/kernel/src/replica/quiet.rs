@@ -7,6 +7,7 @@ use crate::effect::Effect;
 use crate::fatal::Fatal;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::HostId;
+use cmsl_base::sorted::Sort;
 use cmsl_base::wire::Writer;
 use cmsl_client::message::{Offer, ToPeer};
 use cmsl_protocol::{Input, Output, ReplicaId, Status};
@@ -161,7 +162,7 @@ impl Replica {
         let mut hosts = self.entry.all_hosts();
         let members = self.machine.status().replica_ids;
         hosts.extend(members.iter().map(|it| HostId(it.0)));
-        hosts.sort_unstable();
+        hosts.order();
         hosts.dedup();
         hosts.retain(|host| *host != me);
         hosts

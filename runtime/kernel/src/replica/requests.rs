@@ -7,18 +7,19 @@ use crate::effect::Effect;
 use crate::fatal::Fatal;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{Caller, HostId, ServerId};
+use cmsl_base::sorted::SortedMap;
 use cmsl_client::call::{Call, is_read_only};
 use cmsl_client::message::{Bookmark, Refusal, ServerRequest, ToClient};
 use cmsl_protocol::{Endorsement, Input, Request, RequestId};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 /// The unanswered requests of one replica.
 #[derive(Debug, Default)]
 pub(super) struct Requests {
     /// The client that sent each request last, and when it arrived.
-    waiting: BTreeMap<RequestId, (ClientId, Time)>,
+    waiting: SortedMap<RequestId, (ClientId, Time)>,
     /// Clients that sent the same request earlier, such as other replicas of a calling server.
-    also_waiting: BTreeMap<RequestId, BTreeSet<ClientId>>,
+    also_waiting: SortedMap<RequestId, BTreeSet<ClientId>>,
     /// The request that is currently being passed to the state machine. If the state machine
     /// redirects it at once, the client is told that it was not accepted.
     pub arriving: Option<RequestId>,

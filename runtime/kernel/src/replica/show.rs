@@ -3,8 +3,9 @@
 
 use super::{BackgroundTask, ClientId, HostContext, Replica};
 use crate::effect::Effect;
+use cmsl_base::sorted::SortedMap;
 use cmsl_client::message::{StatePiece, ToClient};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 const PIECE_BYTES: usize = 1 << 20;
 /// Maximum number of concurrent inspections. Each holds a copy of the state.
@@ -14,7 +15,7 @@ const CLIENTS_MAX: usize = 4;
 #[derive(Default)]
 pub(super) struct Inspections {
     /// The state being sent to each client. `None` while it is being serialised.
-    shown: BTreeMap<ClientId, Option<Shown>>,
+    shown: SortedMap<ClientId, Option<Shown>>,
     /// Number of states still being serialised for clients that have disconnected.
     unwanted: usize,
     /// The clients that have asked while a delta was being applied.

@@ -11,6 +11,7 @@ use super::{
 use crate::directory::{Catalogue, Entry, PendingMove};
 use crate::fatal::Fatal;
 use cmsl_base::identity::{HostId, ServerId};
+use cmsl_base::sorted::Sort;
 use cmsl_base::wire::{Part, Reader, Wire, WireError, Writer};
 use cmsl_client::call::directory::{DirectoryCall, ServerSpec};
 use cmsl_net::status::ReplicaStatus;
@@ -235,7 +236,7 @@ impl Policy for Record {
     fn report(&self, entry: &Entry, status: &Status) -> Option<DirectoryCall> {
         let (server, hosts) = (entry.id, hosts_of(status.replica_ids.iter().copied()));
         let mut known = entry.hosts.clone();
-        known.sort_unstable();
+        known.order();
         let is_current = status.serves && !status.changes_members && status.last_move.number == 0;
         (is_current && known != hosts).then_some(DirectoryCall::Moved { server, hosts })
     }
@@ -301,7 +302,7 @@ fn choose_targets(
         // Such a host is no spare until it has reported its memory.
         hosts.retain(|host| returns(*host));
     }
-    hosts.sort_by_cached_key(|host| (!returns(*host), cluster.rank(entry, *host)));
+    hosts.order_by_key(|host| (!returns(*host), cluster.rank(entry, *host)));
     if instead_of.is_none() && hosts.len() < wanted {
         // There are too few hosts to add all missing replicas, so keep the total odd. An even
         // total, such as 4, tolerates no more failures than 3, but has more hosts that can
@@ -343,7 +344,7 @@ pub(crate) fn directory_voters(
     }
     let hosts = members.joined().filter(|(_, member)| !member.leaves);
     let mut hosts: Vec<HostId> = hosts.map(|(id, _)| id).collect();
-    hosts.sort_by_key(|&host| {
+    hosts.order_by_key(|&host| {
         let is_unreachable = !cluster.is_reachable(host);
         (
             cluster.is_lost(host),

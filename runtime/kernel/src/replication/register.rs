@@ -10,6 +10,7 @@ use super::{
 use crate::directory::{Catalogue, Entry};
 use crate::fatal::Fatal;
 use cmsl_base::identity::{HostId, Reads, RequestId};
+use cmsl_base::sorted::Sort;
 use cmsl_base::wire::{Part, Reader, Wire, WireError, Writer};
 use cmsl_client::call::directory::{DirectoryCall, DirectoryReply, ServerSpec};
 use cmsl_net::status::ReplicaStatus;
@@ -150,7 +151,7 @@ impl Policy for Record {
         if hosts.len() == wanted && !hosts.iter().any(is_gone) {
             return None;
         }
-        spares.sort_by_cached_key(|host| cluster.rank(entry, *host));
+        spares.order_by_key(|host| cluster.rank(entry, *host));
         if let Some(gone) = hosts.iter_mut().find(|host| is_gone(host)) {
             *gone = *spares.first()?;
         } else {

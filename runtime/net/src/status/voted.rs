@@ -7,6 +7,7 @@
 #[cfg(test)]
 mod tests;
 
+use cmsl_base::sorted::Sort;
 use std::cmp::Reverse;
 use std::net::{Ipv4Addr, SocketAddr};
 
@@ -39,7 +40,7 @@ impl ClusterStatus {
         };
         let mut servers: Vec<&ServerStatus> =
             reports.iter().flat_map(|(_, it)| &it.servers).collect();
-        servers.sort_by_key(|about| about.server);
+        servers.order_by_key(|about| about.server);
         let mut confirmed: Vec<&ServerStatus> = Vec::new();
         for same in servers.chunk_by(|one, other| one.server == other.server) {
             let is_confirmed = |about: &&&ServerStatus| {
@@ -102,9 +103,9 @@ fn address_of(
 
 /// Removes repeated servers and control characters, with which a liar could forge other reports.
 fn printable(mut report: HostStatus) -> HostStatus {
-    report.servers.sort_by_key(|about| about.server);
+    report.servers.order_by_key(|about| about.server);
     report.servers.dedup_by_key(|about| about.server);
-    report.replicas.sort_by_key(|replica| replica.server);
+    report.replicas.order_by_key(|replica| replica.server);
     report.replicas.dedup_by_key(|replica| replica.server);
     let of_replicas = report.replicas.iter_mut().flat_map(|replica| {
         let methods = replica.running.iter_mut().chain(&mut replica.interrupted);
@@ -166,7 +167,7 @@ fn view(
     }
     let vouched = |number: fn(&ReplicaStatus) -> u64| {
         let mut numbers: Vec<u64> = replicas.iter().map(|(_, it)| number(it)).collect();
-        numbers.sort_unstable_by(|one, other| other.cmp(one));
+        numbers.order_by(|one, other| other.cmp(one));
         numbers.get(needed - 1).copied().unwrap_or(0)
     };
     let epoch = vouched(|it| it.audit.as_ref().map_or(0, |audit| audit.epoch));
@@ -248,7 +249,7 @@ fn finding(host: HostId, replicas: &[(HostId, ReplicaStatus)], needed: usize) ->
     };
     let severity = |it: &Finding| (!it.is_repaired, it.log_index);
     let mut named: Vec<Finding> = replicas.iter().filter_map(|(_, it)| named_by(it)).collect();
-    named.sort_unstable_by_key(|it| Reverse(severity(it)));
+    named.order_by_key(|it| Reverse(severity(it)));
     let own = replicas
         .iter()
         .find(|(id, _)| *id == host)

@@ -12,7 +12,8 @@
 use super::tls::{Keys, Tls};
 use super::{Closed, Endpoint, Identity, Role, Seeds};
 use cmsl_base::identity::{HostId, HostInfo, PublicKey, Secret, SignedConfiguration};
-use std::collections::{BTreeMap, BTreeSet};
+use cmsl_base::sorted::SortedMap;
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -54,19 +55,19 @@ pub struct Listed {
     /// The keys among `programs` that may only read.
     pub readers: BTreeSet<PublicKey>,
     /// Unused invitations, by the digest of their secret.
-    pub invited: BTreeMap<[u8; 32], Invited>,
+    pub invited: SortedMap<[u8; 32], Invited>,
     /// Addresses (HOST:PORT) of the hosts that have no key.
     pub plain: BTreeSet<String>,
     /// Whether peers without a listed key are accepted, with all rights.
     pub open: bool,
     /// In a Byzantine cluster, the only key with which each host may connect.
-    pub pinned: Option<BTreeMap<HostId, PublicKey>>,
+    pub pinned: Option<SortedMap<HostId, PublicKey>>,
 }
 
 impl Listed {
     /// Lists the hosts and the clients of a Byzantine cluster.
     #[must_use]
-    pub fn pinned(hosts: BTreeMap<HostId, PublicKey>, programs: BTreeSet<PublicKey>) -> Self {
+    pub fn pinned(hosts: SortedMap<HostId, PublicKey>, programs: BTreeSet<PublicKey>) -> Self {
         Self {
             hosts: hosts.values().copied().collect(),
             programs,
@@ -240,7 +241,7 @@ impl Access {
     pub(super) fn check_pin(&self, peer: &Identity, key: Option<PublicKey>) -> Result<(), Closed> {
         let listed = self.listed();
         let pinned = listed.pinned.as_ref().filter(|_| peer.role == Role::Kernel);
-        if pinned.is_some_and(BTreeMap::is_empty) {
+        if pinned.is_some_and(SortedMap::is_empty) {
             let why = "a new host is still waiting for `kernel configure`";
             return Err(Closed::Refused(why.to_owned()));
         }

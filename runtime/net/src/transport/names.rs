@@ -5,7 +5,7 @@
 //! caller that knows an address therefore waits only briefly for a slow or failing name server.
 
 use cmsl_base::identity::HostInfo;
-use std::collections::BTreeMap;
+use cmsl_base::sorted::{Sort, SortedMap};
 use std::fmt;
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs as _};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
@@ -16,7 +16,7 @@ const GRACE: Duration = Duration::from_millis(100);
 /// Number of remembered names above which the unused ones are forgotten.
 const NAMES_MAX: usize = 4096;
 
-static TABLE: Mutex<BTreeMap<String, Entry>> = Mutex::new(BTreeMap::new());
+static TABLE: Mutex<SortedMap<String, Entry>> = Mutex::new(SortedMap::new());
 static ANSWERED: Condvar = Condvar::new();
 
 #[derive(Default)]
@@ -77,14 +77,14 @@ impl Endpoint {
         let Some(name) = &self.name else { return };
         let (ip, mut table) = (ip.to_canonical(), table());
         let addresses = &mut table.entry(name.clone()).or_default().addresses;
-        addresses.sort_by_key(|it| it.ip() != ip);
+        addresses.order_by_key(|it| it.ip() != ip);
         let port = name.rsplit(':').next().and_then(|port| port.parse().ok());
         if let Some(port) = port.filter(|_| addresses.is_empty()) {
             addresses.push(SocketAddr::new(ip, port));
         }
     }
 
-    fn addresses(&self, table: &BTreeMap<String, Entry>) -> Vec<SocketAddr> {
+    fn addresses(&self, table: &SortedMap<String, Entry>) -> Vec<SocketAddr> {
         let entry = self.name.as_ref().and_then(|name| table.get(name));
         let mut addresses = entry.map_or(Vec::new(), |it| it.addresses.clone());
         addresses.extend(self.address.filter(|it| !addresses.contains(it)));
@@ -215,13 +215,13 @@ fn ask_system(name: &str) {
     // A failed lookup leaves the last answer in place.
     if let Ok(mut found) = found {
         found.dedup();
-        found.sort_by_key(|it| Some(it) != entry.addresses.first());
+        found.order_by_key(|it| Some(it) != entry.addresses.first());
         entry.addresses = found;
     }
     ANSWERED.notify_all();
 }
 
-fn table() -> MutexGuard<'static, BTreeMap<String, Entry>> {
+fn table() -> MutexGuard<'static, SortedMap<String, Entry>> {
     TABLE.lock().unwrap_or_else(PoisonError::into_inner)
 }
 

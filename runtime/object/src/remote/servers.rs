@@ -9,6 +9,7 @@ use crate::reference::{Item, Ref, Server};
 use crate::value::{List, Text};
 use crate::{ARGUMENT_BYTES_MAX, Host, arguments_too_large, method_name, observe};
 use cmsl_base::identity::ServerId;
+use cmsl_base::sorted::Sort;
 use cmsl_client::call::directory::{Reads, Replication};
 use cmsl_client::world::{self, Observation, Target};
 use cmsl_client::{CallError, Client, Model, ServerSpec};
@@ -230,10 +231,10 @@ fn searched_classes(
     // request must not depend on that order. Calls logged by release 0.2.0 keep the declaration
     // order, because their digests were computed with it.
     if !cx.is_legacy_call {
-        classes.sort_by_key(|class| class.stored_name());
+        classes.order_by_key(|class| class.stored_name());
     }
     // A server of class `T` itself takes precedence over servers of derived classes.
-    classes.sort_by_key(|class| class.name != name);
+    classes.order_by_key(|class| class.name != name);
     classes.into_iter().flat_map(ClassInfo::names).collect()
 }
 

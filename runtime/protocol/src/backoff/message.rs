@@ -4,7 +4,6 @@
 use super::{Stamp, State};
 use crate::Request;
 use cmsl_base::clock::Time;
-use cmsl_base::wire::Wire;
 use cmsl_base::{wire_enum, wire_struct};
 
 /// The priority of a round. No two rounds have the same.

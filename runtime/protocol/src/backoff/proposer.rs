@@ -1,10 +1,9 @@
 //! The rounds of one client.
 
-use std::collections::BTreeMap;
-
 use super::{Answer, Holdings, Question, Rank, Sizes, State, choose};
 use crate::{ReplicaId, Request};
 use cmsl_base::clock::Time;
+use cmsl_base::sorted::{Sort, SortedMap};
 
 /// The client's next action.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -41,7 +40,7 @@ pub struct Proposer {
     completed: u64,
     phase: Phase,
     /// The first answer of each replica to the current question.
-    answers: BTreeMap<ReplicaId, Answer>,
+    answers: SortedMap<ReplicaId, Answer>,
 }
 
 impl Proposer {
@@ -53,7 +52,7 @@ impl Proposer {
             term: 0,
             completed: 0,
             phase: Phase::Idle,
-            answers: BTreeMap::new(),
+            answers: SortedMap::new(),
         }
     }
 
@@ -82,7 +81,7 @@ impl Proposer {
             return Step::Wait;
         }
         self.answers.entry(from).or_insert(answer);
-        let mut terms: BTreeMap<u64, usize> = BTreeMap::new();
+        let mut terms: SortedMap<u64, usize> = SortedMap::new();
         for answer in self.answers.values() {
             match (answer, self.phase == Phase::Getting) {
                 (Answer::Got { term, .. }, true) => *terms.entry(*term).or_default() += 1,
@@ -159,7 +158,7 @@ impl Proposer {
                 times.push(time);
                 known.extend(states);
                 // A replica has one vote for each request.
-                pending.sort_by_key(|it| it.id);
+                pending.order_by_key(|it| it.id);
                 pending.dedup_by_key(|it| it.id);
                 reported.extend(pending);
             }
@@ -183,7 +182,7 @@ impl Proposer {
 
 /// Returns the requests that t + 1 replicas have reported.
 fn confirmed(mut reported: Vec<Request>, sizes: Sizes) -> Vec<Request> {
-    reported.sort_by(|one, other| (one.id, &one.call).cmp(&(other.id, &other.call)));
+    reported.order_by(|one, other| (one.id, &one.call).cmp(&(other.id, &other.call)));
     let copies = reported.chunk_by(|one, other| (one.id, &one.call) == (other.id, &other.call));
     let confirm = |copies: &[Request]| {
         Some(Request {

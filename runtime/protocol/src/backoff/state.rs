@@ -1,5 +1,6 @@
 //! One version of a server's state, which clients and replicas always exchange as a whole.
 
+use cmsl_base::sorted::Sort;
 use std::sync::Arc;
 
 use super::BYTES_MAX;
@@ -94,7 +95,7 @@ impl State {
     /// Returns the requests that can be executed next, in order.
     #[must_use]
     pub fn executable(&self, mut requests: Vec<Request>) -> Vec<Request> {
-        requests.sort_by_key(|it| (it.id, std::cmp::Reverse(it.acknowledged)));
+        requests.order_by_key(|it| (it.id, std::cmp::Reverse(it.acknowledged)));
         requests.dedup_by_key(|it| it.id);
         let mut last = None;
         requests.retain(|request| {

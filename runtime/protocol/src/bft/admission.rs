@@ -5,7 +5,7 @@
 //! call. The same holds for *statements*: the recorded values of this server's own methods, and the
 //! requests for a checkpoint.
 
-use std::collections::BTreeMap;
+use cmsl_base::sorted::{Sort, SortedMap};
 use std::time::Duration;
 
 use super::Bft;
@@ -51,7 +51,7 @@ impl Statement {
     }
 }
 
-pub(super) type Copies = BTreeMap<RequestId, RequestCopy>;
+pub(super) type Copies = SortedMap<RequestId, RequestCopy>;
 
 impl Bft {
     /// Handles a signed request. `is_direct` is whether its signer sent it to this host.
@@ -181,7 +181,7 @@ impl Bft {
         let copies = self.members().filter_map(|(_, peer)| peer.copies.get(&id));
         let matching = copies.filter(|copy| copy.call == call);
         let mut witnesses: Vec<Witness> = matching.map(|copy| copy.witness).collect();
-        witnesses.sort_by_key(|witness| std::cmp::Reverse(witness.acknowledged));
+        witnesses.order_by_key(|witness| std::cmp::Reverse(witness.acknowledged));
         let needed = self.configuration.witnesses();
         if let Some(lowest) = witnesses.get(needed - 1) {
             request.acknowledged = lowest.acknowledged;
@@ -477,7 +477,7 @@ impl Bft {
         for peer in self.peers.values_mut() {
             let old = peer
                 .copies
-                .extract_if(.., |_, copy| self.now.since(copy.since) > EXPIRY);
+                .extract(&|copy| self.now.since(copy.since) > EXPIRY);
             expired.extend(old.map(|(id, _)| id));
         }
         let why = Refusal::Busy;

@@ -1,7 +1,8 @@
 //! The entries that a replica holds: the committed chain, and uncommitted entries that may extend
 //! it.
 
-use std::collections::{BTreeMap, VecDeque};
+use cmsl_base::sorted::SortedMap;
+use std::collections::VecDeque;
 
 use super::entry::{Entry, Position};
 use crate::LogIndex;
@@ -23,7 +24,7 @@ pub(super) struct Chain {
     committed: VecDeque<Entry>,
     committed_bytes: usize,
     /// Entries after `tip`, on any branch.
-    held: BTreeMap<Position, Entry>,
+    held: SortedMap<Position, Entry>,
 }
 
 impl Chain {

@@ -4,7 +4,8 @@
 //! replicas have the same state at the same log index. A recorded value is committed after the
 //! entry whose method is waiting for it. It therefore bypasses the queue of entries.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use cmsl_base::sorted::SortedMap;
+use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 use super::Config;
@@ -41,17 +42,17 @@ pub(super) struct Executor {
     /// Number of finished items in the first of `entries`.
     place: usize,
     /// For each session, the highest sequence number that `entries` will execute.
-    ordered: BTreeMap<u128, u64>,
+    ordered: SortedMap<u128, u64>,
     is_constructor_ordered: bool,
     /// Number and total size of the requests in `entries`.
     pub backlog: (usize, usize),
     /// The committed values of each execution that has not finished.
-    values: BTreeMap<ExecutionId, Vec<Step>>,
+    values: SortedMap<ExecutionId, Vec<Step>>,
     abandoned: BTreeSet<ExecutionId>,
     running: Option<Request>,
     ticket: Ticket,
     /// For each execution that has not finished, the number of attempts to abandon it that have ended.
-    attempts: BTreeMap<ExecutionId, u64>,
+    attempts: SortedMap<ExecutionId, u64>,
     /// The latest attempt for which this replica has stopped a method.
     pub suspended: Option<Attempt>,
     pub last: LastCheckpoint,
@@ -92,13 +93,13 @@ impl Executor {
             entries: VecDeque::new(),
             entry_bytes: 0,
             place: 0,
-            ordered: BTreeMap::new(),
+            ordered: SortedMap::new(),
             backlog: (0, 0),
-            values: BTreeMap::new(),
+            values: SortedMap::new(),
             abandoned: BTreeSet::new(),
             running: None,
             ticket: Ticket(0),
-            attempts: BTreeMap::new(),
+            attempts: SortedMap::new(),
             suspended: None,
             taking: None,
             taken: None,

@@ -9,6 +9,7 @@
 //! rising log indexes. It votes only for a child of an entry that has a certificate from this view,
 //! except for the entry that opens the view. And only its first vote in a view may be an opening.
 
+use cmsl_base::sorted::Sort;
 use std::time::Duration;
 
 use super::chain::Gap;
@@ -314,7 +315,7 @@ impl Bft {
         if votes.len() < quorum {
             return;
         }
-        votes.sort_by_key(|(_, vote)| !vote.is_verified);
+        votes.order_by_key(|(_, vote)| !vote.is_verified);
         let mut valid = Vec::new();
         for (id, vote) in votes {
             let signed = (id, vote.signature);
@@ -394,7 +395,7 @@ impl Bft {
         let locked = reports().filter_map(|it| it.locked).chain(self.locked());
         let same_view = locked.filter(|it| Some(it.view) == high.map(|high| high.view));
         let mut indexes: Vec<_> = same_view.map(|it| it.position.index).collect();
-        indexes.sort_unstable_by(|one, other| other.cmp(one));
+        indexes.order_by(|one, other| other.cmp(one));
         let by_quorum = high.zip(indexes.get(self.configuration.quorum() - 1).copied());
 
         let targets = [

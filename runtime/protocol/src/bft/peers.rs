@@ -3,6 +3,7 @@
 //! No message is acknowledged. Instead, each replica sends its state at intervals, and repeats its
 //! own latest messages while that state does not change.
 
+use cmsl_base::sorted::Sort;
 use std::time::Duration;
 
 use super::Bft;
@@ -66,7 +67,7 @@ impl Bft {
         let newest = &self.config.authority.newest;
         let hosts = self.configuration.hosts.iter().chain(&newest.hosts);
         let mut ids: Vec<ReplicaId> = hosts.map(|host| ReplicaId(host.id.0)).collect();
-        ids.sort_unstable();
+        ids.order();
         ids.dedup();
         ids.retain(|id| *id != self.config.me);
         ids

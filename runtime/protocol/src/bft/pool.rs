@@ -1,10 +1,9 @@
 //! The authentic items that are waiting to be ordered, oldest first.
 
-use std::collections::BTreeMap;
-
 use super::entry::{Content, Hash, Item};
 use crate::RequestId;
 use cmsl_base::clock::Time;
+use cmsl_base::sorted::SortedMap;
 
 /// Identifies an item. The pool holds at most one version of each request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -28,13 +27,13 @@ pub(super) struct Pending {
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Pool {
-    pending: BTreeMap<Key, Pending>,
+    pending: SortedMap<Key, Pending>,
     /// The keys by order of arrival, with statements before requests.
-    queue: BTreeMap<(bool, u64), Key>,
+    queue: SortedMap<(bool, u64), Key>,
     arrivals: u64,
     bytes: usize,
     /// For each session, the highest sequence number that is proposed and not committed.
-    proposed: BTreeMap<u128, u64>,
+    proposed: SortedMap<u128, u64>,
     /// Whether an item may have become ready since the leader last looked for one.
     pub has_news: bool,
 }

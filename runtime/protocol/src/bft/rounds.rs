@@ -1,6 +1,6 @@
 //! A replica's part in the rounds of `protocol backoff`: pending calls, answers and replies.
 
-use std::collections::BTreeMap;
+use cmsl_base::sorted::SortedMap;
 use std::time::Duration;
 
 use super::executor::{answer, outcome_in};
@@ -26,7 +26,7 @@ pub(super) struct Rounds {
     /// Version 0 of the acceptor's term, once the executor has it.
     first: Option<State>,
     /// The pending calls, each with the time of its arrival.
-    pending: BTreeMap<RequestId, (Request, Time)>,
+    pending: SortedMap<RequestId, (Request, Time)>,
     /// The committed state that the service holds. `None` if it holds the executor's.
     installed: Option<State>,
     /// Approximate size of the promises that were stored since the last snapshot.
@@ -34,7 +34,7 @@ pub(super) struct Rounds {
     /// The term that a backup wants to end.
     pub wanted_seal: Option<u64>,
     /// The reports of this term, with the states that they name.
-    pub reports: BTreeMap<ReplicaId, (Report, Vec<State>)>,
+    pub reports: SortedMap<ReplicaId, (Report, Vec<State>)>,
     pub next_report: Time,
 }
 
@@ -96,7 +96,7 @@ impl Bft {
 
     pub(super) fn expire_pending(&mut self, out: &mut Vec<Output>) {
         let pending = &mut self.rounds.pending;
-        let old = pending.extract_if(.., |_, (_, since)| self.now.since(*since) > EXPIRY);
+        let old = pending.extract(&|(_, since)| self.now.since(*since) > EXPIRY);
         out.extend(old.map(|(id, _)| answer(id, Err(Refusal::Busy))));
     }
 

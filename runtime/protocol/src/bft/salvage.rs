@@ -5,7 +5,8 @@
 //! signatures, and count only if t + 1 hosts have stored them: the first snapshot of a restored server, and
 //! the states of `protocol backoff` within a term.
 
-use std::collections::{BTreeMap, BTreeSet};
+use cmsl_base::sorted::{Sort, SortedMap};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::Config;
@@ -25,15 +26,15 @@ use cmsl_base::wire::{Part, Wire, WireError};
 /// The unverified contents of all remnants.
 #[derive(Default)]
 struct Pool {
-    entries: BTreeMap<Position, Entry>,
+    entries: SortedMap<Position, Entry>,
     /// Each with its epoch.
     certificates: Vec<(u64, Certificate)>,
     /// The highest log index that a replica claims to have committed.
     claimed: LogIndex,
     /// The replicas that have stored each snapshot.
-    holders: BTreeMap<Hash, BTreeSet<ReplicaId>>,
+    holders: SortedMap<Hash, BTreeSet<ReplicaId>>,
     /// The states of `protocol backoff`, by term.
-    states: BTreeMap<(u64, Stamp), Held>,
+    states: SortedMap<(u64, Stamp), Held>,
 }
 
 struct Held {
@@ -79,7 +80,7 @@ pub fn salvage(
         }
         pool.add(remnant.replica_id, salvage.records(remnant));
     }
-    pool.certificates.sort_by_key(|(_, it)| it.rank);
+    pool.certificates.order_by_key(|(_, it)| it.rank);
     let (pool, mut bases) = (Arc::new(pool), Vec::new());
     let notary = Notary::new(config.authority.newest.cluster, config.server);
     for (name, checkpoint, snapshot) in snapshots {
@@ -183,7 +184,7 @@ impl Pool {
 
     /// Returns the entries from a checkpoint to the highest valid certificate of its epoch.
     fn certified_after(&self, base: &Executed, notary: &Notary) -> Vec<Entry> {
-        let (hosts, mut descendants) = (&base.configuration, BTreeMap::new());
+        let (hosts, mut descendants) = (&base.configuration, SortedMap::new());
         for (position, entry) in &self.entries {
             if entry.parent == base.position || descendants.contains_key(&entry.parent) {
                 descendants.insert(*position, entry);

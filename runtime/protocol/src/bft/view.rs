@@ -9,6 +9,7 @@
 //! opens the view with the highest of a quorum's reports, which extends everything that any earlier
 //! view has committed.
 
+use cmsl_base::sorted::Sort;
 use std::time::Duration;
 
 use super::entry::Position;
@@ -177,7 +178,7 @@ impl Bft {
             .members()
             .filter_map(|(_, peer)| peer.progress_in(self.voting.epoch));
         let mut wishes: Vec<View> = others.map(|it| it.wish).chain([self.watch.wish]).collect();
-        wishes.sort_unstable_by(|one, other| other.cmp(one));
+        wishes.order_by(|one, other| other.cmp(one));
         let faulty = usize::from(self.configuration.tolerance);
         let wished_by = |count: usize| wishes.get(count - 1).copied().unwrap_or_default();
         self.enter(wished_by(2 * faulty + 1));

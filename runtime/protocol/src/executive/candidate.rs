@@ -10,7 +10,7 @@
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use cmsl_base::sorted::SortedMap;
 use std::sync::Arc;
 
 use super::command::{Ballot, Command, Vote};
@@ -34,7 +34,7 @@ pub(super) struct Candidate {
     begun: Option<Time>,
     /// The replicas that have promised, including the candidate.
     promised: ReplicaSet,
-    infos: BTreeMap<ReplicaId, Info>,
+    infos: SortedMap<ReplicaId, Info>,
     /// The time at which the candidate gives up, unless it makes progress.
     deadline: Time,
 }
@@ -85,7 +85,7 @@ impl Executive {
             first: self.log.next(),
             begun: None,
             promised: ReplicaSet::default(),
-            infos: BTreeMap::new(),
+            infos: SortedMap::new(),
             deadline: self.now + patience,
         });
         self.election.leader_is(None);

@@ -4,6 +4,7 @@
 //! configuration with which it was created, and commands [change it](super::members).
 
 use crate::{MoveProgress, MoveStage, REPLICAS_MAX, ReplicaId};
+use cmsl_base::sorted::Sort;
 use cmsl_base::wire::{Reader, Wire, WireError, Writer};
 
 /// The members of a group, in an order on which all replicas agree.
@@ -22,7 +23,7 @@ impl Configuration {
     /// more than [`REPLICAS_MAX`].
     #[must_use]
     pub fn new(mut replica_ids: Vec<ReplicaId>) -> Option<Configuration> {
-        replica_ids.sort_unstable();
+        replica_ids.order();
         replica_ids.dedup();
         (!replica_ids.is_empty() && replica_ids.len() <= REPLICAS_MAX).then_some(Configuration {
             replica_ids,

@@ -17,8 +17,6 @@
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
-
 use super::command::{Entry, EntryKind};
 use super::config::Config;
 use super::request_queue::RequestQueue;
@@ -28,6 +26,7 @@ use crate::{
     Bytes, Execution, MayServe, Output, Refusal, Request, RequestId, Step, Ticket, Verdict,
 };
 use cmsl_base::clock::Time;
+use cmsl_base::sorted::SortedMap;
 
 /// A leader's uncommitted executions, and the requests waiting to be executed.
 #[derive(Debug, Clone, Default)]
@@ -45,7 +44,7 @@ pub(super) struct Executor {
     /// The `time` that was passed to the last execution in `batch`.
     batch_time: Time,
     /// The highest uncommitted sequence number of each session that has one.
-    live: BTreeMap<u128, u64>,
+    live: SortedMap<u128, u64>,
     /// Number of executions by which the service is ahead of the committed log.
     ahead: usize,
 }

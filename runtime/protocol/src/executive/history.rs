@@ -4,6 +4,7 @@
 //! if the precedent of its command is the command selected for the previous index. A vote for a
 //! command whose precedent can no longer be committed is ignored.
 
+use cmsl_base::sorted::Sort;
 use std::cmp::Reverse;
 use std::sync::Arc;
 
@@ -18,7 +19,7 @@ use super::command::{Command, CommandId, Vote};
 #[must_use]
 pub fn initial_history(last: CommandId, votes: &[&Vote]) -> Vec<Arc<Command>> {
     let mut sorted: Vec<&Vote> = votes.to_vec();
-    sorted.sort_by_key(|vote| (vote.command.log_index(), Reverse(vote.ballot)));
+    sorted.order_by_key(|vote| (vote.command.log_index(), Reverse(vote.ballot)));
     let mut history: Vec<Arc<Command>> = Vec::new();
     let mut precedent = last;
     for vote in sorted {

@@ -17,7 +17,7 @@
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use cmsl_base::sorted::SortedMap;
 use std::time::Duration;
 
 use super::Executive;
@@ -37,12 +37,12 @@ const REPORT_LIFETIME: Duration = Duration::from_secs(1);
 pub(super) struct LostRecovery {
     /// Distinguishes the reports for this start of the replica from those for an earlier one.
     nonce: u64,
-    reports: BTreeMap<ReplicaId, (Time, PeerState)>,
+    reports: SortedMap<ReplicaId, (Time, PeerState)>,
 }
 
 impl LostRecovery {
     pub(super) fn new(nonce: u64) -> Self {
-        let reports = BTreeMap::new();
+        let reports = SortedMap::new();
         Self { nonce, reports }
     }
 }

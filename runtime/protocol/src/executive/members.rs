@@ -23,7 +23,8 @@
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, BTreeSet};
+use cmsl_base::sorted::SortedMap;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::command::{Ballot, Command, Entry};
@@ -42,7 +43,7 @@ pub(super) struct Members {
     wanted: Option<Configuration>,
     pub(super) requested: RequestedMove,
     /// The non-members that have contacted this replica.
-    learners: BTreeMap<ReplicaId, Learner>,
+    learners: SortedMap<ReplicaId, Learner>,
 }
 
 /// The catch-up progress of a non-member.

@@ -8,7 +8,8 @@
 //! to a request, and when a slot reaches the front, the session's request with the lowest sequence
 //! number runs.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use cmsl_base::sorted::SortedMap;
+use std::collections::{BTreeSet, VecDeque};
 
 use crate::{Request, RequestId};
 
@@ -16,7 +17,7 @@ use crate::{Request, RequestId};
 #[derive(Debug, Clone, Default)]
 struct Waiting {
     /// Keyed by sequence number.
-    requests: BTreeMap<u64, Request>,
+    requests: SortedMap<u64, Request>,
     /// The client has given up on all requests up to this sequence number.
     acknowledged: u64,
 }
@@ -24,7 +25,7 @@ struct Waiting {
 #[derive(Debug, Clone, Default)]
 pub struct RequestQueue {
     /// All waiting requests, by session.
-    waiting: BTreeMap<u128, Waiting>,
+    waiting: SortedMap<u128, Waiting>,
     count: usize,
     /// Total size of the waiting calls, in bytes.
     bytes: usize,

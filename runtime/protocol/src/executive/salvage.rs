@@ -3,7 +3,8 @@
 //! After the committed commands, a history continues as a new leader would: with the vote of the highest
 //! ballot at each index, for as long as each command follows its precedent.
 
-use std::collections::BTreeMap;
+use cmsl_base::sorted::Sort;
+use cmsl_base::sorted::SortedMap;
 use std::sync::Arc;
 
 use super::command::{Command, CommandId, Vote};
@@ -18,9 +19,9 @@ use cmsl_base::wire::Part;
 
 #[derive(Default)]
 struct Pool {
-    commands: BTreeMap<CommandId, Arc<Command>>,
+    commands: SortedMap<CommandId, Arc<Command>>,
     /// The vote of the highest ballot at each index.
-    votes: BTreeMap<LogIndex, Vote>,
+    votes: SortedMap<LogIndex, Vote>,
     /// The commands that some replica knew to be committed.
     frontiers: Vec<CommandId>,
 }
@@ -49,10 +50,9 @@ impl Pool {
     }
 
     /// Returns the frontiers and their ancestors, and the first index at which they contradict each other.
-    fn committed(&mut self) -> (BTreeMap<LogIndex, CommandId>, Option<LogIndex>) {
-        let (mut committed, mut conflict) = (BTreeMap::new(), None);
-        self.frontiers
-            .sort_unstable_by_key(|id| (id.log_index, id.ballot));
+    fn committed(&mut self) -> (SortedMap<LogIndex, CommandId>, Option<LogIndex>) {
+        let (mut committed, mut conflict) = (SortedMap::new(), None);
+        self.frontiers.order_by_key(|id| (id.log_index, id.ballot));
         for frontier in self.frontiers.iter().rev() {
             let precedent = |id: &CommandId| Some(self.commands.get(id)?.precedent);
             for id in std::iter::successors(Some(*frontier), precedent) {

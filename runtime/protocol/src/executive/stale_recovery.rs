@@ -20,8 +20,9 @@
 #[cfg(test)]
 mod tests;
 
+use cmsl_base::sorted::SortedMap;
 use cmsl_base::wire_struct;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use super::Executive;
 use super::command::{Ballot, Vote};
@@ -34,7 +35,7 @@ use cmsl_base::wire::{Reader, Wire, WireError, Writer};
 /// The peer states received so far.
 #[derive(Debug, Clone, Default)]
 pub(super) struct StaleRecovery {
-    answers: BTreeMap<ReplicaId, PeerState>,
+    answers: SortedMap<ReplicaId, PeerState>,
     /// The peers that have lost their storage, and so know no command.
     pub(super) empty: BTreeSet<ReplicaId>,
 }

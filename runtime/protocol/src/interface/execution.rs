@@ -1,6 +1,6 @@
 //! Requests, and the inputs and results of executing them.
 
-use std::collections::BTreeMap;
+use cmsl_base::sorted::SortedMap;
 use std::sync::Arc;
 
 use super::{Bytes, ReplicaId, RequestId};
@@ -91,7 +91,7 @@ pub struct Journaled {
     /// The session under which this server calls other servers, or 0 if it has never called one.
     pub session: u128,
     /// The last sequence number used in that session, for each server called.
-    pub last: Arc<BTreeMap<u64, u64>>,
+    pub last: Arc<SortedMap<u64, u64>>,
     /// The values recorded by an earlier execution of the same request, which this execution
     /// replays. Empty for the first execution.
     pub recorded_values: Vec<Bytes>,

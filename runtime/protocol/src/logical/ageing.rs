@@ -5,7 +5,7 @@
 //! one. The wait ends at most twice the skew after the batch has arrived, and is measured on the monotonic
 //! clock. A wrong clock therefore cannot stall the server.
 
-use std::collections::BTreeMap;
+use cmsl_base::sorted::SortedMap;
 use std::time::Duration;
 
 use super::batch::{Batch, Stamp};
@@ -19,7 +19,7 @@ pub(super) struct Ageing {
     /// 0 unless the protocol is `timed`.
     pub skew: Duration,
     /// For each batch that must wait, the monotonic time until which.
-    waiting: BTreeMap<Stamp, Time>,
+    waiting: SortedMap<Stamp, Time>,
     /// The last batch that has aged before its delivery.
     pub last_aged: Option<Stamp>,
 }

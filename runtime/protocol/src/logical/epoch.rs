@@ -10,9 +10,10 @@
 //! *history*, the log of this protocol. A replica *holds* a batch once it has stored it, and holds
 //! an epoch if it has that epoch's cut and every batch that it acknowledged in the epoch.
 
+use cmsl_base::sorted::SortedMap;
 use cmsl_base::wire_struct;
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 use super::group::{Group, Member, Proposal};
@@ -81,9 +82,9 @@ pub(super) struct Epochs {
     /// The replicas whose hosts are reachable. `None` until the driver reports them; all hosts
     /// count as reachable until then.
     pub reachable: Option<BTreeSet<ReplicaId>>,
-    heard: BTreeMap<ReplicaId, (Heartbeat, Time)>,
+    heard: SortedMap<ReplicaId, (Heartbeat, Time)>,
     /// Excluded replicas, each with the time at which its exclusion ends.
-    barred: BTreeMap<ReplicaId, Time>,
+    barred: SortedMap<ReplicaId, Time>,
     /// The last delivered and the last executed command at each of this replica's recent
     /// heartbeats, oldest first.
     recent: VecDeque<(LogIndex, LogIndex)>,
@@ -96,8 +97,8 @@ impl Epochs {
             group,
             since: now,
             reachable: None,
-            heard: BTreeMap::new(),
-            barred: BTreeMap::new(),
+            heard: SortedMap::new(),
+            barred: SortedMap::new(),
             recent: VecDeque::new(),
         }
     }

@@ -13,7 +13,8 @@
 //! one that release 0.2.0 stamped, whose build cannot be checked in advance. The *driver* is the
 //! kernel or simulator that performs the protocol's I/O and runs methods.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use cmsl_base::sorted::SortedMap;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use super::batch::{Batch, RecordedValue, Rules, Stamp};
@@ -54,7 +55,7 @@ pub(super) struct Executor {
     /// divergence.
     hash: u32,
     /// The recorded values chosen by the total order, for each execution that has not finished.
-    recorded_values: BTreeMap<(LogIndex, u64), Vec<Step>>,
+    recorded_values: SortedMap<(LogIndex, u64), Vec<Step>>,
     /// The value that the running method has recorded locally, until the total order delivers a
     /// value for that step.
     pub local_value: Option<RecordedValue>,
@@ -93,7 +94,7 @@ impl Executor {
             waiting: BTreeSet::new(),
             commands: VecDeque::new(),
             place: 0,
-            recorded_values: BTreeMap::new(),
+            recorded_values: SortedMap::new(),
             local_value: None,
             reads: VecDeque::new(),
             read_bytes: 0,

@@ -4,8 +4,9 @@
 //! latest one to the others. A divergence carries over into all later checksums, so comparing any
 //! of them detects it.
 
+use cmsl_base::sorted::SortedMap;
 use cmsl_base::wire_struct;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 use crate::{LogIndex, ReplicaId};
 
@@ -42,7 +43,7 @@ pub(super) struct Hashes {
     latest: LogIndex,
     /// Newest first.
     own: VecDeque<u32>,
-    others: BTreeMap<ReplicaId, Comparison>,
+    others: SortedMap<ReplicaId, Comparison>,
 }
 
 impl Comparison {
@@ -61,7 +62,7 @@ impl Hashes {
         Self {
             latest: first.number,
             own: [first.hash].into(),
-            others: BTreeMap::new(),
+            others: SortedMap::new(),
         }
     }
 

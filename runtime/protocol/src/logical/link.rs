@@ -7,7 +7,8 @@
 //! most one window of fragments in flight; this flow control relies only on the reports. Members
 //! are identified by their index (`place`) in the epoch's member list.
 
-use std::collections::{BTreeMap, VecDeque};
+use cmsl_base::sorted::SortedMap;
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use crate::Bytes;
@@ -86,7 +87,7 @@ struct Source {
     /// them.
     kept: VecDeque<Fragment>,
     /// Fragments received after a gap.
-    early: BTreeMap<u64, Fragment>,
+    early: SortedMap<u64, Fragment>,
     /// The partly reassembled next message.
     message: Vec<u8>,
     /// Gaps up to this fragment have already been requested because of `REORDER_THRESHOLD`.

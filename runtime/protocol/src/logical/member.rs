@@ -10,7 +10,7 @@
 //! acknowledgements and retransmissions also go over the TCP connections between hosts, so a
 //! carrier that drops every packet only slows the server down.
 
-use std::collections::BTreeMap;
+use cmsl_base::sorted::SortedMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -49,7 +49,7 @@ pub(super) struct Membership {
     again: Time,
     lossy_until: Time,
     /// For each receiver and source, the fragments that have been retransmitted.
-    repaired: BTreeMap<(ReplicaId, usize), Retransmissions>,
+    repaired: SortedMap<(ReplicaId, usize), Retransmissions>,
 }
 
 impl Membership {
@@ -68,7 +68,7 @@ impl Membership {
             order: Order::new(place, &replica_ids, last),
             again: Time::NEVER,
             lossy_until: Time::ZERO,
-            repaired: BTreeMap::new(),
+            repaired: SortedMap::new(),
         })
     }
 

@@ -9,8 +9,9 @@
 //! this protocol. A replica *holds* a batch once it has stored it, and holds an epoch if it has
 //! that epoch's cut and every batch that it acknowledged in the epoch.
 
+use cmsl_base::sorted::SortedMap;
 use cmsl_base::wire_enum;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use super::batch::{Batch, Stamp};
@@ -59,7 +60,7 @@ pub(super) struct Store {
     history_bytes: usize,
     /// Stamp of the last delivered command.
     pub last: Stamp,
-    pub held: BTreeMap<Stamp, Arc<Batch>>,
+    pub held: SortedMap<Stamp, Arc<Batch>>,
     pub pending_cut: Option<PendingCut>,
 }
 
@@ -77,7 +78,7 @@ impl Store {
             history: VecDeque::new(),
             history_bytes: 0,
             last: Stamp::ZERO,
-            held: BTreeMap::new(),
+            held: SortedMap::new(),
             pending_cut: None,
         }
     }

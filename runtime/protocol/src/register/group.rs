@@ -2,6 +2,7 @@
 
 use crate::{Output, REPLICAS_MAX, ReplicaId};
 use cmsl_base::replication::Quorum;
+use cmsl_base::sorted::Sort;
 use cmsl_base::wire::{Reader, Wire, WireError, Writer};
 use cmsl_base::{wire_enum, wire_struct};
 
@@ -76,7 +77,7 @@ impl Group {
     /// Returns the record of a server whose first epoch has these members.
     #[must_use]
     pub fn new(tolerance: u32, mut members: Vec<Member>) -> Self {
-        members.sort_unstable();
+        members.order();
         Self {
             tolerance,
             base: None,

@@ -6,8 +6,8 @@
 //! A backup must hold every write that was answered before it began. The replica therefore first pulls
 //! the cells of a read quorum, in a new *round*.
 
+use cmsl_base::sorted::SortedMap;
 use cmsl_base::wire_enum;
-use std::collections::BTreeMap;
 
 use super::cell::{Cell, State, Table};
 use super::group::Member;
@@ -195,8 +195,8 @@ impl Register {
                 ..Snapshots::default()
             },
             table,
-            peers: BTreeMap::new(),
-            held_pages: BTreeMap::new(),
+            peers: SortedMap::new(),
+            held_pages: SortedMap::new(),
             wanted: config.group.active.replica_ids().collect(),
             reachable: None,
             may_serve: MayServe::Yes,

@@ -4,7 +4,7 @@
 //! first *locates* the group with a question that has no effect, and does so again after an attempt
 //! without a quorum.
 
-use std::collections::BTreeMap;
+use cmsl_base::sorted::SortedMap;
 use std::time::Duration;
 
 use super::{Group, Verdict};
@@ -77,7 +77,7 @@ pub struct Contender {
     due: Time,
     /// Identifies the current question.
     number: u64,
-    answers: BTreeMap<ReplicaId, Verdict>,
+    answers: SortedMap<ReplicaId, Verdict>,
     failures: u32,
     /// Number of attempts in a row for which too few answers came in time.
     late: u32,
@@ -96,7 +96,7 @@ impl Contender {
             phase: Phase::Pausing,
             due: Time::NEVER,
             number: 0,
-            answers: BTreeMap::new(),
+            answers: SortedMap::new(),
             failures: 0,
             late: 0,
             silent_since: Time::ZERO,

@@ -1,9 +1,8 @@
 //! Contenders and replicas on a network whose delays may exceed the assumed bound.
 
-use std::collections::BTreeMap;
-
 use super::*;
 use cmsl_base::random::Random;
+use std::collections::BTreeMap;
 
 const MILLISECOND: Duration = Duration::from_millis(1);
 const TIMING: Timing = Timing {

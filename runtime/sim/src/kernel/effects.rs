@@ -6,6 +6,7 @@ use super::super::links::machine_at;
 use super::super::shared::{Inner, Shared};
 use super::{OPENING, SimulatedHost, Stop};
 use cmsl_base::identity::{HostId, ServerId};
+use cmsl_base::sorted::SortedMap;
 use cmsl_client::message::{Offer, ToClient, ToPeer};
 use cmsl_kernel::driver::known;
 use cmsl_kernel::effect::Effect;
@@ -14,7 +15,6 @@ use cmsl_kernel::replica::{ClientId, HashJob};
 use cmsl_net::status::HostStatus;
 use cmsl_protocol::WriteSequence;
 use cmsl_storage::log_name;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -202,7 +202,7 @@ impl SimulatedHost {
     }
 
     /// Applies a new set of hosts: disconnects from the others, and connects to the new ones.
-    fn follow(&mut self, peers: &BTreeMap<HostId, Peer>, inner: &mut Inner) {
+    fn follow(&mut self, peers: &SortedMap<HostId, Peer>, inner: &mut Inner) {
         let connected: Vec<HostId> = self.peers.keys().copied().collect();
         for host in connected.iter().filter(|host| !peers.contains_key(host)) {
             self.hang_up(*host, inner);

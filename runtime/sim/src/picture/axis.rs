@@ -2,23 +2,24 @@
 //! distance between two consecutive times grows logarithmically with the interval between them.
 
 use cmsl_base::clock::Time;
-use std::collections::BTreeMap;
+use cmsl_base::sorted::Sort;
+use cmsl_base::sorted::SortedMap;
 
 /// Minimum distance between two time labels, in pixels.
 const TICK: f64 = 34.0;
 
 /// The vertical position of each known time.
 pub(super) struct Axis {
-    places: BTreeMap<Time, f64>,
+    places: SortedMap<Time, f64>,
 }
 
 impl Axis {
     /// Builds an axis from the times that lie between `from` and `end`.
     pub(super) fn new(mut moments: Vec<Time>, from: Time, end: Time) -> Self {
         moments.retain(|at| *at >= from && *at <= end);
-        moments.sort_unstable();
+        moments.order();
         moments.dedup();
-        let mut places = BTreeMap::new();
+        let mut places = SortedMap::new();
         let (mut y, mut last) = (0.0, from);
         for at in moments {
             let micros = at.since(last).as_secs_f64() * 1e6;

@@ -4,11 +4,11 @@
 use super::Names;
 use super::content::short;
 use cmsl_base::identity::ServerId;
+use cmsl_base::sorted::SortedMap;
 use cmsl_base::wire::Wire;
 use cmsl_client::message::ServerRequest;
 use cmsl_protocol::Bytes;
 use cmsl_protocol::executive::{Command, Entry, EntryKind, Record as Written};
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Maximum number of commands kept for each server.
@@ -19,9 +19,9 @@ const REQUESTS_MAX: usize = 5_000;
 /// The commands that replicas have recently written.
 #[derive(Clone, Default)]
 pub(super) struct Commands {
-    written: BTreeMap<(ServerId, u64), Arc<Command>>,
+    written: SortedMap<(ServerId, u64), Arc<Command>>,
     /// The method name of each request, by session, server and sequence number.
-    methods: BTreeMap<(u128, ServerId, u64), String>,
+    methods: SortedMap<(u128, ServerId, u64), String>,
 }
 
 impl Commands {

@@ -1,21 +1,21 @@
 //! Display names of servers and methods.
 
 use cmsl_base::identity::ServerId;
+use cmsl_base::sorted::SortedMap;
 use cmsl_object::{Program, ServerClass};
-use std::collections::BTreeMap;
 
 /// The class of each server observed so far.
 #[derive(Clone, Default)]
 pub(crate) struct Names {
     classes: &'static [ServerClass],
-    servers: BTreeMap<ServerId, String>,
+    servers: SortedMap<ServerId, String>,
 }
 
 impl Names {
     pub(crate) fn of(program: &'static Program) -> Self {
         Self {
             classes: program.classes,
-            servers: BTreeMap::new(),
+            servers: SortedMap::new(),
         }
     }
 

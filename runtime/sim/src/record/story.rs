@@ -13,8 +13,9 @@ use super::super::scheduler::Actor;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, ServerId};
 use cmsl_base::random::Random;
+use cmsl_base::sorted::SortedMap;
 use cmsl_client::world::{CallId, Ending, Failure, Finished, Observation, SentCall, Target};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 /// Maximum number of steps and executions kept. Later checks still count.
 const ENTRIES_MAX: usize = 400_000;
@@ -88,7 +89,7 @@ pub(crate) struct Handling {
 #[derive(Clone, Default)]
 pub(crate) struct Story {
     pub main: Execution,
-    pub calls: BTreeMap<(CallId, ServerId), Executions>,
+    pub calls: SortedMap<(CallId, ServerId), Executions>,
     /// The injected faults, each with the servers whose latest call had run on its host.
     pub faults: Vec<(Injection, Vec<ServerId>)>,
     /// The time from which steps and executions are no longer kept.
@@ -114,10 +115,10 @@ pub(crate) struct Story {
     calls_of_main: u64,
     /// The calls that were made with `invoke`.
     invoked: BTreeSet<CallId>,
-    running: BTreeMap<Actor, Running>,
+    running: SortedMap<Actor, Running>,
     unconfirmed: Vec<Unconfirmed>,
     /// Each server's latest call, and the hosts that have executed it.
-    executors: BTreeMap<ServerId, (CallId, BTreeSet<HostId>)>,
+    executors: SortedMap<ServerId, (CallId, BTreeSet<HostId>)>,
 }
 
 impl Story {

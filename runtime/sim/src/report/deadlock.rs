@@ -1,10 +1,10 @@
 //! Finds the servers that wait for each other in a run that hangs.
 
 use cmsl_base::identity::ServerId;
-use std::collections::BTreeMap;
+use cmsl_base::sorted::SortedMap;
 
 /// For each server whose method is blocked in a call, the server that it has called.
-pub(super) type Waits = BTreeMap<ServerId, ServerId>;
+pub(super) type Waits = SortedMap<ServerId, ServerId>;
 
 /// Returns the servers of a cycle in which each waits for the next, and the last for the first.
 pub(super) fn cycle(waits: &Waits) -> Option<Vec<ServerId>> {

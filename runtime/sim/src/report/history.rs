@@ -10,8 +10,9 @@ use super::deadlock::{Waits, cycle};
 use super::line::{Access, Line, Rank, mark_interleavings, seconds};
 use cmsl_base::clock::Time;
 use cmsl_base::identity::ServerId;
+use cmsl_base::sorted::{Sort, SortedMap};
 use cmsl_client::world::{CallId, Ending, Finished, SentCall, Target};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::time::Duration;
 
@@ -23,14 +24,14 @@ const SLOW: Duration = Duration::from_millis(200);
 pub(crate) struct History {
     pub lines: Vec<Line>,
     /// The description of each call, such as `main → account 1: withdraw (3)`.
-    pub calls: BTreeMap<CallId, String>,
+    pub calls: SortedMap<CallId, String>,
     /// The calls that have neither ended nor failed, with their positions.
     pub unfinished: Vec<(Time, String)>,
     /// The latest state of each server, and its time.
-    pub states: BTreeMap<ServerId, (Time, String)>,
-    classes: BTreeMap<ServerId, &'static str>,
+    pub states: SortedMap<ServerId, (Time, String)>,
+    classes: SortedMap<ServerId, &'static str>,
     /// The time at which each call was committed. A read is never committed.
-    committed: BTreeMap<CallId, Time>,
+    committed: SortedMap<CallId, Time>,
     /// The calls that had to wait for their conditions.
     queued: BTreeSet<CallId>,
     waits: Waits,
@@ -95,8 +96,8 @@ impl History {
             history.tell_remarks(caller);
         }
         history.tell_faults(story);
-        history.lines.sort_by_key(|line| line.at);
-        history.unfinished.sort();
+        history.lines.order_by_key(|line| line.at);
+        history.unfinished.order();
         mark_interleavings(&mut history.lines);
         history
     }
@@ -394,7 +395,7 @@ impl History {
 
 /// Collects a caller's calls, in the order in which they were sent.
 fn calls_of<'a>(caller: &'a Caller<'_>) -> Vec<Call<'a>> {
-    let mut calls: BTreeMap<CallId, Call<'a>> = BTreeMap::new();
+    let mut calls: SortedMap<CallId, Call<'a>> = SortedMap::new();
     for (at, step) in caller.steps.iter().copied() {
         match step {
             Step::Sent(id, sent) => {
@@ -423,7 +424,7 @@ fn calls_of<'a>(caller: &'a Caller<'_>) -> Vec<Call<'a>> {
         }
     }
     let mut calls: Vec<Call<'a>> = calls.into_values().collect();
-    calls.sort_by_key(|call| call.at);
+    calls.order_by_key(|call| call.at);
     calls
 }
 

@@ -6,7 +6,8 @@
 use super::super::BEGIN;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::ServerId;
-use std::collections::BTreeMap;
+use cmsl_base::sorted::Sort;
+use cmsl_base::sorted::SortedMap;
 use std::fmt::{self, Write as _};
 
 /// Maximum number of lines in an abridged history.
@@ -84,7 +85,8 @@ impl Access {
 /// pattern of a lost update, and of a check that no longer holds when the caller acts on it.
 pub(super) fn mark_interleavings(lines: &mut [Line]) {
     // For each server and caller: the caller's last read, and who has changed the server since.
-    let mut reads: BTreeMap<ServerId, BTreeMap<String, (Access, Option<String>)>> = BTreeMap::new();
+    let mut reads: SortedMap<ServerId, SortedMap<String, (Access, Option<String>)>> =
+        SortedMap::new();
     for line in lines {
         let Some(access) = &line.access else { continue };
         let readers = reads.entry(access.server).or_default();
@@ -115,9 +117,9 @@ pub(crate) fn abridge(lines: &[Line]) -> Vec<String> {
     let mut order: Vec<(usize, usize)> = distances(&lines).into_iter().zip(0..).collect();
     if lines.len() > LINES_MAX {
         order.retain(|(distance, _)| *distance <= CONTEXT);
-        order.sort_unstable();
+        order.order();
         order.truncate(LINES_MAX);
-        order.sort_unstable_by_key(|(_, place)| *place);
+        order.order_by_key(|(_, place)| *place);
     }
     let (mut shown, mut next) = (Vec::new(), 0);
     for (_, place) in order {
@@ -136,7 +138,7 @@ pub(crate) fn abridge(lines: &[Line]) -> Vec<String> {
 fn without_repetitions(lines: &[Line]) -> Vec<Line> {
     let mut kept: Vec<(Line, u64, Time)> = Vec::new();
     // The places in `kept` of the lines that a repetition can still be merged into.
-    let mut repeatable: BTreeMap<&str, (&Access, usize)> = BTreeMap::new();
+    let mut repeatable: SortedMap<&str, (&Access, usize)> = SortedMap::new();
     for line in lines {
         match &line.access {
             Some(access) => {
@@ -174,7 +176,7 @@ fn without_repetitions(lines: &[Line]) -> Vec<Line> {
 /// Returns each line's distance from an important line. A less important line counts as being some
 /// lines away from itself.
 fn distances(lines: &[Line]) -> Vec<usize> {
-    let last_changes: BTreeMap<ServerId, usize> = (lines.iter().zip(0..))
+    let last_changes: SortedMap<ServerId, usize> = (lines.iter().zip(0..))
         .filter_map(|(line, place)| {
             Some((
                 line.access.as_ref().filter(|it| it.has_changed)?.server,
@@ -182,7 +184,7 @@ fn distances(lines: &[Line]) -> Vec<usize> {
             ))
         })
         .collect();
-    let mut counts: BTreeMap<Rank, usize> = BTreeMap::new();
+    let mut counts: SortedMap<Rank, usize> = SortedMap::new();
     let own = lines.iter().enumerate().map(|(place, line)| {
         let count = counts.entry(line.rank).or_default();
         *count += 1;

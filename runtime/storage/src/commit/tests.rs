@@ -95,7 +95,7 @@ fn appends_and_snapshots_of_several_stores_become_durable() {
     commit.append(ids[1], 1, vec![record("b")]);
     commit.save_snapshot(ids[0], Some(2), vec![part("all")]);
     commit.append(ids[0], 3, vec![record("c")]);
-    let mut durable = BTreeMap::new();
+    let mut durable = SortedMap::new();
     while durable.get(&ids[0]) != Some(&3) || durable.get(&ids[1]) != Some(&1) {
         durable.extend(rounds.recv_timeout(TIMEOUT).unwrap().durable);
     }
@@ -183,9 +183,9 @@ fn snapshot_delays_only_dependent_writes() {
         commit.save_snapshot(slow, write_sequence, vec![part("a"), part("ll")]);
         commit.append(slow, 3, vec![record("after")]);
         commit.append(other, 1, vec![record("other")]);
-        let mut durable = BTreeMap::new();
+        let mut durable = SortedMap::new();
         let expected = if write_sequence.is_none() { 3 } else { 1 };
-        while durable != BTreeMap::from([(slow, expected), (other, 1)]) {
+        while durable != SortedMap::from([(slow, expected), (other, 1)]) {
             durable.extend(rounds.recv_timeout(TIMEOUT).unwrap().durable);
         }
         open.send(()).unwrap();
@@ -406,9 +406,9 @@ fn write_rounds(
     };
     let mut writer = Writer {
         shared: Arc::default(),
-        stores: BTreeMap::new(),
-        saving: BTreeMap::new(),
-        failed: BTreeMap::new(),
+        stores: SortedMap::new(),
+        saving: SortedMap::new(),
+        failed: SortedMap::new(),
         after_compactions: Vec::new(),
         shared_log: Some(SharedLog::new(Box::new(shared))),
         completed: |_| (),
@@ -517,9 +517,9 @@ fn concurrent_writes_to_several_stores_need_one_sync() {
     let (shared, logs) = open_all(&disk).unwrap();
     let mut writer = Writer {
         shared: Arc::default(),
-        stores: BTreeMap::new(),
-        saving: BTreeMap::new(),
-        failed: BTreeMap::new(),
+        stores: SortedMap::new(),
+        saving: SortedMap::new(),
+        failed: SortedMap::new(),
         after_compactions: Vec::new(),
         shared_log: Some(SharedLog::new(Box::new(shared))),
         completed: |_| (),

@@ -8,6 +8,7 @@ use super::{Disk, DiskFile};
 use crate::descriptors::{Descriptors, IdleId};
 use crate::private;
 use crate::room::{self, Room};
+use cmsl_base::sorted::Sort;
 use rustix::buffer::spare_capacity;
 use rustix::fs::{FallocateFlags, StatVfs, fallocate, fstatvfs};
 use std::fs::{self, File, OpenOptions};
@@ -93,7 +94,7 @@ impl Disk for RealDisk {
                     names.push(name);
                 }
             }
-            names.sort();
+            names.order();
             Ok(names)
         })
     }

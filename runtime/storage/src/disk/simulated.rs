@@ -1,6 +1,7 @@
 //! A simulated disk that loses any data that POSIX allows it to lose, and fails on request.
 
-use std::collections::{BTreeMap, BTreeSet};
+use cmsl_base::sorted::SortedMap;
+use std::collections::BTreeSet;
 use std::io;
 use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -16,10 +17,10 @@ pub struct Simulated {
 #[derive(Debug, Default)]
 struct State {
     /// The folder entries that the process sees.
-    names: BTreeMap<String, u64>,
+    names: SortedMap<String, u64>,
     /// The folder entries that are certain to survive a power failure.
-    durable_names: BTreeMap<String, u64>,
-    files: BTreeMap<u64, Content>,
+    durable_names: SortedMap<String, u64>,
+    files: SortedMap<u64, Content>,
     next_file: u64,
     /// Number of operations left before the disk starts failing.
     operations_left: Option<u64>,

@@ -5,6 +5,7 @@ use crate::descriptors::Descriptors;
 use crate::{
     Kept, LOG_PREFIX, Log, Owner, Recovered, StorageError, Tail, log_name, private, shared,
 };
+use cmsl_base::sorted::Sort;
 use std::path::Path;
 use std::{fs, io};
 
@@ -151,7 +152,7 @@ pub(super) fn logs(path: &Path, descriptors: &Descriptors) -> Result<Vec<String>
             names.push(name);
         }
     }
-    names.sort();
+    names.order();
     Ok(names)
 }
 

@@ -17,8 +17,8 @@ use crate::disk::Disk;
 use crate::log::{Extent, falls_short};
 use crate::{Kept, Log, Owner, StorageError, private};
 use cmsl_base::identity::CONTAINMENT_VERSION;
+use cmsl_base::sorted::SortedMap;
 use cmsl_base::wire::checksum;
-use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, Read as _};
 use std::os::unix::fs::FileExt as _;
@@ -45,7 +45,7 @@ struct Slot {
 
 #[derive(Debug, Default)]
 struct Slots {
-    used: BTreeMap<String, Slot>,
+    used: SortedMap<String, Slot>,
     /// The offsets of the other slots.
     free: Vec<u64>,
 }

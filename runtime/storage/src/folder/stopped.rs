@@ -10,7 +10,8 @@ use crate::log::read_prefix;
 use crate::replicas::incomplete_logs;
 use crate::shared::{self, Records};
 use crate::{FRAGMENTS, FragmentFiles, LOG_PREFIX, Owner, Recovered, StorageError, log_name};
-use std::collections::{BTreeMap, BTreeSet};
+use cmsl_base::sorted::SortedMap;
+use std::collections::BTreeSet;
 use std::fs::{self, File, TryLockError};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -20,10 +21,10 @@ pub struct StoppedFolder {
     path: PathBuf,
     cluster: u128,
     /// The folders of each replica: its log, and the files that were set aside before repairs.
-    logs: BTreeMap<u128, Vec<PathBuf>>,
+    logs: SortedMap<u128, Vec<PathBuf>>,
     incomplete: BTreeSet<String>,
     progress: Progress,
-    shared: BTreeMap<u128, Records>,
+    shared: SortedMap<u128, Records>,
     /// The reason why the shared log could not be read to its end.
     pub shared_damage: Option<StorageError>,
     _lock: Option<File>,
@@ -56,7 +57,7 @@ impl StoppedFolder {
                 return Err(StorageError::io("lock", shown(), &error));
             }
         }
-        let mut logs: BTreeMap<u128, Vec<PathBuf>> = BTreeMap::new();
+        let mut logs: SortedMap<u128, Vec<PathBuf>> = SortedMap::new();
         for folder in [path.to_owned(), path.join(DAMAGED)]
             .iter()
             .filter(|it| it.is_dir())
@@ -155,7 +156,7 @@ impl StoppedFolder {
 }
 
 /// Reads the shared log or a copy of it, as far as it is intact.
-fn read_shared(path: PathBuf, cluster: u128) -> (BTreeMap<u128, Records>, Option<StorageError>) {
+fn read_shared(path: PathBuf, cluster: u128) -> (SortedMap<u128, Records>, Option<StorageError>) {
     let replica = u128::MAX;
     let shown = path.display().to_string();
     let (found, damage) = read_prefix(
@@ -166,7 +167,7 @@ fn read_shared(path: PathBuf, cluster: u128) -> (BTreeMap<u128, Records>, Option
     match shared::read(&found.records) {
         Ok(logs) => (logs, damage),
         Err(why) => (
-            BTreeMap::new(),
+            SortedMap::new(),
             Some(StorageError::damaged(shown, 0, why.to_string())),
         ),
     }

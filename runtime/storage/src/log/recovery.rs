@@ -4,6 +4,7 @@
 //! number: the first in the segment, or the first after the snapshot. The *mark* is a small file
 //! that holds the number of the last record known to be durable.
 
+use cmsl_base::sorted::Sort;
 use std::sync::Arc;
 
 use super::record::{self, ALIGNMENT, HEADER_BYTES};
@@ -83,7 +84,7 @@ pub(super) fn numbers(names: &[String], prefix: &str) -> Vec<u64> {
             .iter()
             .filter_map(|name| record::number_in(name, prefix)),
     );
-    numbers.sort_unstable();
+    numbers.order();
     numbers
 }
 

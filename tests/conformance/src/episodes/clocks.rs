@@ -4,7 +4,7 @@ use crate::clients::{JOURNAL, RELAY, Request};
 use crate::history::ClockErrors;
 use crate::operator::{Operator, SECOND, Step};
 use cmsl_runtime::identity::HostId;
-use cmsl_runtime::kernel::commands::polling::reset_clock;
+use cmsl_runtime::kernel::commands::reset_clock;
 use cmsl_runtime::random::Random;
 use cmsl_runtime::sim::Cluster;
 use cmsl_runtime::world;

@@ -5,7 +5,7 @@ use crate::operator::{Operator, SECOND, Step};
 use crate::protocols::Takeover;
 use crate::versions::Version;
 use cmsl_runtime::identity::{HostId, Reads};
-use cmsl_runtime::kernel::commands::polling::abandon;
+use cmsl_runtime::kernel::commands::abandon;
 use cmsl_runtime::kernel::commands::rollback::{Confirmation, rollback as roll_back};
 use cmsl_runtime::sim::Kind;
 use cmsl_runtime::world;

@@ -6,7 +6,7 @@ use crate::blob::{
 };
 use cmsl_base::clock::Time;
 use cmsl_base::identity::HostId;
-use std::collections::BTreeMap;
+use cmsl_base::sorted::SortedMap;
 
 /// Maximum size of a map, by the estimate of `Map::size`. It keeps snapshots short.
 const MAP_BYTES_MAX: usize = 48 << 20;
@@ -243,7 +243,7 @@ impl Map {
     }
 
     fn mark_damaged(&self, host: HostId, names: &[Name]) -> Vec<Update> {
-        let mut changed = BTreeMap::new();
+        let mut changed = SortedMap::new();
         for name in names {
             let stripe = changed.get(&name.key).or(self.stripes.get(&name.key));
             let is_named = |entry: &&crate::blob::Entry| {

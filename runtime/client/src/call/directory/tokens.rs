@@ -1,8 +1,8 @@
 //! The bearer tokens of the HTTP gateway, as the directory stores them.
 
+use cmsl_base::sorted::{Sort, SortedMap};
 use cmsl_base::wire::{Reader, Wire, WireError, Writer};
 use cmsl_base::wire_enum;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// The hash of a token's secret.
@@ -32,7 +32,7 @@ pub struct Tokens {
     /// The number of changes so far.
     pub revision: u64,
     all: Vec<Arc<Token>>,
-    by_digest: BTreeMap<TokenDigest, Arc<Token>>,
+    by_digest: SortedMap<TokenDigest, Arc<Token>>,
 }
 
 /// A request to the directory.
@@ -91,7 +91,7 @@ impl TokenRights {
 impl Tokens {
     #[must_use]
     pub fn new(revision: u64, mut all: Vec<Arc<Token>>) -> Self {
-        all.sort_by(|one, other| one.name.cmp(&other.name));
+        all.order_by(|one, other| one.name.cmp(&other.name));
         let secrets = all
             .iter()
             .flat_map(|it| it.digests().map(|digest| (digest, Arc::clone(it))));

@@ -8,7 +8,8 @@ use crate::blob::{Answer, Name, Request};
 use crate::message::{ToClient, ToKernel};
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, HostInfo};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use cmsl_base::sorted::SortedMap;
+use std::collections::{BTreeSet, VecDeque};
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -22,10 +23,10 @@ const FULL_FOR: Duration = Duration::from_secs(2);
 /// The data connections of a client.
 #[derive(Default)]
 pub(in crate::client) struct Keepers {
-    links: BTreeMap<HostId, Link>,
+    links: SortedMap<HostId, Link>,
     last_tag: u64,
     /// The answers of the current round, by the tags of their requests.
-    answers: BTreeMap<u64, Answer>,
+    answers: SortedMap<u64, Answer>,
     /// The longest recent wait for an answer. It makes the client more patient on a slow network.
     usual: Duration,
 }
@@ -35,7 +36,7 @@ struct Link {
     address: SocketAddr,
     state: State,
     unsent: VecDeque<(u64, Request)>,
-    sent: BTreeMap<u64, Request>,
+    sent: SortedMap<u64, Request>,
     /// Time for which the client has waited since the last answer.
     silence: Duration,
     full_until: Time,
@@ -128,7 +129,7 @@ impl Keepers {
             address: host.address,
             state: State::Connecting,
             unsent: VecDeque::new(),
-            sent: BTreeMap::new(),
+            sent: SortedMap::new(),
             silence: Duration::ZERO,
             full_until: Time::ZERO,
         })

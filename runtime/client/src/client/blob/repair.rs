@@ -10,8 +10,9 @@ use crate::blob::{
 };
 use crate::client::Client;
 use cmsl_base::identity::{HostId, ServerId};
+use cmsl_base::sorted::SortedMap;
 use cmsl_base::wire::Part;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// A scrub leaves out a host that is silent for this long.
@@ -127,7 +128,7 @@ impl Client {
         };
         let answers = self.exchange(requests.collect(), patience)?;
         let zeros = (0..layout.width()).filter(|index| entry.fragment(*index) == Fragment::Zero);
-        let mut fragments = BTreeMap::from_iter(zeros.map(|index| (index, Part::default())));
+        let mut fragments = SortedMap::from_iter(zeros.map(|index| (index, Part::default())));
         let mut damaged = Vec::new();
         for (&(host, name), answer) in stored.iter().zip(answers) {
             match answer {

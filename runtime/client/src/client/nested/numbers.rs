@@ -11,8 +11,9 @@ use crate::client::UnknownCall;
 use crate::client::session::Numbered;
 use crate::message::ServerRequest;
 use cmsl_base::identity::{Caller, RequestId, ServerId, random_bits_of};
+use cmsl_base::sorted::SortedMap;
 use cmsl_protocol::{Journaled, Step};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// A server begins a new session once it keeps more than this many request numbers (about one per
@@ -38,11 +39,11 @@ pub(super) struct Numbers {
     /// The journal's last sequence number for each callee, including those in the steps that are
     /// being replayed. The key is the callee's id. The generation of its last renewal is stored
     /// under the same id with the `Step::RENEWAL` bit set.
-    last: Arc<BTreeMap<u64, u64>>,
+    last: Arc<SortedMap<u64, u64>>,
     /// Like `last`, for this execution.
-    used: BTreeMap<u64, u64>,
+    used: SortedMap<u64, u64>,
     /// Sequence numbers of the unanswered calls, by server and generation.
-    open: BTreeMap<(u64, u64), BTreeSet<u64>>,
+    open: SortedMap<(u64, u64), BTreeSet<u64>>,
     /// Renewals to include in the next step.
     pub renewals: Vec<(u64, u64)>,
 }
@@ -63,8 +64,8 @@ impl Numbers {
         Self {
             session,
             last,
-            used: BTreeMap::new(),
-            open: BTreeMap::new(),
+            used: SortedMap::new(),
+            open: SortedMap::new(),
             renewals: Vec::new(),
         }
     }
@@ -125,7 +126,7 @@ impl Numbers {
 
     /// Proposes a renewal for each server that has rejected the current session. Removes rejections
     /// of earlier sessions from `expired`.
-    pub(super) fn propose_renewals(&mut self, expired: &mut BTreeMap<ServerId, (u128, u64)>) {
+    pub(super) fn propose_renewals(&mut self, expired: &mut SortedMap<ServerId, (u128, u64)>) {
         expired.retain(|server, (session, _)| *session == self.session_of(self.next(server.0).1));
         for (server, (_, generation)) in expired {
             let renewal = (

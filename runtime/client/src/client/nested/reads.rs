@@ -21,12 +21,12 @@ use super::numbers::SERVERS_MAX;
 use super::{Call, Nested, STEP_BYTES, unknown};
 use crate::client::{CallError, Client, Ticket};
 use cmsl_base::identity::{RequestId, ServerId};
-use std::collections::BTreeMap;
+use cmsl_base::sorted::SortedMap;
 
 /// For each called server, the latest number in the caller's journal that the server is known to have
 /// executed, or that is never sent. No earlier call can be executed any more.
 #[derive(Default)]
-pub(in crate::client) struct Completed(BTreeMap<u64, RequestId>);
+pub(in crate::client) struct Completed(SortedMap<u64, RequestId>);
 
 impl Completed {
     pub(super) fn insert(&mut self, server: u64, id: RequestId) {
@@ -48,7 +48,7 @@ impl Completed {
 #[derive(Default)]
 pub(super) struct Reads {
     /// For each server that has been read, the number of the call before the first read.
-    pub predecessors: BTreeMap<u64, u64>,
+    pub predecessors: SortedMap<u64, u64>,
     /// The reads whose direct replies the method has taken.
     pub answered: Vec<(u64, RequestId)>,
 }

@@ -3,7 +3,7 @@
 use super::numbers::{LEGACY_LIFETIME, SERVERS_MAX};
 use super::*;
 use cmsl_base::identity::Caller;
-use std::collections::BTreeMap;
+use cmsl_base::sorted::SortedMap;
 use std::sync::Mutex;
 
 /// A stand-in for the journal, which accepts and stores every step (journal entry).
@@ -121,7 +121,7 @@ fn expired_session_is_renewed_for_this_method_and_later_ones() {
     let mut first = begin(None);
     let mut session = Session::new(1, Duration::MAX, Time::ZERO);
     first.call(3, Kind::Change, Vec::new()).unwrap();
-    session.expired = BTreeMap::from([(ServerId(3), (own, 50))]);
+    session.expired = SortedMap::from([(ServerId(3), (own, 50))]);
     first.renew_expired(&mut session);
     first.call(3, Kind::Change, Vec::new()).unwrap();
     first.call(4, Kind::Change, Vec::new()).unwrap();
@@ -285,7 +285,7 @@ fn read_does_not_overtake_a_call_that_an_earlier_leader_may_have_sent() {
     let mut session = session();
     let after = |last: u64| {
         begin(Some(Journaled {
-            last: Arc::new(BTreeMap::from([(3, last)])),
+            last: Arc::new(SortedMap::from([(3, last)])),
             ..told(&[])
         }))
     };

@@ -19,11 +19,12 @@ use crate::message::{Question, ServerRequest, ToClient};
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, ServerId, random_bits_of};
 use cmsl_base::random::Random;
+use cmsl_base::sorted::SortedMap;
 use cmsl_base::wire::Wire;
 use cmsl_protocol::backoff::{self, Proposer, Sizes, State, Step, TIMING};
 use cmsl_protocol::turns::{Contender, Rule};
 use cmsl_protocol::{ReplicaId, Request};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// Distinguishes the ids of questions in a round from the session's other requests.
@@ -39,9 +40,9 @@ const OTHER_BUILD: &str =
 /// The servers with `protocol backoff` that one session has called.
 #[derive(Default)]
 pub(super) struct Orderings {
-    servers: BTreeMap<ServerId, Ordering>,
+    servers: SortedMap<ServerId, Ordering>,
     /// For the other servers, the hosts which say that they have this protocol, and the class.
-    claims: BTreeMap<ServerId, BTreeMap<HostId, Vec<u8>>>,
+    claims: SortedMap<ServerId, SortedMap<HostId, Vec<u8>>>,
     /// The servers of a Byzantine cluster that have answered a call, so that their protocol is known.
     answered: BTreeSet<ServerId>,
 }

@@ -8,14 +8,15 @@ use crate::client::{Bookmarks, CallError};
 use crate::message::ServerRequest;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{Caller, Configuration, HostId, HostInfo, ServerId, random_bits_of};
-use std::collections::{BTreeMap, BTreeSet};
+use cmsl_base::sorted::SortedMap;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 pub(in crate::client) struct Common {
     pub(super) id: u128,
     pub(super) unavailable_after: Duration,
-    pub(super) streams: BTreeMap<StreamKey, Stream>,
+    pub(super) streams: SortedMap<StreamKey, Stream>,
     /// The streams that have requests, and a few that have become idle.
     pub(super) busy: BTreeSet<StreamKey>,
     /// `None` unless the cluster is Byzantine.
@@ -39,7 +40,7 @@ impl Common {
         Self {
             id,
             unavailable_after,
-            streams: BTreeMap::new(),
+            streams: SortedMap::new(),
             busy: BTreeSet::new(),
             configuration: None,
             bookmarks: Bookmarks::default(),

@@ -22,7 +22,8 @@ use crate::client::{CallError, Reply, Ticket};
 use crate::message::{Refusal, ServerRequest, ToClient, ToKernel};
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, RequestId, ServerId, random_bits_of};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use cmsl_base::sorted::SortedMap;
+use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 /// Maximum number of unanswered local reads of one server. Further reads wait in the queue.
@@ -36,13 +37,13 @@ const REFUSED: &str = "the reachable replicas have no quorum, and none can answe
 #[derive(Default)]
 pub(super) struct LocalReads {
     /// The unanswered reads, by server and sequence number.
-    reads: BTreeMap<(ServerId, u64), Read>,
+    reads: SortedMap<(ServerId, u64), Read>,
     /// For each server, the requests that wait for its local reads. No queue is empty.
-    queues: BTreeMap<ServerId, VecDeque<Queued>>,
+    queues: SortedMap<ServerId, VecDeque<Queued>>,
     /// Number of sequence numbers used.
     numbered: u64,
     /// The hosts that have not responded to a probe, each with the time of the latest probe.
-    suspected: BTreeMap<HostId, Time>,
+    suspected: SortedMap<HostId, Time>,
 }
 
 /// A call that has a ticket and has not been sent.

@@ -27,9 +27,10 @@ use crate::client::{CallError, Reply, Ticket, UnknownCall};
 use crate::message::{Refusal, ServerRequest, ToClient, ToKernel};
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, RequestId, ServerId};
+use cmsl_base::sorted::SortedMap;
 use cmsl_protocol::register::{Response, Store};
 use operation::{Next, Operation, Writer};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 pub(in crate::client) use continuation::Continuation;
@@ -40,7 +41,7 @@ const IN_FLIGHT_MAX: usize = 64;
 /// The register servers that one session has called.
 #[derive(Default)]
 pub(super) struct Registers {
-    servers: BTreeMap<ServerId, Register>,
+    servers: SortedMap<ServerId, Register>,
     /// The last number that was given to an operation or a request.
     numbered: u64,
 }
@@ -75,7 +76,7 @@ struct Call {
     /// The sequence number of the requests, or `None` if they must be sent under a new one.
     sequence: Option<u64>,
     /// The hosts to ask, each with the time at which to ask it next.
-    targets: BTreeMap<HostId, Time>,
+    targets: SortedMap<HostId, Time>,
     /// The hosts that have the request. They are probed instead of being sent it again.
     sent: BTreeSet<HostId>,
     /// The delay before a host that refuses is asked again.
@@ -241,7 +242,7 @@ impl Registers {
             ticket,
             operation: Operation::new(call, writer),
             sequence: None,
-            targets: BTreeMap::new(),
+            targets: SortedMap::new(),
             sent: BTreeSet::new(),
             pause: RETRY_MIN,
             began: None,
@@ -262,7 +263,8 @@ impl Registers {
         out: &mut Vec<Outgoing>,
     ) {
         let key = find(&mut common.streams, request).map(|(key, _)| key);
-        let Some((key, stream)) = key.and_then(|key| common.streams.remove_entry(&key)) else {
+        let Some((key, stream)) = key.and_then(|key| Some((key, common.streams.remove(&key)?)))
+        else {
             return;
         };
         let register = self.servers.entry(key.server).or_default();

@@ -4,14 +4,15 @@
 use super::waits::{self, Place, Waits};
 use crate::client::{CallError, Reply, Ticket};
 use crate::message::ServerRequest;
-use std::collections::BTreeMap;
+use cmsl_base::sorted::Sort;
+use cmsl_base::sorted::SortedMap;
 
 /// A request's position in the order of completion, and its result.
 pub(super) type Outcome<'a> = (u64, &'a Result<Reply, CallError>);
 
 #[derive(Default)]
 pub(in crate::client) struct Tickets {
-    states: BTreeMap<Ticket, TicketState>,
+    states: SortedMap<Ticket, TicketState>,
     issued: u64,
     arrivals: u64,
     pub waits: Waits,
@@ -123,7 +124,7 @@ impl Tickets {
     /// Asserts that the open tickets are exactly those that are being worked on. An open ticket that nobody
     /// holds would block its caller for ever, and one that is held twice could be executed twice.
     pub(super) fn assert_held(&self, mut held: Vec<Ticket>) {
-        held.sort_unstable();
+        held.order();
         let open = self
             .states
             .iter()

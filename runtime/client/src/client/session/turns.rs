@@ -8,10 +8,11 @@ use crate::client::{CallError, Reply, Ticket};
 use crate::message::{Question, Refusal, ServerRequest, ToClient, ToKernel};
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, RequestId, ServerId, random_bits_of};
+use cmsl_base::sorted::SortedMap;
 use cmsl_base::wire::Wire;
 use cmsl_protocol::ReplicaId;
 use cmsl_protocol::turns::{Attempt, Contender, Rule};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 /// Distinguishes the ids of questions for a turn from the session's other requests.
@@ -20,7 +21,7 @@ pub(super) const FOR_TURN: u128 = 3;
 /// The servers of class `turns` that one session has called.
 #[derive(Default)]
 pub(super) struct Turns {
-    servers: BTreeMap<ServerId, Contention>,
+    servers: SortedMap<ServerId, Contention>,
 }
 
 struct Contention {

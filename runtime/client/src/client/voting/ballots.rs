@@ -3,7 +3,9 @@
 //! This is a state machine without sockets or a clock. It sits between the session and the
 //! connections, and the session sees only the accepted answers.
 
-use std::collections::{BTreeMap, BTreeSet};
+use cmsl_base::sorted::Sort;
+use cmsl_base::sorted::SortedMap;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,7 +25,7 @@ struct Ballot {
     acknowledged: u64,
     created: Time,
     /// The latest answer of each host.
-    answers: BTreeMap<HostId, ToClient>,
+    answers: SortedMap<HostId, ToClient>,
     /// The hosts that have been connected ever since the request was first sent. Only these can know
     /// that they have never voted for it.
     witnesses: BTreeSet<HostId>,
@@ -43,10 +45,10 @@ pub(super) struct Ballots {
     pub configuration: Arc<Configuration>,
     signer: Signer,
     pub connected: BTreeSet<HostId>,
-    open: BTreeMap<ServerRequest, Ballot>,
+    open: SortedMap<ServerRequest, Ballot>,
     /// For each host that has turned requests away: the time of the next attempt, if one is due, and
     /// the current delay.
-    retries: BTreeMap<HostId, (Option<Time>, Duration)>,
+    retries: SortedMap<HostId, (Option<Time>, Duration)>,
 }
 
 /// Returns the request that a message answers.
@@ -92,8 +94,8 @@ impl Ballots {
             configuration,
             signer,
             connected: BTreeSet::new(),
-            open: BTreeMap::new(),
-            retries: BTreeMap::new(),
+            open: SortedMap::new(),
+            retries: SortedMap::new(),
         }
     }
 
@@ -158,7 +160,7 @@ impl Ballots {
                     message,
                     acknowledged,
                     created: now,
-                    answers: BTreeMap::new(),
+                    answers: SortedMap::new(),
                     witnesses: self.connected.clone(),
                     is_overdue: false,
                 };
@@ -299,6 +301,6 @@ impl Ballot {
 /// Returns the highest number that `needed` of the numbers reach, so that liars cannot inflate it.
 pub(super) fn vouched(numbers: impl Iterator<Item = u64>, needed: usize) -> Option<u64> {
     let mut numbers: Vec<u64> = numbers.collect();
-    numbers.sort_unstable_by(|one, other| other.cmp(one));
+    numbers.order_by(|one, other| other.cmp(one));
     numbers.get(needed.checked_sub(1)?).copied()
 }

@@ -6,12 +6,13 @@ use crate::replication::ProtocolRecord;
 use cmsl_base::identity::{
     HostId, JoinState, PublicKey, Reads, Replication, Secret, ServerId, SignedConfiguration,
 };
+use cmsl_base::sorted::{Sort, SortedMap};
 use cmsl_net::transport::Access;
 use cmsl_object::Program;
 use cmsl_protocol::salvage::Remnant;
 use cmsl_protocol::{Authority, Recovered, ReplicaId};
 use cmsl_storage::{Folder, FragmentFiles, NodeIdentity, StoppedFolder, StorageError};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -103,7 +104,7 @@ impl Folders {
                     .map(|it| (identity.number, it)),
             );
         }
-        copies.sort_by_key(|(_, copy)| !copy.is_whole);
+        copies.order_by_key(|(_, copy)| !copy.is_whole);
         let has_healthy = copies.iter().any(|(_, it)| it.is_whole && !it.has_diverged);
         for (host, mut copy) in copies {
             let what = format!(
@@ -179,7 +180,7 @@ impl Folders {
             .joined()
             .chain(signed)
             .map(|it| (it.configuration.epoch, it.configuration));
-        let configurations = Vec::from_iter(BTreeMap::from_iter(all).into_values());
+        let configurations = Vec::from_iter(SortedMap::from_iter(all).into_values());
         let newest = Arc::clone(configurations.last()?);
         Some(Arc::new(Authority {
             operator,

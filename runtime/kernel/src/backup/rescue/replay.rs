@@ -9,6 +9,7 @@ use crate::host::build_of;
 use crate::job::{Offline, StoredCall};
 use crate::replication::Salvager;
 use cmsl_base::identity::ServerId;
+use cmsl_base::sorted::Sort;
 use cmsl_base::thread;
 use cmsl_base::wire::Part;
 use cmsl_object::{Arrival, Damaged, ServerClass, Service};
@@ -54,7 +55,7 @@ impl Replayer {
             .iter()
             .chain(&salvage.omissions)
             .for_each(|it| report.add(entry, it));
-        salvage.histories.sort_by_key(|it| Reverse(it.span().1));
+        salvage.histories.order_by_key(|it| Reverse(it.span().1));
         let end = salvage
             .histories
             .first()

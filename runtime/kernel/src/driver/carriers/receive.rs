@@ -9,11 +9,11 @@ use super::ports::Ports;
 use crate::driver::Driver;
 use crate::host::Event;
 use cmsl_base::identity::{HostId, ServerId};
+use cmsl_base::sorted::SortedMap;
 use cmsl_base::wire::{Wire, Writer};
 use cmsl_client::message::{Sender, ToPeer};
 use cmsl_net::transport::udp::{Content, Inbox, Notice, Port, Probe, Sources};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Poll timeout, after which the thread checks whether the kernel has stopped.
@@ -29,7 +29,7 @@ const HEAD_BYTES_MAX: usize = 40;
 /// The datagrams received in one iteration.
 #[derive(Default)]
 struct Batch {
-    packets: BTreeMap<(HostId, ServerId), Vec<u8>>,
+    packets: SortedMap<(HostId, ServerId), Vec<u8>>,
     probes: Vec<(HostId, Probe)>,
 }
 

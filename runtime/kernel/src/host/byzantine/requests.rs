@@ -3,7 +3,8 @@
 //! The operator may send anything, and a client program may make calls and read. Another host may
 //! only ask for the status, and send its copy of a call between servers.
 
-use std::collections::{BTreeMap, VecDeque};
+use cmsl_base::sorted::SortedMap;
+use std::collections::VecDeque;
 
 use super::Byzantine;
 use crate::directory::privilege;
@@ -30,12 +31,12 @@ const TOMBSTONES_MAX: usize = 100_000;
 #[derive(Debug, Default)]
 pub(in crate::host) struct Tombstones {
     /// For each server, the highest sequence number of each session. Oldest first.
-    servers: VecDeque<(ServerId, BTreeMap<u128, u64>)>,
+    servers: VecDeque<(ServerId, SortedMap<u128, u64>)>,
     size: usize,
 }
 
 impl Tombstones {
-    pub fn add(&mut self, server: ServerId, seen: BTreeMap<u128, u64>) {
+    pub fn add(&mut self, server: ServerId, seen: SortedMap<u128, u64>) {
         self.size += seen.len() + 1;
         self.servers.push_back((server, seen));
         while self.size > TOMBSTONES_MAX

@@ -1,11 +1,11 @@
 //! The clients that are connected to a host.
 
 use crate::replica::ClientId;
+use cmsl_base::sorted::SortedMap;
 use cmsl_net::transport::Rights;
-use std::collections::BTreeMap;
 
 #[derive(Debug, Default)]
-pub(in crate::host) struct Clients(BTreeMap<ClientId, Client>);
+pub(in crate::host) struct Clients(SortedMap<ClientId, Client>);
 
 #[derive(Debug)]
 struct Client {

@@ -48,7 +48,7 @@ struct Cluster {
     time: i64,
     random: Random,
     /// The heartbeats in flight, by time of arrival and receiver.
-    sent: BTreeMap<(i64, usize), ((HostId, u64), ClockReport)>,
+    sent: SortedMap<(i64, usize), ((HostId, u64), ClockReport)>,
     delay_max: i64,
 }
 
@@ -70,7 +70,7 @@ impl Cluster {
             machines: clocks.iter().map(machine).collect(),
             time: 0,
             random,
-            sent: BTreeMap::new(),
+            sent: SortedMap::new(),
             delay_max: MILLISECOND,
         }
     }
@@ -81,7 +81,7 @@ impl Cluster {
         for from in 0..count {
             self.time += BEAT / count as i64;
             while let Some(next) = self.sent.first_entry().filter(|it| it.key().0 <= self.time) {
-                let ((at, to), (sender, report)) = next.remove_entry();
+                let ((at, to), (sender, report)) = (*next.key(), next.remove());
                 let now = self.machines[to].wake(at);
                 self.machines[to]
                     .clocks

@@ -5,15 +5,16 @@ use crate::host::schedule::{Schedule, Slot, TICKS_MAX};
 use crate::replica::Replica;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::ServerId;
+use cmsl_base::sorted::SortedMap;
 use cmsl_base::thread;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 /// Number of replicas that each heartbeat visits in addition to those that are awake.
 const ROTATED: usize = 8;
 
 /// Dereferences to the running replicas.
 pub(in crate::host) struct Replicas {
-    running: BTreeMap<ServerId, Replica>,
+    running: SortedMap<ServerId, Replica>,
     /// The servers whose stores the driver is opening.
     opening: BTreeSet<ServerId>,
     /// Servers whose state is lost: their only replica was on this host, or one was stranded here.
@@ -24,7 +25,7 @@ pub(in crate::host) struct Replicas {
 }
 
 impl std::ops::Deref for Replicas {
-    type Target = BTreeMap<ServerId, Replica>;
+    type Target = SortedMap<ServerId, Replica>;
 
     fn deref(&self) -> &Self::Target {
         &self.running
@@ -34,7 +35,7 @@ impl std::ops::Deref for Replicas {
 impl Replicas {
     pub fn new() -> Self {
         Self {
-            running: BTreeMap::new(),
+            running: SortedMap::new(),
             opening: BTreeSet::new(),
             lost: BTreeSet::new(),
             schedule: Schedule::default(),

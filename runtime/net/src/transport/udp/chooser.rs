@@ -9,7 +9,7 @@
 use super::Probe;
 use crate::transport::Carrier;
 use cmsl_base::identity::HostId;
-use std::collections::BTreeMap;
+use cmsl_base::sorted::SortedMap;
 
 /// Number of recent rounds whose acknowledgements may still be in flight.
 const PENDING_ROUNDS: u32 = 2;
@@ -23,7 +23,7 @@ const RETRY_AFTER_ROUNDS: u64 = 10;
 #[derive(Default)]
 pub struct Chooser {
     round: u64,
-    receivers: BTreeMap<HostId, Receiver>,
+    receivers: SortedMap<HostId, Receiver>,
 }
 
 #[derive(Default)]

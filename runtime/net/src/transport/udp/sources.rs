@@ -8,15 +8,15 @@
 use super::seal::{Content, key_of, open, unverified_header};
 use super::window::Window;
 use cmsl_base::identity::{HostId, Secret};
+use cmsl_base::sorted::SortedMap;
 use ring::aead::LessSafeKey;
-use std::collections::BTreeMap;
 
 /// Number of rounds for which a key stays valid after it was last received.
 const VALID_ROUNDS: u32 = 5;
 
 /// The keys and replay windows of all senders.
 #[derive(Default)]
-pub struct Sources(BTreeMap<HostId, Source>);
+pub struct Sources(SortedMap<HostId, Source>);
 
 struct Source {
     secret: Secret,

@@ -9,8 +9,8 @@ use super::*;
 use crate::executive::harness::{Harness, bytes, executes, id, messages, proposals, ticket};
 use crate::executive::{CommandId, Message};
 use crate::{Execution, Input, LogIndex, Protocol, Verdict};
+use cmsl_base::sorted::SortedMap;
 use cmsl_base::wire::Wire;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 fn step(session: u128, calls: &[(u64, u64)], recorded_values: &str) -> Step {
@@ -69,7 +69,7 @@ fn finished_request_keeps_sequence_numbers_and_drops_recorded_values() {
     journal.enter(&journals(1, step(7, &[(2, 4), (3, 2)], "second")));
     let told = journal.tell(id(1)).unwrap();
     assert_eq!(told.session, 7);
-    assert_eq!(*told.last, BTreeMap::from([(2, 5), (3, 2)]));
+    assert_eq!(*told.last, SortedMap::from([(2, 5), (3, 2)]));
     assert_eq!(told.recorded_values, ["first", "second"].map(bytes));
     assert_eq!(
         journal.tell(id(2)).unwrap().recorded_values,
@@ -79,7 +79,7 @@ fn finished_request_keeps_sequence_numbers_and_drops_recorded_values() {
     assert_eq!(written.as_ref(), Ok(&journal));
     journal.enter(&ends(1));
     let told = journal.tell(id(2)).unwrap();
-    assert_eq!(*told.last, BTreeMap::from([(2, 5), (3, 2)]));
+    assert_eq!(*told.last, SortedMap::from([(2, 5), (3, 2)]));
     assert_eq!(told.recorded_values, [] as [Bytes; 0]);
     // A new session restarts the sequence numbers.
     journal.enter(&journals(2, step(8, &[(3, 1)], "")));

@@ -1,6 +1,7 @@
 //! Tests of the routing of local reads, with scripted kernel responses.
 
 use super::*;
+use crate::client::session::Session;
 use crate::message::{Bookmark, Receipt};
 use cmsl_protocol::{CommitPoint, LogIndex};
 

@@ -8,8 +8,9 @@ use super::{Continuation, members_of};
 use crate::client::Reply;
 use crate::client::session::failure::outcome_of;
 use cmsl_base::identity::HostId;
+use cmsl_base::sorted::SortedMap;
 use cmsl_protocol::register::{Answer, Cell, Epoch, Evaluation, Quorums, Response, Store, Tag};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The origin of an operation.
@@ -36,7 +37,7 @@ pub(super) struct Operation {
     /// Whether the query must be repeated, because it may have missed an earlier operation.
     is_outdated: bool,
     /// The responses in the current phase.
-    responses: BTreeMap<HostId, Response>,
+    responses: SortedMap<HostId, Response>,
 }
 
 struct Storing {
@@ -78,7 +79,7 @@ impl Operation {
             storing,
             preceded_by: BTreeSet::new(),
             is_outdated: false,
-            responses: BTreeMap::new(),
+            responses: SortedMap::new(),
         }
     }
 

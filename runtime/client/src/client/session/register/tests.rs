@@ -7,13 +7,14 @@ use super::operation::{Next, Operation, Writer};
 use cmsl_base::clock::Time;
 use cmsl_base::identity::HostId;
 use cmsl_base::random::Random;
+use cmsl_base::sorted::SortedMap;
 use cmsl_base::wire::Wire;
 use cmsl_protocol::register::{
     Base, Cell, Group, Member, Proposal, Quorums, Response, State, Store, Tag,
 };
 use cmsl_protocol::{Bytes, Input, Output, Protocol, ReplicaId, Request, RequestId};
 use host::{Host, READ};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 const HOSTS: u16 = 6;
@@ -63,7 +64,7 @@ struct World {
     group: Group,
     wanted: BTreeSet<ReplicaId>,
     hosts: Vec<Host>,
-    calls: BTreeMap<u16, Call>,
+    calls: SortedMap<u16, Call>,
     /// The packets in flight, each with its sender and receiver.
     packets: Vec<(u16, u16, Packet)>,
     /// The links that currently deliver nothing. That of a host to itself is its disk.
@@ -72,7 +73,7 @@ struct World {
     proposals: BTreeSet<Bytes>,
     history: Vec<Event>,
     /// The tag of each value.
-    tags: BTreeMap<u64, Tag>,
+    tags: SortedMap<u64, Tag>,
     /// The highest tag that a finished call has written or read.
     acknowledged: Tag,
     /// The host that is taking a backup, and the tag that the backup must have.
@@ -97,12 +98,12 @@ impl World {
             wanted: group.replica_ids().collect(),
             group,
             hosts: Vec::new(),
-            calls: BTreeMap::new(),
+            calls: SortedMap::new(),
             packets: Vec::new(),
             stalled: BTreeSet::new(),
             proposals: BTreeSet::new(),
             history: Vec::new(),
-            tags: BTreeMap::new(),
+            tags: SortedMap::new(),
             acknowledged: Tag::default(),
             backup: None,
             backups: 0,
@@ -373,7 +374,7 @@ impl World {
 
     /// Checks that no two values each have a call that returned before a call of the other was invoked.
     fn check_history(&self) -> Result<(), String> {
-        let mut values = BTreeMap::from([(0, (0, 0))]);
+        let mut values = SortedMap::from([(0, (0, 0))]);
         for (value, event) in self.history.iter().filter_map(|it| Some((it.value?, it))) {
             let (returned, invoked) = values.entry(value).or_insert((u64::MAX, 0));
             (*returned, *invoked) = (event.returned.min(*returned), event.invoked.max(*invoked));
