@@ -586,3 +586,26 @@ fn every_workspace_dependency_has_a_comment() {
         .collect();
     assert_none("dependencies without a comment that explains them", &silent);
 }
+
+/// A dependency whose features differ would make cargo compile the runtime again.
+#[test]
+fn gateway_and_simulator_reuse_the_build_of_the_runtime() {
+    let crates = |more: &str| -> BTreeSet<String> {
+        let command = format!(
+            "tree --locked -e normal,build --prefix none -f {{p}}{{f}} -p cmsl-runtime {more}"
+        );
+        let tree = cargo(&Vec::from_iter(command.split(' ')));
+        let lines = tree
+            .lines()
+            .filter(|line| !line.starts_with("cmsl-runtime "));
+        lines.map(|line| line.replace(" (*)", "")).collect()
+    };
+    let (plain, full) = (
+        crates("-F shared-build"),
+        crates("-F shared-build,sim -p cmsl-gateway"),
+    );
+    assert_none(
+        "crates that would be compiled again",
+        &Vec::from_iter(&plain - &full),
+    );
+}

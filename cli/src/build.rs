@@ -1,17 +1,27 @@
 //! Builds the executable of a project, or reuses the cached one.
 //!
-//! The compiler's front end is fast and runs every time. Cargo runs only if the generated crate has
-//! changed, so an unchanged program starts immediately. The exception is a program that includes
-//! sources which `cmsl` did not write, such as the user's own crates. Only cargo can detect changes
-//! to those, so it runs every time, which takes about a tenth of a second.
+//! The compiler's front end is fast and runs every time. Cargo runs only if the generated crate, the
+//! locked versions or the toolchain have changed, so an unchanged program starts immediately.
+//!
+//! A program may include sources that `cmsl` did not write, such as the user's own crates. Cargo knows
+//! best whether those have changed, and takes a tenth of a second to find out. If it would have to wait
+//! for another build, the times of the files decide instead.
+
+pub mod lock;
+mod stamp;
 
 use crate::cache::{self, Cache};
 use crate::cargo::{self, Job, Linking, Platform, Profile, Progress};
 use crate::failure::Failure;
 use crate::front::Generated;
 use crate::project::Project;
+use stamp::Stamp;
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+/// Polling interval while another process holds the build lock.
+const LOCK_POLL: Duration = Duration::from_millis(50);
 
 /// Returns the path of the project's executable, building it first if it is missing or stale.
 pub fn executable(
@@ -20,12 +30,13 @@ pub fn executable(
     cache: &Cache,
     profile: Profile,
 ) -> Result<PathBuf, Failure> {
-    executable_for((None, Linking::Dynamic), generated, project, cache, profile)
+    executable_for(None, Linking::Dynamic, generated, project, cache, profile)
 }
 
 /// Like [`executable`], but cross-compiles if `platform` is given, and may link statically.
 pub fn executable_for(
-    (platform, linking): (Option<Platform>, Linking),
+    platform: Option<Platform>,
+    linking: Linking,
     generated: &Generated,
     project: &Project,
     cache: &Cache,
@@ -41,24 +52,36 @@ pub fn executable_for(
     // The stamp file holds the fingerprint of the last build. Its name cannot collide with the
     // executable's, because program names never begin with a dot.
     let stamp = built.join(".fingerprint");
-    let fingerprint = fingerprint(generated);
-    let is_current = || {
-        executable.exists() && fs::read_to_string(&stamp).is_ok_and(|built| built == fingerprint)
-    };
-    if is_current() {
+    fs::create_dir_all(&folder).map_err(|why| Failure::file("create", &folder, &why))?;
+    let library = (linking == Linking::Static).then(|| cargo::c_library(platform, &folder));
+    let tools = cargo::toolchain(&folder) + library.as_deref().unwrap_or_default();
+    let inputs = || lock::initial(project).map(|lock| fingerprint(generated, &[&lock, &tools]));
+    let current = || inputs().map(|it| Stamp::current(&stamp, &it).filter(|_| executable.exists()));
+    cargo::warn_about_settings(&project.folder, profile);
+    let found = current()?;
+    if found.as_ref().is_some_and(|it| !it.has_foreign_sources()) {
         return Ok(executable);
     }
     let mut progress = Progress::new(&project.name);
-    let _lock = cache.build_lock(|| progress.waiting_for_lock())?;
+    let _lock = loop {
+        match cache.try_build_lock()? {
+            Some(lock) => break lock,
+            None if found.is_some() => return Ok(executable),
+            None => progress.waiting_for_lock(),
+        }
+        std::thread::sleep(LOCK_POLL);
+    };
     // Another `cmsl` process may have built it while we waited for the lock.
-    if is_current() {
+    if current()?.is_some_and(|it| !it.has_foreign_sources()) {
         return Ok(executable);
     }
     let krate = folder.join("crate");
     remove_stale(&krate, generated)?;
     generated.write(&krate)?;
-    cache::write_if_absent(&krate.join("Cargo.lock"), cache::packed_lock())?;
-    let resolver = (linking == Linking::Static).then(|| cargo::prepare_static(platform, &folder));
+    let cargo_lock = krate.join("Cargo.lock");
+    cache::write(&cargo_lock, &lock::initial(project)?)?;
+    let began = stamp::changed(&cargo_lock).unwrap_or_default();
+    let resolver = library.map(|it| cargo::prepare_static(platform, &it, &folder));
     let resolver = resolver.transpose()?;
     let job = Job {
         resolver: resolver.as_deref(),
@@ -73,9 +96,9 @@ pub fn executable_for(
     let built = cargo::build(&job, progress)?;
     let _ = fs::remove_file(&stamp);
     install(&built, &executable)?;
-    let is_own = |sources: Vec<PathBuf>| sources.iter().all(|source| cache.holds(source));
-    if cargo::sources(&built).is_some_and(is_own) {
-        cache::write(&stamp, &fingerprint)?;
+    lock::record(project, &cargo_lock);
+    if let Some(it) = Stamp::of(&built, inputs()?, began, cache) {
+        it.write(&stamp);
     }
     Ok(executable)
 }
@@ -96,8 +119,8 @@ pub fn install(from: &Path, to: &Path) -> Result<(), Failure> {
     placed.map_err(|why| Failure::file("write", to, &why))
 }
 
-/// Hashes cargo's inputs: the generated files and the environment variables that affect a build.
-fn fingerprint(generated: &Generated) -> String {
+/// Hashes cargo's inputs: the generated files and some other texts.
+fn fingerprint(generated: &Generated, others: &[&str]) -> String {
     let mut hasher = blake3::Hasher::new();
     let mut add = |bytes: &[u8]| {
         hasher
@@ -108,11 +131,7 @@ fn fingerprint(generated: &Generated) -> String {
         add(name.as_bytes());
         add(text.as_bytes());
     }
-    for variable in ["RUSTFLAGS", "RUSTUP_TOOLCHAIN"] {
-        add(std::env::var_os(variable)
-            .unwrap_or_default()
-            .as_encoded_bytes());
-    }
+    others.iter().for_each(|text| add(text.as_bytes()));
     hasher.finalize().to_hex().to_string()
 }
 
@@ -156,9 +175,9 @@ mod tests {
 
     #[test]
     fn fingerprint_separates_names_from_contents() {
-        let one = fingerprint(&generated(&[("ab", "c")]));
-        assert_eq!(one, fingerprint(&generated(&[("ab", "c")])));
-        assert_ne!(one, fingerprint(&generated(&[("a", "bc")])));
+        let one = fingerprint(&generated(&[("ab", "c")]), &[]);
+        assert_eq!(one, fingerprint(&generated(&[("ab", "c")]), &[]));
+        assert_ne!(one, fingerprint(&generated(&[("a", "bc")]), &[]));
     }
 
     #[test]

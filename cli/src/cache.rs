@@ -8,7 +8,6 @@
 use crate::failure::Failure;
 use std::fs::{self, File, TryLockError};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 /// The environment variable that overrides the location of the cache.
 pub const HOME_VARIABLE: &str = "CMSL_HOME";
@@ -18,9 +17,6 @@ const PROGRAMS: &str = "programs";
 const TARGET: &str = "target";
 const RUNS: &str = "runs";
 const FOLDERS: [&str; 4] = [RUNTIMES, PROGRAMS, TARGET, RUNS];
-
-/// Polling interval while another process holds the build lock.
-const LOCK_POLL: Duration = Duration::from_millis(50);
 
 mod packed {
     //! Files embedded by `build.rs`: the runtime's sources and the workspace's lock file.
@@ -153,19 +149,16 @@ impl Cache {
         }
     }
 
-    /// Takes the build lock, which gives exclusive use of the shared target folder. Calls `on_wait`
-    /// repeatedly while another process holds the lock. Dropping the returned file releases it.
-    pub fn build_lock(&self, mut on_wait: impl FnMut()) -> Result<File, Failure> {
+    /// Takes the build lock, which gives exclusive use of the shared target folder. Returns `None`
+    /// if another process holds it. Dropping the returned file releases it.
+    pub fn try_build_lock(&self) -> Result<Option<File>, Failure> {
         let path = self.root.join("build.lock");
         let cannot = |why: std::io::Error| Failure::file("lock", &path, &why);
         let lock = lock_file(&path).map_err(cannot)?;
-        loop {
-            match lock.try_lock() {
-                Ok(()) => return Ok(lock),
-                Err(TryLockError::WouldBlock) => on_wait(),
-                Err(TryLockError::Error(why)) => return Err(cannot(why)),
-            }
-            std::thread::sleep(LOCK_POLL);
+        match lock.try_lock() {
+            Ok(()) => Ok(Some(lock)),
+            Err(TryLockError::WouldBlock) => Ok(None),
+            Err(TryLockError::Error(why)) => Err(cannot(why)),
         }
     }
 }

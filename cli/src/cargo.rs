@@ -1,6 +1,7 @@
 //! Runs cargo on a generated crate, shows its progress, and returns the executable or the errors.
 
 mod activity;
+mod environment;
 mod lack;
 mod linking;
 mod outcome;
@@ -10,7 +11,8 @@ mod progress;
 use crate::failure::Failure;
 use crate::front::Origin;
 use activity::Status;
-pub use linking::{Linking, prepare_static};
+pub use environment::{isolate, toolchain, warn_about_settings};
+pub use linking::{Linking, c_library, prepare_static};
 use outcome::Outcome;
 pub use platform::Platform;
 pub use progress::Progress;
@@ -185,13 +187,11 @@ fn spawn(job: &Job<'_>, network: Network) -> Result<Child, Failure> {
         .env("CARGO_TERM_QUIET", "false")
         .env("CARGO_TERM_VERBOSE", "false")
         .env("CARGO_TERM_PROGRESS_WHEN", "never")
-        // Settings meant for the user's own Rust projects must not apply here.
-        .env_remove("CARGO_BUILD_TARGET")
-        .env_remove("CARGO_TARGET_DIR")
         .current_dir(job.folder)
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped());
+    isolate(&mut command);
     match job.profile {
         Profile::Quick => {}
         Profile::Release => {

@@ -26,3 +26,6 @@ mod status;
 pub use commands::main;
 #[doc(hidden)]
 pub use front::{misfits, pages, schema};
+
+#[doc(hidden)]
+pub use cargo::isolate as isolate_cargo;

@@ -135,3 +135,182 @@ fn programs_with_the_same_name_are_not_confused() {
         assert_eq!(outcome.expect_status(0).stdout, format!("{twin}\n"));
     }
 }
+
+/// Stands in for cargo, rustc and the C compiler. It records how cargo is called.
+const FAKE_TOOL: &str = r#"#!/bin/sh
+top=$(dirname "$0")
+case $1 in
+    -vV) cat "$top/version" ;;
+    -print-file-name=*) echo "$top/libc.a" ;;
+    build | rustc)
+        echo "$* flags=${CARGO_ENCODED_RUSTFLAGS-unset} package=$CARGO_PKG_NAME." >> "$top/calls"
+        cp Cargo.lock "$top/lock"
+        grep -q extra Cargo.lock || cat "$top/resolved" >> Cargo.lock
+        echo "$top/built: $PWD/src/main.rs $(cat "$top/foreign")" > "$top/built.d"
+        touch "$top/built"
+        echo '{"reason": "compiler-artifact", "executable": "'$top/built'"}' ;;
+esac
+"#;
+
+/// A project with a cache of its own, which fake tools build.
+struct Faked(TempDir);
+
+impl Faked {
+    fn new() -> Self {
+        let folder = folder(&[
+            (
+                "app/cmsl.toml",
+                "main = 'main.cmsl'\nextern = 'own.rs'\n[dependencies]\nextra = '1'\n",
+            ),
+            ("app/main.cmsl", "void main () { }\n"),
+            ("app/own.rs", ""),
+            ("cc", FAKE_TOOL),
+            ("version", "1"),
+            ("libc.a", "1"),
+            ("foreign", ""),
+            ("resolved", ""),
+        ]);
+        fs::set_permissions(folder.path().join("cc"), fs::Permissions::from_mode(0o755)).unwrap();
+        Self(folder)
+    }
+
+    fn command(&self) -> Cmsl {
+        let top = self.0.path();
+        let path = format!("{}:{}", top.display(), std::env::var("PATH").unwrap());
+        Cmsl::new(["build", "app", "--release", "--static", "-o", "out"])
+            .current_dir(top)
+            .env("CMSL_HOME", top.join("home"))
+            .env("CARGO", top.join("cc"))
+            .env("RUSTC", top.join("cc"))
+            .env("PATH", path)
+    }
+
+    /// Builds the project, and returns all calls of cargo so far.
+    fn build(&self) -> Vec<String> {
+        let _ = self.command().run().expect_status(0);
+        self.read("calls").lines().map(str::to_owned).collect()
+    }
+
+    fn read(&self, name: &str) -> String {
+        fs::read_to_string(self.0.path().join(name)).unwrap()
+    }
+}
+
+#[test]
+fn updates_of_rust_and_of_the_c_library_reach_the_executable() {
+    let faked = Faked::new();
+    assert_eq!((faked.build().len(), faked.build().len()), (1, 1));
+    write(faked.0.path(), "version", "2");
+    assert_eq!(faked.build().len(), 2);
+    write(faked.0.path(), "libc.a", "2");
+    let calls = faked.build();
+    assert_ne!(
+        calls[1], calls[2],
+        "cargo links again only if an argument changes"
+    );
+}
+
+#[test]
+fn versions_come_from_the_project_and_not_from_the_cache() {
+    let faked = Faked::new();
+    let top = faked.0.path();
+    write(
+        top,
+        "resolved",
+        "[[package]]\nname = 'extra'\nversion = '1.77.1'\nsource = 'registry+r'\n",
+    );
+    assert_eq!((faked.build().len(), faked.build().len()), (1, 1));
+    let own = faked.read("app/cmsl.lock");
+    assert!(own.contains("1.77.1") && !own.contains("rustls"), "{own}");
+    write(
+        top,
+        "app/cmsl.lock",
+        &own.replace("1.77.1", "1.77.2").replace('\n', "\r\n"),
+    );
+    assert_eq!(faked.build().len(), 2);
+    let lock = faked.read("lock");
+    assert!(lock.contains("1.77.2") && lock.contains("rustls") && !lock.contains("1.77.1"));
+    write(top, "app/cmsl.lock", "<<<<<<< HEAD");
+    assert!(
+        faked
+            .command()
+            .run()
+            .expect_status(125)
+            .stderr
+            .contains("cmsl.lock")
+    );
+}
+
+#[test]
+fn personal_settings_are_overridden_or_reported() {
+    let faked = Faked::new();
+    let calls = faked.build();
+    assert!(
+        calls[0].contains("profile.release.panic='unwind'")
+            && calls[0].ends_with("flags= package=."),
+        "{calls:?}"
+    );
+    write(faked.0.path(), "app/rust-toolchain.toml", "");
+    let command = faked
+        .command()
+        .env("RUSTFLAGS", "-Ctarget-cpu=native -Cpanic=abort");
+    let said = command.run().expect_status(0).stderr;
+    assert!(
+        said.contains("may crash on other processors")
+            && said.contains("rust-toolchain.toml does not apply"),
+        "{said}"
+    );
+    assert!(
+        faked
+            .read("calls")
+            .contains("-Cpanic=abort\x1f-Cpanic=unwind")
+    );
+}
+
+#[test]
+fn built_program_waits_for_another_build_only_after_an_edit() {
+    let faked = Faked::new();
+    let top = faked.0.path();
+    write(top, "table.csv", "1");
+    write(top, "foreign", top.join("table.csv").to_str().unwrap());
+    faked.build();
+    let lock = fs::File::open(top.join("home/build.lock")).unwrap();
+    lock.lock().unwrap();
+    assert_eq!(faked.build().len(), 1);
+    write(top, "table.csv", "2");
+    let mut command = faked.command().into_command();
+    let mut child = command
+        .stderr(fs::File::create(top.join("said")).unwrap())
+        .spawn()
+        .unwrap();
+    cmsl_harness::until("the build to wait", || {
+        faked
+            .read("said")
+            .contains("holds the build lock")
+            .then_some(())
+    });
+    lock.unlock().unwrap();
+    assert!(child.wait().unwrap().success());
+    assert_eq!(faked.read("calls").lines().count(), 2);
+}
+
+#[test]
+#[ignore = "builds the command and the runtime again"]
+fn command_installed_from_its_packages_runs_a_program() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut command = std::process::Command::new("bash");
+    command
+        .arg("tests/cli/packages.sh")
+        .arg(folder.path())
+        .env("CARGO", env!("CARGO"));
+    let output = command
+        .current_dir(cmsl_tests::repository())
+        .output()
+        .unwrap();
+    assert!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
+    assert_eq!(String::from_utf8_lossy(&output.stdout), "3\n");
+}

@@ -28,11 +28,27 @@ pub enum Linking {
     Static,
 }
 
-/// Checks that the C toolchain can link statically, and returns the C file to add to the link.
-pub fn prepare_static(platform: Option<Platform>, folder: &Path) -> Result<PathBuf, Failure> {
-    let source = folder.join("resolver.c");
+/// Returns a hash of the static C library, which changes with each update of the system's glibc.
+pub fn c_library(platform: Option<Platform>, folder: &Path) -> String {
+    let path = super::environment::ask(compiler(platform), "-print-file-name=libc.a", folder);
+    let library = std::fs::read(path.trim_end()).unwrap_or_default();
+    format!("{:.16}", blake3::hash(&library).to_hex().as_str())
+}
+
+fn compiler(platform: Option<Platform>) -> String {
+    platform.map_or("cc".into(), Platform::linker)
+}
+
+/// Checks that the C toolchain can link statically, and returns the C file to add to the link. Its
+/// name contains the hash of the C library, because cargo links again only if an argument changes.
+pub fn prepare_static(
+    platform: Option<Platform>,
+    library: &str,
+    folder: &Path,
+) -> Result<PathBuf, Failure> {
+    let source = folder.join(format!("resolver-{library}.c"));
     cache::write(&source, RESOLVER)?;
-    let compiler = platform.map_or("cc".to_owned(), Platform::linker);
+    let compiler = compiler(platform);
     let mut trial = Command::new(&compiler);
     trial
         .args(["-static", "-DTRIAL", "-o", "/dev/null"])

@@ -55,8 +55,20 @@ impl Progress {
     /// Explains why the build will be slow, if it is the first one.
     pub(super) fn begin(&mut self, job: &Job<'_>) {
         if is_first(job) {
-            let why = "the first build also compiles the runtime and its dependencies, which can \
-                       take a few minutes";
+            let why = match job.profile {
+                Profile::Simulation
+                    if !is_first(&Job {
+                        profile: Profile::Quick,
+                        ..*job
+                    }) =>
+                {
+                    "the first simulation also compiles the simulator"
+                }
+                Profile::Quick | Profile::Release | Profile::Simulation => {
+                    "the first build also compiles the runtime and its dependencies, which can \
+                       take a few minutes"
+                }
+            };
             let text = format!("{} ({why})", job.name);
             self.bar.suspend(|| say::note("building", text));
             self.has_begun = true;

@@ -26,7 +26,7 @@ pub fn build(arguments: &Build) -> Result<(), Failure> {
     } else {
         Linking::Dynamic
     };
-    let built = build::executable_for((None, linking), &generated, &project, &cache, profile)?;
+    let built = build::executable_for(None, linking, &generated, &project, &cache, profile)?;
     let output = arguments
         .output
         .clone()

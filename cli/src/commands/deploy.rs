@@ -366,7 +366,8 @@ impl Program {
                 let platform = (!is_own).then(|| Platform::of(architecture)).transpose()?;
                 let build = |linking| {
                     build::executable_for(
-                        (platform, linking),
+                        platform,
+                        linking,
                         generated,
                         project,
                         cache,

@@ -16,5 +16,8 @@ pub fn emit(arguments: &Emit) -> Result<(), Failure> {
     let cache = Cache::open()?;
     let generated = front::compile(&project, &cache.runtime()?)?;
     generated.write(folder)?;
-    cache::write_if_absent(&folder.join("Cargo.lock"), cache::packed_lock())
+    cache::write_if_absent(
+        &folder.join("Cargo.lock"),
+        &crate::build::lock::initial(&project)?,
+    )
 }

@@ -70,16 +70,13 @@ pub fn manifest(project: &Project, runtime: &Path) -> String {
         package.insert(key.into(), Value::Boolean(false));
     }
 
-    let at = |path: &Path| {
-        Value::Table(Table::from_iter([(
-            "path".into(),
-            path.to_string_lossy().as_ref().into(),
-        )]))
-    };
-    let mut dependencies = Table::new();
-    dependencies.insert("cmsl-runtime".into(), at(runtime));
+    let at =
+        |path: &Path| Table::from_iter([("path".into(), path.to_string_lossy().as_ref().into())]);
+    let mut facade = at(runtime);
+    facade.insert("features".into(), vec!["shared-build"].into());
+    let mut dependencies = Table::from_iter([("cmsl-runtime".into(), facade.into())]);
     if project.gateway.is_some() {
-        dependencies.insert("cmsl-gateway".into(), at(&runtime.join("gateway")));
+        dependencies.insert("cmsl-gateway".into(), at(&runtime.join("gateway")).into());
     }
     for (name, dependency) in &project.dependencies {
         dependencies.insert(name.clone(), dependency.clone());

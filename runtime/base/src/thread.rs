@@ -172,9 +172,11 @@ pub fn spawn_or_run(name: &str, run: impl FnOnce() + Send + 'static) {
 /// thread does the work.
 pub fn at_low_priority<T: Send + 'static>(run: impl FnOnce() -> T + Send + 'static) -> T {
     let lower_priority = || {
-        // On Linux, process id 0 means the calling thread. If the call fails, the thread keeps its
-        // priority.
-        let _ = setpriority_process(None, BACKGROUND_NICE);
+        // Only on Linux does this affect the calling thread instead of the whole process. If the call
+        // fails, the thread keeps its priority.
+        if cfg!(target_os = "linux") {
+            let _ = setpriority_process(None, BACKGROUND_NICE);
+        }
         IS_LOW_PRIORITY.set(true);
     };
     match try_spawn("leisure", lower_priority, run) {

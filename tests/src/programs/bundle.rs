@@ -361,6 +361,7 @@ pub fn cargo(command: &str, folder: &Path) -> Command {
         .arg(target_folder())
         .current_dir(folder)
         .stdin(Stdio::null());
+    cmsl::isolate_cargo(&mut cargo);
     cargo
 }
 

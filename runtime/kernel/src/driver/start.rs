@@ -428,6 +428,11 @@ impl Driver {
                 program.name, program.fingerprint
             ),
         );
+        if cfg!(panic = "abort") {
+            let warning = "this executable was built with panic = \"abort\", so a method that exceeds its \
+                           limits ends the host; build it with panic = \"unwind\"";
+            self.say(Level::Warning, format_args!("{warning}"));
+        }
         let is_reached = address(&options.listen).is_ok_and(|at| !at.ip().is_loopback());
         if is_reached && !self.access.is_encrypted() {
             self.note(

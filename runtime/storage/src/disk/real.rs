@@ -10,7 +10,7 @@ use crate::private;
 use crate::room::{self, Room};
 use cmsl_base::sorted::Sort;
 use rustix::buffer::spare_capacity;
-use rustix::fs::{FallocateFlags, StatVfs, fallocate, fstatvfs};
+use rustix::fs::{StatVfs, fstatvfs};
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Seek, SeekFrom};
 use std::ops::Range;
@@ -216,7 +216,7 @@ impl DiskFile for RealFile {
         if !fstatvfs(&*file).map_or(true, fits) {
             return false;
         }
-        let allocated = fallocate(&*file, FallocateFlags::KEEP_SIZE, 0, bytes);
+        let allocated = preallocate(file, bytes);
         let is_out_of_space = allocated.is_err_and(|error| room::is_out_of_space(&error.into()));
         if is_out_of_space {
             // Release any space that was allocated before the failure.
@@ -266,6 +266,16 @@ impl Drop for RealFile {
     }
 }
 
+#[cfg(target_os = "linux")]
+fn preallocate(file: &File, bytes: u64) -> rustix::io::Result<()> {
+    rustix::fs::fallocate(file, rustix::fs::FallocateFlags::KEEP_SIZE, 0, bytes)
+}
+
+/// Elsewhere, `fallocate` would also change the length of the file.
+#[cfg(not(target_os = "linux"))]
+fn preallocate(_: &File, _: u64) -> rustix::io::Result<()> {
+    Ok(())
+}
 #[cfg(test)]
 mod tests {
     use super::*;

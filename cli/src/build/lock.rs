@@ -1,0 +1,149 @@
+//! The versions of the crates that a program is built with.
+//!
+//! `cmsl` contains the lock file of the runtime. The file `cmsl.lock` in the project adds the crates that
+//! its own dependencies need. Every build starts from these two, so the cache has no say in the versions.
+
+use crate::cache;
+use crate::failure::Failure;
+use crate::project::Project;
+use crate::say;
+use serde::{Deserialize, Serialize};
+use std::fs;
+use std::io::ErrorKind;
+use std::path::Path;
+
+const FILE: &str = "cmsl.lock";
+const HEADER: &str =
+    "# Written by cmsl: the versions of this project's dependencies. Keep it in version control.\n";
+
+/// The part of cargo's format that determines versions. Cargo derives the rest.
+#[derive(Deserialize, Serialize)]
+struct Lock {
+    version: u32,
+    #[serde(default)]
+    package: Vec<Package>,
+}
+
+#[derive(Deserialize, Serialize)]
+struct Package {
+    name: String,
+    version: String,
+    /// `None` for a path dependency.
+    source: Option<String>,
+    checksum: Option<String>,
+    /// Tells which version is meant, if a requirement admits several of the locked ones.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    dependencies: Vec<String>,
+}
+
+impl Package {
+    /// Whether this is the same crate as `other`, in the same or a later compatible version.
+    fn replaces(&self, other: &Self) -> bool {
+        let is_compatible = || {
+            let requirement = semver::VersionReq::parse(&other.version).ok()?;
+            Some(requirement.matches(&self.version.parse().ok()?))
+        };
+        (&self.name, &self.source) == (&other.name, &other.source) && is_compatible() == Some(true)
+    }
+}
+
+impl Lock {
+    fn parse(text: &str) -> Result<Self, String> {
+        let mut lock: Self = toml::from_str(text).map_err(|why| why.message().to_owned())?;
+        lock.package.retain(|it| it.source.is_some());
+        Ok(lock)
+    }
+
+    fn remove_replaced_by(&mut self, other: &Self) {
+        self.package
+            .retain(|it| !other.package.iter().any(|other| other.replaces(it)));
+    }
+
+    fn text(&self) -> Result<String, String> {
+        toml::to_string(self).map_err(|why| why.to_string())
+    }
+}
+
+fn merged(packed: &str, own: &str) -> Result<String, String> {
+    let (mut packed, mut own) = (Lock::parse(packed)?, Lock::parse(own)?);
+    own.remove_replaced_by(&packed);
+    packed.remove_replaced_by(&own);
+    packed.package.extend(own.package);
+    packed.text()
+}
+
+/// Returns the `Cargo.lock` from which a build of the project starts.
+pub fn initial(project: &Project) -> Result<String, Failure> {
+    let (path, packed) = (project.folder.join(FILE), cache::packed_lock());
+    if project.dependencies.is_empty() {
+        return Ok(packed.to_owned());
+    }
+    match fs::read_to_string(&path) {
+        Err(why) if why.kind() == ErrorKind::NotFound => Ok(packed.to_owned()),
+        Err(why) => Err(Failure::file("read", &path, &why)),
+        Ok(own) => merged(packed, &own).map_err(|why| {
+            Failure::world_with_help(
+                format!("cannot read {}: {why}", path.display()),
+                "restore the file from version control, or delete it to choose the versions again",
+            )
+        }),
+    }
+}
+
+/// Saves the versions that cargo has added in its lock file `resolved`. A failure is only a warning,
+/// because the project may be read-only.
+pub fn record(project: &Project, resolved: &Path) {
+    let path = project.folder.join(FILE);
+    let write = || {
+        let mut own = Lock::parse(&fs::read_to_string(resolved).map_err(|why| why.to_string())?)?;
+        own.remove_replaced_by(&Lock::parse(cache::packed_lock())?);
+        let text = format!("{HEADER}{}", own.text()?);
+        let is_current = match fs::read_to_string(&path) {
+            Ok(old) => old.lines().eq(text.lines()),
+            Err(_) => own.package.is_empty(),
+        };
+        if is_current {
+            return Ok(());
+        }
+        // Another `cmsl` may be reading it.
+        let beside = path.with_added_extension(format!("new-{}", std::process::id()));
+        let written = fs::write(&beside, text).and_then(|()| fs::rename(&beside, &path));
+        let _ = fs::remove_file(&beside);
+        written.map_err(|why| why.to_string())
+    };
+    if !project.dependencies.is_empty()
+        && let Err(why) = write()
+    {
+        let path = path.display();
+        say::warning(format!(
+            "cannot write {path}: {why}; later builds may use other versions of the dependencies"
+        ));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn lock(version: &str) -> String {
+        format!(
+            "version = 4\n[[package]]\nname = 'a'\nversion = '{version}'\nsource = 'registry+r'\n"
+        )
+    }
+
+    #[test]
+    fn later_of_two_compatible_versions_wins() {
+        for (packed, own, expected) in [
+            ("1.10.0", "1.9.3", &["1.10.0"][..]),
+            ("1.2.0", "1.2.1", &["1.2.1"]),
+            ("1.2.0+a", "1.2.0+a", &["1.2.0+a"]),
+            ("0.2.0", "0.1.9", &["0.2.0", "0.1.9"]),
+        ] {
+            let merged = Lock::parse(&merged(&lock(packed), &lock(own)).unwrap()).unwrap();
+            assert_eq!(
+                Vec::from_iter(merged.package.iter().map(|it| &it.version)),
+                expected
+            );
+        }
+    }
+}
