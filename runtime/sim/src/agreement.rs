@@ -6,6 +6,7 @@ use cmsl_base::identity::{HostId, ServerId};
 use cmsl_base::replication::Quorum;
 use cmsl_base::sorted::SortedMap;
 use cmsl_kernel::host::Host;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// Time that a replica gets to catch up after a fault.
@@ -87,8 +88,9 @@ impl Simulation {
     fn await_moves(&mut self) -> Result<(), String> {
         let began = self.shared.inner().now;
         let (mut before, mut since) = (Vec::new(), began);
+        let mut moved = BTreeSet::new();
         loop {
-            let unsettled = self.unsettled_replicas();
+            let unsettled = self.unsettled_replicas(&mut moved);
             let now = self.shared.inner().now;
             if unsettled.is_empty()
                 || now.since(since) > CATCHING_UP
@@ -103,8 +105,9 @@ impl Simulation {
         }
     }
 
-    /// Returns the server and the log index of each replica that is moving, or is behind another.
-    fn unsettled_replicas(&mut self) -> Vec<(ServerId, u64)> {
+    /// Returns the server and the log index of each replica that is moving, or is behind another because
+    /// of a move. `moved` collects the servers that a move has affected. Others get no extra time.
+    fn unsettled_replicas(&mut self, moved: &mut BTreeSet<ServerId>) -> Vec<(ServerId, u64)> {
         let hosts = self.hosts.iter_mut();
         let statuses: Vec<_> = hosts
             .filter_map(|it| Some(it.core.as_mut()?.status()))
@@ -114,18 +117,28 @@ impl Simulation {
             let index = highest.entry(replica.server).or_insert(0);
             *index = replica.issued.max(*index);
         }
-        let mut unsettled = Vec::new();
-        for status in &statuses {
-            for replica in &status.replicas {
-                let mut servers = status.servers.iter();
-                let is_moving = !replica.votes
-                    || servers.any(|it| it.server == replica.server && !it.coming.is_empty());
-                if is_moving || highest.get(&replica.server) != Some(&replica.issued) {
-                    unsettled.push((replica.server, replica.issued));
-                }
+        let (mut moving, mut placed) = (BTreeSet::new(), SortedMap::new());
+        for about in statuses.iter().flat_map(|it| &it.servers) {
+            // The hosts disagree while the directory's last commit of a move is on its way.
+            let is_agreed = *placed.entry(about.server).or_insert(&about.hosts) == &about.hosts;
+            if !about.coming.is_empty() || !is_agreed {
+                moving.insert(about.server);
             }
         }
-        unsettled
+        let replicas = statuses.iter().flat_map(|it| &it.replicas);
+        // Only the directory has permanent replicas that do not vote.
+        let joining = replicas
+            .clone()
+            .filter(|it| !it.votes && it.server != ServerId::DIRECTORY);
+        moving.extend(joining.map(|it| it.server));
+        moved.extend(moving.iter().flat_map(|it| [*it, ServerId::DIRECTORY]));
+        let is_unsettled = |(server, index): &(ServerId, u64)| {
+            moving.contains(server) || (moved.contains(server) && highest[server] != *index)
+        };
+        replicas
+            .map(|it| (it.server, it.issued))
+            .filter(is_unsettled)
+            .collect()
     }
 
     /// A liar can keep adding entries, so the correct replicas need never be level. Checks instead
