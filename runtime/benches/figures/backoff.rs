@@ -57,8 +57,8 @@ pub fn measure(options: &Options, folder: &Path, report: &mut Report) -> Result<
     for _ in 0..options.rounds {
         let [many, usual] =
             [load(&backoff, CALLERS)?, load(&bft, CALLERS)?].map(|it| it.calls_a_second);
-        let turn = after_pauses(&mut client, (gate, CONTEND))?;
-        let call = after_pauses(&mut client, (store, GET))?;
+        let turn = after_pauses(&mut client, gate, CONTEND)?;
+        let call = after_pauses(&mut client, store, GET)?;
         report.line(&format!(
             "  {CALLERS} callers: backoff {many:.0} calls per second, bft {usual:.0}; after a pause: a turn {turn:.0} µs, a bft call {call:.0} µs"
         ));
@@ -83,7 +83,7 @@ fn create(client: &mut Client, class: &str, args: Vec<u8>) -> Result<ServerId, S
 }
 
 /// Returns the median latency of single calls, in microseconds.
-fn after_pauses(client: &mut Client, (server, method): (ServerId, u64)) -> Result<f64, String> {
+fn after_pauses(client: &mut Client, server: ServerId, method: u64) -> Result<f64, String> {
     let mut times = Vec::new();
     for _ in 0..100 {
         std::thread::sleep(PAUSE);

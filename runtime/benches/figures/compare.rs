@@ -27,7 +27,7 @@ pub fn latency(options: &Options, folder: &Path, report: &mut Report) -> Result<
             trips.last().copied().unwrap_or(f64::NAN)
         ));
     }
-    report.ratio("replicated_over_rtt", (&calls, &trips), Target::AtMost(2.0));
+    report.ratio("replicated_over_rtt", &calls, &trips, Target::AtMost(2.0));
     Ok(())
 }
 

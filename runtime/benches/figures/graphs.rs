@@ -46,7 +46,7 @@ pub fn main(results: &Path) -> Result<(), String> {
     let draw_all = || -> Result<(), Box<dyn Error>> {
         let json: Value = serde_json::from_slice(&std::fs::read(results)?)?;
         for (file, key, across, up) in GRAPHS {
-            draw(&json, key, (across, up), &results.with_file_name(file))?;
+            draw(&json, key, across, up, &results.with_file_name(file))?;
         }
         Ok(())
     };
@@ -56,7 +56,8 @@ pub fn main(results: &Path) -> Result<(), String> {
 fn draw(
     json: &Value,
     key: &str,
-    (across, up): (&str, &str),
+    across: &str,
+    up: &str,
     file: &Path,
 ) -> Result<(), Box<dyn Error>> {
     let curve = |key: &str| serde_json::from_value::<Vec<(f64, f64)>>(json[key].clone()).ok();

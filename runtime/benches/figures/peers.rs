@@ -77,10 +77,18 @@ pub fn etcd(options: &Options, folder: &Path, report: &mut Report) -> Result<(),
     let batches = Some(Target::AtLeast(10.0));
     report.spread("commands_per_fsync_64", &shares, batches);
     if peer.is_some() {
-        let rates = (&calls.rates()[..], &puts.rates()[..]);
-        report.ratio("durable_over_etcd_64", rates, Target::AtLeast(5.0));
-        let times = (&call.medians()[..], &put.medians()[..]);
-        report.ratio("durable_latency_over_etcd", times, Target::AtMost(0.5));
+        report.ratio(
+            "durable_over_etcd_64",
+            &calls.rates()[..],
+            &puts.rates()[..],
+            Target::AtLeast(5.0),
+        );
+        report.ratio(
+            "durable_latency_over_etcd",
+            &call.medians()[..],
+            &put.medians()[..],
+            Target::AtMost(0.5),
+        );
     }
     Ok(())
 }
@@ -100,7 +108,7 @@ pub fn omnipaxos(options: &Options, folder: &Path, report: &mut Report) -> Resul
             calls.add("CMSL", cluster.offer(Called::Change, offer)?, report);
             puts.add("OmniPaxos", peer.load(offer)?, report);
         }
-        report.ratio(name, (&calls.rates(), &puts.rates()), Target::AtLeast(1.0));
+        report.ratio(name, &calls.rates(), &puts.rates(), Target::AtLeast(1.0));
     }
     Ok(())
 }
@@ -125,7 +133,8 @@ fn all_durable(folder: &Path, report: &mut Report) -> Result<Vec<(&'static str, 
 /// Returns the results of each system under the same load.
 fn alternate(
     systems: &[(&str, System)],
-    (offer, rounds): (Offer, usize),
+    offer: Offer,
+    rounds: usize,
     report: &Report,
 ) -> Result<Vec<Rounds>, String> {
     let mut results: Vec<Rounds> = systems.iter().map(|_| Rounds::default()).collect();
@@ -145,7 +154,7 @@ pub fn tail(options: &Options, folder: &Path, report: &mut Report) -> Result<(),
         rate: Some(OFFERED),
         ..Offer::closed(CLIENTS, options.load)
     };
-    let results = alternate(&systems, (offer, options.rounds), report)?;
+    let results = alternate(&systems, offer, options.rounds, report)?;
     for ((name, _), result) in systems.iter().zip(results) {
         report.spread(
             &format!("{name}_p99_us_at_{OFFERED}"),
@@ -161,7 +170,7 @@ pub fn curves(options: &Options, folder: &Path, report: &mut Report) -> Result<(
     let systems = all_durable(&folder.join("curves"), report)?;
     for clients in CURVE_CLIENTS {
         let offer = Offer::closed(clients, options.load);
-        let results = alternate(&systems, (offer, options.rounds.min(3)), report)?;
+        let results = alternate(&systems, offer, options.rounds.min(3), report)?;
         for ((name, _), result) in systems.iter().zip(results) {
             let [rate, latency] = [result.rates(), result.medians()].map(|it| median(&it));
             report.point(&format!("{name}_calls_by_clients"), clients as f64, rate);

@@ -36,10 +36,10 @@ const FIGURES: [(&str, f64); 5] = [
 pub fn measure(options: &Options, folder: &Path, report: &mut Report) -> Result<(), String> {
     let mut rounds = Vec::new();
     for _ in 0..options.rounds {
-        let (three, _) = work_in_new_cluster(folder, (3, Reads::Any, SEARCH), options.load)?;
-        let (five, _) = work_in_new_cluster(folder, (5, Reads::Any, SEARCH), options.load)?;
-        let (_, any_time) = work_in_new_cluster(folder, (3, Reads::Any, GET), options.load)?;
-        let (_, latest_time) = work_in_new_cluster(folder, (3, Reads::Latest, GET), options.load)?;
+        let (three, _) = work_in_new_cluster(folder, 3, Reads::Any, SEARCH, options.load)?;
+        let (five, _) = work_in_new_cluster(folder, 5, Reads::Any, SEARCH, options.load)?;
+        let (_, any_time) = work_in_new_cluster(folder, 3, Reads::Any, GET, options.load)?;
+        let (_, latest_time) = work_in_new_cluster(folder, 3, Reads::Latest, GET, options.load)?;
         let (any, any_traffic) = distant(folder, Reads::Any, options.load)?;
         let (latest, latest_traffic) = distant(folder, Reads::Latest, options.load)?;
         report.line(&format!(
@@ -59,7 +59,9 @@ pub fn measure(options: &Options, folder: &Path, report: &mut Report) -> Result<
 
 fn work_in_new_cluster(
     folder: &Path,
-    (replicas, reads, method): (u32, Reads, u64),
+    replicas: u32,
+    reads: Reads,
+    method: u64,
     time: Duration,
 ) -> Result<(f64, f64), String> {
     let mut hosts = Hosts::start(folder, replicas, Carrier::Tcp)?;

@@ -46,7 +46,7 @@ impl Report {
     }
 
     /// Records the ratio of two medians, with the range of the ratios within each round.
-    pub fn ratio(&mut self, name: &str, (ours, theirs): (&[f64], &[f64]), target: Target) {
+    pub fn ratio(&mut self, name: &str, ours: &[f64], theirs: &[f64], target: Target) {
         let rounds: Vec<f64> = ours.iter().zip(theirs).map(|(a, b)| a / b).collect();
         self.record(name, median(ours) / median(theirs), &rounds, Some(target));
     }

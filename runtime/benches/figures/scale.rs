@@ -55,8 +55,12 @@ pub fn creation(options: &Options, folder: &Path, report: &mut Report) -> Result
         calls.push(load.median_microseconds);
     }
     report.spread("create_us", &creations, None);
-    let times = (&creations[..], &calls[..]);
-    report.ratio("create_over_durable_call", times, Target::AtMost(20.0));
+    report.ratio(
+        "create_over_durable_call",
+        &creations[..],
+        &calls[..],
+        Target::AtMost(20.0),
+    );
     Ok(())
 }
 
@@ -91,11 +95,7 @@ pub fn servers(options: &Options, folder: &Path, report: &mut Report) -> Result<
         without.push(idle_load(empty.kernels(), options.load)?);
         with.push(idle_load(cluster.kernels(), options.load)?);
     }
-    report.ratio(
-        "idle_3000_over_empty",
-        (&with, &without),
-        Target::AtMost(2.0),
-    );
+    report.ratio("idle_3000_over_empty", &with, &without, Target::AtMost(2.0));
     let worst = worst_fail_over(&mut cluster, SETTLE, report)?;
     report.figure("failover_beside_3000_worst_s", worst, Target::AtMost(0.26));
     Ok(())

@@ -181,7 +181,7 @@ impl Directory {
                 folder,
                 address,
                 key,
-            } => self.change_members(self.join(*host, *folder, (address, *key))),
+            } => self.change_members(self.join(*host, *folder, address, *key)),
             DirectoryCall::Remove(name) => self.change_members(self.remove_host(name)),
             DirectoryCall::Left(host) => self.change_members(self.left(*host)),
             DirectoryCall::Move {
@@ -274,7 +274,7 @@ impl Directory {
         let numbered = sets.into_iter().zip(self.live.next()..);
         let affinity = Some(Affinity::of(spec, ServerId(self.live.next())));
         let begin = numbered
-            .map(|(set, id)| entry(ServerId(id), spec, (owner, affinity.clone()), set, &hosts));
+            .map(|(set, id)| entry(ServerId(id), spec, owner, affinity.clone(), set, &hosts));
         Ok(Change {
             begin: begin.collect(),
             ..Change::default()
@@ -356,7 +356,8 @@ impl Directory {
 fn entry(
     id: ServerId,
     spec: &ServerSpec,
-    (owner, affinity): (Option<u128>, Option<Affinity>),
+    owner: Option<u128>,
+    affinity: Option<Affinity>,
     set: Vec<HostId>,
     hosts: &[HostIncarnation],
 ) -> Arc<Entry> {

@@ -142,13 +142,10 @@ impl Host {
         let hosts = usize::from(options.initial_hosts);
         let program = code_of(options.fingerprint, options.classes);
         let fingerprint = options.fingerprint.to_owned();
-        let incarnation = (
-            options.incarnation,
-            ProgramId {
-                fingerprint,
-                code: program,
-            },
-        );
+        let id = ProgramId {
+            fingerprint,
+            code: program,
+        };
         let liars = options
             .byzantine
             .as_ref()
@@ -156,7 +153,13 @@ impl Host {
         let mut clocks = Clocks::new(options.incarnation, liars.unwrap_or(0));
         clocks.tick(options.peers.len(), Duration::ZERO, now);
         let peers = options.peers.clone();
-        let detector = FailureDetector::new(options.me, peers.keys().copied(), incarnation, now);
+        let detector = FailureDetector::new(
+            options.me,
+            peers.keys().copied(),
+            options.incarnation,
+            id,
+            now,
+        );
         let seeds = Random::new(options.incarnation);
         let bootstrap = Bootstrap::new(options.me, hosts, options.join_state);
         let mut host = Self {
@@ -279,7 +282,7 @@ impl Host {
                 rights,
                 key,
             } => {
-                self.client_joined(client, session, (rights, key), effects);
+                self.client_joined(client, session, rights, key, effects);
                 Ok(())
             }
             Event::FromClient { client, message } => {
@@ -324,7 +327,7 @@ impl Host {
                 server,
                 stored,
                 kept,
-            } => self.opened(server, (stored, kept), now, effects),
+            } => self.opened(server, stored, kept, now, effects),
             Event::NotOpened { server, why } => {
                 self.not_opened(server, &why, effects);
                 Ok(())

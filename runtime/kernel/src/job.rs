@@ -274,7 +274,7 @@ impl Job {
     /// Replaces an execution that is too large for a command with an exception. A method that has
     /// called other servers must always get a command, so the protocol must not reject it.
     fn enforce_command_size(&mut self, call: &[u8], execution: Execution) -> Execution {
-        let excess = caller::excess(0, (0, execution.delta.len()));
+        let excess = caller::excess(0, 0, execution.delta.len());
         if let Some(why) = excess.filter(|_| self.is_small) {
             self.service.undo();
             return self.instead(cmsl_object::exhausted(&why));

@@ -184,7 +184,8 @@ impl Memory {
 
     pub fn measured(
         &mut self,
-        (me, name): (HostId, String),
+        me: HostId,
+        name: String,
         reading: MemoryReading,
         response: Response,
         effects: &mut Vec<Effect>,

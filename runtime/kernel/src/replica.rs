@@ -158,7 +158,8 @@ impl Replica {
         class: Class,
         machine: Box<dyn Protocol>,
         service: Box<dyn Service>,
-        (volatile, is_new): (bool, bool),
+        volatile: bool,
+        is_new: bool,
         connector: Connector,
     ) -> Self {
         Self {

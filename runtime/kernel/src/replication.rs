@@ -197,7 +197,7 @@ pub(crate) trait Policy {
     fn next_move(&self, entry: &Entry, cluster: &ClusterView<'_>) -> Option<DirectoryCall>;
 
     /// Returns the call that moves a replica from one host to another, unless the protocol cannot.
-    fn relocation(&self, entry: &Entry, hosts: (HostId, HostId)) -> Option<DirectoryCall>;
+    fn relocation(&self, entry: &Entry, from: HostId, to: HostId) -> Option<DirectoryCall>;
 
     /// Returns the hosts that are receiving or giving up a replica.
     fn moving_hosts(&self, entry: &Entry, catalogue: &Catalogue) -> Vec<HostId>;
@@ -404,7 +404,7 @@ impl Disks<'_> {
 }
 
 /// Implements [`Policy::relocation`] for a protocol whose membership the directory decides.
-fn place_instead(entry: &Entry, (from, to): (HostId, HostId)) -> DirectoryCall {
+fn place_instead(entry: &Entry, from: HostId, to: HostId) -> DirectoryCall {
     let others = entry.hosts.iter().copied().filter(|host| *host != from);
     DirectoryCall::Place(entry.id, others.chain([to]).collect())
 }

@@ -221,7 +221,7 @@ impl Service for BlobStore {
 
     fn execute(&mut self, call: &[u8], environment: &Environment) -> Execution {
         let (call, running) =
-            Executions::start(call, (environment.server, "blob_store", 0), &self.context);
+            Executions::start(call, environment.server, "blob_store", 0, &self.context);
         let id = environment.request_id.map(|id| (id, identify(call)));
         let repeated = id.and_then(|(id, call)| self.replies.repeated(id, call));
         let mut id = id.filter(|_| repeated.is_none());

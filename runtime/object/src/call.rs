@@ -10,6 +10,7 @@ use super::context::Context;
 use super::exception::{Cause, Outcome, Position, Predefined, Raised};
 use super::graph::{Decoder, Encoder};
 use super::value::Value;
+use crate::EncodeError;
 use cmsl_base::wire::{Reader, WireError};
 use cmsl_client::call::queued::Standing;
 use cmsl_client::call::{RESULT, read_only, with_names};
@@ -213,7 +214,7 @@ pub fn answer<T: Value>(value: &T, cx: &Context) -> Outcome<Answer> {
 pub(crate) fn encode_arguments(
     arguments: &impl Arguments,
     cx: &Context,
-) -> Result<Vec<u8>, String> {
+) -> Result<Vec<u8>, EncodeError> {
     let mut encoder = Encoder::copy(cx.heap());
     arguments.write_all(&mut encoder);
     cx.heap().encode(encoder)
@@ -245,7 +246,7 @@ pub(crate) fn encode_raised(raised: &Raised, cx: &Context) -> Vec<u8> {
                 let (class, message) = raised.describe(cx);
                 described(
                     Predefined::ServerFailed,
-                    &format!("{class}: {message} ({why})"),
+                    &format!("{class}: {message} ({})", String::from(why)),
                 )
             })
         }

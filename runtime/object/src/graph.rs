@@ -320,25 +320,29 @@ impl Encoder {
     /// Appends the referenced objects and all objects reachable from them, and returns the bytes.
     ///
     /// # Errors
-    /// A message if a value cannot be encoded or the encoding is too large.
+    /// Fails if a value cannot be encoded or the encoding is too large.
     pub(crate) fn finish<'h>(
         &mut self,
         object: &dyn Fn(Handle) -> Option<&'h dyn Object>,
         classes: &Classes,
-    ) -> Result<Vec<u8>, String> {
+    ) -> Result<Vec<u8>, EncodeError> {
         if let Naming::State { .. } = self.naming {
             self.out.u8(END_OF_VALUES);
         }
         self.has_values = true;
-        let too_large = || format!("a message of more than {MESSAGE_BYTES_MAX} bytes");
         while !self.is_full()
             && let Some(handle) = self.queue.pop_front()
         {
             let Some(object) = object(handle) else {
-                return Err("a reference to an object that is gone".to_owned());
+                return Err(EncodeError::Invalid(
+                    "a reference to an object that is gone".to_owned(),
+                ));
             };
             let Some(class) = classes.number(object.class_name()) else {
-                return Err(format!("class {} is not registered", object.class_name()));
+                return Err(EncodeError::Invalid(format!(
+                    "class {} is not registered",
+                    object.class_name()
+                )));
             };
             if let Naming::State { .. } = self.naming {
                 self.out.varint(handle.id);
@@ -349,12 +353,12 @@ impl Encoder {
                 None => object.all(&mut |attribute| attribute.encode(self)),
             }
             if self.naming == Naming::Copy && self.out.len() > MESSAGE_BYTES_MAX {
-                return Err(too_large());
+                return Err(EncodeError::TooLarge);
             }
         }
         match self.refused.take() {
-            Some(why) => Err(why),
-            None if self.naming == Naming::Copy && self.is_full() => Err(too_large()),
+            Some(why) => Err(EncodeError::Invalid(why)),
+            None if self.naming == Naming::Copy && self.is_full() => Err(EncodeError::TooLarge),
             None => Ok(std::mem::take(&mut self.out).into_bytes()),
         }
     }
@@ -362,3 +366,20 @@ impl Encoder {
 
 /// Terminates the top-level values of a state encoding. No entry of a delta starts with this byte.
 pub(crate) const END_OF_VALUES: u8 = 0xff;
+
+/// The reason why values cannot be encoded.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum EncodeError {
+    TooLarge,
+    Invalid(String),
+}
+
+impl From<EncodeError> for String {
+    fn from(error: EncodeError) -> Self {
+        match error {
+            EncodeError::TooLarge => format!("a message of more than {MESSAGE_BYTES_MAX} bytes"),
+            EncodeError::Invalid(why) => why,
+        }
+    }
+}

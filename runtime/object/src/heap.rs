@@ -49,6 +49,7 @@ use super::surplus::Skipped;
 use super::table::{AnyTable, Boxed, Table};
 use super::unknown::{self, OutcomeUnknown};
 use super::warnings::Warnings;
+use crate::EncodeError;
 use crate::limits;
 use cmsl_base::identity::ServerId;
 use command::{Recording, Undo};
@@ -348,7 +349,7 @@ impl Heap {
     ///
     /// # Errors
     /// A message if a value cannot be copied or the encoding is too large.
-    pub fn encode(&self, mut encoder: Encoder) -> Result<Vec<u8>, String> {
+    pub fn encode(&self, mut encoder: Encoder) -> Result<Vec<u8>, EncodeError> {
         encoder.finish(&|handle| self.object(handle), &self.classes)
     }
 }

@@ -99,7 +99,7 @@ pub use exception::{
 };
 pub use external::is_inside_embedded;
 pub use external::{Extern, ExternResult, drawn, embedded, enumerator, within_depth};
-pub use graph::{Decoder, Encoder};
+pub use graph::{Decoder, EncodeError, Encoder};
 pub use header::FROZEN_BEYOND;
 pub use header::{Executors, Timing};
 pub use heap::{Collector, Garbage, Marking, collect_eagerly};

@@ -27,8 +27,10 @@ const TAG_MARK: [u8; 8] = *b"\xffcmsl-id";
 #[track_caller]
 pub(crate) fn send(
     target: Target,
-    (class, number): (Option<&ClassInfo>, u64),
-    (arguments, encoded): (&impl Arguments, &mut Vec<u8>),
+    class: Option<&ClassInfo>,
+    number: u64,
+    arguments: &impl Arguments,
+    encoded: &mut Vec<u8>,
     cx: &Context,
 ) -> Option<CallId> {
     let (observer, class) = (world::observer()?, class?);

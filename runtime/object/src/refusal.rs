@@ -12,6 +12,7 @@ use super::{
     ARGUMENT_BYTES_MAX, EFFECT_BYTES_MAX, Environment, Execution, Executors, Service, Verdict,
     parameters,
 };
+use crate::EncodeError;
 use crate::limits::Exceeded;
 use cmsl_client::call::{Call, REFUSE, WITH_REQUEST_ID};
 use std::fmt::Display;
@@ -51,18 +52,20 @@ fn is_legacy(environment: &Environment) -> bool {
 pub fn checked_arguments(
     class: Option<&ClassInfo>,
     number: u64,
-    encoded: Result<Vec<u8>, String>,
+    encoded: Result<Vec<u8>, EncodeError>,
 ) -> Result<Vec<u8>, String> {
-    let Some(class) = class else { return encoded };
+    let Some(class) = class else {
+        return Ok(encoded?);
+    };
     let too_large = |size: &dyn Display| {
         arguments_too_large(class.name, method_name(class.calls, number), size)
     };
     match encoded {
         Ok(bytes) if bytes.len() > MESSAGE_BYTES_MAX => Err(too_large(&bytes.len())),
-        Err(why) if why.starts_with(TOO_LONG) => {
+        Err(EncodeError::TooLarge) => {
             Err(too_large(&format_args!("more than {MESSAGE_BYTES_MAX}")))
         }
-        other => other,
+        other => Ok(other?),
     }
 }
 

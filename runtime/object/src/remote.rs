@@ -52,12 +52,12 @@ pub(crate) fn encode_call(
     arguments: &impl Arguments,
     cx: &Context,
 ) -> Outcome<Vec<u8>> {
-    let mut encoded = encode_arguments(arguments, cx);
-    if !cx.is_legacy_call {
-        encoded = checked_arguments(class, number, encoded);
-        if let Ok(bytes) = &mut encoded {
-            append_names(bytes, class, number);
-        }
+    let class = class.filter(|_| !cx.is_legacy_call);
+    let mut encoded = checked_arguments(class, number, encode_arguments(arguments, cx));
+    if !cx.is_legacy_call
+        && let Ok(bytes) = &mut encoded
+    {
+        append_names(bytes, class, number);
     }
     // Not `map_err`: a closure would lose the caller's location.
     match encoded {
@@ -80,7 +80,7 @@ pub fn call<T: Value>(
     let class = cx.heap().class_at(server.class);
     let mut encoded = encode_call(class, number, &arguments, cx)?;
     let target = Target::Call(server.id);
-    let call = observe::send(target, (class, number), (&arguments, &mut encoded), cx);
+    let call = observe::send(target, class, number, &arguments, &mut encoded, cx);
     let reply = cx.connector()?.with(|client| {
         let ticket = client.invoke(server.id, number, &encoded)?;
         let reply = client.reply(ticket);

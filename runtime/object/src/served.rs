@@ -61,7 +61,7 @@ impl<T: Served> ServerObject<T> {
     #[must_use]
     pub fn boxed(code: &'static Code) -> Box<dyn Service> {
         let new: NewDispatch = |code, classes| Box::new(Self(Context::new(code, classes)));
-        Replica::boxed((&T::INFO, code), T::CELLS, new)
+        Replica::boxed(&T::INFO, code, T::CELLS, new)
     }
 }
 

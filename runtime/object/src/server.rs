@@ -74,15 +74,17 @@ pub(crate) struct Replica {
 impl Replica {
     /// Creates a replica without state.
     pub(crate) fn boxed(
-        (class, code): (&'static ClassInfo, &'static Code),
+        class: &'static ClassInfo,
+        code: &'static Code,
         cells: CellAttributes,
         new_dispatch: NewDispatch,
     ) -> Box<dyn Service> {
-        Box::new(Self::new((class, code), cells, new_dispatch))
+        Box::new(Self::new(class, code, cells, new_dispatch))
     }
 
     fn new(
-        (class, code): (&'static ClassInfo, &'static Code),
+        class: &'static ClassInfo,
+        code: &'static Code,
         cells: CellAttributes,
         new_dispatch: NewDispatch,
     ) -> Self {
@@ -292,7 +294,7 @@ impl Replica {
             if names.is_none() {
                 limits::count_as_legacy();
             }
-            self.run(call, (names, caller), environment)
+            self.run(call, names, caller, environment)
         });
         if matches!(&outcome, Ok(Ok(Answer(reply))) if reply.is_empty()) {
             self.heap_mut().abandon();
@@ -345,7 +347,8 @@ impl Replica {
     fn run(
         &mut self,
         call: &[u8],
-        (names, caller): (Option<Names<'_>>, Caller),
+        names: Option<Names<'_>>,
+        caller: Caller,
         environment: &Environment,
     ) -> Outcome<Answer> {
         self.has_refused = false;
@@ -428,8 +431,13 @@ impl Service for Replica {
 
     fn execute(&mut self, call: &[u8], environment: &Environment) -> Execution {
         let ticks = self.agendas.live().map_or(0, |it| it.ticks());
-        let server = (environment.server, self.class.name, ticks);
-        let (call, running) = Executions::start(call, server, self.dispatch.context());
+        let (call, running) = Executions::start(
+            call,
+            environment.server,
+            self.class.name,
+            ticks,
+            self.dispatch.context(),
+        );
         self.has_survived_interrupt = false;
         let mut execution = self.execute_any(call, environment);
         self.check_command(&execution.delta);

@@ -312,26 +312,26 @@ impl Bft {
         }
         let is_current = is_member && epoch == self.voting.epoch && self.has_state();
         match payload {
-            Payload::Progress(progress) => self.handle_progress(from, (epoch, progress), out),
-            Payload::WantEntries(last, after) => self.send_entries(from, (last, after), out),
+            Payload::Progress(progress) => self.handle_progress(from, epoch, progress, out),
+            Payload::WantEntries(last, after) => self.send_entries(from, last, after, out),
             Payload::Entries(entries) => self.handle_entries(&entries, out),
             Payload::Checkpoint(checkpoint) => self.handle_checkpoint(checkpoint, out),
             Payload::WantManifest => self.send_manifest(from, out),
             Payload::Manifest(it, manifest) => self.handle_manifest(it, manifest, out),
-            Payload::WantPiece(index, number) => self.send_piece(from, (index, number), out),
+            Payload::WantPiece(index, number) => self.send_piece(from, index, number, out),
             Payload::Piece(piece) => self.handle_piece(&piece, out),
             _ if !is_current => {}
             Payload::Propose(view, proposal) => self.handle_proposal(from, view, proposal),
             Payload::Vote(rank, signature) => self.handle_vote(from, rank, signature),
             Payload::Certificate(certificate) => self.handle_certificate(&certificate),
             Payload::ViewChange(view, high, signature) => {
-                self.handle_report(from, view, (high, signature))
+                self.handle_report(from, view, high, signature)
             }
             Payload::Forward(items) => self.handle_forward(items),
             Payload::Own(request, signature) => self.handle_own(from, request, signature),
             Payload::Statements(statements) => self.handle_statements(from, statements),
             Payload::Holdings(term, report, states) => {
-                self.handle_holdings(from, (term, report), states)
+                self.handle_holdings(from, term, report, states)
             }
         }
     }
@@ -445,7 +445,7 @@ impl Protocol for Bft {
                 request,
                 endorsement,
                 is_direct,
-            } => self.handle_request(request, (endorsement, is_direct), out),
+            } => self.handle_request(request, endorsement, is_direct, out),
             Input::Executed { ticket, execution } => {
                 self.executor.end(ticket, execution, &self.config, out);
             }

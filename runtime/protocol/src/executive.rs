@@ -383,13 +383,13 @@ impl Executive {
                 sum,
             } => {
                 self.renew_snapshot(log_index, out);
-                self.send_snapshot(from, (log_index, offset, sum), out);
+                self.send_snapshot(from, log_index, offset, sum, out);
             }
             Message::StaleRecovery => self.handle_state_request(from),
             Message::PeerState(peer_state) => self.handle_peer_state(from, peer_state, out),
             Message::Answered(answered) => self.check_for_stale_storage(answered, out),
             Message::LostRecovery { nonce } => self.handle_report_request(from, nonce),
-            Message::Report { nonce, state } => self.handle_report(from, (nonce, state), out),
+            Message::Report { nonce, state } => self.handle_report(from, nonce, state, out),
         }
     }
 

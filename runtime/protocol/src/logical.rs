@@ -275,7 +275,7 @@ impl Logical {
                 number,
                 offset,
                 sum,
-            } => self.send_snapshot(from, (number, offset, sum), out),
+            } => self.send_snapshot(from, number, offset, sum, out),
             Message::Snapshot(piece) => self.handle_snapshot(from, &piece, out),
         }
     }

@@ -89,7 +89,9 @@ impl Offered {
     /// first piece of a snapshot. New transfers use the latest snapshot.
     pub(crate) fn piece(
         &mut self,
-        (log_index, offset, sum): (LogIndex, u64, u32),
+        log_index: LogIndex,
+        offset: u64,
+        sum: u32,
         bytes_max: usize,
         now: Time,
     ) -> Option<Piece> {
@@ -152,14 +154,19 @@ mod tests {
         let (mut offered, now) = (Offered::default(), Time::ZERO);
         let parts = [Part::from(vec![7; 4 << 20])];
         offered.keep(LogIndex(1), &parts, now);
-        let first = offered.piece((LogIndex(1), 0, 0), 1 << 20, now).unwrap();
+        let first = offered.piece(LogIndex(1), 0, 0, 1 << 20, now).unwrap();
         offered.keep(LogIndex(2), &parts, now);
         let has = (
             LogIndex(1),
             first.bytes.len() as u64,
             checksum_from(0, &first.bytes),
         );
-        let mut index_after = |has| offered.piece(has, 1 << 20, now).unwrap().log_index;
+        let mut index_after = |(index, offset, sum)| {
+            offered
+                .piece(index, offset, sum, 1 << 20, now)
+                .unwrap()
+                .log_index
+        };
         assert_eq!(index_after(has), LogIndex(1));
         assert_eq!(index_after((LogIndex(1), 0, 0)), LogIndex(2));
     }

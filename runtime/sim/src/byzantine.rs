@@ -65,7 +65,8 @@ impl Shared {
     /// Then configures them as a new cluster, and invites the programs.
     pub(crate) fn bootstrap(
         &self,
-        (hosts, tolerance): (u16, u16),
+        hosts: u16,
+        tolerance: u16,
         backup: Option<&Arc<MemoryBackup>>,
     ) -> Result<(), String> {
         let introduce = |machine| self.introduce(HostId(machine), backup.cloned());
@@ -168,7 +169,7 @@ impl Simulation {
         let (shared, hosts) = (Arc::clone(&self.shared), self.options.hosts);
         let (finish, finished) = std::sync::mpsc::channel();
         let started = self.shared.start(None, move || {
-            let _ = finish.send(shared.bootstrap((hosts, byzantine.tolerance), None));
+            let _ = finish.send(shared.bootstrap(hosts, byzantine.tolerance, None));
         });
         started.map_err(|error| format!("cannot start a thread for the operator: {error}"))?;
         let result = std::cell::OnceCell::new();

@@ -122,7 +122,8 @@ impl Simulation {
         ends: u64,
         link: LinkId,
         connection: Option<ClientId>,
-        (what, sent): (LinkEvent, u64),
+        what: LinkEvent,
+        sent: u64,
     ) {
         let mut inner = self.shared.inner();
         let now = inner.now;

@@ -207,9 +207,9 @@ impl Links for Simulated {
         };
         let from = end(ends.place);
         let cluster = inner.configuration().map(|it| it.configuration.cluster);
-        let lie = from.zip(cluster).and_then(|(machine, cluster)| {
-            inner.liars.call(machine, message, (cluster, inner.now))
-        });
+        let lie = from
+            .zip(cluster)
+            .and_then(|(machine, cluster)| inner.liars.call(machine, message, cluster, inner.now));
         let message = lie.as_ref().unwrap_or(message);
         if let Some(link) = ends.links.get(&id)
             && let Some((client, incarnation)) = link.connection

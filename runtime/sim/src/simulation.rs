@@ -203,7 +203,7 @@ impl Simulation {
                 connection,
                 what,
                 sent,
-            } => self.client(ends, link, connection, (what, sent)),
+            } => self.client(ends, link, connection, what, sent),
             Event::Socket(what) => self.shared.inner().socket(what),
             Event::FaultInjection => return self.fault_injection(),
             Event::ScheduledFault(injection) => return self.inject(injection),
@@ -253,7 +253,7 @@ impl Simulation {
             self.shared.inner().at(until, event);
             return Ok(());
         }
-        let Some(what) = self.deliver_to_twin((at, incarnation), what) else {
+        let Some(what) = self.deliver_to_twin(at, incarnation, what) else {
             return Ok(());
         };
         let shared = Arc::clone(&self.shared);

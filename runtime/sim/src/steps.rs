@@ -67,7 +67,7 @@ impl Simulation {
             .iter()
             .filter(|line| Some(line.known) > previous);
         let recent = recent.map(ToString::to_string).collect();
-        self.show(count, (committed, recent), &servers);
+        self.show(count, committed, recent, &servers);
     }
 
     /// Pauses once more to show the run's outcome.
@@ -78,7 +78,7 @@ impl Simulation {
                 Some(_) => "the run has finished",
                 None => "the run has finished; no problem was found",
             };
-            self.show(count + 1, (vec![how.to_owned()], outcome.lines()), &[]);
+            self.show(count + 1, vec![how.to_owned()], outcome.lines(), &[]);
         }
     }
 
@@ -95,7 +95,8 @@ impl Simulation {
     fn show(
         &mut self,
         command: u64,
-        (committed, recent): (Vec<String>, Vec<String>),
+        committed: Vec<String>,
+        recent: Vec<String>,
         servers: &[ServerId],
     ) {
         let reports: Vec<HostStatus> = self.statuses();

@@ -115,7 +115,7 @@ impl Observer for SimulatedWorld {
         }
         let (now, host) = (inner.now, end(inner.inline.or(self.place)));
         let story = inner.record.story.get_or_insert_default();
-        story.observe((Scheduler::me(), host), observation, now);
+        story.observe(Scheduler::me(), host, observation, now);
     }
 }
 

@@ -46,7 +46,7 @@ impl Blob {
 
     /// Returns `count` bytes from `offset` on, or as many as there are.
     pub async fn read(&self, offset: u64, count: usize) -> Result<Vec<u8>, Failure> {
-        self.run(move |client, id| client.read_blob(id, (offset, count), &REED_SOLOMON))
+        self.run(move |client, id| client.read_blob(id, offset, count, &REED_SOLOMON))
             .await
     }
 

@@ -69,12 +69,18 @@ impl<C: Client> Creation<C> {
         );
         let finds = to_find.is_some();
         let mut creation = Self::new(cluster, move |options, cx| {
-            let call = (constructor, &*arguments?);
+            let (constructor, arguments) = (constructor, &*arguments?);
             match options.name.clone().filter(|_| finds) {
-                Some(name) => find_or_create(&name, call, &options, cx)
+                Some(name) => find_or_create(&name, constructor, arguments, &options, cx)
                     .map_err(Raised::without_runtime_position),
-                None => start_encoded(call, options, cmsl_client::Client::create, cx)
-                    .map_err(Raised::without_runtime_position),
+                None => start_encoded(
+                    constructor,
+                    arguments,
+                    options,
+                    cmsl_client::Client::create,
+                    cx,
+                )
+                .map_err(Raised::without_runtime_position),
             }
         });
         creation.options.name = to_find.map(Text::from);
@@ -197,7 +203,8 @@ impl<C: Client> Creation<C> {
 /// even before the other hosts have started.
 fn find_or_create<T: Class>(
     name: &Text,
-    call: (u64, &[u8]),
+    constructor: u64,
+    arguments: &[u8],
     options: &ServerOptions,
     cx: &mut Context,
 ) -> Outcome<Ref<T>> {
@@ -214,7 +221,8 @@ fn find_or_create<T: Class>(
         let outcome = running_server(name, cx).and_then(|found| match found {
             Some(server) => Ok(server),
             None => start_encoded(
-                call,
+                constructor,
+                arguments,
                 options.clone(),
                 cmsl_client::Client::create_shared,
                 cx,

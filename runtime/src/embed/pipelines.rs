@@ -158,7 +158,7 @@ fn send(client: &mut Client, order: Order, now: Time) -> Option<(Ticket, Order)>
         ..
     } = &order.request;
     let ticket = match now < order.deadline {
-        true => client.begin((*server, *method, arguments), id.as_ref(), *timeout),
+        true => client.begin(*server, *method, arguments, id.as_ref(), *timeout),
         false => Err(late("its timeout had already expired")),
     };
     match ticket {

@@ -211,8 +211,13 @@ async fn exchange(
     if backend.now() >= deadline {
         return Err(late("its timeout had already expired"));
     }
-    let call = (request.server, request.method, request.arguments.as_slice());
-    let ticket = client.begin(call, request.id.as_ref(), request.timeout)?;
+    let ticket = client.begin(
+        request.server,
+        request.method,
+        &request.arguments,
+        request.id.as_ref(),
+        request.timeout,
+    )?;
     loop {
         let pause = match client.progress(ticket) {
             Progress::Done(reply) => return reply,

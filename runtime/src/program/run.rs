@@ -189,11 +189,11 @@ fn kernel(program: &'static Program, arguments: &[String]) -> i32 {
             cluster,
             servers,
         } => {
-            let summary = backup::backup(program, (&file, &cluster), &servers);
+            let summary = backup::backup(program, &file, &cluster, &servers);
             finish("kernel backup", summary.map(line))
         }
         Command::BackupInto(folder, keep, cluster) => {
-            let summary = backup::backup_into(program, (&folder, keep), &cluster);
+            let summary = backup::backup_into(program, &folder, keep, &cluster);
             finish("kernel backup", summary.map(line))
         }
         Command::Rescue(options) => {

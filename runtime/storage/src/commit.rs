@@ -387,7 +387,7 @@ impl<F: FnMut(Completed)> Writer<F> {
                     parts,
                     purpose,
                 } => {
-                    let begun = self.begin_snapshot(id, (write_sequence, purpose), parts);
+                    let begun = self.begin_snapshot(id, write_sequence, purpose, parts);
                     begun.map(|is_durable| {
                         if is_durable && let Some(touched) = touched.get_mut(&id) {
                             touched.records.clear();

@@ -35,7 +35,7 @@ pub(super) fn backoff() -> Vec<Vec<u8>> {
     let mut acceptor = Acceptor::default();
     for question in questions {
         samples.push(question.to_bytes());
-        let answer = acceptor.answer(question, (&first, Time::ZERO), || pending.clone());
+        let answer = acceptor.answer(question, &first, Time::ZERO, || pending.clone());
         samples.extend([answer.to_bytes(), acceptor.to_bytes()]);
     }
     samples

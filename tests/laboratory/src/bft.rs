@@ -201,7 +201,7 @@ impl World {
             acknowledged: 0,
             call: [0].as_slice().into(),
         };
-        let endorsement = Endorsement::new(&self.client, (self.cluster, SERVER), &request);
+        let endorsement = Endorsement::new(&self.client, self.cluster, SERVER, &request);
         self.requests.push((request, endorsement));
         self.submit(self.requests.len() - 1)
     }

@@ -130,14 +130,15 @@ impl Code {
         if spare == 0 || length == 0 {
             return Some(Vec::new());
         }
-        (0..=spare / 2).find_map(|count| self.without(fragments, (0, count), length))
+        (0..=spare / 2).find_map(|count| self.without(fragments, 0, count, length))
     }
 
     /// Tries every way of leaving out `count` of the fragments from index `first` on.
     fn without(
         &self,
         fragments: &Shards,
-        (first, count): (usize, usize),
+        first: usize,
+        count: usize,
         length: usize,
     ) -> Option<Vec<usize>> {
         if count == 0 {
@@ -146,7 +147,7 @@ impl Code {
         fragments.range(first..).find_map(|(index, _)| {
             let mut others = fragments.clone();
             others.remove(index);
-            let mut wrong = self.without(&others, (index + 1, count - 1), length)?;
+            let mut wrong = self.without(&others, index + 1, count - 1, length)?;
             wrong.insert(0, *index);
             Some(wrong)
         })

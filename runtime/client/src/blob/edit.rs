@@ -91,7 +91,7 @@ impl Edit {
             let why = format!("a blob can have at most {SIZE_MAX} bytes");
             return Err(Failure::Exhausted(why));
         }
-        let edit = |stripe: &Stripe| self.in_stripe(stripe, &view.layout, (&range, bytes));
+        let edit = |stripe: &Stripe| self.in_stripe(stripe, &view.layout, &range, bytes);
         let stripes = view.stripes.iter().filter_map(edit);
         // Growing changes no stripe, because the bytes past the end are always zeros.
         let grows = matches!(self, Self::Resize(to) if *to >= from);
@@ -102,7 +102,8 @@ impl Edit {
         &self,
         stripe: &Stripe,
         layout: &Layout,
-        (range, bytes): (&Range<u64>, &Part),
+        range: &Range<u64>,
+        bytes: &Part,
     ) -> Option<StripeEdit> {
         let number = stripe.key.stripe;
         let within = layout.within(number, range.start)..layout.within(number, range.end);

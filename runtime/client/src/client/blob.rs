@@ -130,7 +130,7 @@ impl Client {
     /// # Errors
     /// Fails if the store is unavailable, or a blob does not exist.
     pub fn blob_query(&mut self, store: ServerId, query: &Query) -> Result<Reply, BlobError> {
-        self.call_map(store, Kind::LatestRead, (QUERY, &query.to_bytes()))
+        self.call_map(store, Kind::LatestRead, QUERY, &query.to_bytes())
     }
 
     /// Opens an epoch, and returns its number. This is not recorded in a journal.
@@ -139,7 +139,7 @@ impl Client {
     /// Fails if the store is unavailable.
     pub fn open_epoch(&mut self, store: ServerId, is_pin: bool) -> Result<u64, BlobError> {
         let command = Command::OpenEpoch { is_pin }.to_bytes();
-        let reply = self.call_map(store, Kind::Change, (COMMAND, &command))?;
+        let reply = self.call_map(store, Kind::Change, COMMAND, &command)?;
         reply.number().ok_or_else(BlobError::unexpected)
     }
 
@@ -148,7 +148,8 @@ impl Client {
         &mut self,
         store: ServerId,
         kind: Kind,
-        (method, body): (u64, &[u8]),
+        method: u64,
+        body: &[u8],
     ) -> Result<Reply, BlobError> {
         let call = Call::encode(&[], &[&method.to_le_bytes(), body]);
         let (now, mut out) = (self.clock.now(), Vec::new());
@@ -167,11 +168,7 @@ impl Client {
         })?)
     }
 
-    fn look_at(
-        &mut self,
-        blob: BlobId,
-        (start, length): (Start, usize),
-    ) -> Result<View, BlobError> {
+    fn look_at(&mut self, blob: BlobId, start: Start, length: usize) -> Result<View, BlobError> {
         let epoch = self.own_epoch(blob.store);
         let query = Query::Look {
             blob: blob.number,

@@ -205,7 +205,7 @@ impl Sockets {
         let (target, unwanted) = (link.target.clone(), Arc::clone(&link.unwanted));
         let access = Arc::clone(&self.access);
         let started = thread::spawn("dial", move || {
-            dial::run(&target, (&identity, &access), &unwanted, tell)
+            dial::run(&target, &identity, &access, &unwanted, tell)
         });
         if let Err(error) = started {
             let why = format!("cannot start a thread to connect: {error}");

@@ -150,10 +150,12 @@ impl Session {
             Kind::Construction => (Numbering::Construction, Origin::Shared),
             Kind::Change | Kind::Read | Kind::LatestRead => (Numbering::Own, Origin::Own),
         };
+        let queued = self.ticketed(kind, call);
         self.queue(
-            (StreamKey { server, numbers }, kind, origin),
+            StreamKey { server, numbers },
+            origin,
             None,
-            call,
+            queued,
             now,
             out,
         )
@@ -186,7 +188,8 @@ impl Session {
             Origin::Own
         };
         let number = Some((numbered.sequence, numbered.acknowledged));
-        self.queue((key, Kind::Change, origin), number, call, now, out)
+        let queued = self.ticketed(Kind::Change, call);
+        self.queue(key, origin, number, queued, now, out)
     }
 
     /// Queues a no-op under the session and sequence number of a call with an unknown outcome.
@@ -200,13 +203,8 @@ impl Session {
     ) -> Ticket {
         let numbers = Numbering::Of(session);
         let key = StreamKey { server, numbers };
-        self.queue(
-            (key, Kind::Change, Origin::Shared),
-            Some(number),
-            call,
-            now,
-            out,
-        )
+        let queued = self.ticketed(Kind::Change, call);
+        self.queue(key, Origin::Shared, Some(number), queued, now, out)
     }
 
     /// Drops the idle streams that were opened for settling.
@@ -219,45 +217,34 @@ impl Session {
             .retain(|key, stream| is_needed(key, stream));
     }
 
-    fn queue(
-        &mut self,
-        (key, kind, origin): (StreamKey, Kind, Origin),
-        number: Option<(u64, u64)>,
-        call: Vec<u8>,
-        now: Time,
-        out: &mut Vec<Outgoing>,
-    ) -> Ticket {
+    /// Gives a call a ticket.
+    fn ticketed(&mut self, kind: Kind, call: Vec<u8>) -> Queued {
         let ticket = self.common.tickets.open();
-        self.push(
-            (key, origin),
-            number,
-            Queued { ticket, kind, call },
-            now,
-            out,
-        );
-        ticket
+        Queued { ticket, kind, call }
     }
 
-    fn push(
+    /// Passes a call to the coordinator that takes it, or else to its stream.
+    fn queue(
         &mut self,
-        (key, origin): (StreamKey, Origin),
+        key: StreamKey,
+        origin: Origin,
         number: Option<(u64, u64)>,
         queued: Queued,
         now: Time,
         out: &mut Vec<Outgoing>,
-    ) {
+    ) -> Ticket {
+        let ticket = queued.ticket;
         let offered = Offered {
             key,
             number,
             queued,
         };
         let offer = |call, to: &mut dyn Coordinator| to.take(&mut self.common, call, now, out);
-        let Some(Offered { queued, .. }) = self.coordinators.all_mut().try_fold(offered, offer)
-        else {
-            return;
-        };
-        self.common
-            .push_to_stream((key, origin), number, queued, now, out);
+        if let Some(call) = self.coordinators.all_mut().try_fold(offered, offer) {
+            self.common
+                .push_to_stream(key, origin, number, call.queued, now, out);
+        }
+        ticket
     }
 
     /// Marks servers as deleted, and fails their pending requests.

@@ -18,7 +18,9 @@ impl Client {
     /// Sends a call. If `timeout` is set, the client retries until the caller calls `give_up`.
     pub fn begin(
         &mut self,
-        (server, method, args): (ServerId, u64, &[u8]),
+        server: ServerId,
+        method: u64,
+        args: &[u8],
         request_id: Option<&[u8; 16]>,
         timeout: Option<Duration>,
     ) -> Result<Ticket, CallError> {

@@ -2,7 +2,6 @@
 
 use cmsl_base::clock::Time;
 use cmsl_base::identity::HostId;
-use cmsl_base::wire::Wire;
 use cmsl_base::wire_struct;
 use cmsl_protocol::CommitPoint;
 

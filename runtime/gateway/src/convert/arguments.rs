@@ -127,14 +127,15 @@ pub fn encode(
     hasher.finalize_xof().fill(&mut hash);
     Ok(Arguments {
         fingerprint: u64::from_le_bytes(hash),
-        encoded: encode_parsed(model, method, (&root, source), names),
+        encoded: encode_parsed(model, method, &root, source, names),
     })
 }
 
 fn encode_parsed(
     model: &Model,
     method: &Method,
-    (root, source): (&Json<'_>, Source<'_>),
+    root: &Json<'_>,
+    source: Source<'_>,
     names: &mut Names<'_>,
 ) -> Result<Vec<u8>, Problem> {
     let (parameters, mut defaults) = (method.about.parameters, Vec::new());

@@ -305,8 +305,8 @@ impl Store {
         if count == 0 {
             return Ok(Some(Bytes::new()));
         }
-        let bytes = self
-            .run(move |client, _| unless_removed(client.read_blob(blob, (offset, count), coder)));
+        let bytes =
+            self.run(move |client, _| unless_removed(client.read_blob(blob, offset, count, coder)));
         Ok(bytes.await?.filter(|it| it.len() == count).map(Bytes::from))
     }
 }

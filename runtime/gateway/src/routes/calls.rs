@@ -110,7 +110,11 @@ pub async fn answer(
         method,
         &server,
         &request.headers,
-        (number, arguments, memory),
+        Encoded {
+            number,
+            arguments,
+            memory,
+        },
         request_id,
     )
     .await?;
@@ -150,14 +154,26 @@ fn permitted<'a>(
     Ok(found)
 }
 
+/// A call, and the memory that is reserved for its arguments.
+struct Encoded {
+    number: u64,
+    arguments: Vec<u8>,
+    memory: Memory,
+}
+
 async fn send(
     gateway: &Gateway,
     method: &Method,
     server: &Entry,
     headers: &HeaderMap,
-    (number, arguments, memory): (u64, Vec<u8>, Memory),
+    call: Encoded,
     request_id: Option<[u8; 16]>,
 ) -> Result<Reply, Problem> {
+    let Encoded {
+        number,
+        arguments,
+        memory,
+    } = call;
     let (about, permit) = (method.about, gateway.capacity.call(server.id).await?);
     let seconds = headers::preference(headers, "wait")
         .and_then(|it| headers::number(it.strip_suffix('s').unwrap_or(it)));

@@ -240,7 +240,8 @@ pub(super) fn write_restored(
 /// Prepares the data folder of a new host for a restore. Returns the host's introduction.
 pub(super) fn prepare(
     program: &Program,
-    (file, whole): (&Path, &VerifiedBackup),
+    file: &Path,
+    whole: &VerifiedBackup,
     host: &KernelOptions,
 ) -> Result<String, Failed> {
     let count = counted(write_restored(program, whole, None, |_, _| Ok(()))?);

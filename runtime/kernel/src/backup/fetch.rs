@@ -37,11 +37,12 @@ const DIAGNOSE_EVERY: Duration = Duration::from_secs(5);
 /// Returns the reason for the failure. An existing file at the path is left unchanged.
 pub fn backup(
     program: &Program,
-    (path, cluster): (&Path, &Contact),
+    path: &Path,
+    cluster: &Contact,
     selection: &Selection,
 ) -> Result<String, Failed> {
     let create = |id| BackupWriter::create(path, id, program.name);
-    let (file, copied) = download((cluster, program.coder()), selection, create)?;
+    let (file, copied) = download(cluster, program.coder(), selection, create)?;
     file.finish()?;
     Ok(format!(
         "backed up {} to {}",
@@ -53,7 +54,8 @@ pub fn backup(
 /// Copies the directory and the selected servers to the sink that `create` returns for the id of the
 /// cluster. Returns the sink and the number of servers. `coder` is needed for the content of blob stores.
 pub(super) fn download<S: Sink>(
-    (cluster, coder): (&Contact, Option<&'static Coder>),
+    cluster: &Contact,
+    coder: Option<&'static Coder>,
     selection: &Selection,
     create: impl FnOnce(u128) -> Result<S, Failed>,
 ) -> Result<(S, usize), Failed> {
@@ -72,7 +74,7 @@ pub(super) fn download<S: Sink>(
     let connector = cluster.connector();
     for server in &servers {
         if server.layout().is_some() && S::WANTS_BLOBS {
-            copied += usize::from(hosts.copy_store(server.id, (&connector, coder), &mut sink)?);
+            copied += usize::from(hosts.copy_store(server.id, &connector, coder, &mut sink)?);
             continue;
         }
         let sink = std::cell::RefCell::new(&mut sink);
@@ -217,7 +219,8 @@ impl Hosts {
     fn copy_store(
         &mut self,
         store: ServerId,
-        (connector, coder): (&Connector, Option<&'static Coder>),
+        connector: &Connector,
+        coder: Option<&'static Coder>,
         sink: &mut impl Sink,
     ) -> Result<bool, Failed> {
         let why = "the cluster has a blob store, but this program uses no blobs; run the executable of the hosts";

@@ -22,9 +22,12 @@ impl MemoryBackup {
     /// # Errors
     /// Returns the reason for the failure.
     pub fn take(cluster: &Contact) -> Result<Self, Failed> {
-        download((cluster, None), &Selection::default(), |_| {
-            Ok(Self::default())
-        })
+        download(
+            cluster,
+            None,
+            &Selection::default(),
+            |_| Ok(Self::default()),
+        )
         .map(|(backup, _)| backup)
     }
 
@@ -33,15 +36,19 @@ impl MemoryBackup {
     /// # Errors
     /// Returns the reason for the failure.
     pub fn take_with_blobs(cluster: &Contact) -> Result<Self, Failed> {
-        let source = (cluster, Some(&cmsl_client::blob::REED_SOLOMON));
-        download(source, &Selection::default(), |_| Ok(Self::default())).map(|(backup, _)| backup)
+        let coder = Some(&cmsl_client::blob::REED_SOLOMON);
+        download(cluster, coder, &Selection::default(), |_| {
+            Ok(Self::default())
+        })
+        .map(|(backup, _)| backup)
     }
 
     /// Passes to `save` the snapshots that `kernel restore` writes to the data folder of `host`.
     pub fn restore(
         &self,
         program: &Program,
-        (host, fragments): (HostId, FragmentFiles),
+        host: HostId,
+        fragments: FragmentFiles,
         save: impl FnMut(ServerId, Vec<Part>) -> Result<(), StorageError>,
     ) -> Result<(), Failed> {
         Restoration::prepare(program, self, host)?.write(self, fragments, save)

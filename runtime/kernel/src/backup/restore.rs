@@ -46,7 +46,7 @@ pub fn restore(
     }
     let is_new = is_free(data)?;
     if is_byzantine {
-        let prepared = byzantine::prepare(program, (file, &whole), host);
+        let prepared = byzantine::prepare(program, file, &whole, host);
         return prepared.inspect_err(|_| drop(remove(data, is_new)));
     }
     let restoration = Restoration::prepare(program, &whole, host.me)?;

@@ -23,7 +23,8 @@ const EXTENSION: &str = ".backup";
 /// Returns the reason for the failure. Nothing is deleted unless the new backup is complete.
 pub fn backup_into(
     program: &Program,
-    (folder, keep): (&Path, NonZero<usize>),
+    folder: &Path,
+    keep: NonZero<usize>,
     cluster: &Contact,
 ) -> Result<String, Failed> {
     let failed = |why| {
@@ -35,7 +36,7 @@ pub fn backup_into(
     fs::create_dir_all(folder).map_err(failed)?;
     let time = Rfc3339(system_time()).to_string().replace([':', '-'], "");
     let (mut prefix, mut name) = (String::new(), String::new());
-    let (file, copied) = download((cluster, program.coder()), &Selection::default(), |id| {
+    let (file, copied) = download(cluster, program.coder(), &Selection::default(), |id| {
         prefix = format!("{}-{:08x}-", program.name, id >> 96);
         name = format!("{prefix}{time}{EXTENSION}");
         BackupWriter::create(&folder.join(&name), id, program.name)

@@ -36,8 +36,7 @@ pub fn verify_cluster(program: &Program, cluster: &Contact) -> Result<String, Fa
             catalogue: Catalogue::default(),
             part: None,
         };
-        let (mut checker, count) =
-            download((cluster, None), &Selection::default(), |_| Ok(checker))?;
+        let (mut checker, count) = download(cluster, None, &Selection::default(), |_| Ok(checker))?;
         checker.check_part()?;
         count
     };

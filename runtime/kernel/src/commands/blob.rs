@@ -222,7 +222,7 @@ impl Store {
         while let Some(from) = next {
             let page = self.with(|client| client.blob_page(self.id, None, from))?;
             for stripe in &page.stripes {
-                let found = self.with(|client| client.scrub_stripe((self.id, &code), stripe))?;
+                let found = self.with(|client| client.scrub_stripe(self.id, &code, stripe))?;
                 if matches!(found, Scrubbed::Unreadable | Scrubbed::Inconsistent) {
                     broken.insert(stripe.key.blob);
                 }

@@ -175,7 +175,8 @@ impl Directory {
                     ..Arc::unwrap_or_clone(super::entry(
                         ServerId(id),
                         spec,
-                        (owner, None),
+                        owner,
+                        None,
                         Vec::new(),
                         &[],
                     ))

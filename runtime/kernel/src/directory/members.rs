@@ -271,7 +271,8 @@ impl Directory {
         &self,
         host: HostId,
         folder: u64,
-        (address, key): (&str, Option<PublicKey>),
+        address: &str,
+        key: Option<PublicKey>,
     ) -> Decided {
         let mut members = self.members();
         let successor = members.successor_of(key);
@@ -473,7 +474,7 @@ mod tests {
             let reply = decide(&mut directory, invited);
             assert_eq!(reply, DirectoryReply::Invited(HostId(number)));
         }
-        let joined = directory.join(HostId(4), 7, ("new:4000", None));
+        let joined = directory.join(HostId(4), 7, "new:4000", None);
         assert_eq!(decide(&mut directory, joined), DirectoryReply::Done);
         let hosts: Vec<u16> = directory
             .live
@@ -482,13 +483,13 @@ mod tests {
             .map(|(id, _)| id.0)
             .collect();
         assert_eq!(hosts, [0, 1, 4]);
-        let again = directory.join(HostId(4), 8, ("other:4000", None));
+        let again = directory.join(HostId(4), 8, "other:4000", None);
         assert!(is_refused(
             &decide(&mut directory, again),
             "can be used only once"
         ));
         for gone in [2, 3] {
-            let gone = directory.join(HostId(gone), 1, ("h2:4000", None));
+            let gone = directory.join(HostId(gone), 1, "h2:4000", None);
             assert!(is_refused(&decide(&mut directory, gone), "is not valid"));
         }
     }
@@ -547,7 +548,7 @@ mod tests {
     fn restart_at_the_same_address_changes_nothing() {
         let directory = directory(3);
         let (reply, change) =
-            directory.change_members(directory.join(HostId(1), 5, ("h1:4000", None)));
+            directory.change_members(directory.join(HostId(1), 5, "h1:4000", None));
         assert_eq!(reply, DirectoryReply::Done);
         assert!(change.is_empty());
     }

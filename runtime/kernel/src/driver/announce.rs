@@ -78,7 +78,8 @@ fn connector(peers: &SortedMap<HostId, Peer>, options: &KernelOptions, cluster: 
 pub fn announce_once(
     peers: &SortedMap<HostId, Peer>,
     options: &KernelOptions,
-    (cluster, began): (u128, u64),
+    cluster: u128,
+    began: u64,
 ) -> Announced {
     let Some(own) = peers.get(&options.me) else {
         return Announced::Accepted;
@@ -161,7 +162,7 @@ fn until_accepted(
     let began = driver.upgrade()?.folder.as_ref()?.began();
     loop {
         let cluster = driver.upgrade()?.core().host.cluster();
-        let announced = announce_once(peers, options, (cluster, began));
+        let announced = announce_once(peers, options, cluster, began);
         let driver = driver.upgrade()?;
         let why = match announced {
             Announced::Accepted => return Some(cluster),

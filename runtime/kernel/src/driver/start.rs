@@ -125,9 +125,11 @@ pub(super) fn launch(
     match start(
         program,
         options,
-        (folder, join_state),
+        folder,
+        join_state,
         &runtime,
-        (Arc::clone(&ending), limits),
+        Arc::clone(&ending),
+        limits,
     ) {
         Ok(running) => Ok((runtime, running)),
         Err(error) => {
@@ -201,9 +203,11 @@ fn listen_locally(
 fn start(
     program: &'static Program,
     options: &KernelOptions,
-    (folder, join_state): (Option<Folder>, JoinState),
+    folder: Option<Folder>,
+    join_state: JoinState,
     runtime: &Runtime,
-    (ending, limits): (Arc<Ending>, CallLimits),
+    ending: Arc<Ending>,
+    limits: CallLimits,
 ) -> Result<Running, StartError> {
     let tcp = Tcp::new(runtime.handle().clone());
     let bootstrapped = Arc::default();
@@ -230,10 +234,16 @@ fn start(
     {
         *own = Peer::new(&own.name, listening.address()).with_key(own.key);
     }
-    let data = (folder, join_state, bootstrapped);
     let carriers = Carriers::new(listening.address()).map_err(StartError::Setting)?;
-    let network = (&peers, access, carriers);
-    let driver = driver(program, options, network, data, runtime, (ending, limits))?;
+    let resources = Resources {
+        peers: &peers,
+        access,
+        carriers,
+        folder,
+        join_state,
+        bootstrapped,
+    };
+    let driver = driver(program, options, resources, runtime, ending, limits)?;
     // This is the only initialisation, so it cannot fail.
     let _ = driver.dialer.set(Dialer::new(tcp, identity, options.me));
     driver.introduce(program, options)?;
@@ -268,7 +278,8 @@ pub fn host_options(
     program: &'static Program,
     options: &KernelOptions,
     join_state: JoinState,
-    (new_cluster, random): (u128, u64),
+    new_cluster: u128,
+    random: u64,
 ) -> HostOptions {
     let mut peers = options.peers.clone();
     if let Some(own) = peers.get_mut(&options.me) {
@@ -306,14 +317,15 @@ fn host(
     program: &'static Program,
     options: &KernelOptions,
     peers: &SortedMap<HostId, Peer>,
-    (folder, join_state): (Option<&Folder>, JoinState),
+    folder: Option<&Folder>,
+    join_state: JoinState,
     now: Time,
 ) -> Result<Host, StartError> {
     let options = KernelOptions {
         peers: peers.clone(),
         ..options.clone()
     };
-    let random = (new_cluster(), random_bits());
+    let (new_cluster, random) = (new_cluster(), random_bits());
     let mut host = Host::new(
         HostOptions {
             first_classes: first_classes(folder)?,
@@ -324,7 +336,7 @@ fn host(
             finalize_after: delay("CMSL_FINALIZE_SECONDS", FINALIZE_AFTER)?,
             balance_after: delay("CMSL_BALANCE_SECONDS", BALANCE_AFTER)?,
             receive_packets: cmsl_net::transport::udp::receive_packets(),
-            ..host_options(program, &options, join_state, random)
+            ..host_options(program, &options, join_state, new_cluster, random)
         },
         now,
     );
@@ -337,21 +349,40 @@ fn host(
     Ok(host)
 }
 
+/// The data folder and the network of a starting host.
+struct Resources<'a> {
+    peers: &'a SortedMap<HostId, Peer>,
+    access: Arc<Access>,
+    carriers: Carriers,
+    folder: Option<Folder>,
+    join_state: JoinState,
+    bootstrapped: Arc<OnceLock<u128>>,
+}
+
 fn driver(
     program: &'static Program,
     options: &KernelOptions,
-    (peers, access, carriers): (&SortedMap<HostId, Peer>, Arc<Access>, Carriers),
-    (folder, join_state, bootstrapped): (Option<Folder>, JoinState, Arc<OnceLock<u128>>),
+    resources: Resources<'_>,
     runtime: &Runtime,
-    (ending, limits): (Arc<Ending>, CallLimits),
+    ending: Arc<Ending>,
+    limits: CallLimits,
 ) -> Result<Arc<Driver>, StartError> {
+    let Resources {
+        peers,
+        access,
+        carriers,
+        folder,
+        join_state,
+        bootstrapped,
+    } = resources;
     let gauge = Gauge::new(options, &ending).map_err(StartError::Setting)?;
     let clock = WallClock::new();
     let host = host(
         program,
         options,
         peers,
-        (folder.as_ref(), join_state),
+        folder.as_ref(),
+        join_state,
         clock.now(),
     )?;
     let disk_reserve = configured_reserve().map_err(StartError::Setting)?;

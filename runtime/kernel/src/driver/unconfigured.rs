@@ -130,7 +130,7 @@ pub(crate) fn await_configuration(
             Err(RecvTimeoutError::Timeout) if !is_cancelled() => continue,
             Err(_) => return Ok(None),
         };
-        let own = check(&signed, (&options.name, &key), &trust, backup);
+        let own = check(&signed, &options.name, &key, &trust, backup);
         let accepted = own.as_ref().is_ok_and(|_| !is_trial);
         if let Some(own) = own.as_ref().ok().filter(|_| accepted) {
             options.configure(own.id, Trust::of(trust.operator, signed.clone()));
@@ -177,7 +177,8 @@ pub(crate) fn open_unconfigured(
 /// Returns this host's entry in a configuration, or the reason why it refuses the configuration.
 fn check(
     signed: &SignedConfiguration,
-    (name, key): (&str, &Secret),
+    name: &str,
+    key: &Secret,
     trust: &Trust,
     backup: Option<[u8; 32]>,
 ) -> Result<ConfiguredHost, String> {

@@ -68,14 +68,14 @@ impl<'a> Planner<'a> {
         self.busy.extend(moving);
     }
 
-    fn relocation(&self, entry: &Entry, (from, to): (HostId, HostId)) -> Option<DirectoryCall> {
-        let call = entry.policy().relocation(entry, (from, to));
+    fn relocation(&self, entry: &Entry, from: HostId, to: HostId) -> Option<DirectoryCall> {
+        let call = entry.policy().relocation(entry, from, to);
         call.filter(|_| self.cluster.room.fits_easily(entry.id, to))
     }
 
     /// Plans a move unless one of the hosts is busy. Returns whether the server can make it at all.
-    fn plan(&mut self, entry: &Entry, (from, to): (HostId, HostId)) -> bool {
-        let Some(call) = self.relocation(entry, (from, to)) else {
+    fn plan(&mut self, entry: &Entry, from: HostId, to: HostId) -> bool {
+        let Some(call) = self.relocation(entry, from, to) else {
             return false;
         };
         if !self.busy.contains(&from) && !self.busy.contains(&to) {
@@ -98,7 +98,7 @@ impl<'a> Planner<'a> {
             let is_free =
                 |host: &&HostId| self.cluster.stays(**host) && !entry.hosts.contains(host);
             if let Some((from, to)) = from.zip(home.iter().find(is_free)) {
-                is_split |= self.plan(entry, (*from, *to)) && entry.array().is_some();
+                is_split |= self.plan(entry, *from, *to) && entry.array().is_some();
             }
         }
         is_split
@@ -115,20 +115,20 @@ impl<'a> Planner<'a> {
                     continue;
                 }
                 let mut candidates = self.movable.iter().copied();
-                let found = candidates.find(|it| self.may_move(it, (from, to), difference));
+                let found = candidates.find(|it| self.may_move(it, from, to, difference));
                 if let Some(entry) = found {
-                    self.plan(entry, (from, to));
+                    self.plan(entry, from, to);
                 }
             }
         }
     }
 
     /// Whether a server may move a replica between two hosts whose loads differ by `difference`.
-    fn may_move(&self, entry: &Entry, (from, to): (HostId, HostId), difference: usize) -> bool {
+    fn may_move(&self, entry: &Entry, from: HostId, to: HostId, difference: usize) -> bool {
         let is_possible = entry.hosts.contains(&from)
             && !entry.hosts.contains(&to)
             && !entry.preferred().contains(&from)
-            && self.relocation(entry, (from, to)).is_some();
+            && self.relocation(entry, from, to).is_some();
         let Some(array) = entry.array().filter(|_| is_possible) else {
             return is_possible;
         };

@@ -33,7 +33,8 @@ impl Host {
         &mut self,
         client: ClientId,
         session: Option<u128>,
-        (rights, key): (Rights, Option<PublicKey>),
+        rights: Rights,
+        key: Option<PublicKey>,
         effects: &mut Vec<Effect>,
     ) {
         // A host that lies could keep any orphan alive by naming the session of its owner.
@@ -119,7 +120,7 @@ impl Host {
                     acknowledged,
                     call: call.into(),
                 };
-                self.take_signed((client, server), (request, endorsement), now, effects)
+                self.take_signed(client, server, request, endorsement, now, effects)
             }
             ToKernel::Configure { configuration, .. } => {
                 let is_member = self.byzantine.is_some()
@@ -143,7 +144,7 @@ impl Host {
                 let refusal = self.elsewhere(request, Asked::Request);
                 effects.extend(refusal.map(|message| to(client, message)));
                 self.with_replica(request.server, now, effects, |replica, cx| {
-                    replica.ask((client, request.id), question, cx)
+                    replica.ask(client, request.id, question, cx)
                 })
             }
             ToKernel::Abandon { request } => {
@@ -160,12 +161,12 @@ impl Host {
                 server,
                 committed,
                 offset,
-            } => self.show(client, server, (committed, offset), now, effects),
+            } => self.show(client, server, committed, offset, now, effects),
             ToKernel::Backup {
                 server,
                 number,
                 offset,
-            } => self.back_up(client, server, (number, offset), now, effects),
+            } => self.back_up(client, server, number, offset, now, effects),
             ToKernel::Fragment { .. } => {
                 effects.push(Effect::DropClient(client));
                 Ok(())
@@ -210,7 +211,8 @@ impl Host {
         &mut self,
         client: ClientId,
         server: ServerId,
-        piece: (u64, u64),
+        committed: u64,
+        offset: u64,
         now: Time,
         effects: &mut Vec<Effect>,
     ) -> Result<(), Fatal> {
@@ -219,7 +221,7 @@ impl Host {
             effects.push(to(client, ToClient::ReplicaState { server, state }));
         }
         self.with_replica(server, now, effects, |replica, cx| {
-            replica.show(client, piece, cx);
+            replica.show(client, committed, offset, cx);
             Ok(())
         })
     }
@@ -229,13 +231,14 @@ impl Host {
         &mut self,
         client: ClientId,
         server: ServerId,
-        place: (u64, u64),
+        number: u64,
+        offset: u64,
         now: Time,
         effects: &mut Vec<Effect>,
     ) -> Result<(), Fatal> {
         let mut piece = None;
         self.with_replica(server, now, effects, |replica, cx| {
-            piece = replica.backup(client, place, cx)?;
+            piece = replica.backup(client, number, offset, cx)?;
             Ok(())
         })?;
         effects.push(to(client, ToClient::Backup { server, piece }));

@@ -36,7 +36,8 @@ impl Agreement {
     /// parts (empty if they are unknown).
     fn differs(
         &mut self,
-        (me, from): (HostId, HostId),
+        me: HostId,
+        from: HostId,
         mark: StateMark,
         replicas: usize,
     ) -> Option<String> {
@@ -116,8 +117,11 @@ impl Host {
         if !entry.hosts.contains(&from) || !entry.properties().needs_comparison {
             return Ok(());
         }
-        let both = (self.options.me, from);
-        let Some(parts) = self.seen.agreement.differs(both, mark, entry.hosts.len()) else {
+        let Some(parts) =
+            self.seen
+                .agreement
+                .differs(self.options.me, from, mark, entry.hosts.len())
+        else {
             return Ok(());
         };
         let why = format!(
@@ -161,7 +165,7 @@ mod tests {
         let hosts = (0..3).map(HostId);
         let found = hosts
             .zip(said)
-            .filter_map(|(from, mark)| agreement.differs((HostId(2), from), mark, 3));
+            .filter_map(|(from, mark)| agreement.differs(HostId(2), from, mark, 3));
         found.last()
     }
 

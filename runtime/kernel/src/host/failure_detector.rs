@@ -92,7 +92,8 @@ impl FailureDetector {
     pub fn new(
         me: HostId,
         hosts: impl IntoIterator<Item = HostId>,
-        (incarnation, program): (u64, ProgramId),
+        incarnation: u64,
+        program: ProgramId,
         now: Time,
     ) -> Self {
         let own = Peer {
@@ -270,7 +271,7 @@ mod tests {
     #[test]
     fn silence_is_suspected_and_a_message_clears_it() {
         let mut membership =
-            FailureDetector::new(HostId(0), (0..2).map(HostId), (1, program(0)), at(0));
+            FailureDetector::new(HostId(0), (0..2).map(HostId), 1, program(0), at(0));
         assert!(membership.heard(HostId(1), at(0)));
         for ms in (0..=250).step_by(50) {
             assert_eq!(membership.tick(at(ms)), (true, false), "at {ms} ms");
@@ -285,7 +286,7 @@ mod tests {
     #[test]
     fn usual_pauses_are_not_suspected() {
         let mut membership =
-            FailureDetector::new(HostId(0), (0..2).map(HostId), (1, program(0)), at(0));
+            FailureDetector::new(HostId(0), (0..2).map(HostId), 1, program(0), at(0));
         let mut suspected = 0;
         for ms in (0..20_000).step_by(50) {
             if ms % 400 == 0 {
@@ -305,7 +306,7 @@ mod tests {
     #[test]
     fn paused_observer_does_not_suspect_the_others() {
         let mut membership =
-            FailureDetector::new(HostId(0), (0..2).map(HostId), (1, program(0)), at(0));
+            FailureDetector::new(HostId(0), (0..2).map(HostId), 1, program(0), at(0));
         membership.tick(at(0));
         membership.heard(HostId(1), at(40));
         assert_eq!(membership.tick(at(5000)), (true, false));
@@ -315,7 +316,7 @@ mod tests {
     #[test]
     fn time_that_messages_spend_in_the_own_queue_is_no_silence() {
         let mut membership =
-            FailureDetector::new(HostId(0), (0..2).map(HostId), (1, program(0)), at(0));
+            FailureDetector::new(HostId(0), (0..2).map(HostId), 1, program(0), at(0));
         membership.heard(HostId(1), at(0));
         membership.lag = Duration::from_secs(1);
         let suspected = (0..2000).step_by(50).find(|ms| membership.tick(at(*ms)).1);
@@ -325,7 +326,7 @@ mod tests {
     #[test]
     fn a_closed_connection_is_suspected_at_once() {
         let mut membership =
-            FailureDetector::new(HostId(0), (0..2).map(HostId), (1, program(0)), at(0));
+            FailureDetector::new(HostId(0), (0..2).map(HostId), 1, program(0), at(0));
         membership.heard(HostId(1), at(0));
         assert!(membership.lost(HostId(1)));
         assert!(!membership.lost(HostId(1)));
@@ -335,7 +336,7 @@ mod tests {
     #[test]
     fn returning_host_has_no_incarnation_before_its_heartbeat() {
         let mut membership =
-            FailureDetector::new(HostId(0), (0..2).map(HostId), (1, program(0)), at(0));
+            FailureDetector::new(HostId(0), (0..2).map(HostId), 1, program(0), at(0));
         let other = HostId(1);
         membership.heard(other, at(0));
         membership.record_incarnation(other, 7, program(0));
@@ -350,7 +351,7 @@ mod tests {
     #[test]
     fn program_majority_counts_all_hosts_of_the_server() {
         let hosts = [HostId(0), HostId(1), HostId(2)];
-        let mut membership = FailureDetector::new(HostId(0), hosts, (1, program(2)), at(0));
+        let mut membership = FailureDetector::new(HostId(0), hosts, 1, program(2), at(0));
         assert_eq!(membership.share(&hosts), ProgramMajority::Undecided);
         let mut hears = |host, code| {
             membership.record_incarnation(HostId(host), 1, program(code));

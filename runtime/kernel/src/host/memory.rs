@@ -31,11 +31,13 @@ impl Host {
             None if self.cluster_version() < MEMORY_VERSION => Response::Refuse,
             None => Response::RefuseAndReport(self.sender()),
         };
-        let me = (
+        self.memory.measured(
             self.options.me,
             self.peer_text(self.options.me, |it| &it.name),
+            reading,
+            response,
+            effects,
         );
-        self.memory.measured(me, reading, response, effects);
         self.publish_room();
     }
 

@@ -100,7 +100,8 @@ impl Host {
     pub(super) fn kept_after_moves(
         &self,
         entry: &Entry,
-        (stored, kept): (&Stored, Kept),
+        stored: &Stored,
+        kept: Kept,
         effects: &mut Vec<Effect>,
     ) -> Kept {
         let (shared, server, me) = (self.shared(), entry.id, self.options.me);

@@ -107,7 +107,7 @@ impl Host {
                 offer,
             } => {
                 self.visit(server, now, effects, |replica, cx| {
-                    replica.receive(from, (message, offer), cx)
+                    replica.receive(from, message, offer, cx)
                 })?;
             }
             ToPeer::Quiet { server, token } => {

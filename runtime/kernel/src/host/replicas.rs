@@ -165,7 +165,8 @@ impl Host {
     pub(super) fn opened(
         &mut self,
         server: ServerId,
-        (stored, kept): (Stored, Kept),
+        stored: Stored,
+        kept: Kept,
         now: Time,
         effects: &mut Vec<Effect>,
     ) -> Result<(), Fatal> {
@@ -173,7 +174,7 @@ impl Host {
         // A replica in memory that was stopped has forgotten its votes.
         let has_forgotten = self.incidents.has_restarted(server) && self.keeps_in_memory(server);
         let kept = if has_forgotten { Kept::Lost } else { kept };
-        self.start_replica(server, (stored, kept), now, effects)
+        self.start_replica(server, stored, kept, now, effects)
             .or_else(|error| self.contain(error, effects))?;
         if server == ServerId::DIRECTORY {
             self.greet(self.clients.ids(), effects);
@@ -184,7 +185,8 @@ impl Host {
     fn start_replica(
         &mut self,
         server: ServerId,
-        (stored, kept): (Stored, Kept),
+        stored: Stored,
+        kept: Kept,
         now: Time,
         effects: &mut Vec<Effect>,
     ) -> Result<(), Fatal> {
@@ -209,10 +211,10 @@ impl Host {
             .as_ref()
             .is_some_and(|it| it.trusts_copy);
         let is_alone = entry.all_hosts() == [self.options.me];
-        let kept = self.kept_after_moves(&entry, (&stored, kept), effects);
+        let kept = self.kept_after_moves(&entry, &stored, kept, effects);
         let is_expected = kept == Kept::Lost && !self.has_replica(&entry);
         if (kept != Kept::Copy || !trusts_copy) && !is_expected {
-            note_kept(&entry, (kept, is_alone), effects);
+            note_kept(&entry, kept, is_alone, effects);
         }
         if kept == Kept::Lost && is_alone {
             self.replicas.mark_lost(server);
@@ -258,7 +260,8 @@ impl Host {
             class,
             machine,
             service,
-            (volatile, is_new),
+            volatile,
+            is_new,
             self.connector(),
         );
         self.incidents.prepare(&mut replica, kept != Kept::Lost);
@@ -361,7 +364,7 @@ impl Host {
 }
 
 /// Logs how a replica with missing or possibly stale data recovers.
-fn note_kept(entry: &Entry, (kept, is_alone): (Kept, bool), effects: &mut Vec<Effect>) {
+fn note_kept(entry: &Entry, kept: Kept, is_alone: bool, effects: &mut Vec<Effect>) {
     let server = entry.id;
     let what = match kept {
         Kept::All => return,

@@ -130,9 +130,14 @@ mod tests {
     #[test]
     fn reader_can_use_neither_another_session_nor_a_distant_generation() {
         let (mut host, client, server) = (first_of_four(), ClientId(1), ServerId::DIRECTORY);
-        let stored = (Stored::default(), Kept::All);
-        host.opened(server, stored, Time::ZERO, &mut Vec::new())
-            .unwrap();
+        host.opened(
+            server,
+            Stored::default(),
+            Kept::All,
+            Time::ZERO,
+            &mut Vec::new(),
+        )
+        .unwrap();
         host.clients.add(client, None, Rights::Reads);
         let is_allowed = |session| {
             let id = RequestId {

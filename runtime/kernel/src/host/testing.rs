@@ -20,6 +20,6 @@ pub(super) fn first_of_four() -> Host {
                 a=127.0.0.1:1,b=127.0.0.1:2,c=127.0.0.1:3,d=127.0.0.1:4";
     let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
     let options = KernelOptions::parse(&words).expect("the command line is valid");
-    let options = host_options(&PROGRAM, &options, JoinState::Member(1), (1, 1));
+    let options = host_options(&PROGRAM, &options, JoinState::Member(1), 1, 1);
     Host::new(options, Time::ZERO)
 }

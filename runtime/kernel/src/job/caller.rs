@@ -82,11 +82,11 @@ fn execute(class: &'static ServerClass, batch: &Batch) -> Result<Executed, Strin
             replies.push([NEVER].as_slice().into());
             continue;
         }
-        let mut execution = run(service.as_mut(), &call, (class, batch), seeds.bits());
+        let mut execution = run(service.as_mut(), &call, class, batch, seeds.bits());
         let after =
             (!execution.delta.is_empty()).then(|| service.commit_copy(REQUEST_IDS_BYTES_MAX));
         let grown = after.as_ref().map_or(size, |(_, size)| *size);
-        match excess(execution.reply.len(), (size, grown)) {
+        match excess(execution.reply.len(), size, grown) {
             None => (state, size) = after.unwrap_or((state, size)),
             Some(why) => {
                 service = open(&state)?;
@@ -103,7 +103,8 @@ fn execute(class: &'static ServerClass, batch: &Batch) -> Result<Executed, Strin
 fn run(
     service: &mut dyn Service,
     call: &Call<'_>,
-    (class, batch): (&'static ServerClass, &Batch),
+    class: &'static ServerClass,
+    batch: &Batch,
     seed: u64,
 ) -> Execution {
     // A snapshot would lose the attributes that a later version of the program has stored.
@@ -134,7 +135,7 @@ fn run(
 
 /// Returns the reason why a call exceeds a limit, given the size of its reply and that of the objects
 /// before and after it. A state that is too large after an upgrade may still shrink.
-pub(super) fn excess(reply: usize, (before, after): (usize, usize)) -> Option<String> {
+pub(super) fn excess(reply: usize, before: usize, after: usize) -> Option<String> {
     let (what, bytes) = if reply > BYTES_MAX {
         ("the reply", reply)
     } else if after > BYTES_MAX.max(before) {

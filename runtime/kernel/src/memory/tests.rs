@@ -23,7 +23,7 @@ fn reading(used_mib: u64) -> MemoryReading {
 
 fn respond(memory: &mut Memory, reading: MemoryReading, response: Response) -> Vec<Effect> {
     let mut effects = Vec::new();
-    memory.measured((HostId(0), "a".to_owned()), reading, response, &mut effects);
+    memory.measured(HostId(0), "a".to_owned(), reading, response, &mut effects);
     effects
 }
 

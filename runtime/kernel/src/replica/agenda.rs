@@ -266,7 +266,7 @@ impl Replica {
         {
             self.ping_callers(cx);
             for number in self.orphans(cx) {
-                self.send_to_self((number, 1), about(ORPHAN, number), cx)?;
+                self.send_to_self(number, 1, about(ORPHAN, number), cx)?;
             }
         }
         if self
@@ -287,7 +287,7 @@ impl Replica {
                 self.wake_up(cx);
             }
             if let Some(sequence) = sequence {
-                self.send_to_self((0, sequence), Call::encode(&[], &[&TICK.to_le_bytes()]), cx)?;
+                self.send_to_self(0, sequence, Call::encode(&[], &[&TICK.to_le_bytes()]), cx)?;
             }
         }
         Ok(())
@@ -395,7 +395,8 @@ impl Replica {
 
     fn send_to_self(
         &mut self,
-        (number, sequence): (u64, u64),
+        number: u64,
+        sequence: u64,
         call: Vec<u8>,
         cx: &mut HostContext<'_>,
     ) -> Result<(), Fatal> {

@@ -62,7 +62,8 @@ impl Replica {
     pub(crate) fn backup(
         &mut self,
         client: ClientId,
-        (number, offset): (u64, u64),
+        number: u64,
+        offset: u64,
         cx: &mut HostContext<'_>,
     ) -> Result<Option<BackupPiece>, Fatal> {
         let copied = self

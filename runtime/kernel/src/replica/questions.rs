@@ -82,7 +82,8 @@ impl Replica {
     /// Handles a question. A replica that cannot answer stays silent.
     pub(crate) fn ask(
         &mut self,
-        (client, id): (ClientId, RequestId),
+        client: ClientId,
+        id: RequestId,
         question: Question,
         cx: &mut HostContext<'_>,
     ) -> Result<(), Fatal> {
@@ -106,7 +107,7 @@ impl Replica {
             Question::Round(_) | Question::Locate | Question::Contend => return Ok(()),
         };
         if let Some(verdict) = questions.gate.answer(attempt, cx.now) {
-            self.send_answer((client, id), verdict.to_bytes(), cx);
+            self.send_answer(client, id, verdict.to_bytes(), cx);
         }
         Ok(())
     }
@@ -120,16 +121,11 @@ impl Replica {
     ) -> bool {
         let asker = self.questions.as_mut().and_then(|it| it.askers.remove(&id));
         asker
-            .map(|client| self.send_answer((client, id), reply.to_vec(), cx))
+            .map(|client| self.send_answer(client, id, reply.to_vec(), cx))
             .is_some()
     }
 
-    fn send_answer(
-        &self,
-        (to, id): (ClientId, RequestId),
-        answer: Vec<u8>,
-        cx: &mut HostContext<'_>,
-    ) {
+    fn send_answer(&self, to: ClientId, id: RequestId, answer: Vec<u8>, cx: &mut HostContext<'_>) {
         let request = self.named(id);
         let message = ToClient::Answer { request, answer };
         cx.effects.push(Effect::ToClient { to, message });
@@ -150,7 +146,7 @@ impl Replica {
             return false;
         }
         if Call::decode(&request.call).is_ok_and(|call| call.chain.is_empty()) {
-            self.send_answer((to, id), class.clone().into_bytes(), cx);
+            self.send_answer(to, id, class.clone().into_bytes(), cx);
             return false;
         }
         let why =

@@ -78,7 +78,8 @@ impl Replica {
     pub(crate) fn receive(
         &mut self,
         from: HostId,
-        (message, offer): (&[u8], Option<Offer>),
+        message: &[u8],
+        offer: Option<Offer>,
         cx: &mut HostContext<'_>,
     ) -> Result<(), Fatal> {
         let state = &self.quiet.state;

@@ -165,7 +165,8 @@ impl Replica {
         &mut self,
         client: ClientId,
         request: Request,
-        (endorsement, is_direct): (Endorsement, bool),
+        endorsement: Endorsement,
+        is_direct: bool,
         cx: &mut HostContext<'_>,
     ) -> Result<(), Fatal> {
         let id = request.id;

@@ -52,7 +52,8 @@ impl Replica {
     pub(crate) fn show(
         &mut self,
         client: ClientId,
-        (committed, offset): (u64, u64),
+        committed: u64,
+        offset: u64,
         cx: &mut HostContext<'_>,
     ) {
         if let Some(None) = self.inspections.shown.get(&client) {
@@ -73,7 +74,7 @@ impl Replica {
 
     pub(super) fn show_postponed(&mut self, cx: &mut HostContext<'_>) {
         for client in std::mem::take(&mut self.inspections.postponed) {
-            self.show(client, (0, 0), cx);
+            self.show(client, 0, 0, cx);
         }
     }
 

@@ -162,7 +162,8 @@ impl Bench {
             Class::default(),
             machine,
             service,
-            (true, true),
+            true,
+            true,
             Connector::new(Vec::new()),
         );
         let mut bench = Self {
@@ -197,7 +198,7 @@ impl Bench {
                 cluster: 1,
                 host: HostId(0),
             },
-            detector: &FailureDetector::new(HostId(0), [], Default::default(), Time::ZERO),
+            detector: &FailureDetector::new(HostId(0), [], 0, Default::default(), Time::ZERO),
             now: Time::ZERO,
             seeds: &mut Random::new(1),
             effects: &mut self.effects,
@@ -383,7 +384,7 @@ fn inspection_waits_for_a_large_delta_and_status_has_no_hash_meanwhile() {
     };
     bench.emit([apply]).unwrap();
     let hash = bench.replica.status(Time::ZERO).state_hash;
-    bench.with(|replica, cx| replica.show(ClientId(1), (0, 0), cx));
+    bench.with(|replica, cx| replica.show(ClientId(1), 0, 0, cx));
     let mut states = Vec::new();
     while let Some(effect) = bench.effects.pop() {
         match effect {

@@ -157,7 +157,7 @@ impl Policy for Record {
         None
     }
 
-    fn relocation(&self, _: &Entry, _: (HostId, HostId)) -> Option<DirectoryCall> {
+    fn relocation(&self, _: &Entry, _: HostId, _: HostId) -> Option<DirectoryCall> {
         None
     }
 

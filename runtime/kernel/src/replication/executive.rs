@@ -213,7 +213,7 @@ impl Policy for Record {
         })
     }
 
-    fn relocation(&self, entry: &Entry, (from, to): (HostId, HostId)) -> Option<DirectoryCall> {
+    fn relocation(&self, entry: &Entry, from: HostId, to: HostId) -> Option<DirectoryCall> {
         entry.durable.then(|| DirectoryCall::Move {
             server: entry.id,
             hosts: vec![to],

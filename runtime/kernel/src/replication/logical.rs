@@ -208,8 +208,8 @@ impl Policy for Record {
         Some(DirectoryCall::Place(entry.id, hosts))
     }
 
-    fn relocation(&self, entry: &Entry, hosts: (HostId, HostId)) -> Option<DirectoryCall> {
-        (!self.group.is_lost()).then(|| super::place_instead(entry, hosts))
+    fn relocation(&self, entry: &Entry, from: HostId, to: HostId) -> Option<DirectoryCall> {
+        (!self.group.is_lost()).then(|| super::place_instead(entry, from, to))
     }
 
     fn moving_hosts(&self, entry: &Entry, _: &Catalogue) -> Vec<HostId> {

@@ -165,8 +165,8 @@ impl Policy for Record {
         (hosts != entry.hosts).then_some(DirectoryCall::Place(entry.id, hosts))
     }
 
-    fn relocation(&self, entry: &Entry, hosts: (HostId, HostId)) -> Option<DirectoryCall> {
-        Some(super::place_instead(entry, hosts))
+    fn relocation(&self, entry: &Entry, from: HostId, to: HostId) -> Option<DirectoryCall> {
+        Some(super::place_instead(entry, from, to))
     }
 
     fn moving_hosts(&self, entry: &Entry, _: &Catalogue) -> Vec<HostId> {

@@ -64,7 +64,7 @@ fn next_move_within(
         code: 0,
     };
     let mut detector =
-        FailureDetector::new(HostId(0), hosts.iter().copied(), (7, program), Time::ZERO);
+        FailureDetector::new(HostId(0), hosts.iter().copied(), 7, program, Time::ZERO);
     let now = Time::ZERO + Duration::from_secs(3600);
     for host in reachable {
         detector.heard(HostId(*host), now);

@@ -57,8 +57,10 @@ pub(super) struct HandshakeState<'a> {
 impl<'a> HandshakeState<'a> {
     /// Starts a handshake, and returns it with the first bytes to send.
     pub(super) fn begin(
-        (own, access): (&'a Identity, &'a Access),
-        (origin, way): (Origin, SocketKind),
+        own: &'a Identity,
+        access: &'a Access,
+        origin: Origin,
+        way: SocketKind,
         address: &str,
     ) -> Result<(Self, Vec<u8>), Closed> {
         let mut new = Self {
@@ -232,7 +234,8 @@ impl Timed for UnixStream {
 pub(crate) fn introduce<S: Timed>(
     stream: &S,
     origin: Origin,
-    own: (&Identity, &Access),
+    own: &Identity,
+    access: &Access,
     address: &str,
 ) -> Result<Established, Closed>
 where
@@ -241,7 +244,7 @@ where
     let network = |error: io::Error| Closed::Network(error.to_string());
     let deadline = Instant::now() + HANDSHAKE_TIMEOUT;
     let late = || Closed::Garbage("the handshake timed out".to_owned());
-    let (mut introducing, first) = HandshakeState::begin(own, (origin, S::WAY), address)?;
+    let (mut introducing, first) = HandshakeState::begin(own, access, origin, S::WAY, address)?;
     let (mut reader, mut writer) = (stream, stream);
     writer.write_all(&first).map_err(network)?;
     let mut buffer = [0; READ_BYTES];

@@ -86,14 +86,19 @@ fn accept(
         let (access, handler) = (Arc::clone(&identity.access), Arc::clone(handler));
         let identity = identity.now();
         let started = spawn("receive", move || {
-            let own = (&identity, access.as_ref());
             // If connections are encrypted, a program receives this host's key, so accept only
             // users who could read the key anyway. Other users must use TCP, as if they were on
             // another machine.
             let met = if access.is_encrypted() && !is_trusted(&stream) {
                 Err(Closed::Here)
             } else {
-                introduce(&stream, Origin::Accepted, own, "this host")
+                introduce(
+                    &stream,
+                    Origin::Accepted,
+                    &identity,
+                    access.as_ref(),
+                    "this host",
+                )
             };
             let why = match met {
                 Ok(met) => ThreadedConnection::new(stream, met).run(handler.as_ref()),

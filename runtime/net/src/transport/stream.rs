@@ -77,21 +77,22 @@ pub fn dial(
     try_addresses(endpoint, timeout, |address| {
         match dial_local(&address.to_string(), own, access) {
             Some(local) => Ok(local),
-            None => dial_tcp((endpoint, address), own, access, timeout),
+            None => dial_tcp(endpoint, address, own, access, timeout),
         }
     })
 }
 
 /// Connects to a host of a Byzantine cluster at HOST:PORT, and accepts only this key.
 pub fn dial_pinned(
-    (address, key): (&str, PublicKey),
+    address: &str,
+    key: PublicKey,
     own: &Identity,
     access: &Access,
     timeout: Duration,
 ) -> Result<(Stream, Established), Closed> {
     let endpoint = Endpoint::parse(address);
     try_addresses(&endpoint, timeout, |address| {
-        let dialed = dial_tcp((&endpoint, address), own, access, timeout)?;
+        let dialed = dial_tcp(&endpoint, address, own, access, timeout)?;
         match dialed.1.peer.key == Some(key) {
             true => Ok(dialed),
             false => Err(Closed::Refused(
@@ -131,7 +132,7 @@ fn dial_local(name: &str, own: &Identity, access: &Access) -> Option<(Stream, Es
     }
     let is_safe = |stream: &UnixStream| !access.is_encrypted() || is_trusted_listener(stream);
     let stream = connect_local(name).ok().filter(is_safe)?;
-    let mut met = introduce(&stream, Origin::Dialed, (own, access), name).ok()?;
+    let mut met = introduce(&stream, Origin::Dialed, own, access, name).ok()?;
     if let Some(key) = met.key.take() {
         access.take_key(key);
     }
@@ -139,7 +140,8 @@ fn dial_local(name: &str, own: &Identity, access: &Access) -> Option<(Stream, Es
 }
 
 fn dial_tcp(
-    (endpoint, address): (&Endpoint, SocketAddr),
+    endpoint: &Endpoint,
+    address: SocketAddr,
     own: &Identity,
     access: &Access,
     timeout: Duration,
@@ -147,7 +149,7 @@ fn dial_tcp(
     let stream = TcpStream::connect_timeout(&address, timeout).map_err(network)?;
     stream.set_nodelay(true).map_err(network)?;
     let name = access.listed_name(endpoint, address);
-    let met = introduce(&stream, Origin::Dialed, (own, access), &name)?;
+    let met = introduce(&stream, Origin::Dialed, own, access, &name)?;
     Ok((Stream::Tcp(stream), met))
 }
 
@@ -161,7 +163,7 @@ pub fn find_key(endpoints: &[Endpoint], own: &Identity, access: &Access) {
     }
     let key_at = |name: &str| {
         let stream = connect_local(name).ok().filter(is_trusted_listener)?;
-        introduce(&stream, Origin::Dialed, (own, access), name).ok()
+        introduce(&stream, Origin::Dialed, own, access, name).ok()
     };
     let mut names = endpoints.iter().filter_map(Endpoint::name);
     let met = names.find_map(key_at).or_else(|| {
@@ -200,7 +202,7 @@ impl BlockingConnection {
         access: &Access,
         timeout: Duration,
     ) -> Result<Self, Closed> {
-        dial_pinned((&host.address, host.key), own, access, timeout).map(Self::of)
+        dial_pinned(&host.address, host.key, own, access, timeout).map(Self::of)
     }
 
     fn of((stream, met): (Stream, Established)) -> Self {

@@ -362,8 +362,7 @@ mod on_this_host {
 
     fn connect_locally(listening: &Listening) -> Result<(UnixStream, FrameDecoder), Closed> {
         let stream = connect_local(listening.address()).unwrap();
-        let own = (&client(), &Access::default());
-        let met = introduce(&stream, Origin::Dialed, own, "b")?;
+        let met = introduce(&stream, Origin::Dialed, &client(), &Access::default(), "b")?;
         assert_eq!(met.peer.identity, identity(7, "b"));
         Ok((stream, met.decoder))
     }

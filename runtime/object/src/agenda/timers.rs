@@ -55,7 +55,7 @@ pub fn after<C>(
     cx: &mut Context,
 ) -> Outcome<Timer> {
     let call = encode(this.first(), signature, &arguments, cx)?;
-    set((delay.0.max(0), 0), signature, call, cx)
+    set(delay.0.max(0), 0, signature, call, cx)
 }
 
 /// `every (period) method (arguments)`
@@ -75,7 +75,7 @@ pub fn every<C>(
         return Err(Raised::predefined(Predefined::PreconditionFailed, why));
     }
     let call = encode(this.first(), signature, &arguments, cx)?;
-    set((period.0, period.0), signature, call, cx)
+    set(period.0, period.0, signature, call, cx)
 }
 
 /// `cancel (timer)`
@@ -121,7 +121,8 @@ fn encode(
 
 #[track_caller]
 fn set(
-    (delay, period): (i64, i64),
+    delay: i64,
+    period: i64,
     signature: &str,
     call: Vec<u8>,
     cx: &mut Context,

@@ -105,10 +105,10 @@ pub(super) fn serve(
             let found = map.answer(&Query::Find(name()?), now);
             return Ok((Vec::new(), answer(&matches!(found, Reply::Number(_)), cx)?));
         }
-        NAMES => return Ok((Vec::new(), names(map, ("", i32::MAX), cx)?)),
+        NAMES => return Ok((Vec::new(), names(map, "", i32::MAX, cx)?)),
         NAMES_AFTER => {
             let (after, count): (Text, i32) = call.arguments(cx)?;
-            return Ok((Vec::new(), names(map, (&after, count), cx)?));
+            return Ok((Vec::new(), names(map, &after, count, cx)?));
         }
         _ => return Err(call.unknown()),
     };
@@ -121,7 +121,7 @@ pub(super) fn serve(
     Ok((updates, answer))
 }
 
-fn names(map: &Map, (after, count): (&str, i32), cx: &Context) -> Outcome<Answer> {
+fn names(map: &Map, after: &str, count: i32, cx: &Context) -> Outcome<Answer> {
     let Ok(count) = usize::try_from(count) else {
         let why = format!("the count {count} is negative");
         return Err(Raised::predefined(Predefined::PreconditionFailed, why));

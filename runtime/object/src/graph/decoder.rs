@@ -129,12 +129,11 @@ impl<'h> Decoder<'h> {
 
     /// Decodes a reference to objects of class `T` or of derived classes.
     pub(crate) fn reference_to<T: Class>(&mut self) -> Result<Ref<T>, Damaged> {
-        let class = (TypeId::of::<T>(), const { T::INFO.table });
-        self.checked_reference(class)
+        self.checked_reference(TypeId::of::<T>(), const { T::INFO.table })
             .map(|reference| Ref::of(reference.target))
     }
 
-    fn checked_reference(&mut self, (class, table): (TypeId, u16)) -> Result<Ref<()>, Damaged> {
+    fn checked_reference(&mut self, class: TypeId, table: u16) -> Result<Ref<()>, Damaged> {
         let reference = self.reference(table)?;
         for item in reference.items() {
             match item {

@@ -71,7 +71,7 @@ pub(crate) enum NoDelta {
     Other(String),
 }
 
-fn start_edit(edits: &mut Encoder, (id, class): (u64, u32), field: u32) {
+fn start_edit(edits: &mut Encoder, id: u64, class: u32, field: u32) {
     edits.out().u8(EDIT);
     edits.out().varint(id);
     edits.class(class);
@@ -155,7 +155,7 @@ impl Heap {
                 // The delta can no longer be sent, and an endless loop would use up all memory.
                 limits::end(Exceeded::Changes(MESSAGE_BYTES_MAX));
             }
-            start_edit(&mut recording.edits, (handle.id, class), field);
+            start_edit(&mut recording.edits, handle.id, class, field);
             write(object, &mut recording.edits);
         }
     }
@@ -177,7 +177,7 @@ impl Heap {
             let mut olds = olds.iter().zip(0..);
             object.all(&mut |attribute| {
                 if let Some((old, field)) = olds.next() {
-                    let header = |edits: &mut Encoder| start_edit(edits, (handle.id, class), field);
+                    let header = |edits: &mut Encoder| start_edit(edits, handle.id, class, field);
                     attribute.encode_change(*old, &header, edits);
                 }
             });
@@ -287,7 +287,7 @@ impl Heap {
         let is_cut = !self.logs_writes;
         let delta = edits.finish(&|handle| self.object(handle), &self.classes);
         match delta
-            .map_err(NoDelta::Other)
+            .map_err(|why| NoDelta::Other(why.into()))
             .and_then(|delta| check_delta_size(delta, is_cut))
         {
             Ok(delta) => {

@@ -39,7 +39,7 @@ impl Heap {
                     let definition = decoder.edited_class(id)?;
                     let field = decoder.reader().varint()?;
                     let field = usize::try_from(field).unwrap_or(usize::MAX);
-                    perform_edit(&mut decoder, id, (definition.as_deref(), field))?;
+                    perform_edit(&mut decoder, id, definition.as_deref(), field)?;
                 }
                 CLASS => decoder.changed_class()?,
                 ROOT => {
@@ -168,7 +168,8 @@ fn missing_object() -> Damaged {
 fn perform_edit(
     decoder: &mut Decoder<'_>,
     id: u64,
-    (class, field): (Option<&Definition>, usize),
+    class: Option<&Definition>,
+    field: usize,
 ) -> Result<(), Damaged> {
     if let Some(ty) = class.and_then(|class| class.foreign()?.get(field)) {
         return skip_value(ty, true, decoder);

@@ -91,7 +91,9 @@ impl Executions {
     /// has none, follows from the number of earlier `ticks`.
     pub(crate) fn start<'a>(
         call: &'a [u8],
-        (server, class, ticks): (ServerId, &'static str, u64),
+        server: ServerId,
+        class: &'static str,
+        ticks: u64,
         cx: &Context,
     ) -> (&'a [u8], Option<Running>) {
         let Some(observer) = world::observer() else {

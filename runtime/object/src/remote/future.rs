@@ -43,7 +43,7 @@ pub fn invoke<C, A: Arguments, T: Value, S: AnyStore + ?Sized>(
     let class = cx.heap().class_at(server.class);
     let mut encoded = encode_call(class, number, &arguments, cx)?;
     let target = Target::Invoke(server.id);
-    let call = observe::send(target, (class, number), (&arguments, &mut encoded), cx);
+    let call = observe::send(target, class, number, &arguments, &mut encoded, cx);
     let waits = class.is_some_and(|class| class.waiting.contains(&number));
     let ticket = cx.connector()?.with(|client| {
         let ticket = client.invoke(server.id, number, &encoded)?;

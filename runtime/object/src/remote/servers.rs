@@ -73,9 +73,15 @@ pub fn start_server<T: Class, A: Arguments>(
 ) -> Outcome<Ref<T>> {
     let class = Some(&T::INFO);
     let mut encoded = encode_call(class, constructor, &arguments, cx)?;
-    let arguments = (&arguments, &mut encoded);
-    let call = observe::send(Target::Creation, (class, constructor), arguments, cx);
-    let created = start_encoded((constructor, &encoded), options, Client::create, cx);
+    let call = observe::send(
+        Target::Creation,
+        class,
+        constructor,
+        &arguments,
+        &mut encoded,
+        cx,
+    );
+    let created = start_encoded(constructor, &encoded, options, Client::create, cx);
     observe::created(call, created.as_ref().err(), cx);
     created
 }
@@ -86,18 +92,20 @@ pub(crate) type Create = fn(&mut Client, &ServerSpec) -> Result<Vec<ServerId>, C
 /// Like `start_server`, with arguments that are already encoded.
 #[track_caller]
 pub fn start_encoded<T: Class>(
-    constructor: (u64, &[u8]),
+    constructor: u64,
+    arguments: &[u8],
     options: ServerOptions,
     create: Create,
     cx: &mut Context,
 ) -> Outcome<Ref<T>> {
-    Ok(start_class(&T::INFO, constructor, options, create, cx)?.retyped())
+    Ok(start_class(&T::INFO, constructor, arguments, options, create, cx)?.retyped())
 }
 
 #[track_caller]
 fn start_class(
     info: &ClassInfo,
-    (constructor, arguments): (u64, &[u8]),
+    constructor: u64,
+    arguments: &[u8],
     options: ServerOptions,
     create: Create,
     cx: &mut Context,

@@ -113,7 +113,7 @@ impl Replica {
         if !self.keeps_second_copy() {
             return frozen;
         }
-        let mut copy = Replica::new((self.class, self.code), self.cells, self.new_dispatch);
+        let mut copy = Replica::new(self.class, self.code, self.cells, self.new_dispatch);
         Box::new(move || {
             let (class, snapshot) = (copy.class.name, frozen());
             assert_readable(class, "snapshot", copy.restore(&snapshot));

@@ -90,7 +90,7 @@ impl Blob {
         let (id, offset) = (self.id()?, unsigned("offset", offset)?);
         let count = usize::try_from(unsigned("count", count)?).unwrap_or(usize::MAX);
         with_blobs(cx, |client| {
-            client.read_blob(id, (offset, count), &REED_SOLOMON)
+            client.read_blob(id, offset, count, &REED_SOLOMON)
         })
         .map(Bytes::from)
     }

@@ -83,7 +83,8 @@ pub(super) fn write_several<T: Value>(
 
 /// Appends the edit of one element after `header`, unless the element is unchanged.
 pub(super) fn write_within<T: Value>(
-    (old, new): (&T, &T),
+    old: &T,
+    new: &T,
     out: &mut Encoder,
     header: impl FnOnce(&mut Encoder),
 ) {

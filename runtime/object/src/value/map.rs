@@ -189,7 +189,7 @@ impl<K: Key, V: Value> Map<K, V> {
                     write_key(tag::REMOVE, key, out);
                 }
                 Difference::Kept(old, new) if V::HAS_PARTS => {
-                    edit::write_within((old, new), out, |out| write_key(tag::WITHIN, key, out));
+                    edit::write_within(old, new, out, |out| write_key(tag::WITHIN, key, out));
                 }
                 Difference::Kept(old, new) if new.is_identical(old) => {}
                 Difference::Added(new) | Difference::Kept(_, new) => {

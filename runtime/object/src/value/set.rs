@@ -190,7 +190,8 @@ impl<T: Key> Bag<T> {
 /// Appends the edits that turn the `old` elements into the `new` ones, each of which occurs `count`
 /// times. Returns false if edits cannot do that, or if nothing remains.
 fn write_differences<T: Key, C: Value>(
-    (old, new): (&Map<T, C>, &Map<T, C>),
+    old: &Map<T, C>,
+    new: &Map<T, C>,
     count: fn(&C) -> u32,
     out: &mut Encoder,
 ) -> bool {
@@ -341,10 +342,9 @@ macro_rules! collection_of_elements {
             }
 
             fn write_edit(&self, old: &Self, out: &mut Encoder) -> bool {
-                let versions = (&old.$field, &self.$field);
                 !self.$field.entries.is(&old.$field.entries)
                     && edit::write_several(self, out, |out| {
-                        write_differences(versions, $count, out)
+                        write_differences(&old.$field, &self.$field, $count, out)
                     })
             }
 

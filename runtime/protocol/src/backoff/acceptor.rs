@@ -78,7 +78,8 @@ impl Acceptor {
     pub fn answer(
         &mut self,
         question: Question,
-        (first, time): (&State, Time),
+        first: &State,
+        time: Time,
         pending: impl FnOnce() -> Vec<Request>,
     ) -> Answer {
         let answer = match question {

@@ -86,7 +86,7 @@ impl World {
 
     fn answer(&mut self, replica: usize, question: Question) -> Answer {
         let acceptor = &mut self.acceptors[replica];
-        let answer = acceptor.answer(question, (&first(), Time::ZERO), Vec::new);
+        let answer = acceptor.answer(question, &first(), Time::ZERO, Vec::new);
         if self.random.one_in(20) {
             *acceptor = Acceptor::from_bytes(&acceptor.to_bytes()).unwrap();
         }
@@ -209,8 +209,7 @@ fn only_calls_that_two_replicas_report_are_executed_and_in_order() {
     let (mut proposer, mut last) = (Proposer::new(1), Step::Wait);
     let question = proposer.begin(0, SIZES);
     for (id, pending) in (0..).zip(reports) {
-        let answer =
-            Acceptor::default().answer(question.clone(), (&first(), Time::ZERO), || pending);
+        let answer = Acceptor::default().answer(question.clone(), &first(), Time::ZERO, || pending);
         last = proposer.count(ReplicaId(id), answer, SIZES);
     }
     assert_eq!(last, Step::Execute(first(), vec![a1, a2], Time::ZERO));
@@ -265,6 +264,6 @@ fn sealed_replica_accepts_nothing_even_after_a_restart() {
     let mut restarted = Acceptor::from_bytes(&acceptor.to_bytes()).unwrap();
     assert!(restarted.is_after(&Acceptor::first(3)));
     let question = Question::Commit(3, Rank::default(), extended(&first(), &[1]));
-    let answer = restarted.answer(question, (&first(), Time::ZERO), Vec::new);
+    let answer = restarted.answer(question, &first(), Time::ZERO, Vec::new);
     assert_eq!((answer, restarted.committed()), (Answer::Unavailable, None));
 }

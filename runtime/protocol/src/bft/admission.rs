@@ -58,7 +58,8 @@ impl Bft {
     pub(super) fn handle_request(
         &mut self,
         request: Request,
-        (endorsement, is_direct): (Endorsement, bool),
+        endorsement: Endorsement,
+        is_direct: bool,
         out: &mut Vec<Output>,
     ) {
         let id = request.id;

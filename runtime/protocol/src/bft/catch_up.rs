@@ -115,7 +115,8 @@ impl Bft {
     pub(super) fn send_entries(
         &self,
         to: ReplicaId,
-        (mut position, after): (Position, LogIndex),
+        mut position: Position,
+        after: LogIndex,
         out: &mut Vec<Output>,
     ) {
         let (mut entries, mut bytes) = (Vec::new(), 0);
@@ -236,7 +237,8 @@ impl Bft {
     pub(super) fn send_piece(
         &mut self,
         to: ReplicaId,
-        (index, number): (LogIndex, u64),
+        index: LogIndex,
+        number: u64,
         out: &mut Vec<Output>,
     ) {
         let mut kept = self
@@ -315,7 +317,7 @@ impl Bft {
                 && self.is_useful(snapshot.log_index())
                 && snapshot.executed.configuration.epoch >= self.voting.epoch
             {
-                self.install(snapshot, (body, checkpoint), out);
+                self.install(snapshot, body, checkpoint, out);
             }
         }
     }
@@ -323,7 +325,8 @@ impl Bft {
     fn install(
         &mut self,
         snapshot: Snapshot,
-        (body, mut checkpoint): (Encoded, Checkpoint),
+        body: Encoded,
+        mut checkpoint: Checkpoint,
         out: &mut Vec<Output>,
     ) {
         let (me, log_index) = (self.config.me, snapshot.log_index());

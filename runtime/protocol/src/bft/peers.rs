@@ -139,7 +139,8 @@ impl Bft {
     pub(super) fn handle_progress(
         &mut self,
         from: ReplicaId,
-        (epoch, progress): (u64, Progress),
+        epoch: u64,
+        progress: Progress,
         out: &mut Vec<Output>,
     ) {
         let peer = self.peers.entry(from).or_default();

@@ -113,7 +113,7 @@ impl Bft {
         let (time, rounds) = (self.clock(), &mut self.rounds);
         let pending = || rounds.pending.values().map(|(it, _)| it.clone()).collect();
         let response = match question.zip(rounds.first.as_ref()).filter(|_| is_open) {
-            Some((question, first)) => rounds.acceptor.answer(question, (first, time), pending),
+            Some((question, first)) => rounds.acceptor.answer(question, first, time, pending),
             None => Answer::Unavailable,
         };
         if matches!(response, Answer::Got { .. } | Answer::Accepted) {

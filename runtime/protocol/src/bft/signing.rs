@@ -101,7 +101,7 @@ impl Notary {
             Subject::Checkpoint(summary) => tagged!(to, 3, &summary),
             Subject::Report(term, holdings) => tagged!(to, 4, &term, &holdings),
             Subject::Request(id, acknowledged, call) => {
-                return request_text((self.cluster, self.server), id, acknowledged, call.0);
+                return request_text(self.cluster, self.server, id, acknowledged, call.0);
             }
         }
         text.into_bytes()

@@ -156,13 +156,14 @@ impl Bft {
             signature: self.sign(Report::subject(term, holdings)),
         };
         self.broadcast(Payload::Holdings(term, report, states.clone()), out);
-        self.handle_holdings(self.config.me, (term, report), states);
+        self.handle_holdings(self.config.me, term, report, states);
     }
 
     pub(super) fn handle_holdings(
         &mut self,
         from: ReplicaId,
-        (term, report): (u64, Report),
+        term: u64,
+        report: Report,
         mut states: Vec<State>,
     ) {
         let current = self.executor.executed.term;

@@ -216,7 +216,7 @@ impl Bft {
         self.round.report = Some(report.clone());
         match report {
             Payload::ViewChange(view, high, signature) if self.leads() => {
-                self.handle_report(self.config.me, view, (high, signature));
+                self.handle_report(self.config.me, view, high, signature);
             }
             report => self.send([self.leader_of(view)], report, out),
         }
@@ -226,7 +226,8 @@ impl Bft {
         &mut self,
         from: ReplicaId,
         view: View,
-        (high, signature): (Option<Certificate>, Signature),
+        high: Option<Certificate>,
+        signature: Signature,
     ) {
         let known = self.peers.get(&from).and_then(|peer| peer.report.as_ref());
         let is_new = view >= self.voting.view && known.is_none_or(|known| known.0 != view);

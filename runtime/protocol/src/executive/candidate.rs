@@ -192,7 +192,7 @@ impl Executive {
             self.ask_for_committed(replica_id, out);
             return;
         }
-        let begun = (candidate.ballot, candidate.promised);
+        let (ballot, promised) = (candidate.ballot, candidate.promised);
         let first = self.log.next();
         let votes: Vec<&Vote> = candidate
             .infos
@@ -207,7 +207,7 @@ impl Executive {
         if let Some(change) = history.iter().position(changes) {
             history.truncate(change + 1);
         }
-        self.lead(begun, history, out);
+        self.lead(ballot, promised, history, out);
     }
 
     /// Selects, from the votes of a quorum, the uncommitted commands that this replica must propose

@@ -135,7 +135,8 @@ impl Executive {
     /// leader state and proposes them again. Queued requests start executing at the same time.
     pub(super) fn lead(
         &mut self,
-        (ballot, promised): (Ballot, ReplicaSet),
+        ballot: Ballot,
+        promised: ReplicaSet,
         history: Vec<Arc<Command>>,
         out: &mut Vec<Output>,
     ) {

@@ -190,7 +190,7 @@ impl Executive {
     /// Sends the committed commands from `first` on, or a snapshot if they have been compacted.
     pub(super) fn send_committed(&mut self, to: ReplicaId, first: LogIndex, out: &mut Vec<Output>) {
         if first <= self.log.base() {
-            self.send_snapshot(to, (LogIndex::default(), 0, 0), out);
+            self.send_snapshot(to, LogIndex::default(), 0, 0, out);
             return;
         }
         let commands = self.log.from(first, CATCH_UP_BYTES);

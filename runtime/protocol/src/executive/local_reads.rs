@@ -94,7 +94,7 @@ impl Executive {
             return self.handle_read(request, Freshness::Local, out);
         }
         let (reads, bytes) = (&self.local_reads, request.call.len());
-        if let Some(why) = self.refusal_of_read(bytes, (reads.len(), reads.bytes)) {
+        if let Some(why) = self.refusal_of_read(bytes, reads.len(), reads.bytes) {
             let id = request.id;
             return out.push(Output::Refused { id, why });
         }

@@ -123,7 +123,7 @@ impl Log {
 
     /// Drops commands up to `log_index` from memory, but keeps the last ones that are within both a
     /// number and a size. It stops early to keep the step short, and returns whether it has finished.
-    pub fn compact(&mut self, log_index: LogIndex, (keep, keep_bytes): (usize, usize)) -> bool {
+    pub fn compact(&mut self, log_index: LogIndex, keep: usize, keep_bytes: usize) -> bool {
         let floor = self.bytes.saturating_sub(COMPACTED_BYTES_MAX);
         while (self.commands.len() > keep || self.bytes > keep_bytes) && self.drop_first(log_index)
         {
@@ -201,7 +201,7 @@ mod tests {
         assert_eq!(numbers(&log, 2, 1), [2]);
         assert_eq!(numbers(&log, 2, size), [2]);
         assert_eq!(numbers(&log, 2, size + 1), [2, 3]);
-        log.compact(LogIndex(3), (0, 0));
+        log.compact(LogIndex(3), 0, 0);
         assert_eq!(log.base(), LogIndex(3));
         assert_eq!(numbers(&log, 3, usize::MAX), [] as [u64; 0]);
         assert_eq!(numbers(&log, 4, usize::MAX), [4, 5]);
@@ -214,7 +214,7 @@ mod tests {
     fn compact_keeps_requested_number_of_commands() {
         for (log_index, keep, base) in [(5, 2, 3), (5, 5, 0), (5, 9, 0), (2, 0, 2), (2, 4, 1)] {
             let mut log = log();
-            assert!(log.compact(LogIndex(log_index), (keep, usize::MAX)));
+            assert!(log.compact(LogIndex(log_index), keep, usize::MAX));
             assert_eq!(
                 log.base(),
                 LogIndex(base),
@@ -231,7 +231,7 @@ mod tests {
             log.push(command(log.next().0));
         }
         let last = log.last().log_index;
-        let steps = (1..).find(|_| log.compact(last, (usize::MAX, 0)));
+        let steps = (1..).find(|_| log.compact(last, usize::MAX, 0));
         assert!(steps >= Some(3), "{steps:?}");
         assert_eq!((log.base(), log.bytes()), (last, 0));
     }

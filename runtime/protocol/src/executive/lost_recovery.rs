@@ -89,7 +89,8 @@ impl Executive {
     pub(super) fn handle_report(
         &mut self,
         from: ReplicaId,
-        (nonce, state): (u64, PeerState),
+        nonce: u64,
+        state: PeerState,
         out: &mut Vec<Output>,
     ) {
         if let Some(recovery) = self.lost_recovery.as_mut().filter(|it| it.nonce == nonce) {

@@ -166,10 +166,10 @@ impl Executive {
                 sum,
             } => {
                 self.renew_snapshot(log_index, out);
-                self.send_snapshot(from, (log_index, offset, sum), out);
+                self.send_snapshot(from, log_index, offset, sum, out);
             }
             Message::LostRecovery { nonce } => self.handle_report_request(from, nonce),
-            Message::Report { nonce, state } => self.handle_report(from, (nonce, state), out),
+            Message::Report { nonce, state } => self.handle_report(from, nonce, state, out),
             Message::NextBallot { .. }
             | Message::BallotInfo { .. }
             | Message::MyNextBallot { .. }

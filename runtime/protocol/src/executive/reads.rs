@@ -158,7 +158,7 @@ impl Executive {
         let hint = self.leader_hint();
         let refusal = match &self.role {
             RoleState::Leading(leader) => {
-                self.refusal_of_read(call.len(), (leader.reads.len(), leader.reads.bytes()))
+                self.refusal_of_read(call.len(), leader.reads.len(), leader.reads.bytes())
             }
             RoleState::Following | RoleState::Trying(_) => Some(Refusal::Redirect { hint }),
         };
@@ -181,7 +181,8 @@ impl Executive {
     pub(super) fn refusal_of_read(
         &self,
         bytes: usize,
-        (waiting, waiting_bytes): (usize, usize),
+        waiting: usize,
+        waiting_bytes: usize,
     ) -> Option<Refusal> {
         let limits = &self.config.settings;
         if bytes > limits.command_bytes_max {

@@ -7,7 +7,6 @@ use cmsl_base::wire_enum;
 use std::sync::Arc;
 
 use super::command::{Ballot, Command, CommandId, Vote};
-use cmsl_base::wire::Wire;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Record {

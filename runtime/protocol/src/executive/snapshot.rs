@@ -289,8 +289,10 @@ impl Executive {
     pub(super) fn continue_compaction(&mut self) {
         if self.snapshots.is_compacting {
             let (log_index, settings) = (self.snapshots.offered.log_index(), &self.config.settings);
-            let keep = (settings.log_keep, settings.log_keep_bytes);
-            self.snapshots.is_compacting = !self.log.compact(log_index, keep);
+            self.snapshots.is_compacting =
+                !self
+                    .log
+                    .compact(log_index, settings.log_keep, settings.log_keep_bytes);
         }
     }
 

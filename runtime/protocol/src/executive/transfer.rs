@@ -40,7 +40,9 @@ impl Executive {
     pub(super) fn send_snapshot(
         &mut self,
         to: ReplicaId,
-        (log_index, offset, sum): (LogIndex, u64, u32),
+        log_index: LogIndex,
+        offset: u64,
+        sum: u32,
         out: &mut Vec<Output>,
     ) {
         if self.repair.is_some() {
@@ -51,7 +53,7 @@ impl Executive {
             &mut self.snapshots.offered,
             self.config.settings.piece_bytes,
         );
-        let Some(piece) = offered.piece((log_index, offset, sum), max, self.now) else {
+        let Some(piece) = offered.piece(log_index, offset, sum, max, self.now) else {
             return;
         };
         let message = Message::Snapshot {

@@ -29,9 +29,9 @@ wire_struct!(Endorsement, 96, { key, signature });
 impl Endorsement {
     /// Signs a request to a server of a cluster.
     #[must_use]
-    pub fn new(signer: &Signer, (cluster, server): (u128, ServerId), request: &Request) -> Self {
+    pub fn new(signer: &Signer, cluster: u128, server: ServerId, request: &Request) -> Self {
         let call = blake3::hash(&request.call).into();
-        let text = request_text((cluster, server), request.id, request.acknowledged, call);
+        let text = request_text(cluster, server, request.id, request.acknowledged, call);
         Self {
             key: signer.key(),
             signature: signer.sign(&text),
@@ -41,7 +41,8 @@ impl Endorsement {
 
 /// Returns the text that the sender of a request signs. `call` is the hash of the call.
 pub(crate) fn request_text(
-    (cluster, server): (u128, ServerId),
+    cluster: u128,
+    server: ServerId,
     id: RequestId,
     acknowledged: u64,
     call: [u8; 32],

@@ -175,7 +175,7 @@ impl Logical {
             let batches = take_batches(self.store.after(after), self.config.settings.piece_bytes);
             self.send([from], &Message::Commands(after, batches), out);
         } else {
-            self.send_snapshot(from, (after.next(), 0, 0), out);
+            self.send_snapshot(from, after.next(), 0, 0, out);
         }
     }
 
@@ -185,17 +185,23 @@ impl Logical {
     pub(super) fn send_snapshot(
         &mut self,
         to: ReplicaId,
-        has: (LogIndex, u64, u32),
+        log_index: LogIndex,
+        offset: u64,
+        sum: u32,
         out: &mut Vec<Output>,
     ) {
-        let piece = self
-            .offered
-            .piece(has, self.config.settings.piece_bytes, self.now);
-        match piece.filter(|piece| piece.log_index >= has.0) {
+        let piece = self.offered.piece(
+            log_index,
+            offset,
+            sum,
+            self.config.settings.piece_bytes,
+            self.now,
+        );
+        match piece.filter(|piece| piece.log_index >= log_index) {
             Some(piece) => self.send([to], &Message::Snapshot(piece), out),
             None => {
                 self.executor.wants_snapshot |=
-                    self.executor.taking.is_none() && self.executor.log_index() >= has.0
+                    self.executor.taking.is_none() && self.executor.log_index() >= log_index
             }
         }
     }

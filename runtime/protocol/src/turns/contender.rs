@@ -168,7 +168,7 @@ impl Contender {
 
     /// Counts an answer, and returns whether the client has won. `now` must not be earlier than the
     /// arrival.
-    pub fn count(&mut self, (from, number): (ReplicaId, u64), verdict: Verdict, now: Time) -> bool {
+    pub fn count(&mut self, from: ReplicaId, number: u64, verdict: Verdict, now: Time) -> bool {
         if number != self.number || !self.rule.admits(from, &verdict.group) {
             return false;
         }

@@ -61,7 +61,7 @@ fn wins(replicas: u16, liars: usize, slowest: Duration, seed: u64) -> Vec<Time> 
                     sent.push(Event::Answer(client, number, to, verdict));
                 }
                 Event::Answer(client, number, from, verdict) => {
-                    if clients[client].count((ReplicaId(from), number), verdict, now) {
+                    if clients[client].count(ReplicaId(from), number, verdict, now) {
                         wins.push(now);
                         clients[client].begin(now);
                     }
@@ -125,7 +125,7 @@ fn late_answers_do_not_count_and_the_error_names_the_delay() {
         let (number, attempt) = client.tick(now)?;
         let verdict = gate(1, true, now).answer(attempt, now).unwrap();
         now = now + TIMING.delay * 2 + MILLISECOND;
-        assert!(!client.count((ReplicaId(0), number), verdict, now));
+        assert!(!client.count(ReplicaId(0), number, verdict, now));
         client.failure(Duration::from_secs(1), now)
     });
     assert!(

@@ -29,12 +29,12 @@ impl SimulatedHost {
                 server,
                 message,
                 offer,
-            } => self.send_to_group(&[to], server, (&message, offer), inner),
+            } => self.send_to_group(&[to], server, &message, offer, inner),
             Effect::Multicast {
                 to,
                 server,
                 packets,
-            } => self.send_to_group(&to, server, (&packets.concat(), None), inner),
+            } => self.send_to_group(&to, server, &packets.concat(), None, inner),
             Effect::Heartbeat(message) => {
                 for to in self.peers.keys().copied().collect::<Vec<_>>() {
                     self.send(to, message.clone(), inner);
@@ -61,7 +61,7 @@ impl SimulatedHost {
                 records,
             } => {
                 let (took, records) = (self.write_time(inner), Content::Records(records));
-                self.write(server, (Some(write_sequence), records), took, inner);
+                self.write(server, Some(write_sequence), records, took, inner);
             }
             Effect::SaveSnapshot {
                 server,
@@ -77,7 +77,8 @@ impl SimulatedHost {
                 let took = self.write_time(inner) * 4;
                 self.write(
                     server,
-                    (write_sequence, Content::Snapshot(snapshot)),
+                    write_sequence,
+                    Content::Snapshot(snapshot),
                     took,
                     inner,
                 );
@@ -151,7 +152,8 @@ impl SimulatedHost {
     fn write(
         &mut self,
         server: ServerId,
-        (write_sequence, content): (Option<WriteSequence>, Content),
+        write_sequence: Option<WriteSequence>,
+        content: Content,
         took: Duration,
         inner: &mut Inner,
     ) {
@@ -186,7 +188,8 @@ impl SimulatedHost {
         &mut self,
         to: &[HostId],
         server: ServerId,
-        (message, offer): (&[u8], Option<Offer>),
+        message: &[u8],
+        offer: Option<Offer>,
         inner: &mut Inner,
     ) {
         let Some(core) = &self.core else { return };

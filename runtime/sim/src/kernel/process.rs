@@ -44,7 +44,7 @@ impl SimulatedHost {
         let mut inner = shared.inner();
         let (now, join_state) = (inner.now, self.folder.join_state());
         let random = inner.random.bits();
-        let standard = host_options(self.program, &options, join_state, (random.into(), random));
+        let standard = host_options(self.program, &options, join_state, random.into(), random);
         let core = HostOptions {
             programs: self.folder.programs.clone(),
             starter: Arc::clone(&inner.starter),
@@ -130,7 +130,7 @@ impl SimulatedHost {
         let place = shared.inner().place(machine);
         let started = shared.start(place, move || {
             let why = loop {
-                match announce_once(&options.peers, &options, (0, began)) {
+                match announce_once(&options.peers, &options, 0, began) {
                     Announced::Accepted => return,
                     Announced::Rejected(why) | Announced::Removed(why) => break why,
                     Announced::Failed(why) => {
@@ -193,7 +193,7 @@ impl SimulatedHost {
         // The operating system closes the connections, and the clients notice after a network
         // delay.
         for (client, (ends, link)) in std::mem::take(&mut self.clients) {
-            self.say(inner, (client, ends, link), LinkEvent::Down);
+            self.say(inner, client, ends, link, LinkEvent::Down);
         }
         inner
             .ends

@@ -86,9 +86,15 @@ impl SimulatedHost {
         else {
             return;
         };
-        let twin = (self.machine, self.is_second_twin());
         let message = match inner.configuration().cloned() {
-            Some(signed) => inner.liars.send(twin, (to, message), &signed, inner.now),
+            Some(signed) => inner.liars.send(
+                self.machine,
+                self.is_second_twin(),
+                to,
+                message,
+                &signed,
+                inner.now,
+            ),
             None => Some(message),
         };
         let Some(message) = message else { return };
@@ -125,14 +131,16 @@ impl SimulatedHost {
         let what = ToClient::from_bytes(&message.to_bytes())
             .map(LinkEvent::Message)
             .unwrap_or(LinkEvent::Down);
-        self.say(inner, (to, ends, link), what);
+        self.say(inner, to, ends, link, what);
     }
 
     /// Sends an event to a client over its connection.
     pub(super) fn say(
         &self,
         inner: &mut Inner,
-        (client, ends, link): (ClientId, u64, LinkId),
+        client: ClientId,
+        ends: u64,
+        link: LinkId,
         what: LinkEvent,
     ) {
         let Some(to) = inner.ends.get(&ends).map(|ends| end(ends.place)) else {

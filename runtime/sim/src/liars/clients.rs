@@ -56,7 +56,8 @@ impl Liars {
         &mut self,
         machine: HostId,
         message: &ToKernel,
-        (cluster, now): (u128, Time),
+        cluster: u128,
+        now: Time,
     ) -> Option<ToKernel> {
         let (_, signer) = self.hosts.get(&machine)?.clone();
         let ToKernel::Signed {
@@ -93,7 +94,7 @@ impl Liars {
             request: ServerRequest { id, ..*request },
             acknowledged,
             call,
-            endorsement: Endorsement::new(&signer, (cluster, request.server), &signed),
+            endorsement: Endorsement::new(&signer, cluster, request.server, &signed),
         })
     }
 }

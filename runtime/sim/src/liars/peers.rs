@@ -35,8 +35,10 @@ impl Liars {
     /// Returns what the machine `to` receives when a twin on `machine` sends it a message.
     pub(crate) fn send(
         &mut self,
-        (machine, is_second): (HostId, bool),
-        (to, message): (HostId, Vec<u8>),
+        machine: HostId,
+        is_second: bool,
+        to: HostId,
+        message: Vec<u8>,
         signed: &SignedConfiguration,
         now: Time,
     ) -> Option<Vec<u8>> {
@@ -116,8 +118,9 @@ impl Forger<'_> {
                     acknowledged: 0,
                     call: Call::encode(&[], &[&deletion]).into(),
                 };
-                let place = (self.configuration.cluster, ServerId::DIRECTORY);
-                let endorsement = Endorsement::new(self.signer, place, &request);
+                let cluster = self.configuration.cluster;
+                let endorsement =
+                    Endorsement::new(self.signer, cluster, ServerId::DIRECTORY, &request);
                 return ToPeer::Directory((request, endorsement).to_bytes());
             }
             4 => return ToPeer::Configuration(self.next_configuration().signed(self.signer)),

@@ -75,7 +75,8 @@ impl Simulation {
     /// should get it too.
     pub(crate) fn deliver_to_twin(
         &mut self,
-        (machine, incarnation): (HostId, u64),
+        machine: HostId,
+        incarnation: u64,
         what: ForKernel,
     ) -> Option<ForKernel> {
         let shared = Arc::clone(&self.shared);

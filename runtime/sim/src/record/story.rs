@@ -143,12 +143,13 @@ impl Story {
     /// Records an observation of the thread `actor`, which runs on `host` unless it is `main`.
     pub(crate) fn observe(
         &mut self,
-        (actor, host): (Actor, Option<HostId>),
+        actor: Actor,
+        host: Option<HostId>,
         observation: Observation,
         now: Time,
     ) {
         match observation {
-            Observation::Started { call, server } => self.start((actor, host), (call, server), now),
+            Observation::Started { call, server } => self.start(actor, host, call, server, now),
             Observation::Finished(finished) => self.finish(actor, finished, now),
             Observation::Committed(id) => {
                 if let Some(executions) = self.calls.get_mut(&(id.call, id.server)) {
@@ -212,8 +213,10 @@ impl Story {
 
     fn start(
         &mut self,
-        (actor, host): (Actor, Option<HostId>),
-        (call, server): (CallId, ServerId),
+        actor: Actor,
+        host: Option<HostId>,
+        call: CallId,
+        server: ServerId,
         now: Time,
     ) {
         self.busy_host = host;

@@ -219,7 +219,7 @@ mod tests {
     use std::time::Duration;
 
     /// Makes a line from `CALLER METHOD`. Every method except `read` changes the one server.
-    fn call((second, text): (u64, &str)) -> Line {
+    fn call(second: u64, text: &str) -> Line {
         let (caller, method) = text.split_once(' ').unwrap();
         let at = BEGIN + Duration::from_secs(second);
         Line {
@@ -240,7 +240,7 @@ mod tests {
         let calls = [
             "a read", "a write", "a read", "b read", "b write", "a write", "b write",
         ];
-        let mut lines: Vec<Line> = (0..).zip(calls).map(call).collect();
+        let mut lines: Vec<Line> = (0..).zip(calls).map(|(at, text)| call(at, text)).collect();
         mark_interleavings(&mut lines);
         let marked = lines.iter().filter(|line| line.rank == Rank::Suspect);
         let marked: Vec<&str> = marked.map(|line| line.text.as_str()).collect();
@@ -253,7 +253,7 @@ mod tests {
     #[test]
     fn polling_is_merged_until_the_server_changes() {
         let calls = ["a read", "a read", "a read", "b write", "a read"];
-        let lines: Vec<Line> = (0..).zip(calls).map(call).collect();
+        let lines: Vec<Line> = (0..).zip(calls).map(|(at, text)| call(at, text)).collect();
         let expected = [
             "   0.000 s  a read (3 times, until 2.000 s)",
             "   3.000 s  b write",
@@ -266,7 +266,7 @@ mod tests {
     fn reads_around_a_write_to_another_server_are_not_merged() {
         let mut lines: Vec<Line> = (0..)
             .zip(["a read", "a write", "a read"])
-            .map(call)
+            .map(|(at, text)| call(at, text))
             .collect();
         lines[1].access.as_mut().unwrap().server = ServerId(2);
         assert_eq!(abridge(&lines).len(), 3);
@@ -274,7 +274,10 @@ mod tests {
 
     #[test]
     fn calls_whose_methods_have_lines_are_not_merged() {
-        let mut lines: Vec<Line> = (0..).zip(["a read"; 2]).map(call).collect();
+        let mut lines: Vec<Line> = (0..)
+            .zip(["a read"; 2])
+            .map(|(at, text)| call(at, text))
+            .collect();
         for line in &mut lines {
             line.access.as_mut().unwrap().has_steps = true;
         }
@@ -283,7 +286,7 @@ mod tests {
 
     #[test]
     fn long_history_keeps_the_surroundings_of_a_fault_and_counts_the_rest() {
-        let mut lines: Vec<Line> = (0..1000).map(|at| call((at, "a write"))).collect();
+        let mut lines: Vec<Line> = (0..1000).map(|at| call(at, "a write")).collect();
         lines[500].rank = Rank::Fault;
         let shown = abridge(&lines);
         assert!(shown.len() <= LINES_MAX, "{shown:#?}");

@@ -47,7 +47,7 @@ impl Cluster {
         self.on(machine, move |host, shared| {
             let (me, cluster) = (HostId(0), u128::from(shared.inner().random.bits() | 1));
             let fragments = FragmentFiles(Box::new(host.folder.drives.fragments()));
-            let restored = backup.restore(host.program, (me, fragments), |server, parts| {
+            let restored = backup.restore(host.program, me, fragments, |server, parts| {
                 host.folder.open_log(cluster, server)?;
                 host.folder.drives.restore(server, parts)
             });
@@ -77,7 +77,7 @@ impl Cluster {
         backup: Option<MemoryBackup>,
     ) -> Result<(), String> {
         self.shared
-            .bootstrap((hosts, tolerance), backup.map(Arc::new).as_ref())
+            .bootstrap(hosts, tolerance, backup.map(Arc::new).as_ref())
     }
 
     /// Runs `kernel init --byzantine` on a machine, in place of the host that ran there.

@@ -67,7 +67,7 @@ impl BlobReader {
                 .offset
                 .saturating_add((ahead * STREAM_READ_BYTES) as u64);
             let read = move |client: &mut Client, id| {
-                client.read_pieces(id, (offset, STREAM_READ_BYTES), &REED_SOLOMON)
+                client.read_pieces(id, offset, STREAM_READ_BYTES, &REED_SOLOMON)
             };
             let read = async move { blob.run(read).await };
             self.requested.push_back(Chunk::Requested(Box::pin(read)));

@@ -103,7 +103,8 @@ impl<F: FnMut(Completed)> Writer<F> {
     pub(super) fn begin_snapshot(
         &mut self,
         id: StoreId,
-        (write_sequence, purpose): (Option<u64>, Purpose),
+        write_sequence: Option<u64>,
+        purpose: Purpose,
         parts: Vec<Part>,
     ) -> Result<bool, StorageError> {
         let Some((_, store)) = self.stores.get_mut(&id) else {

@@ -119,7 +119,7 @@ pub(super) fn await_health(run: &Run) -> Step {
             let stripes = page(run, client)?.stripes;
             stripes
                 .iter()
-                .map(|it| client.scrub_stripe((run.store, &code), it))
+                .map(|it| client.scrub_stripe(run.store, &code, it))
                 .collect::<Result<Vec<_>, _>>()
         })?;
         if findings.contains(&Scrubbed::Inconsistent) {

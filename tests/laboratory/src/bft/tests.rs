@@ -272,7 +272,7 @@ fn leader_cannot_fill_the_pool_with_requests_that_would_not_run() {
     // The session's first request is missing.
     let (mut request, _) = world.requests.remove(0);
     request.id.sequence = 2;
-    let endorsement = Endorsement::new(&world.client, (world.cluster, SERVER), &request);
+    let endorsement = Endorsement::new(&world.client, world.cluster, SERVER, &request);
     let (content, proof) = (Content::Request(request), Proof::Client(endorsement));
     let certificate = world.propose(None, vec![Item { content, proof }]);
     assert_eq!(certificate.votes.len(), 3);

@@ -27,7 +27,7 @@ impl Map {
                 start,
                 length,
                 epoch,
-            } => self.look(*blob, (*start, *length), *epoch),
+            } => self.look(*blob, *start, *length, *epoch),
             Query::Page { host, from } => Ok(Reply::Page(self.page(*host, *from))),
             Query::Removed(blobs) => {
                 let is_removed = |blob: &u64| self.pins == 0 && !self.blobs.contains_key(blob);
@@ -74,7 +74,7 @@ impl Map {
         self.blobs.get(&number).ok_or_else(missing)
     }
 
-    fn look(&self, blob: u64, (start, length): (Start, usize), epoch: u64) -> Result<Reply, Reply> {
+    fn look(&self, blob: u64, start: Start, length: usize, epoch: u64) -> Result<Reply, Reply> {
         let size = self.blob(blob)?.size;
         let range = start.range(length.min(CALL_BYTES_MAX), size);
         let stripe = |stripe| self.stripe(StripeKey { blob, stripe });

@@ -110,7 +110,7 @@ impl Client {
     /// # Errors
     /// See [`Client::blob_size`].
     pub fn blob_shape(&mut self, blob: BlobId) -> Result<(u64, Layout), BlobError> {
-        self.look_at(blob, (Start::End, 0))
+        self.look_at(blob, Start::End, 0)
             .map(|it| (it.size, it.layout))
     }
 
@@ -121,13 +121,14 @@ impl Client {
     pub fn read_blob(
         &mut self,
         blob: BlobId,
-        (offset, length): (u64, usize),
+        offset: u64,
+        length: usize,
         coder: &'static Coder,
     ) -> Result<Vec<u8>, BlobError> {
         check_length(length)?;
         self.begin_operation()?;
         let read =
-            |client: &mut Self| Ok(client.read_pieces(blob, (offset, length), coder)?.concat());
+            |client: &mut Self| Ok(client.read_pieces(blob, offset, length, coder)?.concat());
         if self.nested.is_none() {
             return read(self);
         }
@@ -162,12 +163,13 @@ impl Client {
     pub fn read_pieces(
         &mut self,
         blob: BlobId,
-        (offset, length): (u64, usize),
+        offset: u64,
+        length: usize,
         coder: &'static Coder,
     ) -> Result<Vec<Part>, BlobError> {
         let mut attempts = Attempts::new(self);
         loop {
-            let view = self.look_at(blob, (Start::At(offset), length))?;
+            let view = self.look_at(blob, Start::At(offset), length)?;
             let (layout, end) = (
                 view.layout,
                 offset.saturating_add(length as u64).min(view.size),
@@ -178,7 +180,7 @@ impl Client {
                 (stripe, range)
             });
             let code = Code { layout, coder };
-            match self.read_stripes((blob.store, &code), ranges, &attempts)? {
+            match self.read_stripes(blob.store, &code, ranges, &attempts)? {
                 Ok(bytes) => return Ok(bytes),
                 Err(failed) => attempts.retry_read(self, &code, failed)?,
             }
@@ -199,7 +201,7 @@ impl Client {
         loop {
             self.poll();
             let ranges = stripes.iter().map(|it| (it.clone(), 0..it.length));
-            match self.read_stripes((store, code), ranges, &attempts)? {
+            match self.read_stripes(store, code, ranges, &attempts)? {
                 Ok(pieces) => return Ok(pieces.concat()),
                 Err(failed) => attempts.retry_read(self, code, failed)?,
             }
@@ -209,7 +211,8 @@ impl Client {
     /// Reads a range of each stripe. Returns their concatenation in pieces.
     pub(super) fn read_stripes(
         &mut self,
-        (store, code): (ServerId, &Code),
+        store: ServerId,
+        code: &Code,
         ranges: impl Iterator<Item = (Stripe, Range<usize>)>,
         attempts: &Attempts,
     ) -> Result<Result<Vec<Part>, Unreadable>, CallError> {
@@ -227,13 +230,14 @@ impl Client {
             let parts = parts.into_iter().zip(lengths).flat_map(padded);
             parts.filter(|part| !part.is_empty()).collect()
         };
-        Ok(self.fetch((store, code), &wanted, attempts)?.map(pieces))
+        Ok(self.fetch(store, code, &wanted, attempts)?.map(pieces))
     }
 
     /// Reads ranges of fragments. Each is cut short where only zeros follow.
     pub(super) fn fetch(
         &mut self,
-        (store, code): (ServerId, &Code),
+        store: ServerId,
+        code: &Code,
         wanted: &[Wanted],
         attempts: &Attempts,
     ) -> Result<Result<Vec<Part>, Unreadable>, CallError> {

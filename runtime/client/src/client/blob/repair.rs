@@ -59,7 +59,8 @@ impl Client {
     /// Fails if the store is unavailable, or the blob was removed.
     pub fn repair_stripe(
         &mut self,
-        (store, code): (ServerId, &Code),
+        store: ServerId,
+        code: &Code,
         stripe: &Stripe,
         hosts: &HostStates,
     ) -> Result<bool, BlobError> {
@@ -72,7 +73,7 @@ impl Client {
         }
         let whole = |index: &usize| (*index, 0..layout.fragment_length(*index, stripe.length));
         let wanted = [(stripe.clone(), indexes.iter().map(whole).collect())];
-        let Ok(fragments) = self.fetch((store, code), &wanted, &attempts)? else {
+        let Ok(fragments) = self.fetch(store, code, &wanted, &attempts)? else {
             return Ok(false);
         };
         let write =
@@ -80,7 +81,7 @@ impl Client {
         let id = self.next_id(store, layout.epoch_timeout)?;
         let mut staging = Staging::new(store, id, vec![write]);
         let all = BTreeSet::from_iter(self.hosts.iter().map(|host| host.id));
-        self.store_fragments(&mut staging, &(&all - &free), (code, &attempts))?;
+        self.store_fragments(&mut staging, &(&all - &free), code, &attempts)?;
         let Ok(changes) = staging.finish(&layout) else {
             return Ok(false);
         };
@@ -105,7 +106,8 @@ impl Client {
     /// Fails if the store is unavailable.
     pub fn scrub_stripe(
         &mut self,
-        (store, code): (ServerId, &Code),
+        store: ServerId,
+        code: &Code,
         stripe: &Stripe,
     ) -> Result<Scrubbed, BlobError> {
         let (layout, entry) = (code.layout, &stripe.entry);

@@ -105,7 +105,8 @@ impl Client {
         let mut to_rewrite = BTreeSet::new();
         let mut attempts = Attempts::new(self);
         loop {
-            let view = self.look_at(blob, edit.extent())?;
+            let (start, length) = edit.extent();
+            let view = self.look_at(blob, start, length)?;
             let (edits, size) = edit.plan(&view)?;
             let (layout, draining) = (view.layout, BTreeSet::from_iter(view.draining));
             let (code, usable) = (Code { layout, coder }, self.usable_keepers(&draining));
@@ -117,7 +118,7 @@ impl Client {
             let needed = edits
                 .iter()
                 .map(|(it, method)| (it.stripe.clone(), it.needs(*method)));
-            let writes = match self.read_stripes((blob.store, &code), needed, &attempts)? {
+            let writes = match self.read_stripes(blob.store, &code, needed, &attempts)? {
                 Ok(old) => compute(&edits, &code, &old.concat()),
                 Err(failed) => {
                     attempts.retry_read(self, &code, failed)?;
@@ -126,7 +127,7 @@ impl Client {
             };
             let id = self.next_id(blob.store, layout.epoch_timeout)?;
             let mut staging = Staging::new(blob.store, id, writes);
-            self.store_fragments(&mut staging, &draining, (&code, &attempts))?;
+            self.store_fragments(&mut staging, &draining, &code, &attempts)?;
             let incomplete = match staging.finish(&layout) {
                 Ok(changes) => {
                     let commit = Commit {
@@ -157,7 +158,8 @@ impl Client {
         &mut self,
         staging: &mut Staging,
         avoided: &BTreeSet<HostId>,
-        (code, attempts): (&Code, &Attempts),
+        code: &Code,
+        attempts: &Attempts,
     ) -> Result<(), CallError> {
         loop {
             let usable = self.usable_keepers(avoided);

@@ -30,7 +30,8 @@ pub(super) type Dialed = Result<Connection, Closed>;
 /// Dials until it succeeds or `unwanted` is set. Reports each attempt to `tell`.
 pub(super) fn run(
     target: &Target,
-    (identity, access): (&Identity, &Access),
+    identity: &Identity,
+    access: &Access,
     unwanted: &AtomicBool,
     tell: impl Fn(Dialed),
 ) {
@@ -53,7 +54,7 @@ fn dial(target: &Target, identity: &Identity, access: &Access) -> Dialed {
             transport::dial(endpoint, identity, access, CONNECT_TIMEOUT)?
         }
         Target::Pinned(it) => {
-            transport::dial_pinned((&it.address, it.host), identity, access, CONNECT_TIMEOUT)?
+            transport::dial_pinned(&it.address, it.host, identity, access, CONNECT_TIMEOUT)?
         }
     };
     #[cfg(target_os = "linux")]

@@ -30,7 +30,7 @@ impl Client {
         }
         let own = own?;
         if nested.is_voted {
-            return self.vote_on(own, (awaited, since));
+            return self.vote_on(own, awaited, since);
         }
         nested.renew_expired(&mut self.session);
         Ok(nested.agree(own.clone())?.unwrap_or(own))

@@ -73,7 +73,8 @@ impl Client {
     pub(super) fn vote_on(
         &mut self,
         own: RecordedValue,
-        (awaited, since): (Awaited<'_>, Time),
+        awaited: Awaited<'_>,
+        since: Time,
     ) -> Result<RecordedValue, CallError> {
         let observed = self.clock.now();
         let nested = unknown(self.nested.as_mut())?;
@@ -103,7 +104,7 @@ impl Client {
             }
             // The other replicas may be waiting for calls that have to be sent again.
             self.poll();
-            if let Some(revised) = self.revised(awaited, (since, observed)) {
+            if let Some(revised) = self.revised(awaited, since, observed) {
                 let revised = unknown(self.nested.as_mut())?.proposal(&revised);
                 if revised != proposed {
                     news = Some(revised.clone());
@@ -117,7 +118,8 @@ impl Client {
     fn revised(
         &mut self,
         awaited: Awaited<'_>,
-        (since, observed): (Time, Time),
+        since: Time,
+        observed: Time,
     ) -> Option<RecordedValue> {
         let (now, nested) = (self.clock.now(), self.nested.as_mut()?);
         let is_hopeless = now.since(observed) > UNAVAILABLE_AFTER;
@@ -166,8 +168,11 @@ impl Client {
             Some(_) => {}
         }
         let alternative = RecordedValue::Value(alternative.to_bytes());
-        let awaited = (Awaited::Or(&alternative), self.clock.now());
-        match self.vote_on(RecordedValue::Value(own.to_bytes()), awaited)? {
+        match self.vote_on(
+            RecordedValue::Value(own.to_bytes()),
+            Awaited::Or(&alternative),
+            self.clock.now(),
+        )? {
             RecordedValue::Value(bytes) => T::from_bytes(&bytes).map_err(|_| CallError::Diverged),
             _ => Err(CallError::Diverged),
         }

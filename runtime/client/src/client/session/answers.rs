@@ -66,7 +66,7 @@ impl Session {
                 if is_untaken && let Some((_, stream)) = find(&mut self.common.streams, request) {
                     stream.was_not_taken(request.id.sequence);
                 }
-                self.redirect(from, request, (leader, hosts), now, out);
+                self.redirect(from, request, leader, hosts, now, out);
             }
             ToClient::TooLarge { request, why } => {
                 self.take_answer(request, Err(CallError::Invalid(why)), now, out);
@@ -107,7 +107,8 @@ impl Session {
         &mut self,
         from: HostId,
         request: ServerRequest,
-        advice: (Option<HostId>, Vec<HostId>),
+        leader: Option<HostId>,
+        hosts: Vec<HostId>,
         now: Time,
         out: &mut Vec<Outgoing>,
     ) {
@@ -120,7 +121,7 @@ impl Session {
             return;
         }
         let before = stream.target();
-        stream.redirect(advice, all, now);
+        stream.redirect(leader, hosts, all, now);
         if stream.retry_at.is_none()
             && stream.target() != before
             && connected.contains(&stream.target())
@@ -155,8 +156,8 @@ impl Session {
             .and_then(|reply| Standing::of(&reply.body))
         {
             Some(Standing::Queued(number)) if is_followed => {
-                let asked = (stream.target(), (request.server, number));
-                self.ask_for_outcome(ticket, asked, now, out);
+                let host = stream.target();
+                self.ask_for_outcome(ticket, host, (request.server, number), now, out);
             }
             _ => self.common.tickets.answer(ticket, outcome),
         }

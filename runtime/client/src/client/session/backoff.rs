@@ -156,20 +156,21 @@ impl Orderings {
     fn handle_ordering(
         &mut self,
         common: &mut Common,
-        (from, request): (HostId, ServerRequest),
+        from: HostId,
+        request: ServerRequest,
         answer: Vec<u8>,
         now: Time,
         out: &mut Vec<Outgoing>,
     ) {
         let (server, replica_id) = (request.server, ReplicaId(from.0));
         let Some(ordering) = self.servers.get_mut(&server) else {
-            return self.count_claim(common, (from, request), answer, now);
+            return self.count_claim(common, from, request, answer, now);
         };
         let mut result = Ok(());
         if let Some(number) = common.number_of(request, FOR_TURN)
             && let Ok(verdict) = Wire::from_bytes(&answer)
             && ordering.stage == Stage::Contending
-            && ordering.contender.count((replica_id, number), verdict, now)
+            && ordering.contender.count(replica_id, number, verdict, now)
         {
             (ordering.won, ordering.stage) = (Some(now), Stage::Resting(now));
         } else if common.number_of(request, FOR_ROUND) == Some(ordering.number)
@@ -195,7 +196,8 @@ impl Orderings {
     fn count_claim(
         &mut self,
         common: &Common,
-        (from, request): (HostId, ServerRequest),
+        from: HostId,
+        request: ServerRequest,
         class: Vec<u8>,
         now: Time,
     ) {
@@ -265,7 +267,7 @@ impl Ordering {
             Step::Ask(question) => self.ask_round(common, server, &question, out),
             Step::Execute(state, requests, time) => {
                 self.stage = Stage::Resting(now + PAUSE);
-                if let Some(next) = self.execute(common, server, (&state, requests), time)? {
+                if let Some(next) = self.execute(common, server, &state, requests, time)? {
                     let question = self.proposer.propose(next);
                     self.ask_round(common, server, &question, out);
                 }
@@ -296,8 +298,15 @@ impl Ordering {
         out: &mut Vec<Outgoing>,
     ) {
         (self.number, self.stage) = (self.number + 1, Stage::Asking(None));
-        let (id, question) = ((server, FOR_ROUND, self.number), question.to_bytes());
-        common.ask(id, &Question::Round(question), common.all_hosts(), out);
+        let question = Question::Round(question.to_bytes());
+        common.ask(
+            server,
+            FOR_ROUND,
+            self.number,
+            &question,
+            common.all_hosts(),
+            out,
+        );
     }
 
     /// Returns the next version of the state, or `None` if there is nothing to execute. A client with
@@ -306,7 +315,8 @@ impl Ordering {
         &mut self,
         common: &Common,
         server: ServerId,
-        (state, mut requests): (&State, Vec<Request>),
+        state: &State,
+        mut requests: Vec<Request>,
         now: Time,
     ) -> Result<Option<State>, String> {
         let is_empty = |it: &Request| Call::decode(&it.call).is_ok_and(|it| it.method() == SETTLE);
@@ -376,8 +386,8 @@ impl Ordering {
                 lenience: Some((PATIENCE.0 * 2, common.sizes().quorum())),
                 ..common.rule()
             };
-            if let Some(question) = self.contender.tick(now) {
-                common.ask_for_turn((server, &self.contender), question, out);
+            if let Some((number, attempt)) = self.contender.tick(now) {
+                common.ask_for_turn(server, &self.contender, number, attempt, out);
             }
         }
     }
@@ -418,7 +428,8 @@ impl Session {
             ToClient::Answer { request, answer } => {
                 self.coordinators.orderings.handle_ordering(
                     &mut self.common,
-                    (from, request),
+                    from,
+                    request,
                     answer,
                     now,
                     out,

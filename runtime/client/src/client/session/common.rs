@@ -64,12 +64,13 @@ impl Common {
     ) {
         let numbers = Numbering::Own;
         let key = StreamKey { server, numbers };
-        self.push_to_stream((key, Origin::Own), None, queued, now, out);
+        self.push_to_stream(key, Origin::Own, None, queued, now, out);
     }
 
     pub(super) fn push_to_stream(
         &mut self,
-        (key, origin): (StreamKey, Origin),
+        key: StreamKey,
+        origin: Origin,
         number: Option<(u64, u64)>,
         Queued { ticket, kind, call }: Queued,
         now: Time,
@@ -87,7 +88,7 @@ impl Common {
         if let Some((number, settled)) = number {
             stream.number_from(number, settled);
         }
-        stream.push(ticket, (kind, origin), call, now);
+        stream.push(ticket, kind, origin, call, now);
         self.busy.insert(key);
         if self.deleted.contains(&key.server) {
             self.fail_deleted(key.server);

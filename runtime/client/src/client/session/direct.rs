@@ -20,7 +20,8 @@ impl Session {
     ) -> Ticket {
         let numbers = Numbering::Direct;
         let key = StreamKey { server, numbers };
-        self.queue((key, Kind::LatestRead, Origin::Own), None, call, now, out)
+        let queued = self.ticketed(Kind::LatestRead, call);
+        self.queue(key, Origin::Own, None, queued, now, out)
     }
 
     /// Releases the direct copy of a nested read, which has been sent again in `session`. If that copy

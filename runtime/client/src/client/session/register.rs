@@ -59,7 +59,7 @@ struct Register {
 impl Register {
     /// Whether a nested call must wait until the journal has the replies to the earlier ones. Only reads
     /// may overlap.
-    fn must_defer(&mut self, call: &[u8], (sequence, recorded): (u64, u64)) -> bool {
+    fn must_defer(&mut self, call: &[u8], sequence: u64, recorded: u64) -> bool {
         let is_first = sequence == recorded + 1;
         let is_read = call::Call::decode(call).is_ok_and(|it| is_read_only(it.method()));
         if is_first || !is_read {
@@ -120,7 +120,7 @@ impl Coordinator for Registers {
         let is_own = request == common.register_request(request.server, request.id.sequence);
         match response {
             _ if is_own && request.id.is_read() => {
-                self.handle_response(common, (from, request), (message, response), now)
+                self.handle_response(common, from, request, message, response, now)
             }
             Some(response) => self.adopt_stream(common, request, &response, now, out),
             None => return Some(message),
@@ -227,7 +227,10 @@ impl Registers {
         }
         let (call, is_continued) = Continuation::unmarked(call);
         let register = self.servers.entry(server).or_default();
-        if !is_continued && number.is_some_and(|number| register.must_defer(&call, number)) {
+        if !is_continued
+            && number
+                .is_some_and(|(sequence, recorded)| register.must_defer(&call, sequence, recorded))
+        {
             return common
                 .tickets
                 .answer(ticket, Ok(Continuation::reply(call, None)));
@@ -291,8 +294,10 @@ impl Registers {
     fn handle_response(
         &mut self,
         common: &mut Common,
-        (from, request): (HostId, ServerRequest),
-        (message, response): (ToClient, Option<Response>),
+        from: HostId,
+        request: ServerRequest,
+        message: ToClient,
+        response: Option<Response>,
         now: Time,
     ) {
         let (server, sequence) = (request.server, Some(request.id.sequence));

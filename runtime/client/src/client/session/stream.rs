@@ -212,7 +212,8 @@ impl Stream {
     pub(super) fn push(
         &mut self,
         ticket: Ticket,
-        (kind, origin): (Kind, Origin),
+        kind: Kind,
+        origin: Origin,
         call: Vec<u8>,
         now: Time,
     ) -> u64 {
@@ -475,7 +476,8 @@ impl Stream {
     /// Follows the target's redirect, which may name a host to try and the hosts of the replicas.
     pub(super) fn redirect(
         &mut self,
-        (hint, replicas): (Option<HostId>, Vec<HostId>),
+        hint: Option<HostId>,
+        replicas: Vec<HostId>,
         all: &[HostId],
         now: Time,
     ) {

@@ -61,7 +61,7 @@ impl Coordinator for Turns {
         match message {
             ToClient::Answer { answer, .. } => {
                 let verdict = Wire::from_bytes(&answer).ok()?;
-                if contender.count((ReplicaId(from.0), number), verdict, now) {
+                if contender.count(ReplicaId(from.0), number, verdict, now) {
                     let ticket = contention.calls.pop_front()?;
                     contender.begin(now);
                     common.tickets.answer(ticket, Ok(Reply::of_nothing()));
@@ -104,8 +104,8 @@ impl Coordinator for Turns {
             contender.rule = common.rule();
             if let Some(why) = contender.failure(common.unavailable_after, now) {
                 failed.push((*server, why));
-            } else if let Some(question) = contender.tick(now) {
-                common.ask_for_turn((*server, contender), question, out);
+            } else if let Some((number, attempt)) = contender.tick(now) {
+                common.ask_for_turn(*server, contender, number, attempt, out);
             }
         }
         for (server, why) in failed {
@@ -180,7 +180,9 @@ impl Common {
     /// Sends a question to those of the hosts that may be connected. `kind` and `number` identify it.
     pub(super) fn ask(
         &self,
-        (server, kind, number): (ServerId, u128, u64),
+        server: ServerId,
+        kind: u128,
+        number: u64,
         question: &Question,
         hosts: Vec<HostId>,
         out: &mut Vec<Outgoing>,
@@ -211,8 +213,10 @@ impl Common {
     /// Sends a question that a contender has returned.
     pub(super) fn ask_for_turn(
         &self,
-        (server, contender): (ServerId, &Contender),
-        (number, attempt): (u64, Attempt),
+        server: ServerId,
+        contender: &Contender,
+        number: u64,
+        attempt: Attempt,
         out: &mut Vec<Outgoing>,
     ) {
         let question = match attempt {
@@ -220,7 +224,7 @@ impl Common {
             Attempt::Contend => Question::Contend,
         };
         let hosts = targets_of(contender, &self.all_hosts());
-        self.ask((server, FOR_TURN, number), &question, hosts, out);
+        self.ask(server, FOR_TURN, number, &question, hosts, out);
     }
 }
 

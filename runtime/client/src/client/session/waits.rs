@@ -34,14 +34,15 @@ impl Session {
         out: &mut Vec<Outgoing>,
     ) -> Ticket {
         let ticket = self.common.tickets.open();
-        self.ask_for_outcome(ticket, (self.common.home, place), now, out);
+        self.ask_for_outcome(ticket, self.common.home, place, now, out);
         ticket
     }
 
     pub(super) fn ask_for_outcome(
         &mut self,
         ticket: Ticket,
-        (host, (server, number)): (HostId, Place),
+        host: HostId,
+        (server, number): Place,
         now: Time,
         out: &mut Vec<Outgoing>,
     ) {
@@ -61,7 +62,8 @@ impl Session {
         self.common.streams.entry(key).or_insert_with(new);
         let (kind, call) = (Kind::Change, about(AWAIT, number));
         self.common.push_to_stream(
-            (key, Origin::Own),
+            key,
+            Origin::Own,
             None,
             Queued { ticket, kind, call },
             now,

@@ -149,7 +149,8 @@ impl Ballots {
             call: call.to_vec(),
             endorsement: Endorsement::new(
                 &self.signer,
-                (self.configuration.cluster, named.server),
+                self.configuration.cluster,
+                named.server,
                 &request,
             ),
         };
@@ -198,7 +199,7 @@ impl Ballots {
                 .and_modify(|(_, pause)| *pause = RETRY.0);
         }
         ballot.answers.insert(from, message);
-        let accepted = ballot.decide(from, (&self.configuration, &self.connected), now)?;
+        let accepted = ballot.decide(from, &self.configuration, &self.connected, now)?;
         match &accepted.message {
             ToClient::Working { .. } | ToClient::Unknown { .. } => {
                 ballot
@@ -241,7 +242,8 @@ impl Ballot {
     fn decide(
         &self,
         from: HostId,
-        (configuration, connected): (&Configuration, &BTreeSet<HostId>),
+        configuration: &Configuration,
+        connected: &BTreeSet<HostId>,
         now: Time,
     ) -> Option<Accepted> {
         let (latest, needed) = (self.answers.get(&from)?, configuration.witnesses());

@@ -321,7 +321,7 @@ impl Store {
         stripe: &Stripe,
         cx: &mut Context<'_>,
     ) -> Result<(), BlobError> {
-        let found = match client.scrub_stripe((self.id, code), stripe)? {
+        let found = match client.scrub_stripe(self.id, code, stripe)? {
             Scrubbed::Intact | Scrubbed::Incomplete | Scrubbed::Unreadable => return Ok(()),
             Scrubbed::Damaged(_) => "has a damaged fragment, which will be rebuilt",
             Scrubbed::Inconsistent => {
@@ -348,7 +348,7 @@ impl Store {
             |it: &&Stripe| self.is_responsible(it, cx) && !cx.hosts.repairs(&it.entry).is_empty();
         let (mut due, mut repaired) = (page.stripes.iter().filter(is_due), 0);
         for stripe in due.by_ref().take(REPAIRS_MAX) {
-            match client.repair_stripe((self.id, code), stripe, cx.hosts) {
+            match client.repair_stripe(self.id, code, stripe, cx.hosts) {
                 Ok(is_repaired) => repaired += u64::from(is_repaired),
                 Err(BlobError::Failed(Failure::Missing(_))) => {}
                 Err(error) => return Err(error),

@@ -25,7 +25,8 @@ const READERS: usize = 2;
 fn open<'a>(
     file: Option<&'a Path>,
     open: impl FnOnce(&Path) -> io::Result<File>,
-    (stream, name): (impl AsFd, &'a str),
+    stream: impl AsFd,
+    name: &'a str,
 ) -> Result<(File, &'a Path), CommandError> {
     let path = file.unwrap_or(Path::new(name));
     let opened = file.map_or_else(|| stream.as_fd().try_clone_to_owned().map(File::from), open);
@@ -66,13 +67,9 @@ fn chunks_of(file: File, layout: Layout) -> io::Result<Receiver<io::Result<Vec<u
 impl Store {
     /// Writes a draft, which disappears by itself if the command does not finish.
     pub(super) fn put(&self, name: &str, file: Option<&Path>) -> Result<(), CommandError> {
-        let (file, path) = open(
-            file,
-            |path| File::open(path),
-            (io::stdin(), "standard input"),
-        )?;
+        let (file, path) = open(file, |path| File::open(path), io::stdin(), "standard input")?;
         let epoch = self.with(|client| client.open_epoch(self.id, false))?;
-        let put = self.write_draft((file, path), epoch).and_then(|blob| {
+        let put = self.write_draft(file, path, epoch).and_then(|blob| {
             let name = name.to_owned();
             self.patiently(|client| {
                 client.blob_command(
@@ -92,7 +89,7 @@ impl Store {
     }
 
     /// Returns the number of the draft.
-    fn write_draft(&self, (file, path): (File, &Path), epoch: u64) -> Result<u64, CommandError> {
+    fn write_draft(&self, file: File, path: &Path, epoch: u64) -> Result<u64, CommandError> {
         let abandoned = || {
             CommandError::Refused("the command was held up for too long, and the store has dropped its data; try again".to_owned())
         };
@@ -155,16 +152,17 @@ impl Store {
             let output = open(
                 file,
                 |path| File::create(path),
-                (io::stdout(), "standard output"),
+                io::stdout(),
+                "standard output",
             )?;
-            return self.copy(cluster, (blob, size), (&output.0, output.1));
+            return self.copy(cluster, blob, size, &output.0, output.1);
         };
         let file = File::create_new(&partial).map_err(in_file(path))?;
         let kept = path
             .metadata()
             .map_or(Ok(()), |old| file.set_permissions(old.permissions()));
         let copied = (kept.map_err(in_file(path)))
-            .and_then(|()| self.copy(cluster, (blob, size), (&file, path)))
+            .and_then(|()| self.copy(cluster, blob, size, &file, path))
             .and_then(|()| {
                 (file.sync_data().and_then(|()| fs::rename(&partial, path))).map_err(in_file(path))
             });
@@ -174,8 +172,10 @@ impl Store {
     fn copy(
         &self,
         cluster: &Contact,
-        (blob, size): (BlobId, u64),
-        (mut file, path): (&File, &Path),
+        blob: BlobId,
+        size: u64,
+        mut file: &File,
+        path: &Path,
     ) -> Result<(), CommandError> {
         let mut progress = (!file.is_terminal()).then(|| Progress::new(Some(size)));
         keep_freed_buffers();
@@ -219,7 +219,7 @@ impl Store {
         let read = move |offset: u64| {
             let length = usize::try_from(size - offset)
                 .map_or(STREAM_READ_BYTES, |it| it.min(STREAM_READ_BYTES));
-            match self.patiently(|client| client.read_pieces(blob, (offset, length), self.coder)) {
+            match self.patiently(|client| client.read_pieces(blob, offset, length, self.coder)) {
                 Ok(chunk) if length_of(&chunk) < length => {
                     Err("the blob was cut off while it was read".to_owned())
                 }

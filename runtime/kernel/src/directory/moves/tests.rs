@@ -33,7 +33,7 @@ fn directory_with(version: u16, hosts: &[u16], durable: bool) -> Directory {
         ..ServerSpec::default()
     };
     directory.push(Change {
-        begin: vec![entry(SERVER, &spec, (None, None), ids(hosts), &[])],
+        begin: vec![entry(SERVER, &spec, None, None, ids(hosts), &[])],
         ..Change::default()
     });
     run(&mut directory, &finalize(version));

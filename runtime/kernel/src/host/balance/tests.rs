@@ -92,9 +92,14 @@ fn moves(catalogue: &Catalogue, hosts: u16) -> Vec<DirectoryCall> {
 
 fn moves_within(room: &Room, catalogue: &Catalogue, hosts: u16) -> Vec<DirectoryCall> {
     let hosts: Vec<HostId> = (0..hosts).map(HostId).collect();
-    let incarnation = (1, ProgramId::default());
     next_moves(&ClusterView {
-        detector: &FailureDetector::new(HostId(0), hosts.clone(), incarnation, Time::ZERO),
+        detector: &FailureDetector::new(
+            HostId(0),
+            hosts.clone(),
+            1,
+            ProgramId::default(),
+            Time::ZERO,
+        ),
         catalogue,
         hosts,
         room,

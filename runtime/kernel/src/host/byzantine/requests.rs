@@ -106,8 +106,10 @@ impl Host {
     /// Passes a signed request to the local replica, or replies that this host cannot accept it.
     pub(in crate::host) fn take_signed(
         &mut self,
-        (to, server): (ClientId, ServerId),
-        (request, endorsement): (Request, Endorsement),
+        to: ClientId,
+        server: ServerId,
+        request: Request,
+        endorsement: Endorsement,
         now: Time,
         effects: &mut Vec<Effect>,
     ) -> Result<(), Fatal> {
@@ -138,7 +140,7 @@ impl Host {
         }
         let is_direct = key == Some(&endorsement.key);
         self.with_replica(server, now, effects, |replica, cx| {
-            replica.signed_request(to, request, (endorsement, is_direct), cx)
+            replica.signed_request(to, request, endorsement, is_direct, cx)
         })
     }
 
@@ -165,7 +167,7 @@ impl Host {
             acknowledged: 0,
             call: call.into(),
         };
-        let endorsement = Endorsement::new(&byzantine.signer, (self.cluster(), server), &request);
+        let endorsement = Endorsement::new(&byzantine.signer, self.cluster(), server, &request);
         let signed = (request, endorsement).to_bytes();
         let mut message = Writer::new();
         self.sender().write(&mut message);
@@ -185,7 +187,7 @@ impl Host {
             return Ok(());
         };
         self.with_replica(ServerId::DIRECTORY, now, effects, |replica, cx| {
-            replica.signed_request(NOBODY, request, (endorsement, false), cx)
+            replica.signed_request(NOBODY, request, endorsement, false, cx)
         })
     }
 }

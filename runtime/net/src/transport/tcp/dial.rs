@@ -72,8 +72,9 @@ pub(super) async fn run(
                 // A separate task, so that the handler is notified of the close even if this task
                 // is aborted.
                 let (handler, current) = (Arc::clone(&handler), Arc::clone(&current));
-                let own = (handler, Limits::new());
-                let link = link::run(introduced, own, move |connection| current.set(connection));
+                let link = link::run(introduced, handler, Limits::new(), move |connection| {
+                    current.set(connection)
+                });
                 tokio::spawn(link)
                     .await
                     .unwrap_or_else(|error| Closed::Network(error.to_string()))
@@ -132,8 +133,14 @@ async fn introduced_at(
 ) -> Result<link::Introduced, Closed> {
     let stream = connect(address).await?;
     let own = identity.now();
-    let own = (&own, identity.access.as_ref());
-    let introduced = link::introduce(stream, Origin::Dialed, own, &target.address).await?;
+    let introduced = link::introduce(
+        stream,
+        Origin::Dialed,
+        &own,
+        identity.access.as_ref(),
+        &target.address,
+    )
+    .await?;
     match &target.host {
         Some(expected) if *expected != introduced.identity().host => Err(Closed::Refused(format!(
             "found host {} at this address, expected {expected}",

@@ -53,11 +53,12 @@ fn tune(stream: &TcpStream) {
 pub(super) async fn introduce(
     stream: TcpStream,
     origin: Origin,
-    own: (&Identity, &Access),
+    own: &Identity,
+    access: &Access,
     address: &str,
 ) -> Result<Introduced, Closed> {
     tune(&stream);
-    let met = handshake_without_timeout(stream, origin, own, address);
+    let met = handshake_without_timeout(stream, origin, own, access, address);
     timeout(HANDSHAKE_TIMEOUT, met)
         .await
         .unwrap_or_else(|_| Err(Closed::Garbage("the handshake timed out".to_owned())))
@@ -66,12 +67,13 @@ pub(super) async fn introduce(
 async fn handshake_without_timeout(
     mut stream: TcpStream,
     origin: Origin,
-    (own, access): (&Identity, &Access),
+    own: &Identity,
+    access: &Access,
     address: &str,
 ) -> Result<Introduced, Closed> {
     let network = |error: io::Error| Closed::Network(error.to_string());
-    let how = (origin, SocketKind::Network);
-    let (mut introducing, first) = HandshakeState::begin((own, access), how, address)?;
+    let (mut introducing, first) =
+        HandshakeState::begin(own, access, origin, SocketKind::Network, address)?;
     stream.write_all(&first).await.map_err(network)?;
     let mut buffer = [0; introduce::READ_BYTES];
     loop {
@@ -104,7 +106,8 @@ pub(super) fn next_id() -> ConnectionId {
 /// `open` is called first, and may still reject the connection by closing it.
 pub(super) async fn run(
     introduced: Introduced,
-    (handler, limits): (Arc<dyn Handler>, Arc<Limits>),
+    handler: Arc<dyn Handler>,
+    limits: Arc<Limits>,
     open: impl FnOnce(&Connection),
 ) -> Closed {
     let Introduced { stream, own, met } = introduced;

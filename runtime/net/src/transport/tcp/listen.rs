@@ -86,9 +86,9 @@ pub(super) async fn run(listener: TcpListener, identity: Introduction, handler: 
         let identity = identity.now();
         let (handler, limits) = (Arc::clone(&handler), Arc::clone(&limits));
         tokio::spawn(async move {
-            let own = (&identity, access.as_ref());
             let from = address.to_string();
-            let introduced = link::introduce(stream, Origin::Accepted, own, &from).await;
+            let introduced =
+                link::introduce(stream, Origin::Accepted, &identity, access.as_ref(), &from).await;
             drop(handshake);
             accepted(introduced, address, handler, limits).await;
             drop(connection);
@@ -105,8 +105,8 @@ async fn accepted(
     let (who, why) = match introduced {
         Ok(introduced) => {
             let who = format!("{} at {address}", introduced.identity().host);
-            let own = (Arc::clone(&handler), Arc::clone(&limits));
-            (who, link::run(introduced, own, |_| {}).await)
+            let (handler, limits) = (Arc::clone(&handler), Arc::clone(&limits));
+            (who, link::run(introduced, handler, limits, |_| {}).await)
         }
         Err(why) => (address.to_string(), why),
     };

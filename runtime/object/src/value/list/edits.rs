@@ -41,14 +41,15 @@ impl<T: Value> List<T> {
             before.advance(kept.old - old_index);
             after.advance(kept.new - index);
             (old_index, index) = (kept.old + length, kept.new + length);
-            self.compare((&mut before, &mut after), kept.new..index, out);
+            self.compare(&mut before, &mut after, kept.new..index, out);
         }
     }
 
     /// Compares the elements at both cursors, which have the indices `range` in this list.
     fn compare<'a>(
         &self,
-        (before, after): (&mut Position<'a, T>, &mut Position<'a, T>),
+        before: &mut Position<'a, T>,
+        after: &mut Position<'a, T>,
         mut range: Range<usize>,
         out: &mut Encoder,
     ) {
@@ -65,7 +66,7 @@ impl<T: Value> List<T> {
                     if out.is_full() {
                         return;
                     }
-                    edit::write_within((old, new), out, |out| {
+                    edit::write_within(old, new, out, |out| {
                         out.out().u8(tag::WITHIN);
                         out.out().length(index);
                     });

@@ -149,7 +149,8 @@ enum Change<T> {
 /// Applies a change below a branch of `length` elements. The branch itself may become too wide.
 fn apply<T: Element + Default>(
     children: &mut Children<Piece<T>, usize>,
-    (length, index): (usize, usize),
+    length: usize,
+    index: usize,
     change: Change<T>,
 ) {
     let (at, offset) = locate(children, length, index);
@@ -166,7 +167,7 @@ fn apply<T: Element + Default>(
     let is_removal = *length < old_length;
     match (child, change) {
         (Node::Branch(inner), change) => {
-            apply(inner, (old_length, offset), change);
+            apply(inner, old_length, offset, change);
             if inner.len() >= BRANCH_WIDTH {
                 tree::split(children, at, BRANCH_WIDTH / 2);
             }
@@ -356,7 +357,7 @@ impl<T: Element + Default> Rope<T> {
     }
 
     fn apply(&mut self, index: usize, change: Change<T>) {
-        apply(&mut self.children, (self.length, index), change);
+        apply(&mut self.children, self.length, index, change);
         if self.children.len() >= BRANCH_WIDTH {
             self.children = Node::Branch(std::mem::take(&mut self.children)).wrapped();
             tree::split(&mut self.children, 0, BRANCH_WIDTH / 2);

@@ -329,7 +329,7 @@ impl Growing {
     fn push(&mut self, text: &str, chars: usize) {
         limits::hold(text.len());
         if let Some(marks) = self.marks.get_mut() {
-            add_marks(marks, (self.text.len(), self.chars), text);
+            add_marks(marks, self.text.len(), self.chars, text);
         }
         self.text.push_str(text);
         self.chars += chars;
@@ -338,14 +338,14 @@ impl Growing {
     fn marks(&self) -> &[usize] {
         self.marks.get_or_init(|| {
             let mut marks = Vec::new();
-            add_marks(&mut marks, (0, 0), &self.text);
+            add_marks(&mut marks, 0, 0, &self.text);
             marks
         })
     }
 }
 
 /// Extends the index of a string of this many bytes and chars to cover the appended `text`.
-fn add_marks(marks: &mut Vec<usize>, (bytes, chars): (usize, usize), text: &str) {
+fn add_marks(marks: &mut Vec<usize>, bytes: usize, chars: usize, text: &str) {
     let skipped = chars.next_multiple_of(CHARS_PER_MARK) - chars;
     let marked = text.char_indices().skip(skipped).step_by(CHARS_PER_MARK);
     marks.extend(marked.map(|(at, _)| bytes + at));

@@ -42,7 +42,7 @@ fn counts(ending: Ending, later: impl IntoIterator<Item = Observation>) -> bool 
     }));
     let mut story = Story::default();
     for observation in [started, finished].into_iter().chain(later) {
-        story.observe((Actor::DIRECTOR, Some(HostId(0))), observation, Time::ZERO);
+        story.observe(Actor::DIRECTOR, Some(HostId(0)), observation, Time::ZERO);
     }
     story.failed.is_some()
 }

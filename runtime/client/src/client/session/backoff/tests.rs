@@ -88,11 +88,12 @@ fn proposal(begun_in: Arc<Configuration>, answered_in: Arc<Configuration>) -> Op
         acknowledged: 0,
         call: Call::encode(&[], &[b"call"]).into(),
     };
-    let got = Acceptor::first(0).answer(get, (&first, Time::ZERO), || vec![pending]);
+    let got = Acceptor::first(0).answer(get, &first, Time::ZERO, || vec![pending]);
     for host in session.common.all_hosts() {
         session.coordinators.orderings.handle_ordering(
             &mut session.common,
-            (host, request),
+            host,
+            request,
             got.to_bytes(),
             Time::ZERO,
             &mut out,

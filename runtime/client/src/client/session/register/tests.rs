@@ -213,7 +213,7 @@ impl World {
         self.request(client, call.phase, request);
     }
 
-    fn handle_reply(&mut self, (host, client): (u16, u16), phase: u64, response: Response) {
+    fn handle_reply(&mut self, host: u16, client: u16, phase: u64, response: Response) {
         let Some(call) = self.calls.get_mut(&client).filter(|it| it.phase == phase) else {
             return;
         };
@@ -253,7 +253,7 @@ impl World {
             }
             (_, to, Packet::Request(request)) => self.input(to, Input::Request(request)),
             (from, to, Packet::Reply(phase, response)) => {
-                self.handle_reply((from, to), phase, response)
+                self.handle_reply(from, to, phase, response)
             }
             (_, _, Packet::Proposal(proposal)) => {
                 self.proposals.insert(Bytes::clone(&proposal));
