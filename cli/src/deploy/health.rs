@@ -209,6 +209,21 @@ mod tests {
     }
 
     #[test]
+    fn servers_in_memory_are_protected_once_their_replicas_can_return() {
+        let mut health = status(true, "available", r#""b""#, 0);
+        let server = &mut health.0["servers"][0];
+        (server["protocol"], server["durable"], server["tolerance"]) =
+            ("executive".into(), false.into(), 1.into());
+        for (version, returns) in [(3, false), (4, true)] {
+            health.0["cluster_version"] = version.into();
+            assert_eq!(health.needs("a").is_some(), returns);
+            assert_eq!(health.shortfall().is_some(), returns);
+            assert_eq!(health.pinned_to("a").is_none(), returns);
+            assert_eq!(health.in_memory().next().is_none(), returns);
+        }
+    }
+
+    #[test]
     fn last_member_of_a_logical_server_may_be_upgraded() {
         let mut health = status(true, "available", r#""b","c""#, 0);
         health.0["servers"][0]["protocol"] = "logical".into();

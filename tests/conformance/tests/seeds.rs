@@ -3,6 +3,13 @@
 use cmsl_conformance::{Coverage, PROTOCOLS, Protocol, run, run_blobs, run_episode};
 use std::ops::Range;
 
+/// Returns so many seeds. They start at `CMSL_FIRST_SEED`, with which scheduled runs try new ones.
+fn seeds(count: u64) -> Range<u64> {
+    let first = std::env::var("CMSL_FIRST_SEED")
+        .map_or(0, |it| it.parse().expect("CMSL_FIRST_SEED is a number"));
+    first..first + count
+}
+
 /// Runs the seeds for every protocol, and returns the episodes that some protocol never met.
 fn assert_conforms(seeds: Range<u64>) -> Vec<&'static str> {
     let seeds = &seeds;
@@ -37,13 +44,13 @@ fn assert_one_conforms(protocol: Protocol, seeds: &Range<u64>) -> Vec<&'static s
 #[test]
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn every_protocol_conforms() {
-    assert_conforms(0..1);
+    assert_conforms(seeds(1));
 }
 
 #[test]
 #[ignore = "takes long"]
 fn every_protocol_conforms_in_every_episode() {
-    assert_eq!(assert_conforms(0..200), [""; 0]);
+    assert_eq!(assert_conforms(seeds(200)), [""; 0]);
 }
 
 /// A call that reaches only some hosts as the upgrade begins is rare, so this needs many upgrades.
@@ -51,7 +58,7 @@ fn every_protocol_conforms_in_every_episode() {
 #[ignore = "takes long"]
 fn byzantine_upgrades_complete_while_clients_call() {
     let bft = PROTOCOLS.into_iter().find(|it| it.is_byzantine()).unwrap();
-    for seed in 0..60 {
+    for seed in seeds(60) {
         let run = run_episode(bft, seed, "rollback").expect("threads can be started");
         if let Some(failure) = run.failure {
             panic!("{failure}");
@@ -72,7 +79,7 @@ fn seed_determines_the_run() {
 #[ignore = "takes long"]
 fn times_are_in_order_while_clocks_converge() {
     let timed = PROTOCOLS.into_iter().find(|it| it.name == "timed").unwrap();
-    for seed in 0..20 {
+    for seed in seeds(20) {
         let run =
             run_episode(timed, seed, "clocks slightly apart").expect("threads can be started");
         if let Some(failure) = run.failure {
@@ -107,7 +114,7 @@ fn clock_reset_works_under_every_protocol() {
 #[ignore = "takes long"]
 fn replicas_are_added_removed_and_recovered_under_every_protocol() {
     for protocol in PROTOCOLS.into_iter().filter(|it| !it.is_byzantine()) {
-        for seed in 0..10 {
+        for seed in seeds(10) {
             let episode = ["tolerance changed", "folder of a replica lost"][seed as usize % 2];
             let run = run_episode(protocol, seed, episode).expect("threads can be started");
             if let Some(failure) = run.failure {
@@ -160,7 +167,7 @@ fn stale_copy_of_an_only_replica_does_not_lead_alone() {
 
 fn assert_episode_conforms(episode: &'static str, applies: fn(&Protocol) -> bool) {
     for protocol in PROTOCOLS.into_iter().filter(applies) {
-        for seed in 0..5 {
+        for seed in seeds(5) {
             let run = run_episode(protocol, seed, episode).expect("threads can be started");
             if let Some(failure) = run.failure {
                 panic!("{failure}");
@@ -180,11 +187,11 @@ fn assert_blobs_conform(seeds: Range<u64>) {
 #[test]
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn blobs_conform() {
-    assert_blobs_conform(0..2);
+    assert_blobs_conform(seeds(2));
 }
 
 #[test]
 #[ignore = "takes long"]
 fn blobs_conform_in_many_runs() {
-    assert_blobs_conform(0..400);
+    assert_blobs_conform(seeds(400));
 }

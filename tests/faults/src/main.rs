@@ -22,6 +22,7 @@ const USAGE: &str = "usage: cargo run -p cmsl-faults -- [NAME…]
 Tests the faults whose names start with a NAME (`protocol`, `compiler/switch`), or all faults.
   --list       list the faults without testing them
   --some N     N of them, chosen by the seed in CMSL_FAULT_SEED (default: 0)
+  --share K/N  every N-th of them, from the K-th on; N consecutive values of K cover all
 
 A fault is a file in tests/faults; docs/book/src/testing.md explains how to add one.";
 
@@ -48,6 +49,7 @@ fn main() -> ExitCode {
 fn run(words: &[String]) -> Result<bool, String> {
     let mut faults = all(&project())?;
     let (mut names, mut some, mut lists) = (Vec::new(), None, false);
+    let mut share = None;
     let mut words = words.iter();
     while let Some(word) = words.next() {
         match word.as_str() {
@@ -55,6 +57,14 @@ fn run(words: &[String]) -> Result<bool, String> {
             "--some" => {
                 let count = words.next().and_then(|count| count.parse().ok());
                 some = Some(count.ok_or("--some needs a number")?);
+            }
+            "--share" => {
+                share = Some(
+                    words
+                        .next()
+                        .and_then(|it| parse_share(it))
+                        .ok_or("--share needs K/N, such as 3/7")?,
+                )
             }
             flag if flag.starts_with('-') => return Err(USAGE.to_owned()),
             name => names.push(name),
@@ -69,6 +79,13 @@ fn run(words: &[String]) -> Result<bool, String> {
     }
     faults
         .retain(|fault| names.is_empty() || names.iter().any(|name| fault.name.starts_with(name)));
+    if let Some((number, shares)) = share {
+        faults = faults
+            .into_iter()
+            .skip(number % shares)
+            .step_by(shares.get())
+            .collect();
+    }
     if let Some(count) = some {
         choose(&mut faults, count);
     }
@@ -79,6 +96,11 @@ fn run(words: &[String]) -> Result<bool, String> {
         return Ok(true);
     }
     try_all(&faults)
+}
+
+fn parse_share(text: &str) -> Option<(usize, std::num::NonZeroUsize)> {
+    let (number, shares) = text.split_once('/')?;
+    Some((number.parse().ok()?, shares.parse().ok()?))
 }
 
 /// Keeps `count` faults. The choice depends only on `CMSL_FAULT_SEED`.

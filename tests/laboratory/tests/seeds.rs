@@ -7,16 +7,22 @@ use std::time::Duration;
 /// Default number of seeds. The environment variable `CMSL_SEEDS` overrides it.
 const SEEDS: u64 = 12;
 
-fn seeds() -> u64 {
-    let asked = env::var("CMSL_SEEDS").ok();
-    asked.map_or(SEEDS, |asked| {
-        asked.parse().expect("CMSL_SEEDS must be a number")
-    })
+fn seeds() -> std::ops::Range<u64> {
+    let number = |name| {
+        Some(
+            env::var(name)
+                .ok()?
+                .parse()
+                .expect("the variable is a number"),
+        )
+    };
+    let first = number("CMSL_FIRST_SEED").unwrap_or(0);
+    first..first + number("CMSL_SEEDS").unwrap_or(SEEDS)
 }
 
 #[test]
 fn seeds_have_no_violation() {
-    for seed in 0..seeds() {
+    for seed in seeds() {
         let replica_count = if seed % 2 == 0 { 3 } else { 5 };
         let report = run(seed, &Plan::usual(replica_count));
         assert_eq!(report.violation, None, "seed {seed}");
@@ -27,12 +33,15 @@ fn seeds_have_no_violation() {
 #[test]
 fn seeds_with_membership_changes_have_no_violation() {
     let mut changes = 0;
-    for seed in 0..seeds() {
+    for seed in seeds() {
         let report = run(seed, &Plan::changing());
         assert_eq!(report.violation, None, "seed {seed}");
         changes += report.faults.changes;
     }
-    assert!(changes >= 2 * seeds(), "only {changes} membership changes");
+    assert!(
+        changes >= 2 * seeds().count() as u64,
+        "only {changes} membership changes"
+    );
 }
 
 /// Formats the cost of a scenario: messages including heartbeats, effects per replica, commands,
