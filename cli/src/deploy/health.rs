@@ -98,7 +98,7 @@ impl Health {
         self.unavailable(None).or_else(|| {
             let mut servers = self
                 .list("servers")
-                .filter(|it| !never_recovers(it) && is_available(it));
+                .filter(|it| !self.never_recovers(it) && is_available(it));
             let server =
                 servers.find(|it| it["effective_tolerance"].as_u64() < it["tolerance"].as_u64())?;
             let (title, now, wanted) = (
@@ -113,17 +113,29 @@ impl Health {
         })
     }
 
-    /// Returns the named servers that have no disk. Unnamed ones end with the program that created them.
+    /// Whether the replicas of `server` neither return after a restart nor move. That is so for
+    /// `protocol executive` in memory, before cluster version 4.
+    fn never_recovers(&self, server: &Value) -> bool {
+        server["durable"] == false
+            && server["protocol"] == "executive"
+            && self.0["cluster_version"].as_u64() < Some(4)
+    }
+
+    /// Returns the named servers whose state an upgrade loses. Unnamed ones end with the program
+    /// that created them.
     pub fn in_memory(&self) -> impl Iterator<Item = String> {
         let servers = self.list("servers");
         servers
             .filter(|it| it["durable"] == false && it["name"].is_string() && is_available(it))
+            .filter(|it| {
+                it["protocol"] != "executive" || it["tolerance"] == 0 || self.never_recovers(it)
+            })
             .map(title)
     }
 
     /// Returns a server whose replica cannot move away from `host`.
     pub fn pinned_to(&self, host: &str) -> Option<String> {
-        let mut servers = self.list("servers").filter(|it| never_recovers(it));
+        let mut servers = self.list("servers").filter(|it| self.never_recovers(it));
         servers
             .find(|it| names(it, "hosts").any(|one| one == host))
             .map(title)
@@ -136,7 +148,7 @@ impl Health {
             return None;
         }
         self.list("servers")
-            .filter(|server| !waits_for_upgrade(server) && !never_recovers(server))
+            .filter(|server| !waits_for_upgrade(server) && !self.never_recovers(server))
             .find_map(|server| {
                 let is_in = |list| names(server, list).any(|one| one == host);
                 let serves = is_in("hosts") && !is_in("missing");
@@ -154,12 +166,6 @@ impl Health {
 
 fn is_available(server: &Value) -> bool {
     server["state"] == "available"
-}
-
-/// Whether `server` is kept in memory under `protocol executive`, whose replicas neither return after a
-/// restart nor move.
-fn never_recovers(server: &Value) -> bool {
-    server["durable"] == false && server["protocol"] == "executive"
 }
 
 /// Returns the end of a sentence that names the missing replicas of a server, if there are any.
