@@ -99,8 +99,8 @@ rules! {
     LOGICAL_EXTERN = "E0517" Error "a server that runs on all replicas uses Rust code";
 
     /// With `model byzantine`, every host runs every method, and a result counts only if enough hosts
-    /// agree on it. `my_host ()`, `hosts ()`, `host (name)` and `args ()` can differ between hosts,
-    /// so such a server cannot call them. Pass the value as an argument.
+    /// agree on it. `my_host ()`, `hosts ()`, `host (name)`, `args ()` and `new_token ()` can differ
+    /// between hosts, so such a server cannot call them. Pass the value as an argument.
     ///
     /// The message shows the chain of calls that leads to the function.
     BYZANTINE_HOST = "E0518" Error "a server with model byzantine asks for hosts or arguments";
@@ -111,16 +111,16 @@ rules! {
     ///
     /// - It uses at most one cell. The key of a map is a parameter that the method does not change.
     /// - It either only reads that cell, or overwrites it on every path without reading it.
-    /// - It does not use other servers, `extern` code, `print`, or `this` as a value.
+    /// - It does not use other servers, `extern` code, `new_token`, `print`, or `this` as a value.
     ///
     /// ```text
     /// void put (string id, point p) { last[id] = p; }   // allowed
     /// void add (int n) { total += n; }                   // error: depends on the old value
     /// ```
     ///
-    /// An invariant may use one attribute, which must not be a map. A method of another server must call
-    /// a write directly, not with `invoke`. Counters, locks and anything else
-    /// that depends on an old value need the default protocol.
+    /// The class cannot use `when` or timers. An invariant may use one attribute, which must not be a
+    /// map. A method of another server must call a write directly, not with `invoke`. Counters, locks
+    /// and anything else that depends on an old value need the default protocol.
     NOT_A_REGISTER = "E0519" Error "the class cannot be a register";
 
     /// Under `protocol backoff`, the calling programs run the methods, each on its own copy of the
@@ -177,9 +177,9 @@ rules! {
     /// random seed. On all replicas, `now ()`, `my_host ()` and `random ()` use this stamp.
     ///
     /// A different replica may stamp the next call. `my_host ()` then changes, and `now ()` can
-    /// move backwards by the difference between the two clocks. If that matters, pass the value as
-    /// an argument. In a class that calls servers, time also advances within a method, and the
-    /// replicas need a round of messages to agree on each `now ()`.
+    /// jump ahead or stand still if the two clocks differ, although it never goes backwards. If that
+    /// matters, pass the value as an argument. In a class that calls servers, time also advances
+    /// within a method, and the replicas need a round of messages to agree on each `now ()`.
     ///
     /// Each function is reported once per class. Read-only methods run on a single replica and are
     /// not reported.

@@ -27,10 +27,11 @@ rules! {
     /// changes that are compatible with stored data.
     ATTRIBUTE_GONE = "E0801" Error "a stored attribute was removed";
 
-    /// The type of a stored attribute has changed, and the new type cannot represent all values of
-    /// the old one. Hosts running this program would refuse to start with that data.
+    /// The type of a stored attribute has changed, and the stored values cannot be converted to
+    /// the new type. Hosts running this program would refuse to start with that data.
     ///
-    /// A numeric type may be widened, for example from `int` to `long`, and an array may be
+    /// An integer type may be widened to another that has all its values, such as `int` to `long`,
+    /// and `float` to `double`. An integer cannot become a floating-point number. An array may be
     /// lengthened. For any other change, keep the old attribute, add a new one, and write a method
     /// that converts the value. After that method has run, `drop` the old attribute.
     ///

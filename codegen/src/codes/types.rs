@@ -53,9 +53,9 @@ rules! {
     NOT_INDEXABLE = "E0311" Error "the value cannot be indexed";
 
     /// Set elements and map keys need an order or identity that never changes. The allowed types
-    /// are integers, chars, booleans, strings, enums, dates and times, hosts and references.
-    /// Floating-point numbers, collections, futures and `error` are not allowed; store them in a
-    /// `bag` or a `list` instead.
+    /// are integers, `decimal`, chars, booleans, strings, `bytes`, enums, dates and times, hosts and
+    /// references. Floating-point numbers, collections, futures and `error` are not allowed; store
+    /// them in a `bag` or a `list` instead.
     BAD_KEY = "E0312" Error "invalid type for a set element or map key";
 
     /// The result of a `void` function is used as a value, or `void` is used where the type of a

@@ -142,7 +142,7 @@ pub enum Command {
     Delete(String, Box<Contact>, Confirmation),
     /// Change the tolerance of a server.
     Tolerance(Tolerance, Box<Contact>),
-    /// Let these servers of earlier releases move for balance, or all if there are none.
+    /// Let these servers of release 0.2.0 or earlier move for balance, or all if there are none.
     Rebalance(Vec<String>, Box<Contact>),
     /// Set the budget for request ids of the server with this name, class or id, in MiB.
     RequestIds(String, u64, Box<Contact>),

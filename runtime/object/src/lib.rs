@@ -11,7 +11,7 @@
 //!
 //! Methods get the time, random numbers and access to other servers through [`Environment`].
 //!
-//! The [`value`] types are part of this module because values and objects are defined in terms of
+//! The [`value`] types are part of this crate because values and objects are defined in terms of
 //! each other: a collection holds references to objects, whose attributes are values, and an
 //! operation on a value raises an exception, which is an object.
 //!

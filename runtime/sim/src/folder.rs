@@ -1,7 +1,7 @@
 //! The data folder of a simulated host.
 //!
 //! The logs are real logs on simulated disks. The small files, such as `cluster` and `replicas`, are
-//! values in memory, and the code of `storage` decides what they mean.
+//! values in memory, and the code of `cmsl-storage` decides what they mean.
 
 use super::drives::Drives;
 use super::links::address;

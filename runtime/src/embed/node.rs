@@ -448,11 +448,13 @@ impl Node {
     }
 
     /// Transfers the leadership of this host's servers, stops the host, and releases its port and
-    /// data folder. Clients continue with the other hosts. A method that does not finish within 5 s
-    /// is left to the next leader.
+    /// data folder. Clients continue with the other hosts.
+    ///
+    /// The host first waits up to 20 s for methods that call other servers. A method that does not
+    /// finish within another 5 s is left to the next leader.
     ///
     /// # Errors
-    /// If the host had failed, or one of its methods is still running after 10 s.
+    /// If the host had failed, or one of its methods is still running 10 s after the first wait.
     pub async fn stop(&self) -> Result<(), HostError> {
         self.kernel.stop();
         self.kernel

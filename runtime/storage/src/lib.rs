@@ -16,7 +16,7 @@
 //! - After any failed write or sync, a store rejects all further operations, because the operating
 //!   system may have dropped the data and would report the next sync as successful.
 //!
-//! This module does not interpret the contents of records.
+//! This crate does not interpret the contents of records.
 
 #![expect(
     missing_docs,

@@ -1,4 +1,4 @@
-//! `kernel rebalance`: lets the servers of earlier releases move for balance.
+//! `kernel rebalance`: lets the servers of release 0.2.0 or earlier move for balance.
 
 use super::CommandError;
 use crate::commands::polling::{named, status_of};
@@ -34,7 +34,7 @@ pub fn rebalance(cluster: &Contact, names: &[String]) -> Result<String, CommandE
     let then = "The cluster moves replicas by itself, one per host at a time.";
     Ok(match count.map_err(CommandError::Call)? {
         0 => format!(
-            "No server needed permission to move; only those of earlier releases do. {then}"
+            "No server needed permission to move; only those of 0.2.0 or earlier do. {then}"
         ),
         1 => format!("1 server of an earlier release may now move. {then}"),
         count => format!("{count} servers of earlier releases may now move. {then}"),

@@ -368,13 +368,13 @@ fn tolerance() -> Command {
 }
 
 fn rebalance() -> Command {
-    let about = "Let the servers of earlier releases move to hosts with fewer replicas";
+    let about = "Let the servers of 0.2.0 or earlier move to hosts with fewer replicas";
     let form = "BIN kernel rebalance [SERVER]... (--data FOLDER | --cluster CLUSTER)";
     let help = "The name, class or number of a server. By default, all servers";
     cluster_command("rebalance", about, form)
         .arg(Arg::new("SERVER").num_args(1..).help(help))
         .after_help(
-            "Servers created by this release move without this command. Earlier releases did not\n\
+            "Servers created since 0.3.0 move without this command. Earlier releases did not\n\
              record `hosts (…)` and `disjoint`, so their servers may end up on any host.",
         )
 }

@@ -4,8 +4,8 @@
 //! A method that starts receives a *turn*. Another method waits while the turns of higher priority
 //! are at least as many as the CPU cores. Methods of equal priority do not wait for each other. A
 //! turn ends when its method finishes, blocks or has run for [`TURN`], so a method that never
-//! returns causes only a short delay. One thread is started per queued method, but each thread
-//! takes the first method in the queue, which need not be the one that it was started for.
+//! returns causes only a short delay. Each queued method adds one task to the thread pool (`pool`).
+//! A task takes the first method in the queue, which need not be the one that it was added for.
 
 use cmsl_base::sorted::SortedMap;
 use std::cmp::Reverse;

@@ -145,9 +145,7 @@ impl Policy for Record {
     fn with_tolerance(&self, entry: &Entry, _tolerance: u32) -> Result<ProtocolRecord, String> {
         match entry.durable {
             true => Ok(ProtocolRecord::Executive(self.clone())),
-            false => {
-                Err("it is not durable, so its replicas cannot be added or removed".to_owned())
-            }
+            false => Err("it is not durable, so its number of replicas is fixed".to_owned()),
         }
     }
 
