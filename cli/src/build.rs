@@ -79,7 +79,8 @@ pub fn executable_for(
     remove_stale(&krate, generated)?;
     generated.write(&krate)?;
     let cargo_lock = krate.join("Cargo.lock");
-    cache::write(&cargo_lock, &lock::initial(project)?)?;
+    let locked = lock::initial(project)?;
+    cache::write(&cargo_lock, &locked)?;
     let began = stamp::changed(&cargo_lock).unwrap_or_default();
     let resolver = library.map(|it| cargo::prepare_static(platform, &it, &folder));
     let resolver = resolver.transpose()?;
@@ -96,6 +97,10 @@ pub fn executable_for(
     let built = cargo::build(&job, progress)?;
     let _ = fs::remove_file(&stamp);
     install(&built, &executable)?;
+    // The user may have changed the lock file during the build.
+    if lock::initial(project)? != locked {
+        return Ok(executable);
+    }
     lock::record(project, &cargo_lock);
     if let Some(it) = Stamp::of(&built, inputs()?, began, cache) {
         it.write(&stamp);

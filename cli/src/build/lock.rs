@@ -13,6 +13,8 @@ use std::io::ErrorKind;
 use std::path::Path;
 
 const FILE: &str = "cmsl.lock";
+/// Stands for the version of the generated crate, which differs between machines.
+const PROGRAM_VERSION: &str = "0.0.0-cmsl";
 const HEADER: &str =
     "# Written by cmsl: the versions of this project's dependencies. Keep it in version control.\n";
 
@@ -34,6 +36,9 @@ struct Package {
     /// Tells which version is meant, if a requirement admits several of the locked ones.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     dependencies: Vec<String>,
+    /// Whether the project's requirements have ruled out the later version in the runtime's lock file.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    held_back: bool,
 }
 
 impl Package {
@@ -49,14 +54,7 @@ impl Package {
 
 impl Lock {
     fn parse(text: &str) -> Result<Self, String> {
-        let mut lock: Self = toml::from_str(text).map_err(|why| why.message().to_owned())?;
-        lock.package.retain(|it| it.source.is_some());
-        Ok(lock)
-    }
-
-    fn remove_replaced_by(&mut self, other: &Self) {
-        self.package
-            .retain(|it| !other.package.iter().any(|other| other.replaces(it)));
+        toml::from_str(text).map_err(|why| why.message().to_owned())
     }
 
     fn text(&self) -> Result<String, String> {
@@ -64,12 +62,56 @@ impl Lock {
     }
 }
 
-fn merged(packed: &str, own: &str) -> Result<String, String> {
+/// Joins the runtime's lock file and the project's, for a generated crate of this version.
+fn merged(packed: &str, own: &str, version: &str) -> Result<String, String> {
     let (mut packed, mut own) = (Lock::parse(packed)?, Lock::parse(own)?);
-    own.remove_replaced_by(&packed);
-    packed.remove_replaced_by(&own);
-    packed.package.extend(own.package);
+    packed.package.retain(|it| it.source.is_some());
+    own.package
+        .retain(|it| it.held_back || !packed.package.iter().any(|other| other.replaces(it)));
+    for mut it in own.package {
+        packed
+            .package
+            .retain(|other| !other.replaces(&it) && !it.replaces(other));
+        if it.version == PROGRAM_VERSION {
+            version.clone_into(&mut it.version);
+        }
+        it.held_back = false;
+        packed.package.push(it);
+    }
     packed.text()
+}
+
+/// Returns the part of a resolved lock file that the runtime's does not have.
+fn own_part(packed: &str, resolved: &str) -> Result<Lock, String> {
+    let (packed, all, mut own) = (
+        Lock::parse(packed)?,
+        Lock::parse(resolved)?,
+        Lock::parse(resolved)?,
+    );
+    let is_packed = |it: &Package| {
+        packed
+            .package
+            .iter()
+            .any(|other| other.replaces(it) && it.replaces(other))
+    };
+    own.package.retain(|it| !is_packed(it));
+    for it in &mut own.package {
+        it.held_back = packed.package.iter().any(|other| other.replaces(it));
+        if it.version.starts_with(PROGRAM_VERSION) {
+            PROGRAM_VERSION.clone_into(&mut it.version);
+        }
+        // A bare name may be ambiguous once the files are joined.
+        for name in &mut it.dependencies {
+            if let Some(named) = all
+                .package
+                .iter()
+                .find(|other| other.name == *name && other.source.is_some())
+            {
+                *name = format!("{name} {}", named.version);
+            }
+        }
+    }
+    Ok(own)
 }
 
 /// Returns the `Cargo.lock` from which a build of the project starts.
@@ -81,7 +123,7 @@ pub fn initial(project: &Project) -> Result<String, Failure> {
     match fs::read_to_string(&path) {
         Err(why) if why.kind() == ErrorKind::NotFound => Ok(packed.to_owned()),
         Err(why) => Err(Failure::file("read", &path, &why)),
-        Ok(own) => merged(packed, &own).map_err(|why| {
+        Ok(own) => merged(packed, &own, &crate::front::crate_version(&project.source)).map_err(|why| {
             Failure::world_with_help(
                 format!("cannot read {}: {why}", path.display()),
                 "restore the file from version control, or delete it to choose the versions again",
@@ -95,12 +137,12 @@ pub fn initial(project: &Project) -> Result<String, Failure> {
 pub fn record(project: &Project, resolved: &Path) {
     let path = project.folder.join(FILE);
     let write = || {
-        let mut own = Lock::parse(&fs::read_to_string(resolved).map_err(|why| why.to_string())?)?;
-        own.remove_replaced_by(&Lock::parse(cache::packed_lock())?);
+        let resolved = fs::read_to_string(resolved).map_err(|why| why.to_string())?;
+        let own = own_part(cache::packed_lock(), &resolved)?;
         let text = format!("{HEADER}{}", own.text()?);
         let is_current = match fs::read_to_string(&path) {
             Ok(old) => old.lines().eq(text.lines()),
-            Err(_) => own.package.is_empty(),
+            Err(_) => own.package.iter().all(|it| it.source.is_none()),
         };
         if is_current {
             return Ok(());
@@ -132,6 +174,23 @@ mod tests {
     }
 
     #[test]
+    fn next_build_starts_from_what_cargo_has_resolved() {
+        for version in ["1.2.0", "1.5.0", "1.6.0"] {
+            let resolved = lock(version)
+                + "[[package]]\nname = 'app'\nversion = '0.0.0-cmsl+here'\ndependencies = ['a']\n";
+            let own = own_part(&lock("1.5.0"), &resolved).unwrap().text().unwrap();
+            let next = Lock::parse(&merged(&lock("1.5.0"), &own, "0.0.0-cmsl+there").unwrap())
+                .unwrap()
+                .package;
+            assert_eq!(
+                Vec::from_iter(next.iter().map(|it| &it.version)),
+                [version, "0.0.0-cmsl+there"]
+            );
+            assert_eq!(next[1].dependencies, [format!("a {version}")]);
+        }
+    }
+
+    #[test]
     fn later_of_two_compatible_versions_wins() {
         for (packed, own, expected) in [
             ("1.10.0", "1.9.3", &["1.10.0"][..]),
@@ -139,7 +198,7 @@ mod tests {
             ("1.2.0+a", "1.2.0+a", &["1.2.0+a"]),
             ("0.2.0", "0.1.9", &["0.2.0", "0.1.9"]),
         ] {
-            let merged = Lock::parse(&merged(&lock(packed), &lock(own)).unwrap()).unwrap();
+            let merged = Lock::parse(&merged(&lock(packed), &lock(own), "").unwrap()).unwrap();
             assert_eq!(
                 Vec::from_iter(merged.package.iter().map(|it| &it.version)),
                 expected

@@ -156,6 +156,12 @@ fn refusal(stderr_text: &str) -> Failure {
         return lack;
     }
     let what = format!("cargo failed:\n{}", stderr_text.trim_end());
+    if stderr_text.contains("failed to select a version") && stderr_text.contains("locked to") {
+        return Failure::world_with_help(
+            what,
+            "delete the project's cmsl.lock to choose the versions again",
+        );
+    }
     let is_about_network = ["download", "resolve host", "Unable to update", "network"]
         .iter()
         .any(|part| stderr_text.contains(part));

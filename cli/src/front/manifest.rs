@@ -49,7 +49,7 @@ fn package_name(program: &str) -> String {
 /// if the program has a path dependency with the same name, the lock file can only tell them apart
 /// by version. Second, cargo would otherwise confuse programs with the same name in the shared
 /// target folder.
-fn version(source: &Path) -> String {
+pub fn version(source: &Path) -> String {
     format!("0.0.0-cmsl+{}", crate::cache::identity(source))
 }
 
