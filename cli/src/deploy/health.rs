@@ -116,9 +116,7 @@ impl Health {
     /// Whether the replicas of `server` neither return after a restart nor move. That is so for
     /// `protocol executive` in memory, before cluster version 4.
     fn never_recovers(&self, server: &Value) -> bool {
-        server["durable"] == false
-            && server["protocol"] == "executive"
-            && self.0["cluster_version"].as_u64() < Some(4)
+        is_executive_in_memory(server) && self.0["cluster_version"].as_u64() < Some(4)
     }
 
     /// Returns the named servers whose state an upgrade loses. Unnamed ones end with the program
@@ -133,9 +131,9 @@ impl Health {
             .map(title)
     }
 
-    /// Returns a server whose replica cannot move away from `host`.
+    /// Returns a server whose replica may be unable to leave `host`. The status does not tell which do move.
     pub fn pinned_to(&self, host: &str) -> Option<String> {
-        let mut servers = self.list("servers").filter(|it| self.never_recovers(it));
+        let mut servers = self.list("servers").filter(|it| is_executive_in_memory(it));
         servers
             .find(|it| names(it, "hosts").any(|one| one == host))
             .map(title)
@@ -154,7 +152,9 @@ impl Health {
                 let serves = is_in("hosts") && !is_in("missing");
                 // A server with one or two replicas never blocks the deployment, because no amount
                 // of waiting would make it safe to stop one of its hosts.
-                let has_others = names(server, "hosts").count() > 2;
+                // A server in memory lists fewer hosts while a replica is being replaced.
+                let has_others = names(server, "hosts").count() > 2
+                    || (is_executive_in_memory(server) && server["tolerance"].as_u64() > Some(0));
                 let tolerates = server.get("effective_tolerance").and_then(Value::as_u64);
                 (serves && is_available(server) && has_others && tolerates == Some(0)).then(|| {
                     let why = format!("{} needs this host{}", title(server), missing(server));
@@ -162,6 +162,10 @@ impl Health {
                 })
             })
     }
+}
+
+fn is_executive_in_memory(server: &Value) -> bool {
+    server["durable"] == false && server["protocol"] == "executive"
 }
 
 fn is_available(server: &Value) -> bool {
@@ -224,9 +228,10 @@ mod tests {
             health.0["cluster_version"] = version.into();
             assert_eq!(health.needs("a").is_some(), returns);
             assert_eq!(health.shortfall().is_some(), returns);
-            assert_eq!(health.pinned_to("a").is_none(), returns);
             assert_eq!(health.in_memory().next().is_none(), returns);
         }
+        health.0["servers"][0]["hosts"] = serde_json::json!(["a", "c"]);
+        assert!(health.needs("a").is_some());
     }
 
     #[test]

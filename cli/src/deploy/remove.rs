@@ -94,10 +94,10 @@ impl Deployment {
         {
             return Err(Failure::world_with_help(
                 format!(
-                    "{server} keeps its state only in memory, so its replica cannot leave {}",
+                    "{server} keeps its state only in memory, so `cmsl deploy` does not move it away from {}",
                     machine.name()
                 ),
-                "delete the server with `kernel delete` first",
+                "remove the host with `kernel remove`, or delete the server with `kernel delete`, first",
             ));
         }
         let words = format!("remove {}", quoted(&machine.host));
