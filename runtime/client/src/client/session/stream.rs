@@ -23,8 +23,8 @@ use cmsl_base::clock::Time;
 use cmsl_base::identity::{
     Caller, HostId, HostInfo, ServerId, generation_of, is_of_reader, marked, random_bits_of,
 };
-use cmsl_base::sorted::SortedMap;
 use cmsl_protocol::RequestId;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Initial delay before a request that no host accepted is resent. It doubles with each attempt.
@@ -114,9 +114,9 @@ pub(super) struct Stream {
     next: u64,
     /// The highest sequence number to acknowledge, if the caller numbers the requests.
     settled: Option<u64>,
-    pending: SortedMap<u64, Pending>,
+    pending: BTreeMap<u64, Pending>,
     next_read: u64,
-    reads: SortedMap<u64, Pending>,
+    reads: BTreeMap<u64, Pending>,
     /// Whether the sequenced requests are held back until the reads are answered.
     holds: bool,
     /// The number of the last sequenced request that was sent.
@@ -160,9 +160,9 @@ impl Stream {
             session,
             next: 1,
             settled: None,
-            pending: SortedMap::new(),
+            pending: BTreeMap::new(),
             next_read: RequestId::READS + 1,
-            reads: SortedMap::new(),
+            reads: BTreeMap::new(),
             holds: false,
             sent: 0,
             sent_read: 0,
@@ -518,7 +518,7 @@ impl Stream {
         } else {
             (&mut self.reads, self.sent_read)
         };
-        let (sequence, request) = requests.iter_mut_from(&(sent + 1)).next()?;
+        let (sequence, request) = requests.range_mut(sent + 1..).next()?;
         Some((*sequence, request))
     }
 

@@ -5,14 +5,14 @@ use super::waits::{self, Place, Waits};
 use crate::client::{CallError, Reply, Ticket};
 use crate::message::ServerRequest;
 use cmsl_base::sorted::Sort;
-use cmsl_base::sorted::SortedMap;
+use std::collections::BTreeMap;
 
 /// A request's position in the order of completion, and its result.
 pub(super) type Outcome<'a> = (u64, &'a Result<Reply, CallError>);
 
 #[derive(Default)]
 pub(in crate::client) struct Tickets {
-    states: SortedMap<Ticket, TicketState>,
+    states: BTreeMap<Ticket, TicketState>,
     issued: u64,
     arrivals: u64,
     pub waits: Waits,
