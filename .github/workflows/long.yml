@@ -25,6 +25,12 @@ jobs:
         run: |
           rustup toolchain install stable --profile minimal --component clippy,rustfmt
           rustup default stable
+      - name: Prepare the Debian machines
+        if: matrix.area == 'deploy'
+        run: |
+          sudo apt-get update -q
+          sudo apt-get install -q -y debian-archive-keyring debootstrap
+          sed -n 's/^DEF_MIRROR="\(.*debian\)"/MIRROR=\1/p' /usr/sbin/debootstrap >> "$GITHUB_ENV"
       - name: Choose the seeds and the planted faults
         run: |
           echo "CMSL_FIRST_SEED=$((GITHUB_RUN_NUMBER * 1000))" | tee -a "$GITHUB_ENV"
