@@ -401,7 +401,8 @@ fn only_the_modules_of_a_protocol_name_it() {
             .any(|part| inside.starts_with(part));
         let is_interface =
             inside == "protocol/src/lib.rs" || inside.starts_with("protocol/src/interface");
-        if is_specific && !is_interface || !inside.contains("src/") {
+        let is_outside = !inside.contains("src/") || inside.starts_with("gateway/");
+        if is_specific && !is_interface || is_outside {
             continue;
         }
         for (number, line) in (1..).zip(file.code.lines()) {

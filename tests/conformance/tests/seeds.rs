@@ -44,7 +44,7 @@ fn assert_one_conforms(protocol: Protocol, seeds: &Range<u64>) -> Vec<&'static s
 #[test]
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn every_protocol_conforms() {
-    assert_conforms(seeds(1));
+    assert_conforms(seeds(3));
 }
 
 #[test]
