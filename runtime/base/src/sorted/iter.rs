@@ -117,7 +117,8 @@ macro_rules! counted {
 
             fn next(&mut self) -> Option<$item> {
                 self.1 = self.1.saturating_sub(1);
-                Some(self.0.next()? $(.$field)?)
+                let entry = self.0.next()?;
+                Some(entry $(.$field)?)
             }
 
             fn size_hint(&self) -> (usize, Option<usize>) {
@@ -132,7 +133,8 @@ macro_rules! counted {
         impl<K, V> DoubleEndedIterator for $name<'_, K, V> {
             fn next_back(&mut self) -> Option<Self::Item> {
                 self.1 = self.1.saturating_sub(1);
-                Some(self.0.next_back()? $(.$field)?)
+                let entry = self.0.next_back()?;
+                Some(entry $(.$field)?)
             }
         }
 

@@ -2,16 +2,18 @@
 
 use super::line::Connection;
 use crate::world::Pinned;
-use cmsl_net::transport::{self, Access, Closed, Endpoint, Identity, Stream};
-use socket2::SockRef;
+use cmsl_net::transport::{self, Access, Closed, Endpoint, Identity};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+#[cfg(target_os = "linux")]
+use {cmsl_net::transport::Stream, socket2::SockRef};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const PAUSE_MIN: Duration = Duration::from_millis(5);
 /// Kept short so that a restarted host is reconnected promptly.
 const PAUSE_MAX: Duration = Duration::from_millis(200);
 /// `TCP_USER_TIMEOUT`: the connection is closed if sent data stays unacknowledged for this long.
+#[cfg(target_os = "linux")]
 const UNACKNOWLEDGED_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The remote end of a link.

@@ -26,6 +26,7 @@ use cmsl_base::wire::{Frame, FrameDecoder};
 pub(super) const READ_BYTES: usize = 64 << 10;
 /// A connection is dropped if sent data stays unacknowledged for this long. TCP's default is far
 /// longer.
+#[cfg(target_os = "linux")]
 const UNACKNOWLEDGED_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A stream that has completed its handshake.
