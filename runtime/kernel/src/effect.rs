@@ -2,6 +2,8 @@
 
 use crate::blobs::repair::Caretaker;
 use crate::fatal::Fatal;
+#[cfg(doc)]
+use crate::host::Event;
 use crate::host::Peer;
 use crate::job::Job;
 use crate::monitoring::log::Level;

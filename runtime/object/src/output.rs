@@ -129,7 +129,7 @@ impl<T: Send> Outlet<T> {
         }
     }
 
-    /// Waits until the items queued so far are delivered, but at most for [`STALL`], and not at all
+    /// Waits until the items queued so far are delivered, but at most for `STALL`, and not at all
     /// while the reader is stalled.
     pub fn flush(&self) {
         let state = self.state();

@@ -5,6 +5,8 @@
 //! disk.
 
 use super::{Kept, Stored};
+#[cfg(doc)]
+use crate::effect::Effect;
 use crate::job::Finished;
 use crate::memory::MemoryReading;
 use crate::replica::{ClientId, Done, Hashed};

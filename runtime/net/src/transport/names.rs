@@ -161,7 +161,7 @@ impl Seeds {
 }
 
 /// Looks up all names at once, and returns the addresses of each endpoint. Waits up to `patience`
-/// while no endpoint has an address, and otherwise only for [`GRACE`].
+/// while no endpoint has an address, and otherwise only for `GRACE`.
 pub fn resolve_all(endpoints: &[Endpoint], patience: Duration) -> Vec<Vec<SocketAddr>> {
     let names = || endpoints.iter().filter_map(Endpoint::name);
     names().for_each(look_up);
