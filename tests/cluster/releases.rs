@@ -41,13 +41,13 @@ fn build_next_release() -> PathBuf {
         fs::write(copy.join(path), text).unwrap();
     }
     let manifest = fs::read_to_string(project.join("Cargo.toml")).unwrap();
-    let lines = manifest.lines().filter(|line| !line.contains("members = "));
+    let without_members = &manifest[manifest.find("[workspace.package]").unwrap()..];
     let package = "\n[package]\nname = \"next\"\nedition.workspace = true\n\
                    [[bin]]\nname = \"next\"\npath = \"program/program.rs\"\n\
                    [dependencies]\ncmsl-runtime = { path = \"runtime\", features = [\"sim\"] }\n";
     write_if_changed(
         &copy.join("Cargo.toml"),
-        &(Vec::from_iter(lines).join("\n") + package),
+        &format!("{without_members}{package}"),
     );
     let target = beside_tests("next-release/target");
     let mut cargo = Command::new(env!("CARGO"));

@@ -26,7 +26,13 @@ static RELEASED: LazyLock<PathBuf> = LazyLock::new(|| {
         .arg(&folder)
         .args([COMMIT, env!("CARGO")]);
     command.current_dir(repository());
-    let _ = run(command).expect_status(0);
+    // This is two builds, which can exceed the timeout of `run`.
+    let built = command.output().unwrap();
+    assert!(
+        built.status.success(),
+        "{}",
+        String::from_utf8_lossy(&built.stderr)
+    );
     folder.join("built/depot")
 });
 
