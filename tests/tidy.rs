@@ -58,6 +58,21 @@ const CRATES: [(&str, &[&str]); 20] = [
     ("tests/embedded", &["cmsl-codegen", "cmsl-runtime"]),
 ];
 
+/// Modules whose order cargo cannot enforce, because they share a crate. Each may use only those before it.
+const LAYERS: [(&str, &str); 5] = [
+    (
+        "runtime/base/src/",
+        "large wire clock json once random sorted thread signals wall identity schema finding replication",
+    ),
+    ("runtime/net/src/", "transport status"),
+    (
+        "runtime/client/src/",
+        "call blob message world client contact",
+    ),
+    ("runtime/object/src/", "output limits outside"),
+    ("runtime/src/", "program embed operands prelude"),
+];
+
 /// The top-level modules of the compiler, lowest first. A module may use only those before it.
 const PHASES: [&str; 20] = [
     "ir",
@@ -353,6 +368,37 @@ fn every_way_to_name_a_top_level_module_is_recognised() {
         ["b"]
     );
     assert_eq!(names("use crate::*;", 2), ["*"]);
+}
+
+#[test]
+fn modules_of_the_runtime_use_only_the_modules_below_them() {
+    let mut found = Vec::new();
+    for (folder, layers) in LAYERS {
+        let rank = |module: &str| layers.split(' ').position(|it| it == module);
+        for file in source_files(folder) {
+            let Some(own) = rank(&file.module) else {
+                continue;
+            };
+            for (line, name) in root_names(&file.code, file.depth) {
+                // The macros of `wire` are exported from the root of its crate.
+                let used = if name.starts_with("wire_") {
+                    "wire"
+                } else {
+                    name
+                };
+                if rank(used).is_none_or(|used| used > own) {
+                    found.push(format!("{}:{line}: {name}", file.path));
+                }
+            }
+        }
+    }
+    for file in source_files("runtime/kernel/src/") {
+        let names = root_names(&file.code, file.depth);
+        if file.module != "commands" && names.iter().any(|(_, name)| *name == "commands") {
+            found.push(format!("{}: commands", file.path));
+        }
+    }
+    assert_none("imports that violate the layering", &found);
 }
 
 #[test]

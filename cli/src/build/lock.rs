@@ -158,7 +158,8 @@ pub fn record(project: &Project, resolved: &Path) {
     {
         let path = path.display();
         say::warning(format!(
-            "cannot write {path}: {why}; later builds may use other versions of the dependencies"
+            "cannot write {path}: {why}; make the folder writable, or later builds may use other \
+             versions of the dependencies"
         ));
     }
 }

@@ -93,7 +93,8 @@ pub fn warn_about_settings(project: &Path, profile: Profile) {
         && let Some(flag) = rustflags().iter().find(is_for_processor)
     {
         say::warning(format!(
-            "RUSTFLAGS contains `{flag}`, so the executable may crash on other processors"
+            "RUSTFLAGS contains `{flag}`, so the executable may crash on other processors; \
+             remove the flag unless all hosts have this kind of processor"
         ));
     }
 }

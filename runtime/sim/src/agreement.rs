@@ -133,7 +133,8 @@ impl Simulation {
         moving.extend(joining.map(|it| it.server));
         moved.extend(moving.iter().flat_map(|it| [*it, ServerId::DIRECTORY]));
         let is_unsettled = |(server, index): &(ServerId, u64)| {
-            moving.contains(server) || (moved.contains(server) && highest[server] != *index)
+            moving.contains(server)
+                || (moved.contains(server) && highest.get(server) != Some(index))
         };
         replicas
             .map(|it| (it.server, it.issued))

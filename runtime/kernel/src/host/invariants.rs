@@ -1,7 +1,7 @@
 //! The invariants that hold between the events of a host.
 //!
-//! They are checked only in tests and simulations, because the check visits every replica and a
-//! violation would end the whole host.
+//! Only tests and simulations assert these invariants, because the check visits every replica and a
+//! failed assertion would end the whole host.
 
 use super::Host;
 
