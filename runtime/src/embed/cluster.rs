@@ -277,6 +277,9 @@ impl Cluster {
     ///
     /// # Errors
     /// The exception that `job` raises.
+    ///
+    /// # Panics
+    /// If `job` panics. A `server_failed` error would claim that it had no effect.
     #[doc(hidden)]
     pub async fn run<T: Send + 'static>(
         &self,
@@ -296,12 +299,38 @@ impl Cluster {
         let answer = self.backend().wait(Time::NEVER, answer).await;
         answer
             .and_then(Result::ok)
-            .unwrap_or_else(|| Err(Failure::unreachable("the session thread panicked")))
+            .expect("the operation has panicked, and may have taken effect")
     }
 }
 
 impl fmt::Debug for Cluster {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("Cluster").field(&self.addresses()).finish()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// An error would tell the caller that the operation had no effect.
+    #[test]
+    fn panic_of_a_job_reaches_its_caller_and_queued_jobs_still_run() {
+        static CODE: Code = Code {
+            classes: &[],
+            positions: &[],
+        };
+        let cluster = Cluster::at(&CODE, Arc::new(|| Err("no hosts".to_owned())), 1, None);
+        let runtime = tokio::runtime::Builder::new_current_thread().build();
+        runtime.unwrap().block_on(async {
+            let (release, released) = std::sync::mpsc::channel::<()>();
+            let (one, other) = (cluster.clone(), cluster.clone());
+            let job = move |_: &mut Context| -> Outcome<()> { panic!("{:?}", released.recv()) };
+            let first = tokio::spawn(async move { one.run(job).await });
+            let queued = tokio::spawn(async move { other.run(|_| Ok(7)).await });
+            tokio::spawn(async move { release.send(()) });
+            assert!(first.await.unwrap_err().is_panic());
+            assert_eq!(queued.await.unwrap(), Ok(7));
+        });
     }
 }

@@ -89,8 +89,11 @@ impl Pool {
             if !is_routed {
                 (connector, cx, is_routed) = connect();
             }
-            job(&mut cx);
-            cx.heap_mut().clear();
+            match thread::contain(|| job(&mut cx)) {
+                Ok(()) => cx.heap_mut().clear(),
+                // The session may be inconsistent, and other jobs may be waiting for this thread.
+                Err(_) => (connector, cx, is_routed) = connect(),
+            }
         }
         connector.end();
     }
@@ -137,7 +140,7 @@ impl Pool {
     }
 }
 
-/// Decrements the thread count when a thread exits, even if a job panics.
+/// Decrements the thread count when a thread exits.
 struct Present<'a>(&'a Pool);
 
 impl Drop for Present<'_> {
