@@ -106,7 +106,7 @@ impl<'a> Checker<'a> {
         }
         let message = format!("`{}` cannot be used as a {what}", self.show(resolved));
         self.report(Diagnostic::new(types::BAD_KEY, ty.span, message).help(
-            "use an integer, char, boolean, string, enum, date, time, host or class, or a `bag`",
+            "use an integer, decimal, char, boolean, string, bytes, enum, date, time, host or class, or a `bag`",
         ));
         Type::Poison
     }
