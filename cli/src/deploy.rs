@@ -65,10 +65,11 @@ impl Deployment {
     pub fn find(
         service: Service,
         to: &[String],
-        (ssh, port): (&str, Option<u16>),
+        ssh: &str,
+        port: Option<u16>,
         mode: Mode,
     ) -> Result<Self, Failure> {
-        let find = |target: &String| Machine::find(target, (ssh, port.unwrap_or(PORT)), &service);
+        let find = |target: &String| Machine::find(target, ssh, port.unwrap_or(PORT), &service);
         let mut machines = to.iter().map(find).collect::<Result<Vec<_>, _>>()?;
         checks::adopt_addresses(&mut machines, port)?;
         Ok(Self {

@@ -15,7 +15,8 @@ use std::path::Path;
 pub fn preflight(
     project: &Project,
     generated: &Generated,
-    (hosts, byzantine): (usize, Option<u16>),
+    hosts: usize,
+    byzantine: Option<u16>,
     kills: &[TimedTarget],
 ) -> Result<(), Failure> {
     let Some(origin) = &generated.origin else {

@@ -74,14 +74,17 @@ fn search(decode: Decode, tag: u8, random: &mut Random) -> Option<Decoded> {
 }
 
 fn add_samples(name: &str, decode: Decode, known: &mut BTreeSet<String>) {
-    let mut file = std::fs::File::options().append(true).open(FILE).unwrap();
+    let mut file = std::fs::File::options()
+        .append(true)
+        .open(FILE)
+        .expect("the file is writable");
     let mut random = Random::new(0);
     for tag in (0..20).flat_map(|_| 0..=u8::MAX) {
         if let Some(decoded) = search(decode, tag, &mut random)
             && decoded.names().any(|it| !known.contains(&it))
         {
             known.extend(decoded.names());
-            writeln!(file, "{}", decoded.line(name)).unwrap();
+            writeln!(file, "{}", decoded.line(name)).expect("the disk has room");
         }
     }
 }

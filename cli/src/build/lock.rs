@@ -3,10 +3,9 @@
 //! `cmsl` contains the lock file of the runtime. The file `cmsl.lock` in the project adds the crates that
 //! its own dependencies need. Every build starts from these two, so the cache has no say in the versions.
 
-use crate::cache;
 use crate::failure::Failure;
 use crate::project::Project;
-use crate::say;
+use crate::{cache, say};
 use serde::{Deserialize, Serialize};
 use std::fs;
 use std::io::ErrorKind;

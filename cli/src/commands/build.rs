@@ -2,13 +2,12 @@
 //! kernel of a host.
 
 use crate::args::Build;
-use crate::build;
 use crate::cache::{self, Cache};
 use crate::cargo::{Linking, Profile};
 use crate::failure::Failure;
 use crate::front::{self, Generated};
 use crate::project::Project;
-use crate::say;
+use crate::{build, say};
 use cmsl_runtime::schema::Schema;
 use std::path::{Path, PathBuf};
 

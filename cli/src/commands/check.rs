@@ -2,12 +2,10 @@
 
 use crate::args::{Check, MessageFormat};
 use crate::failure::Failure;
-use crate::front;
 use crate::project::{MANIFEST, Project};
-use crate::say;
-use cmsl_codegen::Loaded;
+use crate::{front, say};
 use cmsl_codegen::ir::Program;
-use cmsl_codegen::report;
+use cmsl_codegen::{Loaded, report};
 use cmsl_runtime::schema::Schema;
 use std::path::Path;
 

@@ -1,7 +1,6 @@
 //! `cmsl deploy`: runs a program on several machines, as a service that survives the loss of one.
 
 use crate::args::{Deploy, System};
-use crate::build;
 use crate::cache::Cache;
 use crate::cargo::{Linking, Platform, Profile};
 use crate::cluster::GATEWAY_PORT;
@@ -13,7 +12,7 @@ use crate::front::{self, Generated};
 use crate::operator::Operator;
 use crate::preflight::{check_kind_of_cluster, host_count};
 use crate::project::{HOSTS_MAX, Project, is_name};
-use crate::say;
+use crate::{build, say};
 use cmsl_codegen::report::creations;
 use cmsl_runtime::contact::NOT_BYZANTINE;
 use std::env::consts::{ARCH, OS};
@@ -39,8 +38,8 @@ pub fn deploy(arguments: &Deploy) -> Result<(), Failure> {
         is_rollback: arguments.rollback,
         is_confirmed: arguments.yes,
     };
-    let reached = (options.ssh.as_deref().unwrap_or("ssh"), options.port);
-    let find = |service| Deployment::find(service, &options.to, reached, mode);
+    let ssh = options.ssh.as_deref().unwrap_or("ssh");
+    let find = |service| Deployment::find(service, &options.to, ssh, options.port, mode);
     if arguments.remove {
         find(Service::named(&name))?.remove()?;
         if !mode.is_dry {

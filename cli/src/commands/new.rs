@@ -1,10 +1,9 @@
 //! `cmsl new`: creates a project with a sample program that demonstrates replication.
 
 use crate::args::New;
-use crate::cache;
 use crate::failure::Failure;
 use crate::project::{MANIFEST, is_name};
-use crate::say;
+use crate::{cache, say};
 
 const SETTINGS: &str = include_str!("new/cmsl.toml");
 const COUNTER: &str = include_str!("new/counter.cmsl");

@@ -2,9 +2,8 @@
 
 use crate::args::Replicate;
 use crate::failure::Failure;
-use crate::front;
 use crate::project::Project;
-use crate::say;
+use crate::{front, say};
 use cmsl_codegen::Loaded;
 use cmsl_codegen::replicate::{Edited, Refusal, Replication, replicate as edit};
 use std::collections::BTreeMap;

@@ -1,15 +1,13 @@
 //! `cmsl run`: runs a program on a private local cluster.
 
 use crate::args::{MessageFormat, Run};
-use crate::build;
 use crate::cache::Cache;
 use crate::cargo::Profile;
 use crate::cluster::{self, Cluster, Gateway, Setup};
 use crate::failure::{Failure, exit};
-use crate::front;
 use crate::preflight::{host_count, preflight};
 use crate::project::{HOSTS_DEFAULT, Project};
-use crate::schedule;
+use crate::{build, front, schedule};
 use cmsl_runtime::contact::NOT_BYZANTINE;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
@@ -55,7 +53,8 @@ fn attempt(arguments: &Run) -> Result<u8, Failure> {
             preflight(
                 project,
                 &generated,
-                (hosts.len(), arguments.byzantine),
+                hosts.len(),
+                arguments.byzantine,
                 &arguments.kill,
             )?;
             let profile = Profile::of_flag(arguments.release);

@@ -12,14 +12,12 @@ mod shrink;
 mod step;
 
 use crate::args::{MessageFormat, Sim};
-use crate::build;
 use crate::cache::Cache;
 use crate::cargo::Profile;
 use crate::failure::{Failure, exit};
-use crate::front;
 use crate::preflight::{host_count, preflight};
 use crate::project::Project;
-use crate::say;
+use crate::{build, front, say};
 use cmsl_codegen::report::catches_failed_calls;
 use example::Example;
 use replay::Plan;
@@ -59,7 +57,7 @@ fn attempt(arguments: &Sim) -> Result<u8, Failure> {
         ..project
     };
     let generated = front::compile(&project, &cache.runtime()?)?;
-    preflight(&project, &generated, (usize::from(hosts), tolerance), &[])?;
+    preflight(&project, &generated, usize::from(hosts), tolerance, &[])?;
     let executable = build::executable(&generated, &project, &cache, Profile::Simulation)?;
     // A call that fails would only end a program that cannot catch the exception, and waste the run.
     let origin = generated.origin.as_ref();

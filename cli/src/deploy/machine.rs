@@ -86,11 +86,7 @@ impl Build {
 
 impl Machine {
     /// Connects to `[USER@]HOST[=ADDRESS]`, and queries the state of the service.
-    pub fn find(
-        target: &str,
-        (ssh, port): (&str, u16),
-        service: &Service,
-    ) -> Result<Self, Failure> {
+    pub fn find(target: &str, ssh: &str, port: u16, service: &Service) -> Result<Self, Failure> {
         let (destination, own_address) = split_target(target)?;
         let reached = remote::address(ssh, destination)?;
         let remote = Remote::connect(ssh, destination)?;

@@ -2,9 +2,8 @@
 
 use super::machine::split_target;
 use crate::args::Deploy;
-use crate::cache;
 use crate::failure::Failure;
-use crate::say;
+use crate::{cache, say};
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 

@@ -179,7 +179,7 @@ fn all(
             .find(|root| root.path == *path && root.is_current(snapshot));
         let root = match reused {
             Some(root) => Arc::clone(root),
-            None => Arc::new(analyse((path, deployed), snapshot, programs)),
+            None => Arc::new(analyse(path, deployed, snapshot, programs)),
         };
         // If this program imports a file that was analysed as a program of its own, discard that
         // separate analysis.
@@ -203,7 +203,8 @@ fn main_of(path: &Path, manifests: &mut Files) -> Option<Main> {
 }
 
 fn analyse(
-    (path, deployed): (&Path, Option<&Path>),
+    path: &Path,
+    deployed: Option<&Path>,
     snapshot: &Snapshot,
     programs: &mut Programs,
 ) -> Root {

@@ -1,11 +1,10 @@
 //! Lists the supported requests and dispatches them to their handlers.
 
 use super::complete::complete;
-use super::documents;
 use super::navigate::{self, Answer};
 use super::place::World;
 use super::protocol::{AtPosition, AtRange, INVALID_PARAMS, OfDocument, Position};
-use super::{outline, rename, report, signature};
+use super::{documents, outline, rename, report, signature};
 use crate::front;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};

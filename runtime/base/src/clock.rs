@@ -7,7 +7,7 @@
 //! the current difference between the system clock and this time. No safety property may depend on
 //! either value.
 
-use crate::wire::{Reader, Wire, WireError, Writer};
+use crate::wire_struct;
 use std::ops::{Add, Sub};
 use std::time::Duration;
 
@@ -60,15 +60,7 @@ impl Sub<Duration> for Time {
     }
 }
 
-impl Wire for Time {
-    const BYTES_MIN: usize = 8;
-    fn write(&self, to: &mut Writer) {
-        to.i64(self.nanos());
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        from.i64().map(Self::from_nanos)
-    }
-}
+wire_struct!(Time, 8, { 0 });
 
 #[cfg(test)]
 mod tests {

@@ -74,7 +74,7 @@ pub enum Reads {
 }
 
 /// Id of a host. For the initial hosts it is the position in the list of peers, sorted by name.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct HostId(pub u16);
 
 impl fmt::Display for HostId {

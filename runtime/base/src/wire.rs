@@ -18,6 +18,7 @@ use std::fmt::Write as _;
 
 mod error;
 mod fields;
+pub mod forms;
 mod frame;
 mod part;
 mod primitive;

@@ -1,11 +1,10 @@
 //! A CMSL cluster of kernels, and the clients that generate load on it.
 
-use std::fs;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{fs, thread};
 
 use cmsl_runtime::client::{Client, Model, ServerSpec};
 use cmsl_runtime::contact::Contact;

@@ -1,9 +1,8 @@
 //! The load that a generator offers, and the throughput and latency that it measures.
 
-use std::fmt;
 use std::sync::Barrier;
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{fmt, thread};
 
 use crate::process::{Cpus, Running};
 

@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 
 use cmsl_runtime::call::{CONTEND, method, read_only};
 use cmsl_runtime::identity::ServerId;
-use cmsl_runtime::object::{BLOB_STORE, Program, ServerClass, Start};
 use cmsl_runtime::object::{
-    CellAccess, CellAttributes, Damaged, Environment, Execution, Service, Verdict,
+    BLOB_STORE, CellAccess, CellAttributes, Damaged, Environment, Execution, Program, ServerClass,
+    Service, Start, Verdict,
 };
 use cmsl_runtime::wire::{Wire, Writer};
 

@@ -21,7 +21,7 @@ pub use cmsl_net::transport::{FROM_CLIENT, TO_CLIENT};
 use crate::blob;
 use cmsl_base::identity::{HostId, HostInfo, JoinState, RequestId, ServerId, SignedConfiguration};
 use cmsl_base::wire::{Reader, Wire, WireError, Writer};
-use cmsl_base::wire_struct;
+use cmsl_base::{tagged, wire_enum, wire_struct};
 use cmsl_net::status::{DiskSpace, HostStatus, MemorySpace, Versions};
 use cmsl_net::transport::KIND_MIN;
 use cmsl_protocol::Endorsement;
@@ -436,33 +436,19 @@ impl<'a> ToPeer<'a> {
                 versions,
                 leads,
             } => {
-                to.u8(0);
-                to.u64(incarnation);
-                to.sequence(&owners, |to, session| to.u128(*session));
-                join_state.write(to);
-                to.str(&program);
-                to.u64(code);
+                tagged!(to, 0, &incarnation, &owners, &join_state, &program, &code);
                 clock.write(to);
-                to.u8(stop as u8);
+                stop.write(to);
                 short_disk.write(to);
                 at.write(to);
                 versions.write(to);
-                to.option(leads, Writer::u32);
+                leads.write(to);
             }
-            Self::Configuration(signed) => {
-                to.u8(6);
-                signed.write(to);
-            }
+            Self::Configuration(signed) => tagged!(to, 6, &signed),
             Self::NameTaken => to.u8(2),
             Self::Removed => to.u8(3),
-            Self::State(mark) => {
-                to.u8(5);
-                mark.write(to);
-            }
-            Self::Directory(call) => {
-                to.u8(4);
-                to.bytes(&call);
-            }
+            Self::State(mark) => tagged!(to, 5, &mark),
+            Self::Directory(call) => tagged!(to, 4, &call),
             Self::Group {
                 server,
                 message,
@@ -471,22 +457,10 @@ impl<'a> ToPeer<'a> {
                 to.u8(if offer.is_some() { 7 } else { 1 });
                 server.write(to);
                 to.bytes(message);
-                if let Some(offer) = offer {
-                    to.u64(offer.token);
-                    to.bool(offer.is_unanimous);
-                }
+                offer.iter().for_each(|it| it.write(to));
             }
-            Self::Quiet { server, token } => {
-                to.u8(8);
-                server.write(to);
-                token.write(to);
-            }
-            Self::Memory(space, capacity) => {
-                to.u8(9);
-                space.write(to);
-                to.u64(capacity.room_bytes);
-                capacity.needs.write(to);
-            }
+            Self::Quiet { server, token } => tagged!(to, 8, &server, &token),
+            Self::Memory(space, capacity) => tagged!(to, 9, &space, &capacity),
         }
     }
 
@@ -517,12 +491,7 @@ impl<'a> ToPeer<'a> {
                 program: from.value()?,
                 code: from.u64()?,
                 clock: from.value()?,
-                stop: match from.u8()? {
-                    0 => Stop::Running,
-                    1 => Stop::Draining,
-                    2 => Stop::Drained,
-                    _ => return Err(WireError::BadTag("stop")),
-                },
+                stop: from.value()?,
                 short_disk: from.value()?,
                 at: from.value()?,
                 versions: from.value()?,
@@ -536,25 +505,13 @@ impl<'a> ToPeer<'a> {
             tag @ (1 | 7) => Self::Group {
                 server: from.value()?,
                 message: from.bytes()?,
-                offer: match tag {
-                    1 => None,
-                    _ => Some(Offer {
-                        token: from.u64()?,
-                        is_unanimous: from.bool()?,
-                    }),
-                },
+                offer: (tag == 7).then(|| from.value()).transpose()?,
             },
             8 => Self::Quiet {
                 server: from.value()?,
                 token: from.value()?,
             },
-            9 => Self::Memory(
-                from.value()?,
-                Capacity {
-                    room_bytes: from.u64()?,
-                    needs: from.value()?,
-                },
-            ),
+            9 => Self::Memory(from.value()?, from.value()?),
             _ => return Err(WireError::BadTag("peer message")),
         };
         from.finish()?;
@@ -562,22 +519,9 @@ impl<'a> ToPeer<'a> {
     }
 }
 
+wire_enum!(Stop, 1, "stop" { 0 => Running, 1 => Draining, 2 => Drained, });
+wire_struct!(Offer, 9, { token, is_unanimous });
+wire_struct!(Capacity, 9, { room_bytes, needs });
 wire_struct!(Sender, 18, { cluster, host });
 
-impl Wire for ServerRequest {
-    const BYTES_MIN: usize = 32;
-    fn write(&self, to: &mut Writer) {
-        self.server.write(to);
-        to.u128(self.id.session);
-        to.u64(self.id.sequence);
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Ok(Self {
-            server: ServerId::read(from)?,
-            id: RequestId {
-                session: from.u128()?,
-                sequence: from.u64()?,
-            },
-        })
-    }
-}
+wire_struct!(ServerRequest, 32, { server, id });

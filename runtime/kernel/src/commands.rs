@@ -45,7 +45,7 @@ pub use discard::obstacles_to_removal;
 pub use discard::{Discard, discard};
 pub use error::CommandError;
 pub use finalize::finalize;
-pub(crate) use hosts::{addresses, replace_after, shared_key};
+pub(crate) use hosts::{addresses, shared_key};
 use hosts::{first_host, join, run};
 pub use keys::{ClientKey, admit, list as list_keys, rotate};
 pub use operator::{Operator, keygen, renew};

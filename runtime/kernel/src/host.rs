@@ -64,7 +64,6 @@ use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, ServerId};
 use cmsl_base::random::Random;
 use cmsl_base::sorted::SortedMap;
-use cmsl_net::transport::Listed;
 use cmsl_object::ServerClass;
 use cmsl_protocol::{Input, ReplicaId};
 use disks::Disks;
@@ -103,15 +102,11 @@ pub struct Host {
     /// Number of events until the invariants are next checked.
     unchecked: usize,
     incidents: damage::Incidents,
-    /// Constructor calls that wait for their replicas, each with its deadline.
-    early: Vec<(Time, constructors::Arrival)>,
+    early: constructors::Held,
     /// Tasks that replicas have passed to the host during the current event.
     for_host: Vec<(ServerId, ForHost)>,
     clients: Clients,
-    /// The keys that are currently accepted.
-    listed: Listed,
-    /// Whether a host's address has changed since `listed` was computed.
-    has_moved: bool,
+    accepted: members::Accepted,
     presence: Presence,
     seeds: Random,
     bootstrap: Bootstrap,
@@ -179,11 +174,10 @@ impl Host {
             has_chores: false,
             unchecked: 0,
             incidents: damage::Incidents::default(),
-            early: Vec::new(),
+            early: constructors::Held::default(),
             for_host: Vec::new(),
             clients: Clients::default(),
-            listed: Listed::default(),
-            has_moved: false,
+            accepted: members::Accepted::default(),
             presence: Presence::default(),
             seeds,
             bootstrap,
@@ -203,7 +197,7 @@ impl Host {
         host.shared().operator = host.byzantine.as_ref().map(Byzantine::operator);
         host.shared().build = host.byzantine.as_ref().map(|it| it.build);
         host.publish_hosts();
-        host.listed = host.keys();
+        host.accepted.update(&host.keys());
         if host.bootstrap.cluster().is_some() {
             host.replicas.begin_opening(ServerId::DIRECTORY);
         }
@@ -231,12 +225,10 @@ impl Host {
     fn follow_directory(&mut self, now: Time, effects: &mut Vec<Effect>) -> Result<(), Fatal> {
         loop {
             self.serve_replicas(now, effects)?;
-            if self.has_moved || self.shared().generation != self.generation {
+            if self.accepted.is_stale() || self.shared().generation != self.generation {
                 self.follow_catalogue(now, effects)?;
             }
-            if !self.early.is_empty() {
-                self.release_early(now, effects)?;
-            }
+            self.release_early(now, effects)?;
             self.give_turns(now, effects)?;
             if self.for_host.is_empty() {
                 return Ok(());

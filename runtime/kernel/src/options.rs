@@ -24,7 +24,7 @@ pub struct Discovery {
 }
 
 /// The startup options of a kernel.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct KernelOptions {
     /// The host's name.
     pub name: String,

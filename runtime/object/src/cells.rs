@@ -6,11 +6,10 @@
 //! of its last write on that state. A write runs on the base, and a read on the base with that one delta.
 //! Both are then rolled back.
 
-use super::observe;
 use super::value::{Show, show};
 use super::{
     Call, Damaged, Environment, Execution, Executors, Frozen, Predefined, ServerClass, Service,
-    Summary, Verdict,
+    Summary, Verdict, observe,
 };
 use cmsl_base::wire::Wire;
 use cmsl_client::call::RESET_CLOCK;

@@ -21,8 +21,7 @@ use cmsl_client::Connector;
 use cmsl_client::world::{self, Observation};
 use std::cell::Cell;
 use std::panic::Location;
-use std::sync::Arc;
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 /// The tables that the compiler generates for the runtime.

@@ -1,12 +1,11 @@
 //! The runner for `main`, and control-flow helpers for generated code.
 
-use super::Start;
 use super::context::{Code, Context};
 use super::definition::Classes;
 use super::exception::{Outcome, Predefined, Raised};
-use super::observe;
 use super::reference::Ref;
 use super::store::{AnyStore, Store};
+use super::{Start, observe};
 use std::io::Write as _;
 
 /// The exit status after an uncaught exception in `main`.

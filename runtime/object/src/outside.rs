@@ -34,10 +34,9 @@ pub use cmsl_client::world::{Accept, Files, Network, Stream, WriteFile};
 
 use cmsl_base::{thread, wall};
 use cmsl_client::world::{self, Clock, World};
-use std::fmt;
-use std::io;
 use std::sync::Arc;
 use std::time::Duration;
+use std::{fmt, io};
 
 /// A handle to the operating system, or to the simulated host in a simulation. It can be stored,
 /// cloned, and moved to threads started by [`Outside::spawn`].

@@ -70,6 +70,28 @@ macro_rules! relating {
                 }
             }
         }
+
+        impl<D: Class> Related<D> for $side<Ref<D>> {
+            type Change = $edit<Ref<D>>;
+            const ONE: bool = false;
+
+            fn members(&self) -> List<Ref<D>> {
+                self.elements()
+            }
+
+            fn has(&self, member: &Ref<D>) -> bool {
+                self.contains(member)
+            }
+
+            fn adding(&self, member: &Ref<D>) -> Option<$edit<Ref<D>>> {
+                (!self.contains(member)).then(|| $edit::Insert(member.clone()))
+            }
+
+            fn removing(&self, member: &Ref<D>) -> Option<$edit<Ref<D>>> {
+                self.contains(member)
+                    .then(|| $edit::Remove(member.clone()))
+            }
+        }
     )*};
 }
 
@@ -131,50 +153,6 @@ impl<D: Class> Related<D> for List<Ref<D>> {
     fn removing(&self, member: &Ref<D>) -> Option<ListEdit<Ref<D>>> {
         let position = self.iter().position(|other| other == member)?;
         i64::try_from(position).ok().map(ListEdit::Remove)
-    }
-}
-
-impl<D: Class> Related<D> for Set<Ref<D>> {
-    type Change = SetEdit<Ref<D>>;
-    const ONE: bool = false;
-
-    fn members(&self) -> List<Ref<D>> {
-        self.elements()
-    }
-
-    fn has(&self, member: &Ref<D>) -> bool {
-        self.contains(member)
-    }
-
-    fn adding(&self, member: &Ref<D>) -> Option<SetEdit<Ref<D>>> {
-        (!self.contains(member)).then(|| SetEdit::Insert(member.clone()))
-    }
-
-    fn removing(&self, member: &Ref<D>) -> Option<SetEdit<Ref<D>>> {
-        self.contains(member)
-            .then(|| SetEdit::Remove(member.clone()))
-    }
-}
-
-impl<D: Class> Related<D> for Bag<Ref<D>> {
-    type Change = BagEdit<Ref<D>>;
-    const ONE: bool = false;
-
-    fn members(&self) -> List<Ref<D>> {
-        self.elements()
-    }
-
-    fn has(&self, member: &Ref<D>) -> bool {
-        self.contains(member)
-    }
-
-    fn adding(&self, member: &Ref<D>) -> Option<BagEdit<Ref<D>>> {
-        (!self.contains(member)).then(|| BagEdit::Insert(member.clone()))
-    }
-
-    fn removing(&self, member: &Ref<D>) -> Option<BagEdit<Ref<D>>> {
-        self.contains(member)
-            .then(|| BagEdit::Remove(member.clone()))
     }
 }
 

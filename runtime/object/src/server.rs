@@ -25,12 +25,11 @@ use super::observe::{self, Executions};
 use super::parameters::{self, Names};
 use super::refusal::{exhausted_without_position, named, stopped, too_large};
 use super::replies::{Replies, Reply, ReplyUsage};
-use super::rules;
 use super::served::{Dispatch, NewDispatch};
 use super::unknown::convert_escaping;
 use super::{
     Damaged, EFFECT_BYTES_MAX, Environment, Execution, Executors, Frozen, Service, Summary,
-    Surplus, Verdict,
+    Surplus, Verdict, rules,
 };
 use crate::limits::{self, Exceeded};
 use cmsl_base::identity::CONTAINMENT_VERSION;

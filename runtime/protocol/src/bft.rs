@@ -39,8 +39,7 @@ mod storage;
 mod terms;
 mod view;
 
-use cmsl_base::sorted::Sort;
-use cmsl_base::sorted::SortedMap;
+use cmsl_base::sorted::{Sort, SortedMap};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 

@@ -5,6 +5,7 @@
 //! recorded so far. All calls of one server use a single session. A read-only call may need no step.
 
 use cmsl_base::sorted::SortedMap;
+use cmsl_base::wire_struct;
 use std::sync::Arc;
 
 use super::{Bytes, Journaled, Request, RequestId, Step};
@@ -73,6 +74,8 @@ impl Journal {
     }
 }
 
+wire_struct!(Open, 20, { request, recorded_values });
+
 impl Wire for Journal {
     const BYTES_MIN: usize = 18;
 
@@ -82,15 +85,7 @@ impl Wire for Journal {
             to.varint(*server);
             to.varint(*sequence);
         });
-        to.option(self.open.as_ref(), |to, open| {
-            to.u128(open.request.id.session);
-            to.varint(open.request.id.sequence);
-            to.varint(open.request.acknowledged);
-            to.bytes(&open.request.call);
-            to.sequence(&open.recorded_values, |to, recorded_values| {
-                to.bytes(recorded_values)
-            });
-        });
+        self.open.write(to);
     }
 
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
@@ -101,19 +96,7 @@ impl Wire for Journal {
                     .into_iter()
                     .collect(),
             ),
-            open: from.option(|from| {
-                Ok(Open {
-                    request: Request {
-                        id: RequestId {
-                            session: from.u128()?,
-                            sequence: from.varint()?,
-                        },
-                        acknowledged: from.varint()?,
-                        call: Bytes::from(from.bytes()?),
-                    },
-                    recorded_values: from.sequence(1, |from| Ok(Bytes::from(from.bytes()?)))?,
-                })
-            })?,
+            open: from.value()?,
         })
     }
 }

@@ -45,6 +45,7 @@
 
 pub mod backoff;
 pub mod bft;
+mod encoding;
 pub mod executive;
 mod interface;
 mod journal;

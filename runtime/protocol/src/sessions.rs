@@ -15,8 +15,7 @@
 //! A session belongs to a kind of `Caller`, such as a client program or another server, and each
 //! kind has its own watermark. A *restore* starts a new cluster from a backup.
 
-use cmsl_base::sorted::Sort;
-use cmsl_base::sorted::SortedMap;
+use cmsl_base::sorted::{Sort, SortedMap};
 use std::collections::VecDeque;
 
 use crate::{Bytes, LogIndex, RequestId};

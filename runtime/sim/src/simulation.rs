@@ -3,14 +3,12 @@
 use crate::beyond::Progress;
 use crate::byzantine::Byzantine;
 use crate::events::{Event, ForKernel};
-use crate::fault_injection::DiskLoss;
-use crate::fault_injection::InjectedFault;
+use crate::fault_injection::{DiskLoss, InjectedFault};
 use crate::faults::ScheduledFault;
 use crate::kernel::{Command, SimulatedHost};
 use crate::record::{Names, Record};
 use crate::shared::Shared;
-use crate::sockets::Recordings;
-use crate::sockets::Sockets;
+use crate::sockets::{Recordings, Sockets};
 use crate::steps::Steps;
 use crate::world::SimulatedWorld;
 use crate::{liars, scheduler};

@@ -1,7 +1,7 @@
 //! An async method call: its options and its cancellation behaviour.
 
 use super::cluster::Cluster;
-use super::observe::Observed;
+use super::observe::{MethodName, Observed};
 use super::sessions::Request;
 use super::waits::Queued;
 use cmsl_base::clock::Time;
@@ -29,7 +29,7 @@ type Decode<T, E> = fn(Outcome<Reply>, &Cluster) -> Result<T, E>;
 #[must_use = "the call is not sent until it is awaited"]
 pub struct Call<T, E> {
     cluster: Cluster,
-    names: (&'static str, &'static str),
+    name: MethodName,
     state: State,
     decode: Decode<T, E>,
 }
@@ -41,15 +41,16 @@ enum State {
 }
 
 impl<T, E> Call<T, E> {
-    pub(super) fn new(
+    pub(super) fn new<C: cmsl_object::Class>(
         cluster: Cluster,
-        names: (&'static str, &'static str),
+        method: &'static str,
         request: Outcome<Request>,
         decode: Decode<T, E>,
     ) -> Self {
+        let class = C::INFO.name;
         Self {
             cluster,
-            names,
+            name: MethodName { class, method },
             state: State::New(request),
             decode,
         }
@@ -88,7 +89,7 @@ impl<T, E> Future for Call<T, E> {
         let reply = loop {
             match std::mem::replace(&mut self.state, State::Done) {
                 State::New(Ok(request)) => {
-                    let running = run(self.cluster.clone(), self.names, request);
+                    let running = run(self.cluster.clone(), self.name, request);
                     self.state = State::Running(Box::pin(running));
                 }
                 State::New(Err(raised)) => break Err(raised),
@@ -108,10 +109,10 @@ impl<T, E> Future for Call<T, E> {
 
 pub(super) async fn run(
     mut cluster: Cluster,
-    names: (&'static str, &'static str),
+    name: MethodName,
     mut request: Request,
 ) -> Result<Reply, CallError> {
-    let mut observed = Observed::begin(names);
+    let mut observed = Observed::begin(name);
     let after = |cluster: &Cluster, time: Option<Duration>| {
         time.map_or(Time::NEVER, |time| cluster.backend().now() + time)
     };

@@ -3,31 +3,40 @@
 
 use cmsl_client::{CallError, Reply};
 
+/// The names under which a call is reported.
+#[derive(Clone, Copy)]
+pub struct MethodName {
+    /// The server class, as the program spells it.
+    pub class: &'static str,
+    /// The method, without its parameters.
+    pub method: &'static str,
+}
+
 /// A call in progress. Dropping this value reports the outcome.
 pub(super) struct Observed {
     outcome: &'static str,
     #[cfg(feature = "tracing")]
     span: tracing::Span,
     #[cfg(feature = "metrics")]
-    begun: (std::time::Instant, (&'static str, &'static str)),
+    begun: (std::time::Instant, MethodName),
 }
 
 impl Observed {
-    /// Starts observing a call. `names` holds the class name and the method name.
-    pub(super) fn begin(names: (&'static str, &'static str)) -> Self {
-        let _ = names;
+    /// Starts observing a call.
+    pub(super) fn begin(name: MethodName) -> Self {
+        let _ = name;
         Self {
             outcome: "cancelled",
             #[cfg(feature = "tracing")]
             span: tracing::info_span!(
                 target: "cmsl",
                 "call",
-                class = names.0,
-                method = names.1,
+                class = name.class,
+                method = name.method,
                 outcome = tracing::field::Empty
             ),
             #[cfg(feature = "metrics")]
-            begun: (std::time::Instant::now(), names),
+            begun: (std::time::Instant::now(), name),
         }
     }
 
@@ -52,7 +61,7 @@ impl Drop for Observed {
         self.span.record("outcome", self.outcome);
         #[cfg(feature = "metrics")]
         {
-            let (begun, (class, method)) = self.begun;
+            let (begun, MethodName { class, method }) = self.begun;
             let labels = [
                 ("class", class),
                 ("method", method),

@@ -107,12 +107,7 @@ impl<C: Class> Remote<C> {
                 let server = self.server.server()?.ok_or_else(Raised::null)?.id;
                 Ok(Request::new(server, method, arguments))
             });
-        Call::new(
-            self.cluster.clone(),
-            (C::INFO.name, name),
-            request,
-            decode::<V, T, E>,
-        )
+        Call::new::<C>(self.cluster.clone(), name, request, decode::<V, T, E>)
     }
 
     /// Prepares a call after which reads see every change that was answered before it.
@@ -124,12 +119,7 @@ impl<C: Class> Remote<C> {
             Ok(_) => Ok(()),
             failed => decode::<(), (), E>(failed, cluster),
         };
-        Call::new(
-            self.cluster.clone(),
-            (C::INFO.name, "refresh"),
-            request,
-            decode,
-        )
+        Call::new::<C>(self.cluster.clone(), "refresh", request, decode)
     }
 
     /// Deletes the server.

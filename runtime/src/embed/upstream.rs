@@ -3,6 +3,7 @@
 
 use super::cluster::Cluster;
 use super::node::own_route;
+pub use super::observe::MethodName;
 use super::pipelines;
 use super::sessions::Request;
 use cmsl_base::identity::ServerId;
@@ -23,8 +24,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// A call whose arguments are encoded, and end with the names of the parameters.
 pub struct EncodedCall {
-    /// The names of the class and the method.
-    pub names: (&'static str, &'static str),
+    pub name: MethodName,
     pub server: ServerId,
     /// A register has no leader that executes the calls one at a time.
     pub is_register: bool,
@@ -68,7 +68,7 @@ impl Upstream {
                 && call.arguments.len() <= pipelines::ARGUMENT_BYTES_MAX,
             ..Request::new(call.server, call.method, call.arguments)
         };
-        super::call::run(self.cluster.clone(), call.names, request).await
+        super::call::run(self.cluster.clone(), call.name, request).await
     }
 
     /// Waits until the host knows every server and token that the directory has now.
@@ -81,7 +81,9 @@ impl Upstream {
             timeout: Some(timeout),
             ..Request::new(ServerId::DIRECTORY, STAMP, Vec::new())
         };
-        let reply = super::call::run(self.cluster.clone(), ("directory", "stamp"), request).await;
+        let (class, method) = ("directory", "stamp");
+        let name = MethodName { class, method };
+        let reply = super::call::run(self.cluster.clone(), name, request).await;
         let reply = reply.map_err(|why| why.to_string())?;
         let latest = <(u64, u64)>::from_bytes(&reply.body).map_err(|why| why.to_string())?;
         loop {

@@ -1,8 +1,7 @@
 //! Storage errors.
 
 use rustix::io::Errno;
-use std::fmt;
-use std::io;
+use std::{fmt, io};
 
 /// The reason why stable storage cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq)]

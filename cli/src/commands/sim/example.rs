@@ -55,11 +55,9 @@ impl Example {
             return Ok(());
         }
         let name = format!("sim-{}.faults", self.seed);
-        let text = runs.plan.file(
-            (self.seed, runs.hosts),
-            &self.outcome.faults,
-            Path::new("."),
-        );
+        let text = runs
+            .plan
+            .file(self.seed, runs.hosts, &self.outcome.faults, Path::new("."));
         std::fs::write(&name, text)
             .map_err(|why| Failure::file("write", Path::new(&name), &why))?;
         self.replay = format!("cmsl sim --replay {name}");

@@ -122,12 +122,7 @@ impl Plan {
 
     /// Returns the contents of a replay file with these faults. Paths inside `folder`, where the
     /// file will be stored, are made relative.
-    pub(super) fn file(
-        &self,
-        (seed, hosts): (u64, u16),
-        faults: &[String],
-        folder: &Path,
-    ) -> String {
+    pub(super) fn file(&self, seed: u64, hosts: u16, faults: &[String], folder: &Path) -> String {
         let program = std::fs::canonicalize(&self.program).unwrap_or_else(|_| self.program.clone());
         let folder = std::fs::canonicalize(folder).unwrap_or_else(|_| folder.to_path_buf());
         let program = program.strip_prefix(&folder).unwrap_or(&program);
@@ -306,7 +301,7 @@ mod tests {
                 .to_vec(),
         };
         let faults = ["1.000000 s: host1 is cut off for 1.000000 s".to_owned()];
-        let text = plan.file((plan.seed, 5), &faults, Path::new("."));
+        let text = plan.file(plan.seed, 5, &faults, Path::new("."));
         let head = Header::of(&text, Some(Path::new("/there"))).unwrap();
         assert_eq!(
             head,

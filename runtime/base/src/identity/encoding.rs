@@ -5,6 +5,7 @@ use crate::wire::{Reader, Wire, WireError, Writer};
 use crate::{wire_enum, wire_struct};
 
 wire_struct!(ServerId, 8, { 0 });
+wire_struct!(super::RequestId, 24, { session, sequence });
 
 wire_struct!(HostId, 2, { 0 });
 

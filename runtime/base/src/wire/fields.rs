@@ -1,11 +1,23 @@
 //! Macros that implement `Wire` by encoding the fields of a type in the order listed.
 //!
-//! The second argument of each is `BYTES_MIN`. A field has the encoding of its type, unless it is a `u64`
-//! that is listed as `NAME as varint`. Decoders that validate or read older forms are written by hand.
+//! The second argument of each is `BYTES_MIN`. A field has the encoding of its type, unless it is listed as
+//! `NAME as FORM`; see `forms`. Decoders that validate or read older formats are written by hand.
 
+/// With `TYPE as FORM` in place of the type, this defines another encoding of it.
 #[macro_export]
 macro_rules! wire_struct {
-    ($name:ty, $bytes_min:expr, { $($field:tt $(as $form:ident)?),+ $(,)? }) => {
+    ($name:ident as $own:ty, $bytes_min:expr, { $($field:tt $(as $form:ty)?),+ $(,)? }) => {
+        impl $crate::wire::forms::Form<$name> for $own {
+            const BYTES_MIN: usize = $bytes_min;
+            fn write(value: &$name, to: &mut $crate::wire::Writer) {
+                $($crate::wire_field!(write to, &value.$field $(, $form)?);)+
+            }
+            fn read(from: &mut $crate::wire::Reader<'_>) -> Result<$name, $crate::wire::WireError> {
+                Ok($name { $($field: $crate::wire_field!(read from $(, $form)?)),+ })
+            }
+        }
+    };
+    ($name:ty, $bytes_min:expr, { $($field:tt $(as $form:ty)?),+ $(,)? }) => {
         impl $crate::wire::Wire for $name {
             const BYTES_MIN: usize = $bytes_min;
             fn write(&self, to: &mut $crate::wire::Writer) {
@@ -23,8 +35,8 @@ macro_rules! wire_struct {
 macro_rules! wire_enum {
     ($name:ty, $bytes_min:expr, $what:literal {$(
         $tag:tt => $variant:ident
-            $(($($item:ident $(as $item_form:ident)?),+))?
-            $({ $($field:ident $(as $form:ident)?),+ $(,)? })?,
+            $(($($item:ident $(as $item_form:ty)?),+))?
+            $({ $($field:ident $(as $form:ty)?),+ $(,)? })?,
     )+}) => {
         impl $crate::wire::Wire for $name {
             const BYTES_MIN: usize = $bytes_min;
@@ -57,15 +69,17 @@ macro_rules! wire_field {
     (write $to:ident, $value:expr) => {
         $crate::wire::Wire::write($value, $to)
     };
-    (write $to:ident, $value:expr, varint) => {
-        $to.varint(*$value)
-    };
+    (write $to:ident, $value:expr, $form:ty) => {{
+        use $crate::wire::forms::*;
+        <$form as Form<_>>::write($value, $to)
+    }};
     (read $from:ident) => {
         $crate::wire::Wire::read($from)?
     };
-    (read $from:ident, varint) => {
-        $from.varint()?
-    };
+    (read $from:ident, $form:ty) => {{
+        use $crate::wire::forms::*;
+        <$form as Form<_>>::read($from)?
+    }};
 }
 
 /// Writes a tag followed by the values, for encodings that are written by hand.

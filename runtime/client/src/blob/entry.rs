@@ -160,17 +160,7 @@ wire_struct!(Id, 2, { epoch, count });
 wire_struct!(Name, 4, { store, key, index, id });
 wire_struct!(Stripe, 3, { key, entry, length });
 
-impl Wire for StripeKey {
-    const BYTES_MIN: usize = 2;
-    fn write(&self, to: &mut Writer) {
-        to.varint(self.blob);
-        to.varint(self.stripe);
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        let (blob, stripe) = (from.varint()?, from.varint()?);
-        Ok(Self { blob, stripe })
-    }
-}
+wire_struct!(StripeKey, 2, { blob as Varint, stripe as Varint });
 
 /// Most fragments have the stamp as their id, which is then omitted.
 impl Wire for Entry {

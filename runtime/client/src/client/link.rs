@@ -9,8 +9,7 @@ mod line;
 mod watch;
 
 use crate::message::{FROM_CLIENT, ToKernel};
-use crate::world::Pinned;
-use crate::world::{LinkEvent, LinkId, Links};
+use crate::world::{LinkEvent, LinkId, Links, Pinned};
 use cmsl_base::clock::Time;
 use cmsl_base::identity::HostInfo;
 use cmsl_base::sorted::SortedMap;

@@ -195,13 +195,13 @@ impl Session {
     /// Queues a no-op under the session and sequence number of a call with an unknown outcome.
     pub(super) fn settle(
         &mut self,
-        (server, session): (ServerId, u128),
-        number: (u64, u64),
+        ServerRequest { server, id }: ServerRequest,
+        acknowledged: u64,
         call: Vec<u8>,
         now: Time,
         out: &mut Vec<Outgoing>,
     ) -> Ticket {
-        let numbers = Numbering::Of(session);
+        let (numbers, number) = (Numbering::Of(id.session), (id.sequence, acknowledged));
         let key = StreamKey { server, numbers };
         let queued = self.ticketed(Kind::Change, call);
         self.queue(key, Origin::Shared, Some(number), queued, now, out)

@@ -143,10 +143,10 @@ impl Client {
             if let Some(before) = ticket.take() {
                 self.session.forget(before);
             }
-            let number = (sequence, since - 1);
-            let request = (call.request.server, call.request.id.session);
+            let mut request = call.request;
+            request.id.sequence = sequence;
             let call = nothing.clone();
-            ticket = Some(self.session.settle(request, number, call, now, &mut out));
+            ticket = Some(self.session.settle(request, since - 1, call, now, &mut out));
         }
         self.send(&out);
         let Some(ticket) = ticket else {

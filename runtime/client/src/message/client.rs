@@ -41,7 +41,7 @@ wire_enum!(ToKernel, 1, "client message" {
 });
 
 wire_enum!(ToClient, 1, "kernel message" {
-    0 => Hosts { me, hosts, generation as varint },
+    0 => Hosts { me, hosts, generation as Varint },
     1 => Reply { request, reply, receipt },
     2 => Redirect { request, leader, hosts, is_untaken },
     3 => Refused { request, why },
@@ -52,7 +52,7 @@ wire_enum!(ToClient, 1, "kernel message" {
     8 => Backup { server, piece },
     9 => TooLarge { request, why },
     10 => Compacted { data_bytes, skipped, without_room },
-    11 => Expired { request, generation as varint },
+    11 => Expired { request, generation as Varint },
     15 => Fragment { tag, answer },
     12 => Configuration(signed),
     13 => Configured(refusal),

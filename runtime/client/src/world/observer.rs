@@ -6,7 +6,7 @@
 //! until a caller has received its reply.
 
 use cmsl_base::identity::ServerId;
-use cmsl_base::wire::{Reader, Wire, WireError, Writer};
+use cmsl_base::wire_struct;
 
 /// Receives the observations of one thread.
 pub trait Observer {
@@ -157,20 +157,5 @@ impl Failure {
     }
 }
 
-impl Wire for ExecutionId {
-    const BYTES_MIN: usize = 20;
-
-    fn write(&self, to: &mut Writer) {
-        to.u64(self.call.0);
-        to.u64(self.server.0);
-        to.u32(self.digest);
-    }
-
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Ok(Self {
-            call: CallId(from.u64()?),
-            server: ServerId(from.u64()?),
-            digest: from.u32()?,
-        })
-    }
-}
+wire_struct!(ExecutionId, 20, { call, server, digest });
+wire_struct!(CallId, 8, { 0 });

@@ -14,7 +14,7 @@ use axum::http::{self, HeaderMap};
 use axum::response::IntoResponse as _;
 use cmsl_runtime::call::{REFRESH, is_read_only};
 use cmsl_runtime::client::{CallError, Reply};
-use cmsl_runtime::embed::upstream::{EncodedCall, Refused, inquiry, is_withdrawn};
+use cmsl_runtime::embed::upstream::{EncodedCall, MethodName, Refused, inquiry, is_withdrawn};
 use cmsl_runtime::embed::{Reads, Replication};
 use cmsl_runtime::kernel::directory::Entry;
 use cmsl_runtime::kernel::monitoring::log::Level;
@@ -180,7 +180,10 @@ async fn send(
     let wait = Duration::from_secs(seconds.unwrap_or(WAIT_SECONDS).min(WAIT_SECONDS_MAX));
     let call = |method, arguments, permit| {
         gateway.upstream.call(EncodedCall {
-            names: (about.class, about.name),
+            name: MethodName {
+                class: about.class,
+                method: about.name,
+            },
             server: server.id,
             is_register: server.protocol.kind() == Replication::Register,
             method,

@@ -19,9 +19,8 @@ use cmsl_object::Program;
 use cmsl_protocol::ReplicaId;
 use cmsl_storage::disk::RealDisk;
 use cmsl_storage::{FRAGMENTS, Folder, FragmentFiles, StorageError, Store, log_name, private};
-use std::fs;
-use std::io;
 use std::path::Path;
+use std::{fs, io};
 
 /// Creates a single-host cluster from a backup, in the host's data folder. Returns a summary line.
 ///

@@ -80,25 +80,13 @@ pub(super) fn first_host(matches: &ArgMatches) -> Result<KernelOptions, String> 
         me: HostId(0),
         peers: SortedMap::from([(HostId(0), own)]),
         initial_hosts: Vec::from_iter(byzantine.is_none().then(|| name.clone())),
-        joins: None,
         key: Some(key),
         has_secret,
-        discovery: None,
-        invitation: None,
-        announces: false,
-        replace_after: replace_after(matches)?,
-        memory_bytes: memory_bytes(matches)?,
         name,
         listen,
         data: Some(data),
-        written_by: None,
-        main: is_set(matches, "main").then(|| values(matches, "ARGUMENTS")),
-        with_parent: is_set(matches, "with-parent"),
-        is_temporary: is_set(matches, "temporary"),
-        watching: Watching::parse(value(matches, "log"), value(matches, "metrics"))?,
-        gateway: GatewayOptions::from_matches(matches)?,
         byzantine,
-        trusts_copy: false,
+        ..common_options(matches)?
     })
 }
 
@@ -200,27 +188,18 @@ pub(super) fn host(
     peers.insert(me, Peer::new(&node_identity.host, &at).with_key(known));
     Ok(KernelOptions {
         key: Some(key),
-        has_secret: false,
-        discovery: None,
         invitation: node_identity.invitation.clone(),
         me,
         peers,
         initial_hosts: node_identity.hosts.clone(),
         joins,
         announces: node_identity.byzantine.is_none(),
-        replace_after: replace_after(matches)?,
-        memory_bytes: memory_bytes(matches)?,
         name: node_identity.host.clone(),
         listen,
         data: Some(data),
-        written_by: None,
-        main: is_set(matches, "main").then(|| values(matches, "ARGUMENTS")),
-        with_parent: is_set(matches, "with-parent"),
-        is_temporary: is_set(matches, "temporary"),
-        watching: Watching::parse(value(matches, "log"), value(matches, "metrics"))?,
-        gateway: GatewayOptions::from_matches(matches)?,
         byzantine: node_identity.byzantine.clone(),
         trusts_copy: is_set(matches, "trust-copy"),
+        ..common_options(matches)?
     })
 }
 
@@ -228,4 +207,18 @@ pub(super) fn host(
 fn is_loopback(at: &str) -> bool {
     let address = at.parse::<SocketAddr>();
     address.is_ok_and(|address| address.ip().is_loopback())
+}
+
+/// Parses the flags that all ways of starting a host share.
+pub(super) fn common_options(matches: &ArgMatches) -> Result<KernelOptions, String> {
+    Ok(KernelOptions {
+        replace_after: replace_after(matches)?,
+        memory_bytes: memory_bytes(matches)?,
+        main: is_set(matches, "main").then(|| values(matches, "ARGUMENTS")),
+        with_parent: is_set(matches, "with-parent"),
+        is_temporary: is_set(matches, "temporary"),
+        watching: Watching::parse(value(matches, "log"), value(matches, "metrics"))?,
+        gateway: GatewayOptions::from_matches(matches)?,
+        ..KernelOptions::default()
+    })
 }

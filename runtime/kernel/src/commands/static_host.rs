@@ -1,11 +1,9 @@
 //! The command line of a host that is started without a subcommand: alone, or with a fixed list of
 //! `--peers`.
 
-use crate::commands::{addresses, parse_static_host, replace_after, shared_key};
-use crate::gateway::GatewayOptions;
+use crate::commands::{addresses, parse_static_host, shared_key};
 use crate::host::Peer;
-use crate::monitoring::options::Watching;
-use crate::options::arguments::{NotRun, is_set, required, value, values};
+use crate::options::arguments::{NotRun, is_set, required, value};
 use crate::options::{Discovery, KernelOptions};
 use clap::ArgMatches;
 use cmsl_base::identity::{HostId, Secret};
@@ -82,24 +80,14 @@ impl KernelOptions {
                 .zip(peers.into_iter().chain(unlisted))
                 .map(|(id, (name, at))| (id, Peer::new(&name, &at).with_key(public)))
                 .collect(),
-            joins: None,
             has_secret: key.is_some(),
             key,
-            invitation: None,
-            announces: false,
-            replace_after: replace_after(matches)?,
-            memory_bytes: memory_bytes(matches)?,
             name,
             listen,
             data,
             written_by,
-            main: is_set(matches, "main").then(|| values(matches, "ARGUMENTS")),
-            with_parent: is_set(matches, "with-parent"),
             is_temporary: is_set(matches, "temporary") || is_set(matches, "volatile"),
-            watching: Watching::parse(value(matches, "log"), value(matches, "metrics"))?,
-            gateway: GatewayOptions::from_matches(matches)?,
-            byzantine: None,
-            trusts_copy: false,
+            ..super::hosts::common_options(matches)?
         };
         options.with_stored_identity()
     }

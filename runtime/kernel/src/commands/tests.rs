@@ -2,8 +2,7 @@
 
 use super::hosts::host;
 use super::*;
-use cmsl_base::identity::HostId;
-use cmsl_base::identity::Known;
+use cmsl_base::identity::{HostId, Known};
 
 fn words(line: &str) -> Vec<String> {
     line.split(' ').map(str::to_owned).collect()

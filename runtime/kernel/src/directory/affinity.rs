@@ -2,7 +2,7 @@
 
 use super::{Catalogue, Change, Directory, Entry};
 use cmsl_base::identity::{HostId, ServerId};
-use cmsl_base::wire::{Reader, Wire, WireError, Writer};
+use cmsl_base::wire_struct;
 use cmsl_client::call::directory::{DirectoryReply, ServerSpec};
 use std::sync::Arc;
 
@@ -73,26 +73,5 @@ impl Directory {
     }
 }
 
-impl Wire for Affinity {
-    const BYTES_MIN: usize = 2;
-    fn write(&self, to: &mut Writer) {
-        self.preferred.write(to);
-        to.option(self.array, |to, array| {
-            array.first.write(to);
-            to.u32(array.count);
-            to.bool(array.is_disjoint);
-        });
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Ok(Self {
-            preferred: from.value()?,
-            array: from.option(|from| {
-                Ok(Array {
-                    first: from.value()?,
-                    count: from.u32()?,
-                    is_disjoint: from.bool()?,
-                })
-            })?,
-        })
-    }
-}
+wire_struct!(Affinity, 2, { preferred, array });
+wire_struct!(Array, 13, { first, count, is_disjoint });

@@ -1,18 +1,16 @@
 //! A kernel that runs as a standalone process, and exits on a signal.
 
-use super::await_configuration;
 use super::embedded::{finish_folder_writes, shut_down};
 use super::ending::Ending;
 use super::enrol::find_cluster;
 use super::shutdown::Departure;
 use super::start::{self, StartError, launch};
-use super::{LimitSettings, logger};
+use super::{LimitSettings, await_configuration, logger};
 use crate::gateway::{GatewayOptions, LocalHost, NOT_BYZANTINE};
 use crate::options::KernelOptions;
 use cmsl_base::signals::is_ignored;
 use cmsl_base::thread;
-use cmsl_object::Program;
-use cmsl_object::output;
+use cmsl_object::{Program, output};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::io::{self, Read};
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -29,17 +29,15 @@ use cmsl_base::wire::checksum;
 use cmsl_client::contact::address;
 use cmsl_net::transport::tcp::Tcp;
 use cmsl_net::transport::{Access, Endpoint, Identity, Introduction, ListenError, Listening, Role};
-use cmsl_object::Program;
 use cmsl_object::limits::CallLimits;
-use cmsl_object::texts_of;
+use cmsl_object::{Program, texts_of};
 use cmsl_storage::{Folder, GroupCommit, NodeIdentity, StorageError};
-use std::fmt;
-use std::io;
 use std::num::NonZero;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::sync::{Arc, Condvar, Mutex, Once, OnceLock, Weak};
 use std::thread::available_parallelism;
 use std::time::Duration;
+use std::{fmt, io};
 use tokio::runtime::{Builder, Runtime};
 
 /// Default time after which an unnamed server is deleted once the client program that created it

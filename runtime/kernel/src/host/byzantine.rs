@@ -306,7 +306,7 @@ impl Host {
         if authority != *byzantine.authority {
             let authority = Arc::new(authority);
             byzantine.authority = Arc::clone(&authority);
-            self.has_moved = true;
+            self.accepted.invalidate();
             self.visit_all(now, effects, |replica, cx| {
                 replica.step(Input::Authority(Arc::clone(&authority)), cx)
             })?;
@@ -356,7 +356,8 @@ impl Host {
             return Ok(());
         }
         self.detector.follow(&peers.keys().copied().collect(), now);
-        (self.peers, self.has_moved) = (peers, true);
+        self.peers = peers;
+        self.accepted.invalidate();
         effects.push(Effect::Peers(self.peers.clone()));
         self.hosts_changed(now, effects)
     }

@@ -20,8 +20,7 @@ mod tests;
 
 use cmsl_base::clock::Time;
 use cmsl_base::identity::HostId;
-use cmsl_base::sorted::Sort;
-use cmsl_base::sorted::SortedMap;
+use cmsl_base::sorted::{Sort, SortedMap};
 use cmsl_client::message::ClockReport;
 use cmsl_net::status::ClockStatus;
 use peer::{Peer, Reading};
@@ -124,7 +123,8 @@ impl Clocks {
     /// Records the heartbeat that another host, in the given incarnation, has sent to the host `me`.
     pub fn heard(
         &mut self,
-        (host, incarnation): (HostId, u64),
+        host: HostId,
+        incarnation: u64,
         me: HostId,
         report: &ClockReport,
         now: Time,

@@ -25,17 +25,21 @@ pub(super) struct Arrival {
     pub bookmark: Bookmark,
 }
 
+/// The held calls, each with its deadline.
+#[derive(Default)]
+pub(super) struct Held(Vec<(Time, Arrival)>);
+
 impl Host {
     /// Holds a request if it is early. Otherwise returns it.
     pub(super) fn hold_if_early(&mut self, arrival: Arrival, now: Time) -> Option<Arrival> {
         let ServerRequest { server, id } = arrival.request;
         let may_hold = id == RequestId::construction(server)
-            && self.early.len() < HELD_MAX
+            && self.early.0.len() < HELD_MAX
             && arrival.call.len() <= CALL_BYTES_MAX;
         if !may_hold || !self.is_starting(arrival.request) {
             return Some(arrival);
         }
-        self.early.push((now + HEARTBEAT, arrival));
+        self.early.0.push((now + HEARTBEAT, arrival));
         None
     }
 
@@ -55,9 +59,9 @@ impl Host {
         now: Time,
         effects: &mut Vec<Effect>,
     ) -> Result<(), Fatal> {
-        for (until, arrival) in std::mem::take(&mut self.early) {
+        for (until, arrival) in std::mem::take(&mut self.early.0) {
             if now < until && self.is_starting(arrival.request) {
-                self.early.push((until, arrival));
+                self.early.0.push((until, arrival));
             } else if self.clients.contains(arrival.client) {
                 self.take_request(arrival, now, effects)?;
             }

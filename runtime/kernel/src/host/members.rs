@@ -111,6 +111,30 @@ impl Peer {
     }
 }
 
+/// The keys and addresses that the transport currently accepts.
+#[derive(Default)]
+pub(super) struct Accepted {
+    listed: Listed,
+    is_stale: bool,
+}
+
+impl Accepted {
+    /// Records that the address or the key of a host has changed.
+    pub(super) fn invalidate(&mut self) {
+        self.is_stale = true;
+    }
+
+    pub(super) fn is_stale(&self) -> bool {
+        self.is_stale
+    }
+
+    /// Returns whether the list differs from the previous one.
+    pub(super) fn update(&mut self, listed: &Listed) -> bool {
+        self.is_stale = false;
+        std::mem::replace(&mut self.listed, listed.clone()) != *listed
+    }
+}
+
 impl Host {
     /// Whether a host with this id, name and key belongs to the cluster. The keys are compared only
     /// if both are known.
@@ -156,12 +180,11 @@ impl Host {
     /// Emits [`Effect::Access`] if the accepted keys have changed.
     pub(super) fn follow_keys(&mut self, effects: &mut Vec<Effect>) {
         let is_news = self.shared().generation != self.generation;
-        if !std::mem::take(&mut self.has_moved) && !is_news {
+        if !self.accepted.is_stale && !is_news {
             return;
         }
         let keys = self.keys();
-        if keys != self.listed {
-            self.listed = keys.clone();
+        if self.accepted.update(&keys) {
             self.stores.iter_mut().for_each(|it| it.is_outdated = true);
             effects.push(Effect::Access(Box::new(keys)));
         }
@@ -280,7 +303,7 @@ impl Host {
             };
         }
         peer.is_announced = true;
-        self.has_moved |= is_news;
+        self.accepted.is_stale |= is_news;
         if is_news {
             effects.push(Effect::Peers(self.peers.clone()));
         }

@@ -81,7 +81,7 @@ impl Host {
                 self.expire_memory(from, incarnation);
                 self.time
                     .clocks
-                    .heard((from, incarnation), self.options.me, &clock, now);
+                    .heard(from, incarnation, self.options.me, &clock, now);
                 let at = at.filter(|_| !is_byzantine);
                 changed |= at.is_some_and(|at| self.record_peer_address(from, &at, effects));
                 self.on_peer_join_state(from, join_state);

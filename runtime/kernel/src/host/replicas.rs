@@ -8,8 +8,7 @@ use super::{Host, Kept, Stored};
 use crate::effect::Effect;
 
 use crate::directory::{Directory, Entry, PendingMove};
-use crate::fatal::Fatal;
-use crate::fatal::unknown_class;
+use crate::fatal::{Fatal, unknown_class};
 use crate::monitoring::log::Level;
 use crate::replica::{Class, Replica};
 use crate::replication::{ProtocolRecord, Start};

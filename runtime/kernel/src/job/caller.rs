@@ -5,9 +5,8 @@ use crate::host::build_of;
 use cmsl_base::random::Random;
 use cmsl_base::thread;
 use cmsl_client::call::{Call, NEVER, ROLL_BACK, SETTLE};
-use cmsl_client::world;
 use cmsl_client::world::Clock;
-use cmsl_client::{Batch, Executed, Methods};
+use cmsl_client::{Batch, Executed, Methods, world};
 use cmsl_object::limits::CallLimits;
 use cmsl_object::{
     Environment, Execution, Executors, Program, ServerClass, Service, Timing, Verdict, exhausted,

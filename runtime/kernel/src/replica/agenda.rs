@@ -94,10 +94,10 @@ impl Attendant {
         }
     }
 
-    fn add(&mut self, number: u64, caller: (ClientId, Option<RequestId>), now: Time) {
+    fn add(&mut self, number: u64, client: ClientId, id: Option<RequestId>, now: Time) {
         let callers = self.callers.entry(number).or_default();
-        if !callers.connected.contains(&caller) {
-            callers.connected.push(caller);
+        if !callers.connected.contains(&(client, id)) {
+            callers.connected.push((client, id));
         }
         self.next_sweep.get_or_insert(now + REPEAT);
     }
@@ -107,7 +107,7 @@ impl Attendant {
         if let ToClient::Reply { reply, .. } = message
             && let Some(Standing::Queued(number)) = reply.get(1..).and_then(Standing::of)
         {
-            self.add(number, (to, None), now);
+            self.add(number, to, None, now);
         }
     }
 
@@ -223,7 +223,7 @@ impl Replica {
             }
         } else {
             self.attendant.held.insert((to, id), number);
-            self.attendant.add(number, (to, Some(id)), cx.now);
+            self.attendant.add(number, to, Some(id), cx.now);
             self.answer_callers(number, cx);
             return true;
         };

@@ -3,8 +3,7 @@
 use super::{ClusterStatus, size_text};
 use cmsl_base::identity::{HostId, ServerId};
 use cmsl_base::json::Json;
-use cmsl_base::wire::{Reader, Wire, WireError, Writer};
-use cmsl_base::wire_struct;
+use cmsl_base::{wire_enum, wire_struct};
 use std::fmt;
 
 /// The first cluster version whose hosts and clients can read reports about memory.
@@ -71,8 +70,6 @@ pub enum MemoryPressure {
 }
 
 impl MemorySource {
-    const ALL: [Self; 4] = [Self::Machine, Self::Cgroup, Self::Rlimit, Self::Setting];
-
     fn name(self) -> &'static str {
         match self {
             Self::Machine => "machine",
@@ -84,8 +81,6 @@ impl MemorySource {
 }
 
 impl MemoryPressure {
-    const ALL: [Self; 4] = [Self::Normal, Self::Low, Self::Short, Self::Critical];
-
     fn name(self) -> &'static str {
         match self {
             Self::Normal => "normal",
@@ -153,28 +148,10 @@ impl ClusterStatus {
     }
 }
 
-impl Wire for MemorySpace {
-    const BYTES_MIN: usize = 34;
-    fn write(&self, to: &mut Writer) {
-        to.u8(self.source as u8);
-        to.u8(self.pressure as u8);
-        to.u64(self.limit_bytes);
-        to.u64(self.used_bytes);
-        to.u64(self.free_bytes);
-        to.u64(self.reserve_bytes);
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        let source = MemorySource::ALL.get(usize::from(from.u8()?));
-        let pressure = MemoryPressure::ALL.get(usize::from(from.u8()?));
-        Ok(Self {
-            source: *source.ok_or(WireError::BadTag("memory source"))?,
-            pressure: *pressure.ok_or(WireError::BadTag("memory pressure"))?,
-            limit_bytes: from.u64()?,
-            used_bytes: from.u64()?,
-            free_bytes: from.u64()?,
-            reserve_bytes: from.u64()?,
-        })
-    }
-}
+wire_struct!(MemorySpace, 34, {
+    source, pressure, limit_bytes, used_bytes, free_bytes, reserve_bytes,
+});
+wire_enum!(MemorySource, 1, "memory source" { 0 => Machine, 1 => Cgroup, 2 => Rlimit, 3 => Setting, });
+wire_enum!(MemoryPressure, 1, "memory pressure" { 0 => Normal, 1 => Low, 2 => Short, 3 => Critical, });
 
 wire_struct!(MemoryStatus, 2, { space, state_bytes });

@@ -1,6 +1,6 @@
 //! Carriers: the ways to deliver a packet to several hosts.
 
-use cmsl_base::wire::{Reader, Wire, WireError, Writer};
+use cmsl_base::wire_enum;
 
 /// The way in which the packets of servers on `protocol logical` travel between hosts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -28,13 +28,4 @@ impl Carrier {
     }
 }
 
-impl Wire for Carrier {
-    const BYTES_MIN: usize = 1;
-    fn write(&self, to: &mut Writer) {
-        to.u8(*self as u8);
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        let known = Self::ALL.get(usize::from(from.u8()?));
-        known.copied().ok_or(WireError::BadTag("carrier"))
-    }
-}
+wire_enum!(Carrier, 1, "carrier" { 0 => Multicast, 1 => Udp, 2 => Tcp, });

@@ -17,8 +17,7 @@ use std::sync::Arc;
 
 use tokio::runtime::Handle;
 
-use super::local;
-use super::{Dialing, Guard, Handler, Introduction, ListenError, Listening};
+use super::{Dialing, Guard, Handler, Introduction, ListenError, Listening, local};
 
 #[derive(Clone, Debug)]
 pub struct Tcp {

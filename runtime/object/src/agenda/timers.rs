@@ -3,10 +3,9 @@
 use super::{Agenda, Change, Entry};
 use crate::call::Arguments;
 use crate::exception::{Outcome, Predefined, Raised};
-use crate::limits;
 use crate::remote::encode_call;
 use crate::value::{Interval, Timer};
-use crate::{Context, Item, Ref};
+use crate::{Context, Item, Ref, limits};
 use cmsl_client::call::method;
 use std::sync::Arc;
 

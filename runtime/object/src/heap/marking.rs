@@ -11,8 +11,7 @@ use super::slots::Marks;
 use crate::reference::Handle;
 use crate::table::BLOCK_SLOTS;
 use crate::tracer::trace_object;
-use cmsl_base::large;
-use cmsl_base::thread;
+use cmsl_base::{large, thread};
 use std::sync::{Arc, Weak};
 
 /// Minimum number of new objects between two collections.

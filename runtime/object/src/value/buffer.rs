@@ -3,8 +3,7 @@
 //! All elements of lists and maps are stored in buffers. Copies of a collection share its buffers,
 //! and a write copies a buffer only if it is shared.
 
-use crate::disposal;
-use crate::limits;
+use crate::{disposal, limits};
 use ecow::EcoVec;
 use std::mem::needs_drop;
 use std::ops::Deref;

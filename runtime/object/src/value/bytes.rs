@@ -3,10 +3,8 @@
 use super::edit::{self, APPEND, SET};
 use super::text::STRING_BYTES_MAX;
 use super::{List, Text, Value};
-use crate::limits;
-use crate::{Damaged, Decoder, Encoder, Outcome, Predefined, Raised};
-use cmsl_base::wire::Part;
-use cmsl_base::wire::hex;
+use crate::{Damaged, Decoder, Encoder, Outcome, Predefined, Raised, limits};
+use cmsl_base::wire::{Part, hex};
 use std::fmt;
 use std::ops::Deref;
 use std::sync::Arc;

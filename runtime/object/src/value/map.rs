@@ -12,8 +12,7 @@ pub use sorted::Sorted;
 use super::collection::lexicographic;
 use super::edit::{self, SET, keyed as tag};
 use super::{Edit, Key, List, Parts, Value, listed};
-use crate::limits;
-use crate::{Damaged, Decoder, Encoder, Outcome, Raised, Tracer};
+use crate::{Damaged, Decoder, Encoder, Outcome, Raised, Tracer, limits};
 use std::cmp::Ordering;
 use std::fmt;
 

@@ -5,8 +5,7 @@
 
 use super::text::STRING_BYTES_MAX;
 use super::{Text, Value};
-use crate::limits;
-use crate::{Context, Handle, Item, Outcome};
+use crate::{Context, Handle, Item, Outcome, limits};
 use std::fmt::{self, Write as _};
 
 /// Maximum number of objects that are printed inside each other.

@@ -5,8 +5,7 @@ mod storage;
 
 use super::Value;
 use super::edit::{self, APPEND, SET};
-use crate::limits;
-use crate::{Damaged, Decoder, Encoder, Outcome, Raised};
+use crate::{Damaged, Decoder, Encoder, Outcome, Raised, limits};
 use std::cmp::Ordering;
 use std::fmt;
 use std::hash::{Hash, Hasher};

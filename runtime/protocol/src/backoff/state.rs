@@ -1,6 +1,7 @@
 //! One version of a server's state, which clients and replicas always exchange as a whole.
 
 use cmsl_base::sorted::Sort;
+use cmsl_base::wire_struct;
 use std::sync::Arc;
 
 use super::BYTES_MAX;
@@ -141,19 +142,7 @@ impl State {
     }
 }
 
-impl Wire for Stamp {
-    const BYTES_MIN: usize = 33;
-
-    fn write(&self, to: &mut Writer) {
-        to.varint(self.version);
-        to.raw(&self.hash);
-    }
-
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        let (LogIndex(version), hash) = (from.value()?, from.array()?);
-        Ok(Self { version, hash })
-    }
-}
+wire_struct!(Stamp, 33, { version as Counter, hash });
 
 impl Wire for Body {
     const BYTES_MIN: usize = 5;

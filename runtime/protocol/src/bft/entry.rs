@@ -3,7 +3,6 @@
 //! Every item carries a proof that a client or enough hosts asked for it. A leader can therefore
 //! choose the order of the items, but cannot invent one.
 
-use cmsl_base::tagged;
 use cmsl_base::{wire_enum, wire_struct};
 use std::fmt;
 use std::sync::Arc;
@@ -203,45 +202,16 @@ impl Wire for Entry {
     }
 }
 
-impl Wire for Content {
-    const BYTES_MIN: usize = 2;
-
-    fn write(&self, to: &mut Writer) {
-        match self {
-            Self::Request(request) => tagged!(to, 0, request),
-            Self::Value(execution, step) => {
-                tagged!(to, 1, execution, &step.calls);
-                to.u128(step.session);
-                to.bytes(&step.recorded_values);
-            }
-            Self::Abandon(attempt) => tagged!(to, 2, attempt),
-            Self::Resume(attempt) => tagged!(to, 4, attempt),
-            Self::Checkpoint(after) => tagged!(to, 3, after),
-            Self::Seal(term, is_final) => tagged!(to, 5, term, is_final),
-            Self::Handover(handover) => tagged!(to, 6, handover),
-        }
-    }
-
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Ok(match from.u8()? {
-            0 => Self::Request(from.value()?),
-            1 => Self::Value(
-                from.value()?,
-                Step {
-                    calls: from.value()?,
-                    session: from.u128()?,
-                    recorded_values: from.bytes()?.into(),
-                },
-            ),
-            2 => Self::Abandon(from.value()?),
-            3 => Self::Checkpoint(from.value()?),
-            4 => Self::Resume(from.value()?),
-            5 => Self::Seal(from.value()?, from.value()?),
-            6 => Self::Handover(from.value()?),
-            _ => return Err(WireError::BadTag("item")),
-        })
-    }
-}
+wire_enum!(Content, 2, "item" {
+    0 => Request(request),
+    1 => Value(execution, step as Content),
+    2 => Abandon(attempt),
+    3 => Checkpoint(after),
+    4 => Resume(attempt),
+    5 => Seal(term, is_final),
+    6 => Handover(handover),
+});
+wire_struct!(Step as Content, 18, { calls, session, recorded_values });
 
 wire_enum!(Proof, 1, "proof" {
     0 => Constructor,

@@ -8,7 +8,7 @@ use super::terms::Report;
 use crate::backoff::State;
 use crate::{Bytes, LogIndex, ReplicaId, Request};
 use cmsl_base::identity::Signature;
-use cmsl_base::wire::{Reader, Wire, WireError, Writer};
+use cmsl_base::wire::Wire;
 use cmsl_base::{wire_enum, wire_struct};
 
 /// The number of a view. Each view of an epoch has one leader.
@@ -187,18 +187,7 @@ wire_struct!(Progress, 44, {
     view, wish, locked, committed, executed, certified, abdicates, is_periodic
 });
 
-impl Wire for View {
-    const BYTES_MIN: usize = 1;
-
-    fn write(&self, to: &mut Writer) {
-        LogIndex(self.0).write(to);
-    }
-
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        // A log index has a limit that leaves room for increments.
-        from.value().map(|LogIndex(view)| Self(view))
-    }
-}
+wire_struct!(View, 1, { 0 as Counter });
 
 wire_enum!(Proposal, 37, "proposal" {
     0 => First(changes, entry),
@@ -207,7 +196,7 @@ wire_enum!(Proposal, 37, "proposal" {
 });
 
 // Tags start at 0xa0, a range that the other protocols do not use.
-wire_struct!(Message, 2, { payload, epoch as varint });
+wire_struct!(Message, 2, { payload, epoch as Varint });
 
 wire_enum!(Payload, 1, "bft message" {
     0xa0 => Progress(progress),

@@ -3,7 +3,8 @@
 //! A command is created once, by the leader that executed its requests, and never changes. A leader
 //! that proposes it again keeps its id, which contains the ballot of its *first* proposal.
 
-use cmsl_base::wire_struct;
+use crate::encoding::Compact;
+use cmsl_base::{wire_enum, wire_struct};
 use std::fmt;
 use std::sync::Arc;
 
@@ -89,21 +90,7 @@ impl fmt::Display for CommandId {
     }
 }
 
-impl Wire for CommandId {
-    const BYTES_MIN: usize = Ballot::BYTES_MIN + 1;
-
-    fn write(&self, to: &mut Writer) {
-        self.ballot.write(to);
-        to.varint(self.log_index.0);
-    }
-
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Ok(CommandId {
-            ballot: Ballot::read(from)?,
-            log_index: LogIndex(from.varint()?),
-        })
-    }
-}
+wire_struct!(CommandId, Ballot::BYTES_MIN + 1, { ballot, log_index as Compact });
 
 /// One element of a command's batch: the outcome of one execution.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -188,74 +175,12 @@ impl Entry {
     }
 }
 
-impl Wire for Step {
-    const BYTES_MIN: usize = 18;
-
-    fn write(&self, to: &mut Writer) {
-        to.u128(self.session);
-        to.sequence(&self.calls, |to, (server, sequence)| {
-            to.varint(*server);
-            to.varint(*sequence);
-        });
-        to.bytes(&self.recorded_values);
-    }
-
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Ok(Step {
-            session: from.u128()?,
-            calls: from.sequence(2, |from| Ok((from.varint()?, from.varint()?)))?,
-            recorded_values: Bytes::from(from.bytes()?),
-        })
-    }
-}
-
-impl Wire for Entry {
-    const BYTES_MIN: usize = 21;
-
-    fn write(&self, to: &mut Writer) {
-        to.u128(self.id.session);
-        to.varint(self.id.sequence);
-        to.varint(self.acknowledged);
-        match &self.what {
-            EntryKind::Done { reply, delta } => {
-                to.u8(0);
-                to.bytes(reply);
-                to.bytes(delta);
-            }
-            EntryKind::Journal { call, step } => {
-                to.u8(1);
-                to.bytes(call);
-                step.write(to);
-            }
-            EntryKind::Members(configuration) => {
-                to.u8(2);
-                configuration.write(to);
-            }
-        }
-    }
-
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Ok(Entry {
-            id: RequestId {
-                session: from.u128()?,
-                sequence: from.varint()?,
-            },
-            acknowledged: from.varint()?,
-            what: match from.u8()? {
-                0 => EntryKind::Done {
-                    reply: Bytes::from(from.bytes()?),
-                    delta: Bytes::from(from.bytes()?),
-                },
-                1 => EntryKind::Journal {
-                    call: Bytes::from(from.bytes()?),
-                    step: Step::read(from)?,
-                },
-                2 => EntryKind::Members(Configuration::read(from)?),
-                _ => return Err(WireError::BadTag("entry")),
-            },
-        })
-    }
-}
+wire_struct!(Entry, 21, { id as Compact, acknowledged as Varint, what });
+wire_enum!(EntryKind, 3, "entry" {
+    0 => Done { reply, delta },
+    1 => Journal { call, step },
+    2 => Members(configuration),
+});
 
 /// The unit that replicas vote on and apply: the results of a batch of executions.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -4,6 +4,8 @@
 //! Nothing in a heartbeat is a promise or a vote. A lost, delayed or duplicated heartbeat can at
 //! most affect the choice of leader, never what is committed.
 
+use crate::encoding::Compact;
+use cmsl_base::{wire_enum, wire_struct};
 use std::time::Duration;
 
 use super::command::Ballot;
@@ -11,7 +13,6 @@ use super::message::{Frontier, Message};
 use super::{Executive, RoleState};
 use crate::{LogIndex, Output, ReplicaId};
 use cmsl_base::clock::Time;
-use cmsl_base::wire::{Reader, Wire, WireError, Writer};
 
 /// The periodic status message of a replica.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -164,91 +165,13 @@ impl Executive {
     }
 }
 
-impl Wire for Heartbeat {
-    const BYTES_MIN: usize = 30;
+wire_struct!(Heartbeat, 30, {
+    promised, alive, stands, connected, hears, leader_age, frontier, voted as Compact, votes, timing,
+    advice,
+});
+wire_enum!(Candidacy, 1, "heartbeat" { 0 => No, 1 => Tries, 2 => Leads, 3 => Asks, });
+wire_enum!(Advice, 1, "advice" { 0 => None, 1 => MayStand, 2 => Lead, });
 
-    fn write(&self, to: &mut Writer) {
-        self.promised.write(to);
-        to.bool(self.alive);
-        to.u8(match self.stands {
-            Candidacy::No => 0,
-            Candidacy::Tries => 1,
-            Candidacy::Leads => 2,
-            Candidacy::Asks => 3,
-        });
-        to.bool(self.connected);
-        to.u64(self.hears);
-        to.option(self.leader_age, |to, age| {
-            to.u64(u64::try_from(age.as_nanos()).unwrap_or(u64::MAX));
-        });
-        self.frontier.write(to);
-        to.varint(self.voted.0);
-        to.bool(self.votes);
-        self.timing.write(to);
-        to.u8(match self.advice {
-            Advice::None => 0,
-            Advice::MayStand => 1,
-            Advice::Lead => 2,
-        });
-    }
-
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Ok(Heartbeat {
-            promised: Ballot::read(from)?,
-            alive: from.bool()?,
-            stands: match from.u8()? {
-                0 => Candidacy::No,
-                1 => Candidacy::Tries,
-                2 => Candidacy::Leads,
-                3 => Candidacy::Asks,
-                _ => return Err(WireError::BadTag("heartbeat")),
-            },
-            connected: from.bool()?,
-            hears: from.u64()?,
-            leader_age: from.option(|from| Ok(Duration::from_nanos(from.u64()?)))?,
-            frontier: Frontier::read(from)?,
-            voted: LogIndex(from.varint()?),
-            votes: from.bool()?,
-            timing: Timing::read(from)?,
-            advice: match from.u8()? {
-                0 => Advice::None,
-                1 => Advice::MayStand,
-                2 => Advice::Lead,
-                _ => return Err(WireError::BadTag("advice")),
-            },
-        })
-    }
-}
-
-/// Encodes a duration in microseconds, which saves bytes on slow links.
-fn write_duration(to: &mut Writer, duration: Duration) {
-    to.varint(u64::try_from(duration.as_micros()).unwrap_or(u64::MAX));
-}
-
-fn read_duration(from: &mut Reader<'_>) -> Result<Duration, WireError> {
-    Ok(Duration::from_micros(from.varint()?))
-}
-
-impl Wire for Timing {
-    const BYTES_MIN: usize = 11;
-
-    fn write(&self, to: &mut Writer) {
-        to.i64(self.sent.nanos());
-        to.option(self.answers, |to, (sent, held)| {
-            to.i64(sent.nanos());
-            write_duration(to, held);
-        });
-        write_duration(to, self.writes);
-        to.option(self.quorum, write_duration);
-    }
-
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Ok(Timing {
-            sent: Time::from_nanos(from.i64()?),
-            answers: from
-                .option(|from| Ok((Time::from_nanos(from.i64()?), read_duration(from)?)))?,
-            writes: read_duration(from)?,
-            quorum: from.option(read_duration)?,
-        })
-    }
-}
+wire_struct!(Timing, 11, {
+    sent, answers as Option<(Plain, Micros)>, writes as Micros, quorum as Option<Micros>,
+});

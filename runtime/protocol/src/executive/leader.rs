@@ -20,7 +20,6 @@ use super::configuration::ReplicaSet;
 use super::held::Held;
 use super::message::Message;
 use super::reads::Reads;
-use super::record::Record;
 use super::{Executive, RoleState};
 use crate::journal::Journal;
 use crate::{Bytes, LogIndex, Output, Refusal, ReplicaId};
@@ -392,16 +391,7 @@ impl Executive {
                 reply: Bytes::clone(reply),
             });
         }
-        let voted = self
-            .prev_vote
-            .get(&command.log_index())
-            .is_some_and(|vote| vote.command.id == command.id);
-        let record = if voted {
-            Record::Committed(command.id)
-        } else {
-            Record::Learnt(Arc::clone(&command))
-        };
-        self.stable.write_lazily(&record);
+        self.record_commit(&command);
         if self.config.announce == Announce::InFull {
             let frontier = super::Frontier {
                 log_index: command.log_index(),

@@ -112,6 +112,16 @@ impl Executive {
             command.precedent == self.log.last(),
             "each committed command follows its precedent",
         );
+        self.record_commit(&command);
+        for (_, _, delta) in command.done() {
+            self.apply(command.log_index(), delta, out);
+            out.push(Output::DiscardUndo);
+        }
+        self.enter_committed(command, out);
+    }
+
+    /// Logs that a command is committed. Its id suffices if this replica has logged a vote for it.
+    pub(super) fn record_commit(&mut self, command: &Arc<Command>) {
         let voted = self
             .prev_vote
             .get(&command.log_index())
@@ -119,14 +129,9 @@ impl Executive {
         let record = if voted {
             Record::Committed(command.id)
         } else {
-            Record::Learnt(Arc::clone(&command))
+            Record::Learnt(Arc::clone(command))
         };
         self.stable.write_lazily(&record);
-        for (_, _, delta) in command.done() {
-            self.apply(command.log_index(), delta, out);
-            out.push(Output::DiscardUndo);
-        }
-        self.enter_committed(command, out);
     }
 
     /// Adds a committed command to the log and the session table. The data for rolling back the

@@ -3,6 +3,8 @@
 //! The header of the parent module maps the main messages to those of Raft. Decoding accepts
 //! arbitrary bytes, and returns an error instead of panicking.
 
+use crate::encoding::Compact;
+use cmsl_base::wire_enum;
 use std::sync::Arc;
 
 use super::command::{Ballot, Command, CommandId, Vote};
@@ -122,30 +124,6 @@ impl Message {
     pub const NEXT_BALLOT: u8 = 1;
     /// The first byte of an encoded heartbeat.
     pub const HEARTBEAT: u8 = 8;
-
-    /// Returns the first byte of the encoding.
-    const fn tag(&self) -> u8 {
-        match self {
-            Message::NextBallot { .. } => Message::NEXT_BALLOT,
-            Message::BallotInfo { .. } => 2,
-            Message::MyNextBallot { .. } => 3,
-            Message::BeginBallot { .. } => 4,
-            Message::Voted { .. } => 5,
-            Message::Success { .. } => 6,
-            Message::Commands { .. } => 7,
-            Message::Heartbeat(_) => Message::HEARTBEAT,
-            Message::CatchUp { .. } => 9,
-            Message::Snapshot { .. } => 10,
-            Message::MoreSnapshot { .. } => 11,
-            Message::Confirm { .. } => 12,
-            Message::Confirmed { .. } => 13,
-            Message::StaleRecovery => 14,
-            Message::PeerState(_) => 15,
-            Message::Answered(_) => 16,
-            Message::LostRecovery { .. } => 17,
-            Message::Report { .. } => 18,
-        }
-    }
 }
 
 impl Wire for Frontier {
@@ -164,166 +142,29 @@ impl Wire for Frontier {
     }
 }
 
-fn write_commands(commands: &[Arc<Command>], to: &mut Writer) {
-    to.sequence(commands, |to, command| command.write(to));
-}
+const NEXT_BALLOT: u8 = Message::NEXT_BALLOT;
+const HEARTBEAT: u8 = Message::HEARTBEAT;
 
-fn read_command(from: &mut Reader<'_>) -> Result<Arc<Command>, WireError> {
-    Command::read(from).map(Arc::new)
-}
-
-/// Encodes the position of a snapshot piece.
-fn write_place(to: &mut Writer, log_index: LogIndex, offset: u64) {
-    to.varint(log_index.0);
-    to.varint(offset);
-}
-
-impl Wire for Message {
-    const BYTES_MIN: usize = 1;
-
-    fn write(&self, to: &mut Writer) {
-        to.u8(self.tag());
-        match self {
-            Message::NextBallot { ballot, first } => {
-                ballot.write(to);
-                to.varint(first.0);
-            }
-            Message::BallotInfo {
-                ballot,
-                committed,
-                votes,
-                frontier,
-            } => {
-                ballot.write(to);
-                write_commands(committed, to);
-                to.sequence(votes, |to, vote| vote.write(to));
-                frontier.write(to);
-            }
-            Message::MyNextBallot { ballot, alive } => {
-                ballot.write(to);
-                to.bool(*alive);
-            }
-            Message::BeginBallot {
-                ballot,
-                command,
-                frontier,
-            } => {
-                ballot.write(to);
-                command.write(to);
-                frontier.write(to);
-            }
-            Message::Voted { ballot, id } => {
-                ballot.write(to);
-                id.write(to);
-            }
-            Message::Success { frontier } => frontier.write(to),
-            Message::Commands { commands, frontier } => {
-                write_commands(commands, to);
-                frontier.write(to);
-            }
-            Message::Heartbeat(heartbeat) => heartbeat.write(to),
-            Message::CatchUp { first } => to.varint(first.0),
-            Message::Snapshot {
-                log_index,
-                offset,
-                total,
-                piece,
-            } => {
-                to.varint(log_index.0);
-                to.varint(*offset);
-                to.varint(*total);
-                to.bytes(piece);
-            }
-            Message::MoreSnapshot {
-                log_index,
-                offset,
-                sum,
-            } => {
-                write_place(to, *log_index, *offset);
-                to.u32(*sum);
-            }
-            Message::Confirm { ballot, round } | Message::Confirmed { ballot, round } => {
-                ballot.write(to);
-                to.varint(*round);
-            }
-            Message::StaleRecovery => {}
-            Message::PeerState(peer_state) => peer_state.write(to),
-            Message::Answered(answered) => answered.write(to),
-            Message::LostRecovery { nonce } => to.u64(*nonce),
-            Message::Report { nonce, state } => {
-                to.u64(*nonce);
-                state.write(to);
-            }
-        }
-    }
-
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Ok(match from.u8()? {
-            Message::NEXT_BALLOT => Message::NextBallot {
-                ballot: Ballot::read(from)?,
-                first: LogIndex(from.varint()?),
-            },
-            2 => Message::BallotInfo {
-                ballot: Ballot::read(from)?,
-                committed: from.sequence(Command::BYTES_MIN, read_command)?,
-                votes: from.sequence(Vote::BYTES_MIN, Vote::read)?,
-                frontier: Frontier::read(from)?,
-            },
-            3 => Message::MyNextBallot {
-                ballot: Ballot::read(from)?,
-                alive: from.bool()?,
-            },
-            4 => Message::BeginBallot {
-                ballot: Ballot::read(from)?,
-                command: read_command(from)?,
-                frontier: Frontier::read(from)?,
-            },
-            5 => Message::Voted {
-                ballot: Ballot::read(from)?,
-                id: CommandId::read(from)?,
-            },
-            6 => Message::Success {
-                frontier: Frontier::read(from)?,
-            },
-            7 => Message::Commands {
-                commands: from.sequence(Command::BYTES_MIN, read_command)?,
-                frontier: Frontier::read(from)?,
-            },
-            Message::HEARTBEAT => Message::Heartbeat(Heartbeat::read(from)?),
-            9 => Message::CatchUp {
-                first: LogIndex(from.varint()?),
-            },
-            10 => Message::Snapshot {
-                log_index: LogIndex(from.varint()?),
-                offset: from.varint()?,
-                total: from.varint()?,
-                piece: Bytes::from(from.bytes()?),
-            },
-            11 => Message::MoreSnapshot {
-                log_index: LogIndex(from.varint()?),
-                offset: from.varint()?,
-                sum: from.u32()?,
-            },
-            12 => Message::Confirm {
-                ballot: Ballot::read(from)?,
-                round: from.varint()?,
-            },
-            13 => Message::Confirmed {
-                ballot: Ballot::read(from)?,
-                round: from.varint()?,
-            },
-            14 => Message::StaleRecovery,
-            15 => Message::PeerState(PeerState::read(from)?),
-            16 => Message::Answered(Answered::read(from)?),
-            17 => Message::LostRecovery { nonce: from.u64()? },
-            18 => Message::Report {
-                nonce: from.u64()?,
-                state: PeerState::read(from)?,
-            },
-            _ => return Err(WireError::BadTag("message")),
-        })
-    }
-}
+wire_enum!(Message, 1, "message" {
+    NEXT_BALLOT => NextBallot { ballot, first as Compact },
+    2 => BallotInfo { ballot, committed, votes, frontier },
+    3 => MyNextBallot { ballot, alive },
+    4 => BeginBallot { ballot, command, frontier },
+    5 => Voted { ballot, id },
+    6 => Success { frontier },
+    7 => Commands { commands, frontier },
+    HEARTBEAT => Heartbeat(heartbeat),
+    9 => CatchUp { first as Compact },
+    10 => Snapshot { log_index as Compact, offset as Varint, total as Varint, piece },
+    11 => MoreSnapshot { log_index as Compact, offset as Varint, sum },
+    12 => Confirm { ballot, round as Varint },
+    13 => Confirmed { ballot, round as Varint },
+    14 => StaleRecovery,
+    15 => PeerState(state),
+    16 => Answered(answered),
+    17 => LostRecovery { nonce },
+    18 => Report { nonce, state },
+});
 
 #[cfg(test)]
 mod tests {

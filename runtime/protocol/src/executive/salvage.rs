@@ -3,8 +3,7 @@
 //! After the committed commands, a history continues as a new leader would: with the vote of the highest
 //! ballot at each index, for as long as each command follows its precedent.
 
-use cmsl_base::sorted::Sort;
-use cmsl_base::sorted::SortedMap;
+use cmsl_base::sorted::{Sort, SortedMap};
 use std::sync::Arc;
 
 use super::command::{Command, CommandId, Vote};

@@ -20,6 +20,7 @@
 #[cfg(test)]
 mod tests;
 
+use crate::encoding::Compact;
 use cmsl_base::sorted::SortedMap;
 use cmsl_base::wire_struct;
 use std::collections::BTreeSet;
@@ -30,7 +31,6 @@ use super::held::Held;
 use super::message::{Frontier, Message};
 use super::record::Record;
 use crate::{LogIndex, Output, ReplicaId};
-use cmsl_base::wire::{Reader, Wire, WireError, Writer};
 
 /// The peer states received so far.
 #[derive(Debug, Clone, Default)]
@@ -84,21 +84,7 @@ wire_struct!(PeerState, Ballot::BYTES_MIN + 1 + Frontier::BYTES_MIN, {
     promised, votes, frontier,
 });
 
-impl Wire for Answered {
-    const BYTES_MIN: usize = Ballot::BYTES_MIN + 1;
-
-    fn write(&self, to: &mut Writer) {
-        self.ballot.write(to);
-        to.varint(self.log_index.0);
-    }
-
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Ok(Self {
-            ballot: Ballot::read(from)?,
-            log_index: LogIndex(from.varint()?),
-        })
-    }
-}
+wire_struct!(Answered, Ballot::BYTES_MIN + 1, { ballot, log_index as Compact });
 
 impl Executive {
     /// Returns the high-water mark of the promises and votes in this replica's current state.

@@ -5,9 +5,10 @@
 //! the next command of the *history*, the log of this protocol. A batch stamped by release 0.2.0 is
 //! called *legacy*.
 
+use cmsl_base::wire_struct;
 use std::fmt;
 
-use crate::{LogIndex, ReplicaId, Request, RequestId, Step};
+use crate::{LogIndex, ReplicaId, Request, Step};
 use cmsl_base::clock::Time;
 use cmsl_base::identity::VERSION_MAX;
 use cmsl_base::wire::{Reader, Wire, WireError, Writer};
@@ -112,68 +113,10 @@ impl RecordedValue {
     }
 }
 
-impl Wire for LogIndex {
-    const BYTES_MIN: usize = 1;
-    fn write(&self, to: &mut Writer) {
-        to.varint(self.0);
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        // The limit leaves headroom, so that incrementing the index cannot overflow.
-        let number = Some(from.varint()?).filter(|number| *number < 1 << 62);
-        number.map(Self).ok_or(WireError::BadValue("number"))
-    }
-}
+wire_struct!(Stamp, 3, { time as Counter, replica_id });
 
-impl Wire for Stamp {
-    const BYTES_MIN: usize = 3;
-    fn write(&self, to: &mut Writer) {
-        (LogIndex(self.time), self.replica_id).write(to);
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        let (LogIndex(time), replica_id) = from.value()?;
-        Ok(Self { time, replica_id })
-    }
-}
-
-impl Wire for Request {
-    const BYTES_MIN: usize = 19;
-    fn write(&self, to: &mut Writer) {
-        to.u128(self.id.session);
-        to.varint(self.id.sequence);
-        to.varint(self.acknowledged);
-        to.bytes(&self.call);
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Ok(Self {
-            id: RequestId {
-                session: from.u128()?,
-                sequence: from.varint()?,
-            },
-            acknowledged: from.varint()?,
-            call: from.bytes()?.into(),
-        })
-    }
-}
-
-impl Wire for RecordedValue {
-    const BYTES_MIN: usize = 27;
-    fn write(&self, to: &mut Writer) {
-        self.execution.write(to);
-        to.u128(self.step.session);
-        self.step.calls.write(to);
-        to.bytes(&self.step.recorded_values);
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Ok(Self {
-            execution: from.value()?,
-            step: Step {
-                session: from.u128()?,
-                calls: from.value()?,
-                recorded_values: from.bytes()?.into(),
-            },
-        })
-    }
-}
+wire_struct!(RecordedValue, 27, { execution, step as RecordedValue });
+wire_struct!(Step as RecordedValue, 18, { session, calls, recorded_values });
 
 impl Wire for Batch {
     const BYTES_MIN: usize = 29;

@@ -21,11 +21,10 @@ use super::batch::{Batch, RecordedValue, Rules, Stamp};
 use super::hashes::Hashes;
 use super::snapshot::Executed;
 
-use crate::Settings;
 use crate::sessions::{Answer, Eviction, Known};
 use crate::{
-    Bytes, Execution, LogIndex, Mode, Output, Refusal, Request, RequestId, Stamped, Step, Ticket,
-    Verdict,
+    Bytes, Execution, LogIndex, Mode, Output, Refusal, Request, RequestId, Settings, Stamped, Step,
+    Ticket, Verdict,
 };
 use cmsl_base::random::Random;
 use cmsl_base::wire::checksum_from;

@@ -9,8 +9,9 @@
 //! the epoch.
 
 use crate::{Output, REPLICAS_MAX, ReplicaId};
+use cmsl_base::wire::forms::Form;
 use cmsl_base::wire::{Reader, Wire, WireError, Writer};
-use cmsl_base::wire_struct;
+use cmsl_base::{wire_enum, wire_struct};
 
 /// One incarnation of a replica, which lasts from one start to the next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -174,75 +175,34 @@ impl Wire for Group {
     }
 }
 
-fn read_members(from: &mut Reader<'_>) -> Result<Vec<Member>, WireError> {
-    let members: Vec<Member> = from.value()?;
-    let is_once = |one: &Member| {
-        members
-            .iter()
-            .filter(|other| other.replica_id == one.replica_id)
-            .count()
-            == 1
-    };
-    if members.len() <= REPLICAS_MAX && members.iter().all(is_once) {
-        Ok(members)
-    } else {
-        Err(WireError::BadValue("members"))
-    }
-}
+wire_struct!(Epoch, 9, { number, members as Distinct });
 
-impl Wire for Epoch {
-    const BYTES_MIN: usize = 9;
-    fn write(&self, to: &mut Writer) {
-        to.u64(self.number);
-        self.members.write(to);
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Ok(Self {
-            number: from.u64()?,
-            members: read_members(from)?,
-        })
-    }
-}
+wire_enum!(Proposal, 9, "proposal" {
+    0 => Renew { latest, holds, members as Distinct },
+    1 => Ready { number },
+    2 => Lost { version },
+});
 
-impl Wire for Proposal {
-    const BYTES_MIN: usize = 9;
-    fn write(&self, to: &mut Writer) {
-        match self {
-            Self::Renew {
-                latest,
-                holds,
-                members,
-            } => {
-                to.u8(0);
-                to.u64(*latest);
-                to.u64(*holds);
-                members.write(to);
-            }
-            Self::Ready { number } => {
-                to.u8(1);
-                to.u64(*number);
-            }
-            Self::Lost { version } => {
-                to.u8(2);
-                to.u64(version.0);
-                to.u64(version.1);
-            }
+/// The form of a list in which each replica occurs once.
+struct Distinct;
+
+impl Form<Vec<Member>> for Distinct {
+    fn write(members: &Vec<Member>, to: &mut Writer) {
+        members.write(to);
+    }
+    fn read(from: &mut Reader<'_>) -> Result<Vec<Member>, WireError> {
+        let members: Vec<Member> = from.value()?;
+        let is_once = |one: &Member| {
+            members
+                .iter()
+                .filter(|other| other.replica_id == one.replica_id)
+                .count()
+                == 1
+        };
+        if members.len() <= REPLICAS_MAX && members.iter().all(is_once) {
+            Ok(members)
+        } else {
+            Err(WireError::BadValue("members"))
         }
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Ok(match from.u8()? {
-            0 => Self::Renew {
-                latest: from.u64()?,
-                holds: from.u64()?,
-                members: read_members(from)?,
-            },
-            1 => Self::Ready {
-                number: from.u64()?,
-            },
-            2 => Self::Lost {
-                version: (from.u64()?, from.u64()?),
-            },
-            _ => return Err(WireError::BadTag("proposal")),
-        })
     }
 }

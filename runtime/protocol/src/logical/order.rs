@@ -178,7 +178,7 @@ impl Order {
     }
 
     /// Whether the message can be delivered as far as `member` is concerned.
-    fn allows(member: &Source, (stamp, place, count): (Stamp, usize, u64)) -> bool {
+    fn allows(member: &Source, stamp: Stamp, place: usize, count: u64) -> bool {
         let holds = at(&member.ack.holds, place) >= count;
         // Once the member holds this message, all its new messages get greater stamps. So only its
         // earlier messages that are still in flight could precede this message.
@@ -188,11 +188,11 @@ impl Order {
 
     /// Delivers the next message in the order, if it is ready, and returns its stamp.
     pub(super) fn deliver(&mut self) -> Option<Stamp> {
-        let first @ (stamp, place, _) = self.first()?;
+        let (stamp, place, count) = self.first()?;
         if !self
             .sources
             .iter()
-            .all(|member| Self::allows(member, first))
+            .all(|member| Self::allows(member, stamp, place, count))
         {
             return None;
         }
@@ -246,7 +246,7 @@ impl Order {
     pub(super) fn awaited(&self) -> impl Iterator<Item = ReplicaId> + '_ {
         let (first, round) = (self.first(), self.round());
         let is_awaited = move |member: &&Source| {
-            first.is_some_and(|first| !Self::allows(member, first))
+            first.is_some_and(|(stamp, place, count)| !Self::allows(member, stamp, place, count))
                 || at(&member.ack.asked, self.me) < round
         };
         self.sources

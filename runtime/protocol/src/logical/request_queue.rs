@@ -15,8 +15,7 @@ use std::sync::Arc;
 
 use super::Logical;
 use super::batch::{Batch, RecordedValue, Rules, Stamp};
-use crate::Settings;
-use crate::{LogIndex, Output, Refusal, Request};
+use crate::{LogIndex, Output, Refusal, Request, Settings};
 
 /// Once this many of a member's batches are undelivered, it stamps only full batches.
 const IN_FLIGHT_PARTIAL_MAX: usize = 2;

@@ -1,5 +1,6 @@
 //! Cells and their tags, a replica's table of cells, and the encoding of a whole state.
 
+use cmsl_base::wire_struct;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -142,23 +143,7 @@ impl State {
     }
 }
 
-impl Wire for Tag {
-    const BYTES_MIN: usize = 18;
-    fn write(&self, to: &mut Writer) {
-        to.varint(self.count);
-        to.u128(self.session);
-        to.varint(self.write);
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        // The limit leaves headroom, so that the next count cannot overflow.
-        let count = Some(from.varint()?).filter(|count| *count < 1 << 62);
-        Ok(Self {
-            count: count.ok_or(WireError::BadValue("a tag"))?,
-            session: from.u128()?,
-            write: from.varint()?,
-        })
-    }
-}
+wire_struct!(Tag, 18, { count as Counter, session, write as Varint });
 
 impl Wire for Cell {
     const BYTES_MIN: usize = Tag::BYTES_MIN + 2;

@@ -8,13 +8,11 @@ use super::super::shared::Shared;
 use super::{OPENING, SimulatedHost};
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, JoinState, Known, Secret, ServerId};
-use cmsl_client::LinkEvent;
-use cmsl_client::world;
+use cmsl_client::{LinkEvent, world};
 use cmsl_kernel::driver::{
     ANNOUNCE_AGAIN, Announced, Departure, Shutdown, announce_once, host_options,
 };
 use cmsl_kernel::host::{Host, HostOptions, Peer};
-use cmsl_kernel::monitoring::options::Watching;
 use cmsl_kernel::options::KernelOptions;
 use std::sync::Arc;
 use std::time::Duration;
@@ -98,24 +96,12 @@ impl SimulatedHost {
                 .collect(),
             initial_hosts: identity.initial_hosts,
             joins,
-            key: None,
-            has_secret: false,
-            discovery: None,
-            invitation: None,
             announces: matches!(command, Command::Run),
             replace_after,
             data: Some(name.clone().into()),
             name,
             listen,
-            written_by: None,
-            main: None,
-            with_parent: false,
-            is_temporary: false,
-            memory_bytes: None,
-            watching: Watching::default(),
-            gateway: None,
-            byzantine: None,
-            trusts_copy: false,
+            ..KernelOptions::default()
         };
         if let Some((key, trust)) = identity.trust {
             (options.key, options.byzantine, options.announces) = (Some(key), Some(trust), false);

@@ -2,8 +2,7 @@
 //! distance between two consecutive times grows logarithmically with the interval between them.
 
 use cmsl_base::clock::Time;
-use cmsl_base::sorted::Sort;
-use cmsl_base::sorted::SortedMap;
+use cmsl_base::sorted::{Sort, SortedMap};
 
 /// Minimum distance between two time labels, in pixels.
 const TICK: f64 = 34.0;

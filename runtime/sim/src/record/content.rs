@@ -6,10 +6,8 @@ use cmsl_client::LinkEvent;
 use cmsl_client::blob::{Answer, Request};
 use cmsl_client::call::Call;
 use cmsl_client::message::{Question, ServerRequest, ToClient, ToKernel, ToPeer};
-use cmsl_protocol::RequestId;
 use cmsl_protocol::executive::{Answered, Message};
-use cmsl_protocol::{backoff, turns};
-use cmsl_protocol::{bft, logical, register};
+use cmsl_protocol::{RequestId, backoff, bft, logical, register, turns};
 
 /// The category of a message, which determines its colour.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

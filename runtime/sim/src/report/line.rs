@@ -6,8 +6,7 @@
 use super::super::BEGIN;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::ServerId;
-use cmsl_base::sorted::Sort;
-use cmsl_base::sorted::SortedMap;
+use cmsl_base::sorted::{Sort, SortedMap};
 use std::fmt::{self, Write as _};
 
 /// Maximum number of lines in an abridged history.

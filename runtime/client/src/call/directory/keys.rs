@@ -1,7 +1,7 @@
 //! The entries of the directory's list of keys.
 
 use cmsl_base::identity::PublicKey;
-use cmsl_base::wire::{Reader, Wire, WireError, Writer};
+use cmsl_base::{wire_enum, wire_struct};
 
 /// The kind of party that a key belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,14 +28,6 @@ pub struct ListedKey {
 }
 
 impl Holder {
-    const ALL: [Self; 5] = [
-        Self::Host,
-        Self::Invited,
-        Self::Client,
-        Self::Reader,
-        Self::Operator,
-    ];
-
     /// Returns the name in the output of `kernel keys`.
     #[must_use]
     pub const fn name(self) -> &'static str {
@@ -61,22 +53,5 @@ impl ListedKey {
     }
 }
 
-impl Wire for ListedKey {
-    const BYTES_MIN: usize = 4;
-    fn write(&self, to: &mut Writer) {
-        to.str(&self.name);
-        to.u8(self.holder as u8);
-        self.key.write(to);
-        self.next_key.write(to);
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        let name = from.value()?;
-        let holder = Holder::ALL.get(usize::from(from.u8()?));
-        Ok(Self {
-            name,
-            holder: *holder.ok_or(WireError::BadTag("holder"))?,
-            key: from.value()?,
-            next_key: from.value()?,
-        })
-    }
-}
+wire_struct!(ListedKey, 4, { name, holder, key, next_key });
+wire_enum!(Holder, 1, "holder" { 0 => Host, 1 => Invited, 2 => Client, 3 => Reader, 4 => Operator, });

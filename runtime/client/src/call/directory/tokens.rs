@@ -2,7 +2,7 @@
 
 use cmsl_base::sorted::{Sort, SortedMap};
 use cmsl_base::wire::{Reader, Wire, WireError, Writer};
-use cmsl_base::wire_enum;
+use cmsl_base::{wire_enum, wire_struct};
 use std::sync::Arc;
 
 /// The hash of a token's secret.
@@ -119,27 +119,8 @@ impl Tokens {
     }
 }
 
-impl Wire for Token {
-    const BYTES_MIN: usize = 36;
-    fn write(&self, to: &mut Writer) {
-        to.str(&self.name);
-        self.rights.patterns.write(to);
-        to.bool(self.rights.is_read_only);
-        to.raw(&self.digest);
-        to.option(self.previous.as_ref(), |to, digest| to.raw(digest));
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Ok(Self {
-            name: from.value()?,
-            rights: TokenRights {
-                patterns: from.value()?,
-                is_read_only: from.bool()?,
-            },
-            digest: from.array()?,
-            previous: from.option(Reader::array)?,
-        })
-    }
-}
+wire_struct!(Token, 36, { name, rights, digest, previous });
+wire_struct!(TokenRights, 2, { patterns, is_read_only });
 
 impl Wire for Tokens {
     const BYTES_MIN: usize = 9;

@@ -7,12 +7,11 @@
 #[cfg(test)]
 mod tests;
 
-use super::Common;
 use super::coordinator::Coordinator;
 use super::failure::{failed, name_of};
 use super::stream::{Numbering, Stream, StreamKey};
 use super::turns::FOR_TURN;
-use super::{Outgoing, Session};
+use super::{Common, Outgoing, Session};
 use crate::call::{Call, NEVER, SETTLE};
 use crate::client::methods::{Batch, Executed, Methods, methods_of};
 use crate::message::{Question, ServerRequest, ToClient};

@@ -12,12 +12,11 @@
 #[cfg(test)]
 mod tests;
 
-use super::Common;
 use super::coordinator::{Coordinator, Offered};
 use super::failure::{UNREADABLE, name_of, outcome_of, refused};
 use super::patience::no_response;
 use super::stream::{Numbering, RETRY_MAX, RETRY_MIN, StreamKey};
-use super::{Kind, Outgoing, PROBE, TIMEOUT};
+use super::{Common, Kind, Outgoing, PROBE, TIMEOUT};
 use crate::client::{CallError, Reply, Ticket};
 use crate::message::{Refusal, ServerRequest, ToClient, ToKernel};
 use cmsl_base::clock::Time;
@@ -25,6 +24,9 @@ use cmsl_base::identity::{HostId, RequestId, ServerId, random_bits_of};
 use cmsl_base::sorted::SortedMap;
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
+
+/// The server of a read, and its sequence number.
+type ReadKey = (ServerId, u64);
 
 /// Maximum number of unanswered local reads of one server. Further reads wait in the queue.
 const IN_FLIGHT_MAX: usize = 256;
@@ -37,7 +39,7 @@ const REFUSED: &str = "the reachable replicas have no quorum, and none can answe
 #[derive(Default)]
 pub(super) struct LocalReads {
     /// The unanswered reads, by server and sequence number.
-    reads: SortedMap<(ServerId, u64), Read>,
+    reads: SortedMap<ReadKey, Read>,
     /// For each server, the requests that wait for its local reads. No queue is empty.
     queues: SortedMap<ServerId, VecDeque<Queued>>,
     /// Number of sequence numbers used.
@@ -261,7 +263,7 @@ impl LocalReads {
         reads.map(|((server, _), read)| (*server, read.target))
     }
 
-    fn keys(&self, select: impl Fn(ServerId, &Read) -> bool) -> Vec<(ServerId, u64)> {
+    fn keys(&self, select: impl Fn(ServerId, &Read) -> bool) -> Vec<ReadKey> {
         let reads = self.reads.iter();
         let selected = reads.filter(|((server, _), read)| select(*server, read));
         selected.map(|(key, _)| *key).collect()
@@ -387,13 +389,7 @@ impl LocalReads {
             .filter(|host| !is_doubtful(*host) || !has_response())
     }
 
-    fn transmit(
-        &mut self,
-        common: &Common,
-        key: (ServerId, u64),
-        now: Time,
-        out: &mut Vec<Outgoing>,
-    ) {
+    fn transmit(&mut self, common: &Common, key: ReadKey, now: Time, out: &mut Vec<Outgoing>) {
         let request = common.local_request(key);
         if let Some(read) = self.reads.get_mut(&key) {
             (read.phase, read.due) = (Phase::Sent, now + PROBE);
@@ -411,7 +407,7 @@ impl LocalReads {
     fn probe(
         &mut self,
         common: &Common,
-        key: (ServerId, u64),
+        key: ReadKey,
         hosts: impl IntoIterator<Item = HostId>,
         now: Time,
         out: &mut Vec<Outgoing>,
@@ -453,7 +449,7 @@ impl LocalReads {
 impl Common {
     /// Returns the id of a local read. Its session differs from that of the streams, which use the
     /// same sequence numbers. Servers do not record the sessions of reads.
-    fn local_request(&self, (server, sequence): (ServerId, u64)) -> ServerRequest {
+    fn local_request(&self, (server, sequence): ReadKey) -> ServerRequest {
         let session = self.id ^ 1;
         let id = RequestId { session, sequence };
         ServerRequest { server, id }

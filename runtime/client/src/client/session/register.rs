@@ -15,13 +15,12 @@ mod operation;
 #[cfg(test)]
 mod tests;
 
-use super::Common;
 use super::coordinator::{Coordinator, Offered};
 use super::failure::{name_of, outcome_of, refused};
 use super::local_reads::Queued;
 use super::patience::no_response;
 use super::stream::{Numbering, RETRY_MAX, RETRY_MIN, StreamKey};
-use super::{Kind, Outgoing, PROBE, TIMEOUT, find};
+use super::{Common, Kind, Outgoing, PROBE, TIMEOUT, find};
 use crate::call::{self, is_read_only};
 use crate::client::{CallError, Reply, Ticket, UnknownCall};
 use crate::message::{Refusal, ServerRequest, ToClient, ToKernel};

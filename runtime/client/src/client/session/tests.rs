@@ -271,9 +271,7 @@ fn a_call_is_settled_under_its_own_number() {
         out.clear();
         let (call, since) = unknown(&session, ticket).unwrap();
         session.connected(HERE, at(20_000), &mut out);
-        let target = (call.server, call.id.session);
-        let number = (call.id.sequence, since - 1);
-        let again = session.settle(target, number, b"nothing".to_vec(), at(20_000), &mut out);
+        let again = session.settle(call, since - 1, b"nothing".to_vec(), at(20_000), &mut out);
         session.tick(at(20_100), &mut out);
         assert!(out.drain(..).filter_map(request_of).all(|id| id == call.id));
         let reply = ToClient::Reply {
@@ -299,8 +297,7 @@ fn settling_a_call_leaves_others_of_its_session_in_flight() {
     let (mut session, mut out) = (session(), Vec::new());
     let before = invoke(&mut session, &mut out);
 
-    let target = (SERVER, request(2).id.session);
-    let settled = session.settle(target, (2, 0), b"nothing".to_vec(), at(1), &mut out);
+    let settled = session.settle(request(2), 0, b"nothing".to_vec(), at(1), &mut out);
     session.handle(HERE, reply(2), at(2), &mut out);
     assert!(session.outcome(settled).unwrap().is_some());
     session.end_settling();
@@ -449,7 +446,9 @@ fn reads_and_held_requests_fail_without_leader() {
 fn outcome_stays_unknown_if_server_is_unreachable() {
     let (mut session, mut out) = (session(), Vec::new());
     (0..3).for_each(|host| session.disconnected(HostId(host), at(0)));
-    let ticket = session.settle((SERVER, 5), (3, 2), b"nothing".to_vec(), at(0), &mut out);
+    let mut foreign = request(3);
+    foreign.id.session = 5;
+    let ticket = session.settle(foreign, 2, b"nothing".to_vec(), at(0), &mut out);
     wait_in_vain(&mut session);
     assert!(out.is_empty());
     assert!(unknown(&session, ticket).is_some());
@@ -461,7 +460,7 @@ fn outcome_stays_unknown_if_server_is_unreachable() {
 fn replies_after_a_settled_call_go_to_their_own_requests() {
     let (mut session, mut out) = (session(), Vec::new());
     let call = b"nothing".to_vec();
-    let settled = session.settle((SERVER, 1 << 64), (1, 0), call.clone(), at(0), &mut out);
+    let settled = session.settle(request(1), 0, call.clone(), at(0), &mut out);
     let second = Numbered {
         sequence: 2,
         acknowledged: 1,

@@ -1,9 +1,8 @@
 //! The client's side of `turns`: each call of `contend` waits until its contender has won.
 
-use super::Common;
 use super::coordinator::Coordinator;
 use super::failure::{name_of, refused};
-use super::{Outgoing, Session};
+use super::{Common, Outgoing, Session};
 use crate::client::{CallError, Reply, Ticket};
 use crate::message::{Question, Refusal, ServerRequest, ToClient, ToKernel};
 use cmsl_base::clock::Time;

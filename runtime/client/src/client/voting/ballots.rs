@@ -3,8 +3,7 @@
 //! This is a state machine without sockets or a clock. It sits between the session and the
 //! connections, and the session sees only the accepted answers.
 
-use cmsl_base::sorted::Sort;
-use cmsl_base::sorted::SortedMap;
+use cmsl_base::sorted::{Sort, SortedMap};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;

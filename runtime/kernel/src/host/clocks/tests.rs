@@ -85,7 +85,7 @@ impl Cluster {
                 let now = self.machines[to].wake(at);
                 self.machines[to]
                     .clocks
-                    .heard(sender, HostId(to as u16), &report, now);
+                    .heard(sender.0, sender.1, HostId(to as u16), &report, now);
             }
             let machine = &mut self.machines[from];
             let (now, uptime) = (machine.wake(self.time), self.time - machine.started);
@@ -289,7 +289,7 @@ fn extreme_reports_are_harmless() {
             echoes: vec![((HostId(2), 1), any())],
         };
         let now = Time::from_nanos(second * SECOND / 2);
-        clocks.heard((HostId(second as u16 % 2), 2), HostId(2), &report, now);
+        clocks.heard(HostId(second as u16 % 2), 2, HostId(2), &report, now);
         clocks.tick(3, Duration::MAX, now);
         assert!(clocks.skew <= SKEW_MAX);
     }

@@ -1,9 +1,8 @@
 //! The methods of `list` that work on many elements.
 
 use super::{List, position};
-use crate::Outcome;
-use crate::limits;
 use crate::value::{Key, Show, Text, Value};
+use crate::{Outcome, limits};
 
 impl<T: Value> List<T> {
     #[must_use]

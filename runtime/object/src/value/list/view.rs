@@ -5,10 +5,9 @@
 //! registers.
 
 use super::{List, position};
-use crate::limits;
 use crate::value::Value;
 use crate::value::buffer::Element;
-use crate::{Outcome, Raised};
+use crate::{Outcome, Raised, limits};
 use std::cell::Cell;
 
 /// A shared borrow of a list.

@@ -1,9 +1,8 @@
 //! The methods of `string` that search it, convert it, or build another string from it.
 
 use super::{Text, bounded};
-use crate::limits;
 use crate::value::{Decimal, List, Show, show};
-use crate::{Outcome, Raised};
+use crate::{Outcome, Raised, limits};
 use std::fmt::Write as _;
 
 impl Text {

@@ -3,9 +3,8 @@
 //! A *group* is the set of replicas of one server.
 
 use super::*;
-use crate::executive::Role;
 use crate::executive::harness::{Harness, frontier};
-use crate::executive::{Advice, Executive, Heartbeat, Message, Timing};
+use crate::executive::{Advice, Executive, Heartbeat, Message, Role, Timing};
 use crate::{Input, Protocol};
 use std::collections::BTreeSet;
 

@@ -1,9 +1,8 @@
 //! Tests of leadership transfer.
 
 use super::*;
-use crate::executive::Role;
 use crate::executive::harness::{Harness, executes, id, proposals, receivers};
-use crate::executive::{Advice, Candidacy, Configuration, Message};
+use crate::executive::{Advice, Candidacy, Configuration, Message, Role};
 use crate::{Input, Verdict};
 
 const fn ms(milliseconds: u64) -> Duration {

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::Verdict;
+use crate::executive::Record;
 use crate::executive::harness::{Harness, id, messages};
 
 /// Returns a leader with one committed command and three proposals.

@@ -3,11 +3,10 @@
 //! A replica's *frontier* is the last command that it knows to be committed.
 
 use super::*;
-use crate::executive::Role;
 use crate::executive::harness::{
     Harness, command, frontier, proposals, read, receivers, reply, up_to,
 };
-use crate::executive::{Advice, Candidacy, Heartbeat, Timing, Vote};
+use crate::executive::{Advice, Candidacy, Heartbeat, Role, Timing, Vote};
 use crate::{Input, MoveStage, Protocol, Verdict};
 use std::time::Duration;
 

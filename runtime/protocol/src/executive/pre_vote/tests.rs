@@ -3,9 +3,8 @@
 use std::time::Duration;
 
 use super::*;
-use crate::executive::Message;
-use crate::executive::Role;
 use crate::executive::harness::{Harness, receivers};
+use crate::executive::{Message, Role};
 use crate::{Input, Protocol};
 
 fn pass(bench: &mut Harness, millis: u64) {

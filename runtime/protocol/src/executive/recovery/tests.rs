@@ -1,13 +1,11 @@
 //! Tests of a replica's state after a restart.
 
 use super::*;
-use crate::Bytes;
-use crate::executive::Configuration;
-use crate::executive::Role;
 use crate::executive::harness::{Harness, command};
+use crate::executive::{Configuration, Role};
 use crate::journal::Journal;
 use crate::sessions::Sessions;
-use crate::{Input, LogIndex, ReplicaId};
+use crate::{Bytes, Input, LogIndex, ReplicaId};
 use cmsl_base::wire::Part;
 use std::time::Duration;
 

@@ -2,10 +2,10 @@
 
 use super::at;
 use super::damage::config;
-use crate::Recovered;
 use crate::logical::{Group, Logical, Proposal};
 use crate::{
-    Execution, Input, Mode, Output, Protocol, ReplicaId, Request, RequestId, Ticket, Verdict,
+    Execution, Input, Mode, Output, Protocol, Recovered, ReplicaId, Request, RequestId, Ticket,
+    Verdict,
 };
 use cmsl_base::wire::Wire;
 use std::collections::VecDeque;

@@ -2,8 +2,9 @@
 
 use super::at;
 use crate::logical::{Config, Group, Logical, Member, Message, Proposal, Storage};
-use crate::{Bytes, Input, Output, Protocol, ReplicaId, Request, RequestId};
-use crate::{MayServe, Recovered, Settings};
+use crate::{
+    Bytes, Input, MayServe, Output, Protocol, Recovered, ReplicaId, Request, RequestId, Settings,
+};
 use cmsl_base::wire::Wire;
 use std::collections::{BTreeSet, VecDeque};
 

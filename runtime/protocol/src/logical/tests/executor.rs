@@ -4,14 +4,13 @@
 //! of the server's methods.
 
 use super::{at, stamp};
-use crate::Settings;
 use crate::logical::executor::Executor;
 use crate::logical::hashes::Hashes;
 use crate::logical::snapshot::Executed;
 use crate::logical::{Batch, Mark, RecordedValue, Rules};
 use crate::{
-    Bytes, Execution, LogIndex, Mode, Output, Refusal, ReplicaId, Request, RequestId, Step, Ticket,
-    Verdict,
+    Bytes, Execution, LogIndex, Mode, Output, Refusal, ReplicaId, Request, RequestId, Settings,
+    Step, Ticket, Verdict,
 };
 use std::sync::Arc;
 
