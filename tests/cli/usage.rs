@@ -264,7 +264,7 @@ fn unrunnable_program_is_rejected_before_the_build() {
         (
             &["run", "alone.cmsl", "--hosts", "many"],
             2,
-            "invalid value 'many' for '--hosts <N>': expected a number from 1 to 64",
+            "invalid value 'many' for '--hosts <N>': expected a number from 1 to 63",
         ),
         (
             &["run", "five.cmsl", "--hosts", "5"],

@@ -15,8 +15,8 @@ use toml::{Spanned, Table, Value};
 /// The name of the settings file.
 pub const MANIFEST: &str = "cmsl.toml";
 
-/// The maximum number of hosts that `cmsl run` starts on one machine.
-pub const HOSTS_MAX: u16 = 64;
+/// The maximum number of hosts with which a cluster can start.
+pub const HOSTS_MAX: u16 = 63;
 
 const KEYS: [&str; 8] = [
     "name",
@@ -252,7 +252,7 @@ mod tests {
             ("hosts = 3", "`main` is missing"),
             (
                 "main = 'm'\n\nhosts = 0",
-                "/p/cmsl.toml:3: `hosts` must be a number from 1 to 64",
+                "/p/cmsl.toml:3: `hosts` must be a number from 1 to 63",
             ),
             ("main = 3", "/p/cmsl.toml:1: `main` must be a string"),
             ("main = 'm'\nextern = ['a.rs']", "`extern` must be a string"),

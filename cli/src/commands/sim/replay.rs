@@ -213,7 +213,10 @@ impl Header {
                 }
                 "seed" => head.seed = Some(value.parse().map_err(|_| wrong())?),
                 "hosts" => {
-                    let hosts = value.parse().ok().filter(|hosts| (1..=64).contains(hosts));
+                    let hosts = value
+                        .parse()
+                        .ok()
+                        .filter(|hosts| (1..=crate::project::HOSTS_MAX).contains(hosts));
                     head.hosts = Some(hosts.ok_or_else(wrong)?);
                 }
                 "byzantine" => {

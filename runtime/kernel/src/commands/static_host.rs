@@ -9,6 +9,7 @@ use clap::ArgMatches;
 use cmsl_base::identity::{HostId, Secret};
 use cmsl_base::sorted::SortedMap;
 use cmsl_client::contact::{address, is_address};
+use cmsl_protocol::REPLICAS_MAX;
 use std::path::PathBuf;
 
 impl KernelOptions {
@@ -117,8 +118,11 @@ fn peers(list: &str) -> Result<SortedMap<String, String>, String> {
             return Err(format!("--peers: {peer} is named twice"));
         }
     }
-    if peers.len() >= usize::from(u16::MAX) {
-        return Err("--peers: too many hosts".to_owned());
+    let count = peers.len();
+    if count > REPLICAS_MAX {
+        return Err(format!(
+            "--peers: a cluster starts with at most {REPLICAS_MAX} hosts, not {count}"
+        ));
     }
     Ok(peers)
 }
@@ -150,6 +154,8 @@ mod tests {
         assert!(wrong(&format!("{bad}a")).contains("is not NAME=ADDRESS"));
         assert!(wrong(&format!("{bad}b=127.0.0.1:1")).contains("the host itself"));
         assert!(wrong(&format!("{bad}a=127.0.0.1:1,a=127.0.0.1:2")).contains("named twice"));
+        let many = String::from_iter((2..=64).map(|it| format!(",h{it}=127.0.0.1:{it}")));
+        assert!(wrong(&format!("{bad}a=127.0.0.1:1{many}")).contains("at most 63 hosts, not 64"));
         assert!(wrong("--name a --listen 127.0.0.1:1").starts_with("--data is missing"));
         assert!(wrong("--name a --listen 127.0.0.1:1 --volatile --log xml").contains("--log xml"));
         for mib in ["0", "1G"] {

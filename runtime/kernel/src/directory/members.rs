@@ -552,4 +552,44 @@ mod tests {
         assert_eq!(reply, DirectoryReply::Done);
         assert!(change.is_empty());
     }
+
+    #[test]
+    fn directory_of_a_very_large_cluster_has_a_valid_group() {
+        use crate::host::failure_detector::{FailureDetector, ProgramId};
+        use crate::replication::{ClusterView, directory_voters};
+
+        let hosts: Vec<HostId> = (0..70).map(HostId).collect();
+        let member = |id: &HostId| Member {
+            name: format!("h{}", id.0),
+            address: format!("h{}:4000", id.0),
+            folder: 1,
+            replaces: None,
+            leaves: false,
+            key: None,
+            next_key: None,
+            former_keys: Vec::new(),
+            admission: None,
+        };
+        let members = Some(Members {
+            hosts: hosts.iter().map(|id| (*id, member(id))).collect(),
+            ..Members::default()
+        });
+        let mut catalogue = Catalogue::default();
+        catalogue.apply(&Change {
+            members,
+            ..Change::default()
+        });
+        let (fingerprint, code, now) = (String::new(), 0, cmsl_base::clock::Time::ZERO);
+        let program = ProgramId { fingerprint, code };
+        let cluster = ClusterView {
+            catalogue: &catalogue,
+            detector: &FailureDetector::new(HostId(0), hosts.iter().copied(), 7, program, now),
+            hosts,
+            room: crate::memory::Room::unlimited(),
+            classes: &[],
+            replace_after: crate::options::REPLACE_AFTER,
+            now,
+        };
+        assert_eq!(directory_voters(&[], &cluster).unwrap().len(), 63);
+    }
 }

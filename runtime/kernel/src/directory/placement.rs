@@ -7,6 +7,7 @@
 
 use cmsl_base::identity::HostId;
 use cmsl_base::sorted::Sort;
+use cmsl_protocol::REPLICAS_MAX;
 
 /// A host as the directory's leader sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,6 +58,7 @@ pub fn place(
     } else {
         hosts.len()
     };
+    let available = available.min(REPLICAS_MAX);
     if available < needed {
         return Err(TooFewHosts { needed, available });
     }
@@ -187,6 +189,8 @@ mod tests {
             available: 2,
         };
         assert_eq!(placed(1, 3, &[], false, &hosts(&[true; 2])), Err(few));
+        let refused = placed(1, 65, &[], false, &hosts(&[true; 70])).unwrap_err();
+        assert_eq!((refused.needed, refused.available), (65, 63));
         let dead = hosts(&[true, false, false]);
         let few = TooFewHosts {
             needed: 3,

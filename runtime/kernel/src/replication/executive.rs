@@ -16,7 +16,7 @@ use cmsl_base::wire::{Part, Reader, Wire, WireError, Writer};
 use cmsl_client::call::directory::{DirectoryCall, ServerSpec};
 use cmsl_net::status::ReplicaStatus;
 use cmsl_protocol::executive::{Announce, Backup, Config, Configuration, Executive};
-use cmsl_protocol::{Output, Protocol, ReplicaId, Status};
+use cmsl_protocol::{Output, Protocol, REPLICAS_MAX, ReplicaId, Status};
 use cmsl_storage::Kept;
 use std::time::Duration;
 
@@ -351,6 +351,7 @@ pub(crate) fn directory_voters(
             host,
         )
     });
+    hosts.truncate(REPLICAS_MAX);
     hosts.truncate(
         hosts
             .len()
