@@ -15,7 +15,7 @@ use cmsl_client::{BlobError, CallError, Client, Reply};
 use cmsl_kernel::gateway::LocalHost;
 use cmsl_net::status::{self, ClusterStatus};
 use cmsl_object::replies::REUSED;
-use cmsl_object::{Code, Predefined, is_refusal};
+use cmsl_object::{Code, Context, Predefined, is_refusal};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -107,10 +107,14 @@ impl Upstream {
         &self,
         operation: impl FnOnce(&mut Client) -> Result<T, BlobError> + Send + 'static,
     ) -> Result<T, BlobError> {
-        let done = self
-            .cluster
-            .run(|cx| Ok(cx.connector()?.with_blobs(operation)));
-        (done.await).unwrap_or_else(|failure| Err(CallError::ServerFailed(failure.message).into()))
+        let cluster = self.cluster.clone();
+        let job = |cx: &mut Context| Ok(cx.connector()?.with_blobs(operation));
+        // In a task of its own, a panic does not end the HTTP connection.
+        match tokio::spawn(async move { cluster.run(job).await }).await {
+            Ok(Ok(result)) => result,
+            Ok(Err(failure)) => Err(CallError::ServerFailed(failure.message).into()),
+            Err(panic) => Err(CallError::ServerFailed(panic.to_string()).into()),
+        }
     }
 
     /// Queries all hosts.
