@@ -242,6 +242,17 @@ fn versions_come_from_the_project_and_not_from_the_cache() {
 }
 
 #[test]
+fn crate_that_is_held_back_is_reported() {
+    let faked = Faked::new();
+    let mut lock = include_str!("../../Cargo.lock").lines();
+    let source = lock.find(|line| line.starts_with("source = ")).unwrap();
+    let older = format!("[[package]]\nname = 'rustls'\nversion = '0.23.1'\n{source}\n");
+    write(faked.0.path(), "resolved", &older);
+    let said = faked.command().run().expect_status(0).stderr;
+    assert!(said.contains("cmsl.lock keeps rustls at 0.23.1"), "{said}");
+}
+
+#[test]
 fn personal_settings_are_overridden_or_reported() {
     let faked = Faked::new();
     let calls = faked.build();

@@ -138,6 +138,12 @@ pub fn record(project: &Project, resolved: &Path) {
     let write = || {
         let resolved = fs::read_to_string(resolved).map_err(|why| why.to_string())?;
         let own = own_part(cache::packed_lock(), &resolved)?;
+        for Package { name, version, .. } in own.package.iter().filter(|it| it.held_back) {
+            say::warning(format!(
+                "{FILE} keeps {name} at {version}, which is older than the version that this release \
+                 was tested with; if your dependencies no longer require that, delete its `held_back` line"
+            ));
+        }
         let text = format!("{HEADER}{}", own.text()?);
         let is_current = match fs::read_to_string(&path) {
             Ok(old) => old.lines().eq(text.lines()),
