@@ -11,7 +11,7 @@ use cmsl_base::wire::Wire as _;
 use cmsl_client::call::directory::STAMP;
 use cmsl_client::call::queued::{QUEUE_IS_FULL, Standing};
 use cmsl_client::call::{NO_SPACE, REFUSE};
-use cmsl_client::{BlobError, CallError, Client, Reply};
+use cmsl_client::{BlobError, CallError, Client, Reply, UnknownCall};
 use cmsl_kernel::gateway::LocalHost;
 use cmsl_net::status::{self, ClusterStatus};
 use cmsl_object::replies::REUSED;
@@ -109,11 +109,14 @@ impl Upstream {
     ) -> Result<T, BlobError> {
         let cluster = self.cluster.clone();
         let job = |cx: &mut Context| Ok(cx.connector()?.with_blobs(operation));
-        // In a task of its own, a panic does not end the HTTP connection.
+        // In a task of its own, a panic does not end the HTTP connection. There is no call to settle.
         match tokio::spawn(async move { cluster.run(job).await }).await {
             Ok(Ok(result)) => result,
             Ok(Err(failure)) => Err(CallError::ServerFailed(failure.message).into()),
-            Err(panic) => Err(CallError::ServerFailed(panic.to_string()).into()),
+            Err(panic) => Err(BlobError::Call(CallError::OutcomeUnknown {
+                call: UnknownCall::queued((ServerId::DIRECTORY, 0)),
+                why: panic.to_string(),
+            })),
         }
     }
 
