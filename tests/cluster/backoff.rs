@@ -39,10 +39,14 @@ fn calls_count_once_through_a_restart_a_replacement_an_upgrade_and_a_restore() {
     hosts.spawn(0, command.args(["--metrics", &metrics.to_string()]));
     (2..HOSTS).for_each(|host| hosts.run(host, &first));
     assert_eq!(says(&hosts, &first, "add"), "4");
-    assert_eq!(says(&hosts, &first, "contend"), "won");
-    let metrics = get(metrics, "/metrics").unwrap();
+    // A replica starts locked, and a client can win a turn without the grant of host 0.
     let is_granted = |it: &&str| it.starts_with("cmsl_turns_free_total{") && !it.ends_with(" 0");
-    assert_eq!(metrics.lines().filter(is_granted).count(), 2, "{metrics}");
+    until("a grant of each server in the metrics of host 0", || {
+        assert_eq!(says(&hosts, &first, "contend"), "won");
+        assert_eq!(says(&hosts, &first, "a note"), "");
+        let metrics = get(metrics, "/metrics").unwrap();
+        (metrics.lines().filter(is_granted).count() == 2).then_some(())
+    });
 
     std::fs::remove_dir_all(hosts.data(1)).unwrap();
     let new = hosts.init_byzantine(1, &first);

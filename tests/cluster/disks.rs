@@ -111,6 +111,22 @@ fn with_small_disks(hosts: usize) -> (Cluster, Vec<SmallDisk>) {
     (cluster, disks)
 }
 
+/// One host with a small disk, and a server whose log takes 900 kB of it.
+///
+/// A call that happens to be synced together with a record of the directory also goes to the shared
+/// log, and takes twice the space. In that case this starts over.
+fn with_large_server(protocol: Replication) -> (Cluster, Vec<SmallDisk>, ServerId) {
+    until("a call that is written once", || {
+        let (cluster, disks) = with_small_disks(1);
+        let mut client = cluster.client();
+        let server = client.create(&greedy(1, protocol)).unwrap()[0];
+        put(&mut client, server, &"a".repeat(900_000));
+        let mut shared = fs::read_dir(cluster.data(0).join("shared")).unwrap();
+        let is_once = shared.all(|file| file.unwrap().metadata().unwrap().len() < 900_000);
+        is_once.then_some((cluster, disks, server))
+    })
+}
+
 /// Fills the disk of a host, as another program might.
 fn fill(cluster: &Cluster, host: usize) {
     fs::write(cluster.data(host).join("filler"), vec![0; 8 << 20]).unwrap_err();
@@ -156,10 +172,8 @@ fn a_host_with_a_full_disk_does_not_block_others_and_catches_up_without_a_restar
 #[test]
 #[ignore = "needs root"]
 fn calls_are_refused_until_the_only_disk_has_space_again() {
-    let (cluster, disks) = with_small_disks(1);
+    let (cluster, disks, server) = with_large_server(Replication::Executive);
     let mut client = cluster.client();
-    let server = client.create(&greedy(1, Replication::Executive)).unwrap()[0];
-    put(&mut client, server, &"a".repeat(900_000));
     fs::write(cluster.data(0).join("filler"), vec![0; 6600 << 10]).unwrap();
     await_log(&cluster, 0, "the disk is nearly full");
     let refused = call_with(&mut client, server, PUT, &"b".repeat(900_000)).unwrap();
@@ -198,10 +212,8 @@ fn a_host_with_a_full_disk_exits_on_sigterm() {
 #[test]
 #[ignore = "needs root"]
 fn a_snapshot_that_does_not_fit_leaves_the_disk_usable_at_a_stop_and_a_start() {
-    let (mut cluster, _disks) = with_small_disks(1);
+    let (mut cluster, _disks, server) = with_large_server(Replication::Logical);
     let mut client = cluster.client();
-    let server = client.create(&greedy(1, Replication::Logical)).unwrap()[0];
-    put(&mut client, server, &"a".repeat(900_000));
     // At startup the host writes the last command again, so make that command a small one.
     assert_eq!(add(&mut client, server), Ok(1));
     fs::write(cluster.data(0).join("filler"), vec![0; 6600 << 10]).unwrap();
