@@ -6,7 +6,7 @@ use cmsl_client::contact::Contact;
 use cmsl_client::world::{self, Clock};
 use cmsl_net::status::{self, ClusterStatus, ServerView};
 use cmsl_net::transport::Access;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// Time for which a command waits for its effect.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(20);
@@ -14,10 +14,21 @@ pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Timeout for a host to acknowledge a message.
 pub(crate) const ANSWER: Duration = Duration::from_secs(2);
 
+/// A query that fails later than this has waited for a host, which may only be busy.
+const REFUSAL: Duration = Duration::from_millis(900);
+
+/// Queries the hosts. Fails at once if all refuse, and after [`TIMEOUT`] if they stay silent.
 pub(crate) fn status_of(cluster: &Contact, access: &Access) -> Result<ClusterStatus, CommandError> {
-    match world::here() {
-        Some(_) => simulated_status(&cluster.addresses, access).map_err(CommandError::Link),
-        None => status::ask_with(&cluster.addresses, access).map_err(CommandError::NoAnswer),
+    if world::here().is_some() {
+        return simulated_status(&cluster.addresses, access).map_err(CommandError::Link);
+    }
+    let first = Instant::now();
+    loop {
+        let asked = Instant::now();
+        let status = status::ask_with(&cluster.addresses, access);
+        if status.is_ok() || asked.elapsed() < REFUSAL || first.elapsed() >= TIMEOUT {
+            return status.map_err(CommandError::NoAnswer);
+        }
     }
 }
 
@@ -55,5 +66,23 @@ pub(crate) fn named<'a>(
         [view] => Ok(view),
         [] => Err(CommandError::NoSuchServer(name.to_owned())),
         _ => Err(CommandError::AmbiguousServer(name.to_owned())),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::net::TcpListener;
+
+    #[test]
+    fn silent_host_is_asked_again_until_it_refuses_the_connection() {
+        let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+        let cluster = Contact::named(&silent.local_addr().unwrap().to_string()).unwrap();
+        std::thread::spawn(move || {
+            let connections = Vec::from_iter(silent.incoming().take(3));
+            drop((silent, connections));
+        });
+        let why = status_of(&cluster, &cluster.access()).unwrap_err();
+        assert!(!why.to_string().contains("timed out"), "{why}");
     }
 }
