@@ -7,6 +7,8 @@ mod executor;
 mod link;
 mod local_reads;
 mod order;
+mod outdated;
+mod pair;
 
 use super::Stamp;
 use crate::ReplicaId;
