@@ -77,6 +77,25 @@ fn replica_catches_up_before_voting_again() {
 }
 
 #[test]
+fn replica_with_a_part_of_the_log_does_not_vote() {
+    let mut bench = without_vote(true);
+    let commands = Message::Commands {
+        commands: vec![command(1)],
+        frontier: up_to(1),
+    };
+    bench.deliver(1, &commands);
+    assert_eq!(bench.replica.log.last().log_index, LogIndex(1));
+    let ahead = Message::PeerState(PeerState {
+        promised: ballot(1, 1),
+        votes: Vec::new(),
+        frontier: up_to(2),
+    });
+    bench.deliver(1, &ahead);
+    bench.deliver(2, &ahead);
+    assert!(!bench.replica.votes());
+}
+
+#[test]
 fn replica_that_lost_its_storage_reports_no_state() {
     assert_eq!(without_vote(false).deliver(1, &Message::StaleRecovery), []);
     assert_eq!(
