@@ -8,6 +8,7 @@ mod check;
 mod copy;
 mod fault;
 
+use std::collections::BTreeMap;
 use std::collections::hash_map::DefaultHasher;
 use std::hash::{Hash, Hasher};
 use std::path::{Path, PathBuf};
@@ -118,11 +119,14 @@ fn choose(faults: &mut Vec<Fault>, count: usize) {
 fn try_all(faults: &[Fault]) -> Result<bool, String> {
     let copy = Copy::of(&project())?;
     let (mut tried, mut unnoticed) = (0, 0);
+    // The result of each check without a fault. Many faults share a check.
+    let mut baselines = BTreeMap::new();
     println!("{:46} {:44}    s  result", "fault", "check");
     for fault in faults {
         for check in &fault.noticed_by {
             let begun = Instant::now();
-            let holds = check.holds(&copy);
+            let baseline = baselines.entry(check.to_string());
+            let holds = baseline.or_insert_with(|| check.holds(&copy)).clone();
             copy.plant(fault)?;
             let found = holds.and_then(|()| check.notices(&copy));
             copy.restore(fault)?;
