@@ -62,7 +62,7 @@ const CRATES: [(&str, &[&str]); 20] = [
 const LAYERS: [(&str, &str); 5] = [
     (
         "runtime/base/src/",
-        "large wire clock json once random sorted thread signals wall identity schema finding replication",
+        "large sorted wire clock json mutex once random thread signals wall identity schema finding replication",
     ),
     ("runtime/net/src/", "transport status"),
     (

@@ -33,7 +33,7 @@ pub use {cmsl_client::contact, cmsl_net::status};
 pub use cmsl_sim as sim;
 #[doc(hidden)]
 pub use {
-    cmsl_base::{clock, identity, schema, signals, wire},
+    cmsl_base::{clock, identity, mutex, schema, signals, wire},
     cmsl_net::transport,
 };
 #[cfg(feature = "host")]

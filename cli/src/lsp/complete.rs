@@ -4,6 +4,7 @@
 use super::editor::{Editor, Markup};
 use super::place::{Place, word};
 use super::receiver::Scope;
+use super::receiver::is_word;
 use super::tokens::{Token, opener, statement};
 use super::words;
 use cmsl_codegen::index::{Entity, describe, function_names, method_names, module_of, type_names};
@@ -300,8 +301,4 @@ fn names(place: &Place<'_>, scope: &Scope<'_>, proposals: &mut CompletionItems) 
     proposals.add_snippet("for every", SNIPPET, every);
     // These words are not reserved, so a name of the program takes precedence.
     proposals.add_all(["after", "every", "record", "when"], KEYWORD);
-}
-
-fn is_word(text: &str) -> bool {
-    text.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_')
 }

@@ -126,7 +126,7 @@ impl BodyEmitter<'_> {
         let change = match (&place.root, keys.split_first()) {
             (PlaceRoot::Local(id), _) => {
                 let name = &self.locals[id.index()];
-                let change = self.operation(place, operation, (quote!(#name), &keys), values);
+                let change = self.operation(place, operation, quote!(#name), &keys, values);
                 match operation {
                     Operation::Compute(..) if !by_reference => {
                         return Some(quote!({ #before #change }));
@@ -136,13 +136,13 @@ impl BodyEmitter<'_> {
             }
             (PlaceRoot::Field(_, field), Some((first, keys))) => {
                 let constant = self.field_constant(*field);
-                let change = self.operation(place, operation, (quote!(part_1), keys), values);
+                let change = self.operation(place, operation, quote!(part_1), keys, values);
                 let first = first.reference();
                 quote!(#object.update_at(#constant, #first, |part_1| { #change Ok(()) }, cx)?;)
             }
             (root, _) => {
                 let constant = self.root_constant(root);
-                let change = self.operation(place, operation, (quote!(whole), &keys), values);
+                let change = self.operation(place, operation, quote!(whole), &keys, values);
                 quote!(#object.update(#constant, |whole| { #change Ok(()) }, cx)?;)
             }
         };
@@ -217,7 +217,8 @@ impl BodyEmitter<'_> {
         &self,
         place: &Place,
         operation: Operation<'_>,
-        (holder, keys): (TokenStream, &[Key]),
+        holder: TokenStream,
+        keys: &[Key],
         values: Vec<Code>,
     ) -> TokenStream {
         let path = |keys: &[Key]| {

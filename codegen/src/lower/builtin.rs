@@ -235,7 +235,7 @@ impl<'a> Lower<'_, 'a> {
             _,
         )) = entries.first()
         else {
-            self.unusable_method(&object, name, arguments, (!entries.is_empty(), span));
+            self.unusable_method(&object, name, arguments, !entries.is_empty(), span);
             return poison(span);
         };
         let arguments = self.arguments(arguments);
@@ -363,7 +363,8 @@ impl<'a> Lower<'_, 'a> {
         object: &Expr,
         name: &ast::Name,
         arguments: &'a [ast::Expr],
-        (exists, span): (bool, Span),
+        exists: bool,
+        span: Span,
     ) {
         // The arguments are not checked, because they may be written for another language too.
         if exists {

@@ -80,41 +80,17 @@ impl Serialize for Json {
     }
 }
 
-impl From<bool> for Json {
-    fn from(value: bool) -> Self {
-        Self::Boolean(value)
-    }
+macro_rules! conversions {
+    ($($ty:ty => $variant:ident),*) => {$(
+        impl From<$ty> for Json {
+            fn from(value: $ty) -> Self {
+                Self::$variant(value.into())
+            }
+        }
+    )*};
 }
 
-impl From<u32> for Json {
-    fn from(value: u32) -> Self {
-        Self::Integer(value.into())
-    }
-}
-
-impl From<u64> for Json {
-    fn from(value: u64) -> Self {
-        Self::Integer(value)
-    }
-}
-
-impl From<&str> for Json {
-    fn from(value: &str) -> Self {
-        Self::String(value.to_owned())
-    }
-}
-
-impl From<String> for Json {
-    fn from(value: String) -> Self {
-        Self::String(value)
-    }
-}
-
-impl From<&String> for Json {
-    fn from(value: &String) -> Self {
-        Self::String(value.clone())
-    }
-}
+conversions!(bool => Boolean, u32 => Integer, u64 => Integer, &str => String, String => String, &String => String);
 
 impl<T: Into<Self>> From<Option<T>> for Json {
     fn from(value: Option<T>) -> Self {

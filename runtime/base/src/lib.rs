@@ -5,7 +5,8 @@
 //!   that are needed without their state machines.
 //! - [`sorted`] and [`once`] reduce the generic code that each build must compile.
 //! - [`clock`] and [`random`] are deterministic. Only [`wall`] reads the system clock.
-//! - [`thread`], [`signals`] and [`large`] adapt the operating system's threads, signals and memory.
+//! - [`thread`], [`mutex`], [`signals`] and [`large`] adapt the operating system's threads, signals and
+//!   memory.
 
 #![expect(
     missing_docs,
@@ -17,6 +18,7 @@ pub mod finding;
 pub mod identity;
 pub mod json;
 pub mod large;
+pub mod mutex;
 pub mod once;
 pub mod random;
 pub mod replication;

@@ -1,11 +1,12 @@
 //! Threads that may run the program's methods, and low-priority threads for background work.
 
+use crate::mutex::Mutex;
 use rustix::process::setpriority_process;
 use std::any::Any;
 use std::cell::{Cell, RefCell};
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::thread::{Builder, JoinHandle, LocalKey};
 use std::time::Instant;
 
@@ -148,7 +149,7 @@ fn try_spawn<T: Send + 'static, F: FnOnce() -> T + Send + 'static>(
     run: F,
 ) -> Result<JoinHandle<T>, F> {
     let take = |slot: &Mutex<Option<F>>| {
-        let run = slot.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let run = slot.lock().take();
         run.expect("either the new thread or this one takes the work")
     };
     let slot = Arc::new(Mutex::new(Some(run)));

@@ -19,11 +19,12 @@ pub use observer::{
 };
 
 use cmsl_base::clock::Time;
+use cmsl_base::mutex::Mutex;
 use cmsl_base::wall::{self, WallClock};
 use std::cell::RefCell;
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, PoisonError};
 use std::time::Duration;
 
 /// A replacement for the operating system's services.
@@ -121,28 +122,23 @@ struct ThreadParker {
     opened: Condvar,
 }
 
-impl ThreadParker {
-    fn is_open(&self) -> MutexGuard<'_, bool> {
-        // No code that can panic runs under the lock.
-        self.is_open.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 impl Parker for ThreadParker {
     fn park(&self) {
         let closed = |is_open: &mut bool| !*is_open;
-        let waited = self.opened.wait_while(self.is_open(), closed);
+        let waited = self.opened.wait_while(self.is_open.lock(), closed);
         *waited.unwrap_or_else(PoisonError::into_inner) = false;
     }
 
     fn park_for(&self, most: Duration) {
         let closed = |is_open: &mut bool| !*is_open;
-        let waited = self.opened.wait_timeout_while(self.is_open(), most, closed);
+        let waited = self
+            .opened
+            .wait_timeout_while(self.is_open.lock(), most, closed);
         *waited.unwrap_or_else(PoisonError::into_inner).0 = false;
     }
 
     fn unpark(&self) {
-        *self.is_open() = true;
+        *self.is_open.lock() = true;
         self.opened.notify_all();
     }
 }

@@ -3,8 +3,9 @@
 use crate::problem::{self, Problem};
 use axum::body::Bytes;
 use cmsl_runtime::identity::ServerId;
+use cmsl_runtime::mutex::Mutex;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
@@ -53,7 +54,7 @@ impl Limit {
     }
 
     fn share(&self, server: ServerId) -> Arc<Semaphore> {
-        let mut shares = self.shares.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut shares = self.shares.lock();
         if shares.len() >= 4 * CALLS_MAX && !shares.contains_key(&server) {
             shares.retain(|_, it| Arc::strong_count(it) > 1);
         }

@@ -1,10 +1,10 @@
 //! The gateway's part of a host's `/metrics`.
 
 use axum::http::StatusCode;
+use cmsl_runtime::mutex::Mutex;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
 
 #[derive(Default)]
 pub struct Metrics {
@@ -14,10 +14,7 @@ pub struct Metrics {
 
 impl Metrics {
     pub fn count(&self, status: StatusCode) {
-        let mut responses = self
-            .responses
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut responses = self.responses.lock();
         *responses.entry(status.as_u16()).or_default() += 1;
     }
 
@@ -30,11 +27,7 @@ impl Metrics {
              # TYPE cmsl_gateway_responses_total counter\n",
             self.connections.load(Ordering::Relaxed)
         );
-        for (status, count) in &*self
-            .responses
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-        {
+        for (status, count) in &*self.responses.lock() {
             let _ = writeln!(
                 text,
                 "cmsl_gateway_responses_total{{status=\"{status}\"}} {count}"

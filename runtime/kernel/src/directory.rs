@@ -33,13 +33,14 @@ pub use version::ClusterVersion;
 
 use super::replication::{ProtocolRecord, Requirements, requirements};
 use cmsl_base::identity::{HostId, PublicKey, ServerId};
+use cmsl_base::mutex::Mutex;
 use cmsl_base::sorted::SortedMap;
 use cmsl_base::wire::Wire;
 use cmsl_client::call::directory::{DirectoryCall, DirectoryReply, STAMP, ServerSpec};
 use cmsl_object::{Damaged, Environment, Execution, ServerClass, Service, Verdict};
 use cmsl_protocol::REPLICAS_MAX;
 use std::collections::{BTreeSet, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 
 /// Maximum number of servers that one CMSL expression `server C[n]` may create.
 pub const SERVERS_PER_CREATION_MAX: u32 = 4096;
@@ -105,7 +106,7 @@ impl Directory {
     }
 
     fn shared(&self) -> MutexGuard<'_, Shared> {
-        self.shared.lock().unwrap_or_else(PoisonError::into_inner)
+        self.shared.lock()
     }
 
     fn push(&mut self, change: Change) {
@@ -379,6 +380,10 @@ fn entry(
         reads: spec.reads,
         affinity,
     })
+}
+
+fn invalid<T>(why: impl Into<String>) -> Result<T, DirectoryReply> {
+    Err(DirectoryReply::Invalid(why.into()))
 }
 
 fn exhausted(spec: &ServerSpec, few: TooFewHosts) -> DirectoryReply {

@@ -71,6 +71,7 @@ use crate::monitoring::log::Level;
 use carriers::Carriers;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, Known, ServerId};
+use cmsl_base::mutex::Mutex;
 use cmsl_base::sorted::SortedMap;
 use cmsl_base::thread;
 use cmsl_base::wall::{WallClock, system_time};
@@ -87,7 +88,7 @@ use replies::Replies;
 use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, Once, OnceLock, PoisonError};
+use std::sync::{Arc, Condvar, Once, OnceLock};
 use std::time::{Duration, Instant};
 use tokio::runtime::Handle;
 
@@ -201,18 +202,13 @@ impl Core {
 const BLOCKING_THREADS_MAX: usize = 4096;
 
 impl Driver {
-    fn core(&self) -> MutexGuard<'_, Core> {
-        // Poisoning can be ignored: a panic under the lock has already stopped the kernel.
-        self.core.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Runs one round: handles events and performs their effects under the lock. Returns the next
     /// quick method to run. The caller must then call `flush_writes`.
     fn handle(
         self: &Arc<Self>,
         events: impl FnOnce(&mut Host, Time, &mut Vec<Effect>),
     ) -> Option<Job> {
-        let mut core = self.core();
+        let mut core = self.core.lock();
         if self.ending.is_over() {
             return None;
         }
@@ -326,7 +322,7 @@ impl Driver {
         self.gateway_metrics
             .get_or_init(|| Arc::clone(&host.metrics));
         host.kernel.get_or_init(|| Attachment {
-            directory: self.core().host.share_directory(),
+            directory: self.core.lock().host.share_directory(),
             known: Arc::clone(&self.known),
             log: Box::new(move |level, line| logger.line(system_time(), level, line)),
         });

@@ -8,9 +8,10 @@ use crate::monitoring::log::Level;
 use crate::options::arguments::{is_set, option, switch, value};
 use clap::{Arg, ArgMatches};
 use cmsl_base::identity::{Known, Secret};
+use cmsl_base::mutex::Mutex;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
 pub use cmsl_client::contact::NOT_BYZANTINE;
 
@@ -127,21 +128,15 @@ impl LocalHost {
     /// Lists the cluster's hosts. After the kernel has stopped, returns the last known list.
     #[must_use]
     pub fn hosts(&self) -> Vec<Known> {
-        self.kernel.get().map_or_else(
-            || self.first_known.clone(),
-            |it| {
-                it.known
-                    .lock()
-                    .unwrap_or_else(PoisonError::into_inner)
-                    .clone()
-            },
-        )
+        self.kernel
+            .get()
+            .map_or_else(|| self.first_known.clone(), |it| it.known.lock().clone())
     }
 
     /// Reads this host's replica of the directory, which may lag. The kernel waits for `read`.
     pub fn catalogue<T>(&self, read: impl FnOnce(&Catalogue) -> T) -> T {
         match self.kernel.get().map(|it| it.directory.lock()) {
-            Some(shared) => read(&shared.unwrap_or_else(PoisonError::into_inner).committed),
+            Some(shared) => read(&shared.committed),
             None => read(&Catalogue::default()),
         }
     }

@@ -81,9 +81,10 @@ use stopping::Stopping;
 pub use version::FINALIZE_AFTER;
 use version::Upgrade;
 
+use cmsl_base::mutex::Mutex;
 pub use cmsl_storage::{Kept, Recovered as Stored};
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 /// The core of a kernel. See the module documentation.
@@ -484,7 +485,7 @@ impl Host {
     }
 
     fn shared(&self) -> MutexGuard<'_, Shared> {
-        self.shared.lock().unwrap_or_else(PoisonError::into_inner)
+        self.shared.lock()
     }
 
     /// Returns the hosts that are eligible for replicas of new servers.

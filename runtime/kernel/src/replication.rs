@@ -178,19 +178,26 @@ pub(crate) trait Policy {
     fn has_replica(&self, entry: &Entry, host: HostId, incarnation: u64) -> bool;
 
     /// Whether a host that has lost its replica in a restart can tell that the server will never be
-    /// available again. `incarnation` returns that of a host, or 0 if it is unknown.
-    fn is_lost(&self, entry: &Entry, incarnation: &dyn Fn(HostId) -> u64) -> bool;
+    /// available again. `incarnation` returns that of a host, or 0 if it is unknown. By default, the
+    /// replicas restart and declare the loss themselves.
+    fn is_lost(&self, _entry: &Entry, _incarnation: &dyn Fn(HostId) -> u64) -> bool {
+        false
+    }
 
     /// Whether a replica has learnt of a later record from its peers. Its host must not close it on
     /// the evidence of this one.
-    fn is_outdated(&self, status: &Status) -> bool;
+    fn is_outdated(&self, _status: &Status) -> bool {
+        false
+    }
 
     /// Returns the record of the server with another tolerance, or the reason why it cannot change.
     fn with_tolerance(&self, entry: &Entry, tolerance: u32) -> Result<ProtocolRecord, String>;
 
     /// Returns a substitute for a request of the protocol itself, with which a read-only client can
     /// complete a read although it may store nothing.
-    fn for_reader(&self, call: &[u8]) -> Option<Vec<u8>>;
+    fn for_reader(&self, _call: &[u8]) -> Option<Vec<u8>> {
+        None
+    }
 
     /// Returns the call with which the directory's leader replaces a lost or leaving host, or adds or
     /// removes replicas, if that is needed and possible.
@@ -203,10 +210,19 @@ pub(crate) trait Policy {
     fn moving_hosts(&self, entry: &Entry, catalogue: &Catalogue) -> Vec<HostId>;
 
     /// Returns the membership that the local replica should establish for a move without a number.
-    fn target(&self, entry: &Entry, catalogue: &Catalogue, status: &Status) -> Option<Vec<HostId>>;
+    fn target(
+        &self,
+        _entry: &Entry,
+        _catalogue: &Catalogue,
+        _status: &Status,
+    ) -> Option<Vec<HostId>> {
+        None
+    }
 
     /// Returns the call that reports a membership that the replicas have committed without a number.
-    fn report(&self, entry: &Entry, status: &Status) -> Option<DirectoryCall>;
+    fn report(&self, _entry: &Entry, _status: &Status) -> Option<DirectoryCall> {
+        None
+    }
 
     /// Returns the payload of [`Input::Directory`](cmsl_protocol::Input::Directory) if the
     /// directory decides the membership. The entry's `hosts` is then the target membership.

@@ -8,12 +8,13 @@ use super::remote::raise_call_error;
 use super::value::{Enumeration, Value};
 use super::{Damaged, Decoder, Encoder};
 use crate::limits;
+use cmsl_base::mutex::Mutex;
 use cmsl_base::once::erasable;
 use std::any::Any;
 use std::cell::{Cell, RefCell};
 use std::fmt::{self, Display};
 use std::panic::{self, AssertUnwindSafe, Location};
-use std::sync::{Arc, Mutex, Once, PoisonError};
+use std::sync::{Arc, Once};
 
 /// A reference to a Rust value, or null.
 pub struct Extern<T>(Option<Arc<Mutex<T>>>);
@@ -36,9 +37,7 @@ impl<T> Extern<T> {
     #[track_caller]
     pub fn with<R>(&self, action: impl FnOnce(&mut T) -> R) -> Outcome<R> {
         match &self.0 {
-            Some(object) => {
-                embedded(|| action(&mut object.lock().unwrap_or_else(PoisonError::into_inner)))
-            }
+            Some(object) => embedded(|| action(&mut object.lock())),
             None => Err(Raised::null()),
         }
     }

@@ -5,6 +5,7 @@
 //! without blocking. The rest goes into a bounded queue, from which a background thread writes it.
 //! Output that does not fit into the queue is dropped and counted.
 
+use cmsl_base::mutex::Mutex;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{FileType, fstat};
 use rustix::io::Errno;
@@ -14,7 +15,7 @@ use std::fmt::Display;
 use std::io::{self, Write as _};
 use std::os::fd::{AsFd, BorrowedFd};
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Condvar, PoisonError};
 use std::time::Duration;
 
 /// Capacity of each queue.
@@ -82,13 +83,9 @@ impl<T: Send> Outlet<T> {
         }
     }
 
-    fn state(&self) -> MutexGuard<'_, State<T>> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Queues an item of this size, or drops it if the queue is full.
     pub fn push(&'static self, item: T, bytes: usize) {
-        self.enqueue(&mut self.state(), item, bytes);
+        self.enqueue(&mut self.state.lock(), item, bytes);
     }
 
     fn enqueue(&'static self, state: &mut State<T>, item: T, bytes: usize) {
@@ -109,7 +106,7 @@ impl<T: Send> Outlet<T> {
     }
 
     fn deliver_all(&self) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         loop {
             let is_empty = |state: &mut State<T>| state.queue.is_empty();
             let waited = self.changed.wait_timeout_while(state, LINGER, is_empty);
@@ -121,7 +118,7 @@ impl<T: Send> Outlet<T> {
             drop(state);
             // A `tracing` subscriber that panics loses this line only.
             let _ = catch_unwind(AssertUnwindSafe(|| (self.deliver)(item)));
-            state = self.state();
+            state = self.state.lock();
             state.bytes -= bytes;
             state.delivered += 1;
             state.is_stalled &= !state.queue.is_empty();
@@ -132,7 +129,7 @@ impl<T: Send> Outlet<T> {
     /// Waits until the items queued so far are delivered, but at most for `STALL`, and not at all
     /// while the reader is stalled.
     pub fn flush(&self) {
-        let state = self.state();
+        let state = self.state.lock();
         let queued = state.queued;
         let is_pending = |state: &mut State<T>| state.delivered < queued && !state.is_stalled;
         let waited = self.changed.wait_timeout_while(state, STALL, is_pending);
@@ -142,13 +139,13 @@ impl<T: Send> Outlet<T> {
 
     /// Number of items dropped since the process started.
     pub fn dropped(&self) -> u64 {
-        self.state().dropped
+        self.state.lock().dropped
     }
 
     /// Returns the number of items dropped since this method last returned a count. Returns `None`
     /// if there are none, or while the queue has no room for a report.
     pub fn take_unreported(&self) -> Option<u64> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let count = state.dropped - state.reported;
         (count > 0 && state.bytes < QUEUE_BYTES_MAX / 2).then(|| {
             state.reported = state.dropped;
@@ -177,13 +174,13 @@ impl Outlet<Vec<u8>> {
 /// Writes a line to standard error without waiting.
 pub fn log_line(line: impl Display) {
     let text = format!("{line}\n").into_bytes();
-    STDERR.write(&mut STDERR.state(), io::stderr(), text);
+    STDERR.write(&mut STDERR.state.lock(), io::stderr(), text);
 }
 
 /// Like [`log_line`], for a process that is about to exit. All later lines are discarded.
 pub fn last_log_line(line: impl Display) {
     let text = format!("{line}\n").into_bytes();
-    let mut state = STDERR.state();
+    let mut state = STDERR.state.lock();
     STDERR.write(&mut state, io::stderr(), text);
     state.is_closed = true;
 }
@@ -205,7 +202,7 @@ pub fn flush() {
 /// reader is stalled.
 pub fn print_for_host(text: impl Display) {
     let text = text.to_string().into_bytes();
-    let mut state = STDOUT.state();
+    let mut state = STDOUT.state.lock();
     STDOUT.write(&mut state, io::stdout(), text);
     let is_queued = state.bytes > 0;
     drop(state);
@@ -277,7 +274,7 @@ mod tests {
         let pipe = PIPE.get_or_init(|| writer);
         let piece = |number: u8| vec![number; 100_000];
         for number in 0..100 {
-            OUTLET.write(&mut OUTLET.state(), pipe, piece(number));
+            OUTLET.write(&mut OUTLET.state.lock(), pipe, piece(number));
             OUTLET.flush();
         }
         let dropped = OUTLET.dropped();

@@ -338,6 +338,10 @@ impl Executive {
             return;
         }
         self.election.heard(from, self.now);
+        self.dispatch(from, message, out);
+    }
+
+    fn dispatch(&mut self, from: ReplicaId, message: Message, out: &mut Vec<Output>) {
         match message {
             Message::NextBallot { ballot, first } => {
                 self.handle_next_ballot(from, ballot, first, out)

@@ -15,7 +15,9 @@
 //! A session belongs to a kind of `Caller`, such as a client program or another server, and each
 //! kind has its own watermark. A *restore* starts a new cluster from a backup.
 
+use crate::encoding::Compact;
 use cmsl_base::sorted::{Sort, SortedMap};
+use cmsl_base::wire_struct;
 use std::collections::VecDeque;
 
 use crate::{Bytes, LogIndex, RequestId};
@@ -322,6 +324,10 @@ fn is_server(session: u128) -> bool {
     Caller::of(session) == Caller::Server
 }
 
+wire_struct!(Session, 4, {
+    executed as Varint, acknowledged as Varint, last_used as Compact, replies as VecDeque<(Varint, Plain)>,
+});
+
 impl Wire for Sessions {
     const BYTES_MIN: usize = 2;
 
@@ -330,16 +336,7 @@ impl Wire for Sessions {
         for watermark in self.watermarks {
             to.option(watermark, |to, id| to.u128(id));
         }
-        to.sequence(&self.sessions, |to, (id, session)| {
-            to.u128(*id);
-            to.varint(session.executed);
-            to.varint(session.acknowledged);
-            to.varint(session.last_used.0);
-            to.sequence(&session.replies, |to, (sequence, reply)| {
-                to.varint(*sequence);
-                to.bytes(reply);
-            });
-        });
+        self.sessions.write(to);
     }
 
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
@@ -352,19 +349,7 @@ impl Wire for Sessions {
             }
             _ => return Err(WireError::BadTag("session table")),
         };
-        let sessions = from.sequence(20, |from| {
-            let id = from.u128()?;
-            let session = Session {
-                executed: from.varint()?,
-                acknowledged: from.varint()?,
-                last_used: LogIndex(from.varint()?),
-                replies: from
-                    .sequence(2, |from| Ok((from.varint()?, Bytes::from(from.bytes()?))))?
-                    .into(),
-            };
-            Ok((id, session))
-        })?;
-        let sessions: SortedMap<u128, Session> = sessions.into_iter().collect();
+        let sessions: SortedMap<u128, Session> = from.value()?;
         Ok(Sessions {
             bytes: sessions.values().map(Session::bytes).sum(),
             servers: sessions.keys().filter(|id| is_server(**id)).count(),

@@ -19,7 +19,6 @@ use std::time::Duration;
 
 use super::ReplicaId;
 use cmsl_base::clock::Time;
-use cmsl_base::wire::{Reader, Wire, WireError, Writer};
 
 /// The length of a turn, and the assumed upper bound on the delay of a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -134,19 +133,4 @@ impl Gate {
 wire_struct!(Group, 11, { epoch, replica_ids, timing });
 wire_struct!(Verdict, 12, { group, is_free });
 
-impl Wire for Timing {
-    const BYTES_MIN: usize = 2;
-
-    fn write(&self, to: &mut Writer) {
-        for time in [self.length, self.delay] {
-            to.varint(u64::try_from(time.as_nanos()).unwrap_or(u64::MAX));
-        }
-    }
-
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Ok(Self {
-            length: Duration::from_nanos(from.varint()?),
-            delay: Duration::from_nanos(from.varint()?),
-        })
-    }
-}
+wire_struct!(Timing, 2, { length as Nanos, delay as Nanos });

@@ -2,9 +2,10 @@
 //! thread runs at a time. The *director*, the thread that processes the simulation's events,
 //! chooses a thread and gives it a *turn*, which lasts until that thread waits or exits.
 
+use cmsl_base::mutex::Mutex;
 use std::cell::Cell;
 use std::io;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, PoisonError};
 
 /// Id of a simulated thread.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -48,17 +49,12 @@ impl Scheduler {
         ME.with(Cell::get)
     }
 
-    fn turn(&self) -> MutexGuard<'_, Turn> {
-        // No code that can panic runs under the lock.
-        self.turn.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Creates a thread, which starts running when the director first gives it a turn.
     pub(crate) fn spawn_actor(
         self: &Arc<Self>,
         run: impl FnOnce() + Send + 'static,
     ) -> io::Result<Actor> {
-        let mut turn = self.turn();
+        let mut turn = self.turn.lock();
         let actor = Actor(turn.wakeups.len());
         turn.wakeups.push(Arc::default());
         drop(turn);
@@ -87,13 +83,13 @@ impl Scheduler {
 
     /// Finishes the run, and unwinds all threads that are still waiting.
     pub(crate) fn end(&self) {
-        let mut turn = self.turn();
+        let mut turn = self.turn.lock();
         turn.is_over = true;
         turn.wakeups.iter().for_each(|door| door.notify_one());
     }
 
     fn give(&self, to: Actor) {
-        let mut turn = self.turn();
+        let mut turn = self.turn.lock();
         turn.running = to;
         if let Some(door) = turn.wakeups.get(to.0) {
             door.notify_one();
@@ -102,7 +98,7 @@ impl Scheduler {
 
     fn wait(&self) {
         let me = Self::me();
-        let mut turn = self.turn();
+        let mut turn = self.turn.lock();
         let Some(door) = turn.wakeups.get(me.0).map(Arc::clone) else {
             return;
         };

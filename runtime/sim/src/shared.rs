@@ -20,13 +20,14 @@ use super::world::SimulatedWorld;
 use super::{BEGIN, Simulation};
 use cmsl_base::clock::Time;
 use cmsl_base::identity::HostId;
+use cmsl_base::mutex::Mutex;
 use cmsl_base::random::Random;
 use cmsl_base::sorted::SortedMap;
 use cmsl_kernel::replication::Starter;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::mpsc::channel;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 /// The location of a thread: a machine and the number of its clock's setting, or `None` for the
@@ -232,7 +233,7 @@ impl Shared {
 
     /// Locks the state. A thread must release the guard before it waits.
     pub(crate) fn inner(&self) -> MutexGuard<'_, Inner> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inner.lock()
     }
 
     /// Suspends the current thread until it is woken, or at most until the given time.

@@ -9,6 +9,7 @@ use super::sessions::{Route, Sessions, fixed};
 use crate::program::Local;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::Secret;
+use cmsl_base::mutex::Mutex;
 use cmsl_base::thread;
 use cmsl_base::wall::WallClock;
 use cmsl_client::contact::{CLUSTER_VARIABLE, Contact};
@@ -18,7 +19,7 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::ops::Deref;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
@@ -223,12 +224,7 @@ impl Cluster {
 
     /// Runs `work` with a context that has no connection.
     pub(super) fn with_context<T>(&self, work: impl FnOnce(&mut Context) -> T) -> T {
-        let contexts = || {
-            self.0
-                .contexts
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-        };
+        let contexts = || self.0.contexts.lock();
         let cx = contexts().pop();
         let mut cx = cx.unwrap_or_else(|| Context::of_replica(self.0.code));
         let result = work(&mut cx);

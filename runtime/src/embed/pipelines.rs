@@ -8,11 +8,11 @@ use super::Cluster;
 use super::sessions::{Request, Session, late};
 use cmsl_base::clock::Time;
 use cmsl_base::identity::ServerId;
+use cmsl_base::mutex::Mutex;
 use cmsl_client::call::is_read_only;
 use cmsl_client::{CallError, Client, Progress, Reply, Ticket, UnknownCall};
 use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::task::Poll;
 use tokio::sync::{mpsc, oneshot};
 
@@ -34,12 +34,6 @@ struct Order {
 #[derive(Default)]
 pub(super) struct Pipelines(Mutex<BTreeMap<Key, mpsc::UnboundedSender<Order>>>);
 
-impl Pipelines {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<Key, mpsc::UnboundedSender<Order>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 /// Sends a request, retrying until it is answered or times out.
 pub(super) async fn call(cluster: &Cluster, request: &Request, deadline: Time) -> Outcome {
     let key = (request.server, is_read_only(request.method));
@@ -55,7 +49,7 @@ pub(super) async fn call(cluster: &Cluster, request: &Request, deadline: Time) -
         sender,
     };
     let first = {
-        let mut channels = cluster.sessions().pipelines.lock();
+        let mut channels = cluster.sessions().pipelines.0.lock();
         let first = match channels.get(&key) {
             // Sending fails if the task has ended with its runtime.
             Some(channel) => channel.send(order).err().map(|it| it.0),
@@ -91,7 +85,7 @@ async fn run(
             Ok(session) => exchange(&cluster, session, first, &mut orders).await,
             Err(error) => drop(first.sender.send(Err(error))),
         }
-        let mut channels = sessions.pipelines.lock();
+        let mut channels = sessions.pipelines.0.lock();
         let Ok(next) = orders.try_recv() else {
             channels.remove(&key);
             return;

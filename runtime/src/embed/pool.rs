@@ -5,13 +5,14 @@
 //! none idle, up to a limit. Beyond that limit, jobs wait in FIFO order.
 
 use super::sessions::Route;
+use cmsl_base::mutex::Mutex;
 use cmsl_base::thread;
 use cmsl_base::wall::random_bits;
 use cmsl_client::Connector;
 use cmsl_object::{Code, Context};
 use std::collections::VecDeque;
 use std::io;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, PoisonError};
 use std::time::Duration;
 
 pub(super) type Job = Box<dyn FnOnce(&mut Context) + Send>;
@@ -58,7 +59,7 @@ impl Pool {
     /// # Errors
     /// If the pool has no thread and cannot start one.
     pub(super) fn submit(self: &Arc<Self>, job: Job) -> io::Result<()> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if state.jobs.len() >= state.idle && state.threads < self.threads_max {
             let pool = Arc::clone(self);
             match thread::spawn("session", move || pool.serve()) {
@@ -100,7 +101,7 @@ impl Pool {
 
     /// Waits for the next job. Returns `None` once the pool is closed and its queue is empty.
     fn next(&self, connector: &Connector) -> Option<Job> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         loop {
             if let Some(job) = state.jobs.pop_front() {
                 return Some(job);
@@ -118,14 +119,14 @@ impl Pool {
             if waited.timed_out() {
                 drop(state);
                 connector.keep_alive();
-                state = self.lock();
+                state = self.state.lock();
             }
         }
     }
 
     /// Ends the sessions. Waits up to `SHUTDOWN_TIMEOUT` for running jobs.
     pub(super) fn close(&self) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.is_closed = true;
         self.work.notify_all();
         let ended = self
@@ -134,10 +135,6 @@ impl Pool {
         // Threads that are still running exit with the process.
         drop(ended);
     }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 /// Decrements the thread count when a thread exits.
@@ -145,7 +142,7 @@ struct Present<'a>(&'a Pool);
 
 impl Drop for Present<'_> {
     fn drop(&mut self) {
-        self.0.lock().threads -= 1;
+        self.0.state.lock().threads -= 1;
         self.0.left.notify_all();
     }
 }

@@ -6,13 +6,14 @@
 use super::backend::{Backend, Timer};
 use cmsl_base::clock::Time;
 use cmsl_base::identity::ServerId;
+use cmsl_base::mutex::Mutex;
 use cmsl_client::contact::Contact;
 use cmsl_client::{Bookmarks, CallError, Client, Progress, Reply};
 use cmsl_net::transport::Access;
 use std::future::poll_fn;
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
@@ -85,12 +86,6 @@ pub(super) struct Sessions {
 #[derive(Default)]
 struct Idle(Mutex<Vec<(Client, Timer)>>);
 
-impl Idle {
-    fn clients(&self) -> MutexGuard<'_, Vec<(Client, Timer)>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 /// A session that is checked out for one call. If it is dropped during the call, it is not reused.
 pub(super) struct Session {
     client: (Client, Timer),
@@ -113,7 +108,7 @@ impl Sessions {
 
     /// Returns a detached session to the pool.
     pub(super) fn put_back(&self, client: (Client, Timer)) {
-        self.idle.clients().push(client);
+        self.idle.0.lock().push(client);
     }
 
     /// Checks out a session, opening one if necessary. If all are in use, callers wait in FIFO
@@ -131,7 +126,7 @@ impl Sessions {
             .ok_or_else(|| late("all sessions were in use by other calls"))?;
         loop {
             let idle = Arc::clone(&self.idle);
-            if let Some(client) = self.idle.clients().pop() {
+            if let Some(client) = self.idle.0.lock().pop() {
                 return Ok(Session {
                     client,
                     idle,
@@ -149,7 +144,7 @@ impl Sessions {
                 let opened = opened.map(|client| client.sharing(bookmarks));
                 (
                     place,
-                    opened.map(|client| idle.clients().push((client, Timer::default()))),
+                    opened.map(|client| idle.0.lock().push((client, Timer::default()))),
                 )
             });
             let opened;
@@ -181,7 +176,7 @@ impl Session {
 
     /// Returns the session to the pool.
     pub(super) fn release(self) {
-        self.idle.clients().push(self.client);
+        self.idle.0.lock().push(self.client);
     }
 
     /// Sends a request, retrying until it is answered or times out. Then returns the session to the

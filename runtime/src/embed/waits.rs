@@ -3,10 +3,10 @@
 
 use super::Cluster;
 use cmsl_base::clock::Time;
+use cmsl_base::mutex::Mutex;
 use cmsl_client::{CallError, Client, Place, Reply, Ticket, UnknownCall};
 use std::collections::BTreeMap;
 use std::future::poll_fn;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::task::Poll;
 use std::time::Duration;
 use tokio::runtime::Handle;
@@ -28,11 +28,7 @@ pub(super) struct Waits(Mutex<Option<mpsc::UnboundedSender<Order>>>);
 
 impl Waits {
     pub(super) fn is_running(&self) -> bool {
-        self.lock().is_some()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Option<mpsc::UnboundedSender<Order>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().is_some()
     }
 }
 
@@ -78,7 +74,7 @@ impl Queued {
         let Ok(runtime) = Handle::try_current() else {
             return;
         };
-        let mut orders = self.cluster.sessions().waits.lock();
+        let mut orders = self.cluster.sessions().waits.0.lock();
         // The task ends with its runtime.
         orders.take_if(|orders| orders.is_closed());
         let start = || {
@@ -136,7 +132,7 @@ async fn follow(cluster: Cluster, mut orders: mpsc::UnboundedReceiver<Order>) {
             })
         });
         if open.is_empty() {
-            let mut channel = sessions.waits.lock();
+            let mut channel = sessions.waits.0.lock();
             if orders.is_empty() {
                 *channel = None;
                 break;

@@ -11,11 +11,12 @@
 
 mod saving;
 
+use cmsl_base::mutex::Mutex;
 use cmsl_base::sorted::SortedMap;
 use std::collections::VecDeque;
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, PoisonError};
 use std::thread::{self, JoinHandle};
 
 use super::shared::{Records, SharedLog};
@@ -137,7 +138,7 @@ impl GroupCommit {
 
     /// Takes ownership of a replica's store.
     pub fn add(&self, replica: u128, store: Box<dyn Store>) -> StoreId {
-        let mut queue = self.shared.queue();
+        let mut queue = self.shared.queue.lock();
         let id = StoreId(queue.next_store);
         queue.next_store += 1;
         queue.requests.push((id, Request::Add { replica, store }));
@@ -209,7 +210,7 @@ impl GroupCommit {
     /// Lets the shared log drop the records of a failed store if `save` can store them elsewhere. Returns
     /// whether it could, now or after an earlier failure.
     pub fn release(&self, store: StoreId, save: impl FnOnce(&Tail) -> bool) -> bool {
-        let Some(tail) = self.shared.queue().tails.remove(&store) else {
+        let Some(tail) = self.shared.queue.lock().tails.remove(&store) else {
             return true;
         };
         save(&tail)
@@ -227,7 +228,7 @@ impl GroupCommit {
 impl Drop for GroupCommit {
     /// Stops the thread after it has finished all queued requests.
     fn drop(&mut self) {
-        self.shared.queue().stopping = true;
+        self.shared.queue.lock().stopping = true;
         self.shared.filled.notify_one();
         if let Some(thread) = self.thread.take()
             && thread.thread().id() != thread::current().id()
@@ -239,12 +240,8 @@ impl Drop for GroupCommit {
 }
 
 impl Shared {
-    fn queue(&self) -> MutexGuard<'_, Queue> {
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn push(&self, store: StoreId, request: Request) {
-        let mut queue = self.queue();
+        let mut queue = self.queue.lock();
         queue.requests.push((store, request));
         let is_waiting = std::mem::take(&mut queue.is_waiting);
         drop(queue);
@@ -255,7 +252,7 @@ impl Shared {
 
     /// Waits for requests. Returns `None` at shutdown, once all snapshots have finished.
     fn take(&self, is_saving: bool) -> Option<Vec<(StoreId, Request)>> {
-        let mut queue = self.queue();
+        let mut queue = self.queue.lock();
         while queue.requests.is_empty() {
             if queue.stopping && !is_saving {
                 return None;
@@ -525,7 +522,7 @@ impl<F: FnMut(Completed)> Writer<F> {
         if let Some((replica, store)) = self.stores.remove(&id) {
             self.failed.insert(id, replica);
             let tail = store.tail().map(|it| (id, it));
-            self.shared.queue().tails.extend(tail);
+            self.shared.queue.lock().tails.extend(tail);
         }
         completed.failed.push((id, error));
     }

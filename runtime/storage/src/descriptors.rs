@@ -6,12 +6,12 @@
 //! When the process is at its limit, an operation closes an idle file or a reserved descriptor and
 //! retries. If none is left it waits, because a storage error would stop the host.
 
+use cmsl_base::mutex::Mutex;
 use cmsl_base::sorted::SortedMap;
 use rustix::io::Errno;
 use rustix::process::{Resource, getrlimit};
 use std::fs::File;
 use std::io;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 /// Number of descriptors in reserve.
@@ -79,10 +79,6 @@ impl Descriptors {
         }
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Runs an operation that opens files, and retries it while no descriptor is available.
     ///
     /// # Errors
@@ -102,7 +98,7 @@ impl Descriptors {
     }
 
     fn free_one(&self) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let oldest = state.idle.pop_first().map(|(_, file)| file);
         let freed = oldest.or_else(|| state.reserve.pop());
         drop(state);
@@ -112,7 +108,7 @@ impl Descriptors {
     }
 
     fn refill(&self) -> io::Result<()> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         while state.reserve.len() < self.reserve_max {
             state.reserve.push(placeholder()?);
         }
@@ -121,7 +117,7 @@ impl Descriptors {
 
     /// Keeps a file open until its descriptor is needed for something else.
     pub(crate) fn keep(&self, file: File) -> IdleId {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let id = IdleId(state.next);
         state.next += 1;
         state.idle.insert(id, file);
@@ -135,7 +131,7 @@ impl Descriptors {
 
     /// Removes an idle file from the pool and returns it, unless it has been closed.
     pub(crate) fn take(&self, id: IdleId) -> Option<File> {
-        self.state().idle.remove(&id)
+        self.state.lock().idle.remove(&id)
     }
 
     /// Closes a file. Its descriptor goes to the reserve if that is not full.
@@ -157,7 +153,7 @@ mod tests {
         let [old, new] = [(); 2].map(|()| descriptors.keep(placeholder().unwrap()));
         let mut seen = Vec::new();
         let result = descriptors.run(|| {
-            let state = descriptors.state();
+            let state = descriptors.state.lock();
             let open = [old, new].map(|id| state.idle.contains_key(&id));
             seen.push((open, state.reserve.len()));
             match seen.len() {
@@ -173,6 +169,6 @@ mod tests {
             ([false, false], RESERVE - 1),
         ];
         assert_eq!(seen, expected);
-        assert_eq!(descriptors.state().reserve.len(), RESERVE);
+        assert_eq!(descriptors.state.lock().reserve.len(), RESERVE);
     }
 }

@@ -31,12 +31,13 @@ mod removed;
 mod stopped;
 mod tail;
 
+use cmsl_base::mutex::Mutex;
 use std::collections::BTreeSet;
 use std::fs::{self, File, Metadata, TryLockError};
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
 use super::descriptors::Descriptors;
@@ -136,7 +137,7 @@ impl Folder {
         // The first release did not store its classes, so the conversion stores those of the
         // program that is running. They are wrong if that program was edited after it wrote the
         // data. The operator can correct them on a later start, by naming the right program.
-        let node_identity = folder.node_identity().clone();
+        let node_identity = folder.node_identity.lock().clone();
         let renames = || Ok(node_identity.is_named && !folder.first_classes()?.is_empty());
         if converts || renames()? {
             folder.write(CLASSES, &node_identity.classes.join(BETWEEN_CLASSES))?;
@@ -206,7 +207,7 @@ impl Folder {
     /// Fails on an I/O error.
     pub fn store(&self, join_state: JoinState) -> Result<(), StorageError> {
         // The lock is held during the write, so that an older text cannot replace a newer one.
-        let node_identity = self.node_identity();
+        let node_identity = self.node_identity.lock();
         let text = node_identity.text(Stored {
             join_state,
             fingerprint: Some(self.fingerprint),
@@ -219,7 +220,7 @@ impl Folder {
     /// Returns the finalized cluster version.
     #[must_use]
     pub fn version(&self) -> u16 {
-        self.node_identity().version
+        self.node_identity.lock().version
     }
 
     /// Durably raises the finalized cluster version.
@@ -228,7 +229,7 @@ impl Folder {
     /// Fails on an I/O error.
     pub fn store_version(&self, cluster: u128, version: u16) -> Result<(), StorageError> {
         {
-            let mut node_identity = self.node_identity();
+            let mut node_identity = self.node_identity.lock();
             node_identity.version = node_identity.version.max(version);
         }
         self.store(JoinState::Member(cluster))
@@ -244,7 +245,7 @@ impl Folder {
         identity: NodeIdentity,
         join_state: JoinState,
     ) -> Result<(), StorageError> {
-        *self.node_identity() = identity;
+        *self.node_identity.lock() = identity;
         self.store(join_state)?;
         // A leftover file only takes space.
         let _ = fs::remove_file(self.path.join(BACKUP_FILE));
@@ -260,7 +261,7 @@ impl Folder {
         let Some((before, _)) = Self::owner(&self.path)? else {
             return Ok(());
         };
-        let now = self.node_identity().clone();
+        let now = self.node_identity.lock().clone();
         if (before.listen, before.key, before.has_secret) != (now.listen, now.key, now.has_secret) {
             self.store(join_state)?;
         }
@@ -273,10 +274,10 @@ impl Folder {
     /// # Errors
     /// Fails on an I/O error.
     pub fn knows(&self, join_state: JoinState, hosts: Vec<Known>) -> Result<(), StorageError> {
-        if self.node_identity().known == hosts {
+        if self.node_identity.lock().known == hosts {
             return Ok(());
         }
-        self.node_identity().known = hosts;
+        self.node_identity.lock().known = hosts;
         self.store(join_state)
     }
 
@@ -294,12 +295,6 @@ impl Folder {
     /// Fails if the `cluster` file cannot be read or parsed.
     pub fn owner(path: &Path) -> Result<Option<(NodeIdentity, JoinState)>, StorageError> {
         owner_file(&path.join(OWNER_FILE))
-    }
-
-    fn node_identity(&self) -> MutexGuard<'_, NodeIdentity> {
-        self.node_identity
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Replaces a file durably and atomically: after a power failure it has either its old or its
@@ -336,10 +331,6 @@ impl Folder {
     fn disk(&self, path: PathBuf) -> Box<dyn Disk> {
         let (descriptors, room) = (Arc::clone(&self.descriptors), Arc::clone(&self.room));
         Box::new(RealDisk::sharing(path, descriptors, room))
-    }
-
-    fn replicas(&self) -> MutexGuard<'_, Replicas> {
-        self.replicas.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     #[must_use]

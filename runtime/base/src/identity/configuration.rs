@@ -13,7 +13,7 @@ use std::sync::Arc;
 use ring::digest::{SHA256, digest};
 
 use super::{HostId, Known, PublicKey, ServerId, Signature, Signer};
-use crate::wire::{Reader, Wire, WireError, Writer};
+use crate::wire::{Wire, WireError};
 
 /// Maximum number of hosts in a Byzantine cluster.
 pub const CONFIGURED_HOSTS_MAX: usize = 31;
@@ -238,33 +238,9 @@ impl SignedConfiguration {
 
 wire_struct!(ConfiguredHost, 36, { id, name, address, key });
 
-impl Wire for Configuration {
-    const BYTES_MIN: usize = 36;
-
-    fn write(&self, to: &mut Writer) {
-        to.u128(self.cluster);
-        to.u64(self.epoch);
-        to.u16(self.tolerance);
-        self.hosts.write(to);
-        to.u64(self.build);
-        to.option(self.backup, |to, hash| to.raw(&hash));
-    }
-
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        let read = Self {
-            cluster: from.u128()?,
-            epoch: from.u64()?,
-            tolerance: from.u16()?,
-            hosts: from.value()?,
-            build: from.u64()?,
-            backup: from.option(Reader::array)?,
-        };
-        let is_valid = read.check().is_ok() && (1..1 << 62).contains(&read.epoch);
-        is_valid
-            .then_some(read)
-            .ok_or(WireError::BadValue("a configuration"))
-    }
-}
+wire_struct!(Configuration, 36, { cluster, epoch, tolerance, hosts, build, backup }, check "a configuration": |it| {
+    it.check().is_ok() && (1..1 << 62).contains(&it.epoch)
+});
 
 wire_struct!(SignedConfiguration, Configuration::BYTES_MIN + Signature::BYTES_MIN, {
     configuration, signature,

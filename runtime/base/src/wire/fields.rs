@@ -1,9 +1,12 @@
 //! Macros that implement `Wire` by encoding the fields of a type in the order listed.
 //!
 //! The second argument of each is `BYTES_MIN`. A field has the encoding of its type, unless it is listed as
-//! `NAME as FORM`; see `forms`. Decoders that validate or read older formats are written by hand.
+//! `NAME as FORM`; see `forms`. Decoders that read older formats are written by hand.
 
 /// With `TYPE as FORM` in place of the type, this defines another encoding of it.
+///
+/// Fields that are not encoded follow a semicolon, with their values. `check WHAT: CONDITION` rejects a
+/// decoded value for which the closure returns false.
 #[macro_export]
 macro_rules! wire_struct {
     ($name:ident as $own:ty, $bytes_min:expr, { $($field:tt $(as $form:ty)?),+ $(,)? }) => {
@@ -17,14 +20,26 @@ macro_rules! wire_struct {
             }
         }
     };
-    ($name:ty, $bytes_min:expr, { $($field:tt $(as $form:ty)?),+ $(,)? }) => {
+    (
+        $name:ty, $bytes_min:expr,
+        { $($field:tt $(as $form:ty)?),+ $(,)? $(; $($other:ident: $value:expr),+ $(,)?)? }
+        $(, check $what:literal: $is_valid:expr)?
+    ) => {
         impl $crate::wire::Wire for $name {
             const BYTES_MIN: usize = $bytes_min;
             fn write(&self, to: &mut $crate::wire::Writer) {
                 $($crate::wire_field!(write to, &self.$field $(, $form)?);)+
             }
             fn read(from: &mut $crate::wire::Reader<'_>) -> Result<Self, $crate::wire::WireError> {
-                Ok(Self { $($field: $crate::wire_field!(read from $(, $form)?)),+ })
+                let read = Self {
+                    $($field: $crate::wire_field!(read from $(, $form)?),)+
+                    $($($other: $value,)+)?
+                };
+                $(let is_valid: fn(&Self) -> bool = $is_valid;
+                if !is_valid(&read) {
+                    return Err($crate::wire::WireError::BadValue($what));
+                })?
+                Ok(read)
             }
         }
     };

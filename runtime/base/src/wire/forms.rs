@@ -3,6 +3,7 @@
 //! Forms nest like the types: `Vec<Varint>` encodes a `Vec<u64>`.
 
 use super::{Reader, Wire, WireError, Writer};
+use std::collections::VecDeque;
 use std::time::Duration;
 
 /// An encoding of `T`. The items mean the same as those of [`Wire`].
@@ -45,15 +46,29 @@ impl<const MAX: u64> Form<u64> for UpTo<MAX> {
     }
 }
 
-/// A duration as a varint of microseconds, saturating.
-pub struct Micros;
+impl Form<usize> for Varint {
+    #[inline]
+    fn write(value: &usize, to: &mut Writer) {
+        to.length(*value);
+    }
+    #[inline]
+    fn read(from: &mut Reader<'_>) -> Result<usize, WireError> {
+        usize::try_from(from.varint()?).map_err(|_| WireError::TooLong)
+    }
+}
 
-impl Form<Duration> for Micros {
+/// A duration as a varint of units of `NANOS` nanoseconds, saturating.
+pub struct Units<const NANOS: u32>;
+pub type Nanos = Units<1>;
+pub type Micros = Units<1_000>;
+pub type Millis = Units<1_000_000>;
+
+impl<const NANOS: u32> Form<Duration> for Units<NANOS> {
     fn write(value: &Duration, to: &mut Writer) {
-        to.varint(u64::try_from(value.as_micros()).unwrap_or(u64::MAX));
+        to.varint(u64::try_from(value.as_nanos() / u128::from(NANOS)).unwrap_or(u64::MAX));
     }
     fn read(from: &mut Reader<'_>) -> Result<Duration, WireError> {
-        from.varint().map(Duration::from_micros)
+        Ok(Duration::from_nanos(from.varint()?) * NANOS)
     }
 }
 
@@ -85,6 +100,15 @@ impl<T, F: Form<T>> Form<Vec<T>> for Vec<F> {
     }
     fn read(from: &mut Reader<'_>) -> Result<Vec<T>, WireError> {
         from.sequence(F::BYTES_MIN, F::read)
+    }
+}
+
+impl<T, F: Form<T>> Form<VecDeque<T>> for VecDeque<F> {
+    fn write(value: &VecDeque<T>, to: &mut Writer) {
+        to.sequence(value, |to, it| F::write(it, to));
+    }
+    fn read(from: &mut Reader<'_>) -> Result<VecDeque<T>, WireError> {
+        from.sequence(F::BYTES_MIN, F::read).map(VecDeque::from)
     }
 }
 

@@ -2,6 +2,7 @@
 //! fetches such data in *pieces*, one per request, and this module also chooses the size of the
 //! pieces.
 
+use super::{Reader, WireError};
 use crate::large;
 use std::borrow::Borrow;
 use std::fmt;
@@ -28,6 +29,13 @@ impl Part {
             whole: Arc::clone(&self.whole),
             range: begin + range.start..begin + range.end,
         })
+    }
+
+    /// Like [`Reader::bytes`], without copying. `from` must be reading this buffer up to its end.
+    pub fn read_within(&self, from: &mut Reader<'_>) -> Result<Part, WireError> {
+        let length = from.bytes()?.len();
+        let end = self.len() - from.remaining();
+        Ok(self.part(end - length..end).unwrap_or_default())
     }
 }
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use super::{Reader, WireError, Writer};
+use crate::sorted::SortedMap;
 
 /// A type that defines its own binary encoding.
 pub trait Wire: Sized {
@@ -102,24 +103,23 @@ impl Wire for usize {
     }
 }
 
-impl Wire for super::Part {
-    const BYTES_MIN: usize = 1;
-    fn write(&self, to: &mut Writer) {
-        to.bytes(self);
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Ok(from.bytes()?.to_vec().into())
-    }
+macro_rules! with_length {
+    ($($method:ident: $ty:ty = $convert:expr),* $(,)?) => {$(
+        impl Wire for $ty {
+            const BYTES_MIN: usize = 1;
+            fn write(&self, to: &mut Writer) {
+                to.$method(self);
+            }
+            fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
+                from.$method().map($convert)
+            }
+        }
+    )*};
 }
 
-impl Wire for String {
-    const BYTES_MIN: usize = 1;
-    fn write(&self, to: &mut Writer) {
-        to.str(self);
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        from.str().map(str::to_owned)
-    }
+with_length! {
+    str: String = str::to_owned, str: Arc<str> = Arc::from,
+    bytes: Arc<[u8]> = Arc::from, bytes: super::Part = |it| it.to_vec().into(),
 }
 
 impl<T: Wire> Wire for Option<T> {
@@ -154,6 +154,20 @@ impl<T: Wire> Wire for Vec<T> {
     }
 }
 
+/// If a key is repeated, its last value counts.
+impl<K: Wire + Ord, V: Wire> Wire for SortedMap<K, V> {
+    const BYTES_MIN: usize = 1;
+    fn write(&self, to: &mut Writer) {
+        to.sequence(self, |to, (key, value)| {
+            key.write(to);
+            value.write(to);
+        });
+    }
+    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
+        Vec::<(K, V)>::read(from).map(Self::from_iter)
+    }
+}
+
 impl<A: Wire, B: Wire> Wire for (A, B) {
     const BYTES_MIN: usize = A::BYTES_MIN + B::BYTES_MIN;
     fn write(&self, to: &mut Writer) {
@@ -172,16 +186,6 @@ impl<T: Wire> Wire for Box<T> {
     }
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
         T::read(from).map(Box::new)
-    }
-}
-
-impl Wire for Arc<[u8]> {
-    const BYTES_MIN: usize = 1;
-    fn write(&self, to: &mut Writer) {
-        to.bytes(self);
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        from.bytes().map(Arc::from)
     }
 }
 

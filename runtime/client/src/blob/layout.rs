@@ -1,7 +1,7 @@
 //! The fixed parameters of a store, and the positions of a blob's bytes in stripes and fragments.
 
 use super::CALL_BYTES_MAX;
-use cmsl_base::wire::{Reader, Wire, WireError, Writer};
+use cmsl_base::wire_struct;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -120,25 +120,6 @@ pub(super) fn hull<'a>(ranges: impl Iterator<Item = &'a Range<usize>>) -> Range<
     start - start % CODE_BLOCK_BYTES..end.next_multiple_of(CODE_BLOCK_BYTES)
 }
 
-impl Wire for Layout {
-    const BYTES_MIN: usize = 5;
-    fn write(&self, to: &mut Writer) {
-        for number in [self.data, self.check, self.fragment_bytes] {
-            to.length(number);
-        }
-        for period in [self.epoch_timeout, self.scrub_period] {
-            to.varint(u64::try_from(period.as_millis()).unwrap_or(u64::MAX));
-        }
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        let layout = Self {
-            data: from.value()?,
-            check: from.value()?,
-            fragment_bytes: from.value()?,
-            epoch_timeout: Duration::from_millis(from.varint()?),
-            scrub_period: Duration::from_millis(from.varint()?),
-        };
-        let valid = Some(layout).filter(Self::is_valid);
-        valid.ok_or(WireError::BadValue("layout of a blob store"))
-    }
-}
+wire_struct!(Layout, 5, {
+    data, check, fragment_bytes, epoch_timeout as Millis, scrub_period as Millis,
+}, check "layout of a blob store": Layout::is_valid);

@@ -6,9 +6,10 @@
 
 use crate::message::{Bookmark, Receipt};
 use cmsl_base::identity::{HostId, ServerId};
+use cmsl_base::mutex::Mutex;
 use cmsl_base::sorted::SortedMap;
 use cmsl_protocol::CommitPoint;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 /// A handle to a program's bookmarks. Clones share them.
 #[derive(Clone, Debug, Default)]
@@ -32,11 +33,11 @@ fn later(known: CommitPoint, other: CommitPoint) -> CommitPoint {
 impl Bookmarks {
     /// Returns the bookmark of a server that is known to have `reads any`.
     pub(super) fn of(&self, server: ServerId) -> Option<Bookmark> {
-        self.lock().get(&server).map(|known| known.bookmark)
+        self.0.lock().get(&server).map(|known| known.bookmark)
     }
 
     pub(super) fn hosts(&self, server: ServerId) -> Vec<HostId> {
-        let servers = self.lock();
+        let servers = self.0.lock();
         servers
             .get(&server)
             .map_or(Vec::new(), |it| it.hosts.clone())
@@ -44,7 +45,7 @@ impl Bookmarks {
 
     /// Advances a server's bookmark after a reply. `random` chooses the first replica to ask.
     pub(super) fn note(&self, server: ServerId, receipt: Option<&Receipt>, random: u64) {
-        let mut servers = self.lock();
+        let mut servers = self.0.lock();
         let Some(receipt) = receipt else {
             // After a restore, the id may belong to a server without `reads any`.
             servers.remove(&server);
@@ -73,7 +74,7 @@ impl Bookmarks {
 
     /// Updates the hosts of a server's replicas from a redirect.
     pub(super) fn set_hosts(&self, server: ServerId, hosts: &[HostId], random: u64) {
-        if let Some(known) = self.lock().get_mut(&server) {
+        if let Some(known) = self.0.lock().get_mut(&server) {
             known.set_hosts(hosts, random);
         }
     }
@@ -84,15 +85,11 @@ impl Bookmarks {
         server: ServerId,
         rank: impl Fn(HostId) -> R,
     ) -> Option<HostId> {
-        let mut servers = self.lock();
+        let mut servers = self.0.lock();
         let hosts = &mut servers.get_mut(&server)?.hosts;
         let (position, &host) = hosts.iter().enumerate().min_by_key(|(_, it)| rank(**it))?;
         hosts.rotate_left(position + 1);
         Some(host)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, SortedMap<ServerId, Server>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -9,6 +9,7 @@ use super::{Bookmarks, CallError, Client, Nested, Remains};
 use crate::world;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::ServerId;
+use cmsl_base::mutex::Mutex;
 use cmsl_base::once::erasable;
 use cmsl_base::thread;
 use cmsl_base::wire::Wire;
@@ -16,7 +17,7 @@ use cmsl_net::transport::Access;
 use std::any::Any;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, TryLockError};
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 /// The addresses of a cluster and a lazily connected client for it. Cheap to clone, and `Send`.
@@ -108,7 +109,7 @@ impl Connector {
 
     /// Whether the keys are those of a Byzantine cluster.
     pub fn is_byzantine(&self) -> bool {
-        let shared = self.shared.lock().unwrap_or_else(PoisonError::into_inner);
+        let shared = self.shared.lock();
         shared.access.is_byzantine()
     }
 
@@ -171,18 +172,19 @@ impl Connector {
             return Ok(live());
         };
         let drawn = || {
-            let replayed = lock(nested).as_mut().map_or(Ok(None), Nested::replayed)?;
+            let replayed = nested.lock().as_mut().map_or(Ok(None), Nested::replayed)?;
             if let Some(value) = replayed {
                 return Ok(value);
             }
             let value = live();
-            match lock(nested).as_mut() {
+            match nested.lock().as_mut() {
                 Some(nested) => nested.keep(value),
                 None => Ok(value),
             }
         };
         let drawn = drawn();
-        lock(nested)
+        nested
+            .lock()
             .iter_mut()
             .for_each(|nested| nested.note(&drawn));
         drawn
@@ -192,7 +194,7 @@ impl Connector {
     /// method, or `None` for other callers. A cancelled method gets an arbitrary time.
     #[must_use]
     pub fn agreed_time(&self) -> Option<Time> {
-        let mut nested = lock(self.nested.as_deref()?);
+        let mut nested = self.nested.as_deref()?.lock();
         let nested = nested.as_mut()?;
         let time = nested.agreed_time()?;
         nested.note(&time);
@@ -205,24 +207,26 @@ impl Connector {
         self.chain.len() > 1
     }
 
+    fn is_nested_and(&self, test: fn(&Nested) -> bool) -> bool {
+        let nested = self.nested.as_deref().map(Mutex::lock);
+        nested.is_some_and(|nested| nested.as_ref().is_some_and(test))
+    }
+
     /// Whether the method runs on the replicas of a Byzantine server.
     pub fn is_voted(&self) -> bool {
-        let nested = self.nested.as_deref().map(lock);
-        nested.is_some_and(|nested| nested.as_ref().is_some_and(Nested::is_voted))
+        self.is_nested_and(Nested::is_voted)
     }
 
     /// Whether the replayed method has deviated from its journal.
     #[must_use]
     pub fn has_diverged(&self) -> bool {
-        let nested = self.nested.as_deref().map(lock);
-        nested.is_some_and(|nested| nested.as_ref().is_some_and(Nested::has_diverged))
+        self.is_nested_and(Nested::has_diverged)
     }
 
     /// Whether the journal holds recorded values that the method has not consumed.
     #[must_use]
     pub fn has_unused_values(&self) -> bool {
-        let nested = self.nested.as_deref().map(lock);
-        nested.is_some_and(|nested| nested.as_ref().is_some_and(Nested::has_unused_values))
+        self.is_nested_and(Nested::has_unused_values)
     }
 
     /// Whether the method records values in a journal, so that it can be replayed.
@@ -233,10 +237,7 @@ impl Connector {
 
     /// Sends the calls that the method has invoked and that are still buffered.
     pub fn flush_calls(&self) {
-        let nested = self.nested.as_deref().map(lock);
-        let left =
-            nested.is_some_and(|nested| nested.as_ref().is_some_and(Nested::has_buffered_calls));
-        if left {
+        if self.is_nested_and(Nested::has_buffered_calls) {
             // This fails if the execution was cancelled, and then the calls must not be sent.
             let _ = self.with(Client::flush_calls);
         }
@@ -329,7 +330,7 @@ impl Connector {
             shared.client = Some(client);
             return result;
         };
-        let mut nested = lock(nested);
+        let mut nested = nested.lock();
         let result = client.within(&mut nested, operation);
         // Dropping the client of a cancelled execution stops the retries of its requests.
         if !nested.as_ref().is_some_and(Nested::is_closed) {
@@ -343,8 +344,9 @@ impl Connector {
     /// call as not executed, although an earlier leader or another replica may already have sent
     /// that call.
     fn connect(&self, shared: &Shared) -> Result<Client, CallError> {
-        let must_not_fail = |nested| {
-            lock::<Option<Nested>>(nested)
+        let must_not_fail = |nested: &Mutex<Option<Nested>>| {
+            nested
+                .lock()
                 .as_ref()
                 .is_some_and(|nested| !nested.is_closed())
         };
@@ -367,7 +369,7 @@ impl Connector {
 
     /// The lock may be held by the retry thread, which then calls this again when it ends.
     fn disconnect_unless_locked(&self) {
-        if let Ok(mut shared) = self.shared.try_lock()
+        if let Some(mut shared) = self.shared.try_lock()
             && self.is_idle.load(Ordering::SeqCst)
         {
             shared.disconnect();
@@ -405,15 +407,12 @@ impl Connector {
     }
 
     fn lock(&self) -> MutexGuard<'_, Shared> {
+        // A simulated thread must yield to the scheduler instead of blocking.
         loop {
             match self.shared.try_lock() {
-                Ok(shared) => return shared,
-                // A simulated thread must yield to the scheduler instead of blocking.
-                Err(TryLockError::WouldBlock) if world::is_simulated() => {
-                    world::sleep(BACKGROUND_PAUSE);
-                }
-                Err(TryLockError::WouldBlock) => return lock(&self.shared),
-                Err(TryLockError::Poisoned(poisoned)) => return poisoned.into_inner(),
+                Some(shared) => return shared,
+                None if world::is_simulated() => world::sleep(BACKGROUND_PAUSE),
+                None => return self.shared.lock(),
             }
         }
     }
@@ -423,7 +422,3 @@ impl Connector {
 const CONNECT_AGAIN: Duration = Duration::from_millis(50);
 /// Interval at which the background thread polls the requests that no method waits for.
 const BACKGROUND_PAUSE: Duration = Duration::from_millis(2);
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}

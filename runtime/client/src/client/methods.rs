@@ -6,9 +6,9 @@
 
 use cmsl_base::clock::Time;
 use cmsl_base::identity::ServerId;
+use cmsl_base::mutex::Mutex;
 use cmsl_base::wire::Part;
 use cmsl_protocol::Bytes;
-use std::sync::{Mutex, PoisonError};
 
 static KNOWN: Mutex<Vec<&'static dyn Methods>> = Mutex::new(Vec::new());
 
@@ -42,11 +42,11 @@ pub trait Methods: Sync {
 
 /// Makes a program available to all clients in this process.
 pub fn offer_methods(program: &'static dyn Methods) {
-    let mut known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut known = KNOWN.lock();
     known.push(program);
 }
 
 pub(super) fn methods_of(build: u64) -> Option<&'static dyn Methods> {
-    let known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner).clone();
+    let known = KNOWN.lock().clone();
     known.into_iter().find(|it| it.build() == build)
 }

@@ -2,13 +2,13 @@
 
 use crate::problem::{self, Problem};
 use axum::Router;
+use cmsl_runtime::mutex::Mutex;
 use futures_util::future::{Either, select};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use std::io::{self, IoSlice};
 use std::pin::{Pin, pin};
-use std::sync::{Mutex, PoisonError};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadBuf};
@@ -43,7 +43,7 @@ struct Activity(Mutex<Phase>);
 
 impl Activity {
     fn update(&self, next: impl FnOnce(Phase) -> Phase) -> Phase {
-        let mut phase = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut phase = self.0.lock();
         *phase = next(*phase);
         *phase
     }

@@ -2,6 +2,7 @@
 
 use cmsl_runtime::kernel::gateway::LocalHost;
 use cmsl_runtime::kernel::monitoring::log::Level;
+use cmsl_runtime::mutex::Mutex;
 use rustls::ServerConfig;
 use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::pem::PemObject as _;
@@ -9,7 +10,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio_rustls::TlsAcceptor;
 
@@ -24,9 +25,7 @@ struct Current(Mutex<Arc<CertifiedKey>>);
 
 impl ResolvesServerCert for Current {
     fn resolve(&self, _: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        Some(Arc::clone(
-            &self.0.lock().unwrap_or_else(PoisonError::into_inner),
-        ))
+        Some(Arc::clone(&self.0.lock()))
     }
 }
 
@@ -109,7 +108,7 @@ async fn follow(files: Files, mut known: Contents, current: Arc<Current>, host: 
         }
         match parse(&known) {
             Ok(certified) => {
-                *current.0.lock().unwrap_or_else(PoisonError::into_inner) = certified;
+                *current.0.lock() = certified;
                 host.log(Level::Info, "gateway: loaded the new certificate");
             }
             Err(why) => host.log(

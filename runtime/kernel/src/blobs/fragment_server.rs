@@ -6,6 +6,7 @@
 use crate::monitoring::log::Level;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, ServerId};
+use cmsl_base::mutex::Mutex;
 use cmsl_base::sorted::Sort;
 use cmsl_base::wire::{Part, checksum};
 use cmsl_client::blob::{Answer, FRAGMENT_BYTES, Id, Name, Request, add};
@@ -14,7 +15,6 @@ use cmsl_storage::disk::Disk;
 use std::collections::{BTreeSet, VecDeque};
 use std::io::{self, ErrorKind};
 use std::ops::Range;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 /// A freed fragment is kept for this long, for readers that have just looked it up.
@@ -88,7 +88,7 @@ impl Keeper {
             _ if to != self.me => Err(Answer::Failed),
             Request::Free(names) => {
                 let held = names.into_iter().map(|name| (now + HOLD, name));
-                self.state().held.extend(held);
+                self.state.lock().held.extend(held);
                 self.release(now);
                 return None;
             }
@@ -98,7 +98,7 @@ impl Keeper {
                 offset,
                 delta,
             } if is_within(offset, delta.len()) => {
-                self.state().traffic.received_bytes += delta.len() as u64;
+                self.state.lock().traffic.received_bytes += delta.len() as u64;
                 self.put(name, base, offset, delta)
             }
             Request::Get {
@@ -107,7 +107,8 @@ impl Keeper {
                 length,
             } if is_within(offset, length) => {
                 let bytes = self.get(name, offset..offset + length);
-                self.state().traffic.sent_bytes += bytes.as_ref().map_or(0, |it| it.len() as u64);
+                self.state.lock().traffic.sent_bytes +=
+                    bytes.as_ref().map_or(0, |it| it.len() as u64);
                 bytes.map(Answer::Bytes)
             }
             Request::Put { .. } | Request::Get { .. } => Err(Answer::Failed),
@@ -148,14 +149,14 @@ impl Keeper {
             }
         };
         files.write(&file, &content).map_err(failed)?;
-        self.state().written.insert(name.store);
+        self.state.lock().written.insert(name.store);
         Ok(Answer::Durable)
     }
 
     fn get(&self, name: Name, range: Range<usize>) -> Result<Part, Answer> {
         let (file, files) = (name.to_string(), self.files());
         files.read(&file, range).map_err(|error| {
-            let mut state = self.state();
+            let mut state = self.state.lock();
             if error.kind() != ErrorKind::NotFound {
                 state.warn(format!("cannot read {}: {error}", files.0.describe(&file)));
             }
@@ -173,7 +174,7 @@ impl Keeper {
     }
 
     fn write_failed(&self, file: &str, error: &io::Error) -> Answer {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let path = state.disk.describe(file);
         state.warn(format!("cannot write {path}: {error}"));
         match error.kind() {
@@ -188,7 +189,7 @@ impl Keeper {
     /// Fails if the folder cannot be created.
     pub fn has_room(&self) -> io::Result<bool> {
         let has_room = (self.prepare)()?;
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if !std::mem::replace(&mut state.is_full, !has_room) && !has_room {
             let line = "the disk is too full for more fragments of blobs; free some space or inodes, or remove blobs";
             state.warn(line.to_owned());
@@ -198,7 +199,7 @@ impl Keeper {
 
     /// Deletes the freed fragments that have been held long enough.
     pub fn release(&self, now: Time) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let due = state.held.partition_point(|(until, _)| *until <= now);
         let count = due.max(state.held.len().saturating_sub(HELD_MAX));
         let names = Vec::from_iter(state.held.drain(..count).map(|(_, name)| name));
@@ -214,7 +215,9 @@ impl Keeper {
             match files.0.remove(&file) {
                 Err(error) if error.kind() != ErrorKind::NotFound => {
                     let path = files.0.describe(&file);
-                    self.state().warn(format!("cannot remove {path}: {error}"));
+                    self.state
+                        .lock()
+                        .warn(format!("cannot remove {path}: {error}"));
                 }
                 Ok(()) | Err(_) => {}
             }
@@ -246,13 +249,13 @@ impl Keeper {
 
     /// Returns the fragments of a store that requests have found missing or corrupt.
     pub fn damaged(&self, store: ServerId) -> Vec<Name> {
-        let state = self.state();
+        let state = self.state.lock();
         Vec::from_iter(state.damaged.iter().copied().filter(|it| it.store == store))
     }
 
     /// Returns the stores that have damaged fragments, or have written one since the last call.
     pub(crate) fn take_used(&self) -> BTreeSet<ServerId> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let mut stores = std::mem::take(&mut state.written);
         stores.extend(state.damaged.iter().map(|name| name.store));
         stores
@@ -260,24 +263,20 @@ impl Keeper {
 
     /// Forgets the damaged fragments that `is_reported` selects.
     pub fn forget_damaged(&self, is_reported: impl Fn(&Name) -> bool) {
-        self.state().damaged.retain(|name| !is_reported(name));
+        self.state.lock().damaged.retain(|name| !is_reported(name));
     }
 
     /// Returns the lines for the host's log.
     pub fn take_lines(&self) -> Vec<(Level, String)> {
-        std::mem::take(&mut self.state().lines)
+        std::mem::take(&mut self.state.lock().lines)
     }
 
     pub fn traffic(&self) -> Traffic {
-        self.state().traffic
+        self.state.lock().traffic
     }
 
     fn files(&self) -> FragmentFiles {
-        FragmentFiles(self.state().disk.duplicate())
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        FragmentFiles(self.state.lock().disk.duplicate())
     }
 }
 

@@ -10,13 +10,14 @@ use crate::blobs::fragment_server::Keeper;
 use crate::monitoring::log::Level;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, ServerId};
+use cmsl_base::mutex::Mutex;
 use cmsl_base::sorted::SortedMap;
 use cmsl_client::Connector;
 use cmsl_client::blob::{Coder, HostStates};
 use cmsl_client::world::{self, Clock};
 use cmsl_net::status::Care;
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use workers::Workers;
 
@@ -71,10 +72,6 @@ struct Context<'a> {
     lines: Vec<(Level, String)>,
 }
 
-pub(crate) fn lock(board: &Mutex<Board>) -> MutexGuard<'_, Board> {
-    board.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl Caretaker {
     /// Runs until the host stops.
     pub fn run(self, keeper: &Arc<Keeper>) {
@@ -85,7 +82,7 @@ impl Caretaker {
         loop {
             let mut lines = keeper.take_lines();
             let (cluster, connector) = {
-                let board = &mut *lock(&board);
+                let board = &mut *board.lock();
                 if board.is_stopped {
                     return;
                 }

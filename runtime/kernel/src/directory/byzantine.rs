@@ -4,13 +4,15 @@
 //! and never on which hosts are reachable. The catalogue holds the *roster*: all configurations of
 //! the cluster, and the keys of its clients.
 
+use super::invalid;
 use cmsl_base::sorted::SortedMap;
+use cmsl_base::wire_struct;
 use std::sync::Arc;
 
 use super::{Change, Directory, Entry};
 use crate::replication::{ProtocolRecord, byzantine_obstacle, is_byzantine_protocol};
 use cmsl_base::identity::{Configuration, PublicKey, Reads, ServerId, SignedConfiguration};
-use cmsl_base::wire::{Reader, Wire, WireError, Writer};
+use cmsl_base::wire::Wire;
 use cmsl_client::call::directory::{
     DirectoryCall, DirectoryReply, Holder, ListedKey, Model, ServerSpec,
 };
@@ -63,10 +65,6 @@ pub(crate) fn privilege(server: ServerId, call: &[u8]) -> Privilege {
         Ok(call) if !call.is_allowed_for_programs() => Privilege::Configuration,
         Ok(_) | Err(_) => Privilege::Ordinary,
     }
-}
-
-fn invalid<T>(why: impl Into<String>) -> Result<T, DirectoryReply> {
-    Err(DirectoryReply::Invalid(why.into()))
 }
 
 impl Directory {
@@ -257,21 +255,4 @@ fn remove(mut roster: Roster, name: &str) -> Result<Roster, DirectoryReply> {
     }
 }
 
-impl Wire for Roster {
-    const BYTES_MIN: usize = 2;
-
-    fn write(&self, to: &mut Writer) {
-        self.configurations.write(to);
-        to.sequence(&self.clients, |to, (name, key)| {
-            to.str(name);
-            key.write(to);
-        });
-    }
-
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Ok(Self {
-            configurations: from.value()?,
-            clients: from.value::<Vec<_>>()?.into_iter().collect(),
-        })
-    }
-}
+wire_struct!(Roster, 2, { configurations, clients });

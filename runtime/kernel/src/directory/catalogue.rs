@@ -378,16 +378,13 @@ impl Wire for Entry {
 impl Wire for Change {
     const BYTES_MIN: usize = 2;
     fn write(&self, to: &mut Writer) {
-        to.sequence(&self.begin, |to, entry| entry.write(to));
+        self.begin.write(to);
         self.end.write(to);
         // The format of release 0.1.0 ends here. The newer fields are written only if they are in
         // use.
         let has_more = self.has_later_fields();
         if self.members.is_some() || !self.moves.is_empty() || has_more {
-            to.sequence(&self.moves, |to, (id, moves)| {
-                id.write(to);
-                moves.write(to);
-            });
+            self.moves.write(to);
             self.members.write(to);
         }
         if has_more {
@@ -399,12 +396,11 @@ impl Wire for Change {
         }
     }
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        let begin = from.sequence(Entry::BYTES_MIN, |from| Entry::read(from).map(Arc::new))?;
+        let begin: Vec<Arc<Entry>> = from.value()?;
         let end = from.value()?;
         let (mut moves, mut members) = (Vec::new(), None);
         if from.remaining() > 0 {
-            moves = from.sequence(9, |from| Ok((from.value()?, from.value()?)))?;
-            members = from.value()?;
+            (moves, members) = from.value()?;
         }
         let more = (from.remaining() > 0).then(|| from.value()).transpose()?;
         let (roster, version) = more.unwrap_or((None, None));
@@ -431,10 +427,7 @@ impl Wire for Catalogue {
         let has_version = self.version != ClusterVersion::default() || has_tokens;
         let has_roster = *self.roster != Roster::default() || has_version;
         if !self.members.has_initial_members() || !self.moves.is_empty() || has_roster {
-            to.sequence(&self.moves, |to, (id, moves)| {
-                id.write(to);
-                moves.write(to);
-            });
+            self.moves.write(to);
             self.members.write(to);
         }
         if has_roster {
@@ -449,7 +442,7 @@ impl Wire for Catalogue {
     }
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
         let next = from.u64()?;
-        let begin = from.sequence(Entry::BYTES_MIN, |from| Entry::read(from).map(Arc::new))?;
+        let begin: Vec<Arc<Entry>> = from.value()?;
         let named = begin.iter().filter(|entry| entry.name.is_some()).count();
         let count = begin.len();
         let mut catalogue = Self::default();

@@ -7,6 +7,7 @@
 mod keys;
 mod layout;
 
+use super::invalid;
 use super::{Catalogue, Change, Directory, Entry};
 use cmsl_base::identity::{HostId, PublicKey, ServerId};
 use cmsl_base::sorted::SortedMap;
@@ -140,10 +141,6 @@ impl Members {
 }
 
 type Decided = Result<(DirectoryReply, Members), DirectoryReply>;
-
-fn invalid<T>(why: String) -> Result<T, DirectoryReply> {
-    Err(DirectoryReply::Invalid(why))
-}
 
 /// Checks that `name` is valid for a host or a client program, and that no client program already
 /// has it.
@@ -432,7 +429,7 @@ impl Catalogue {
 mod tests {
     use super::*;
     use crate::directory::{HostIncarnation, Shared};
-    use std::sync::Mutex;
+    use cmsl_base::mutex::Mutex;
 
     /// Returns a directory with `hosts` hosts, the last of which is unreachable.
     fn directory(hosts: u16) -> Directory {

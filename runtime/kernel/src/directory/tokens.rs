@@ -1,5 +1,6 @@
 //! The directory's decisions about the tokens of the HTTP gateway.
 
+use super::invalid;
 use super::members::check_name;
 use super::{Change, Directory};
 use cmsl_client::call::directory::{DirectoryReply, Token, TokenCall, TokenRights, Tokens};
@@ -10,10 +11,6 @@ const TOKENS_MAX: usize = 1000;
 const PATTERNS_BYTES_MAX: usize = 2048;
 
 type Decided = Result<(DirectoryReply, Change), DirectoryReply>;
-
-fn invalid<T>(why: String) -> Result<T, DirectoryReply> {
-    Err(DirectoryReply::Invalid(why))
-}
 
 impl Directory {
     pub(super) fn decide_token(&self, call: &TokenCall) -> Decided {

@@ -2,7 +2,7 @@
 
 use super::{Change, Directory};
 use cmsl_base::identity::{VERSION_MAX, VERSION_MIN};
-use cmsl_base::wire::{Reader, Wire, WireError, Writer};
+use cmsl_base::wire_struct;
 use cmsl_client::call::directory::DirectoryReply;
 
 /// Both numbers are 0 until a version above `VERSION_MIN` is finalized.
@@ -44,17 +44,4 @@ fn change(version: Option<ClusterVersion>) -> (DirectoryReply, Change) {
     (DirectoryReply::Done, change)
 }
 
-impl Wire for ClusterVersion {
-    const BYTES_MIN: usize = 4;
-    fn write(&self, to: &mut Writer) {
-        to.u16(self.finalized);
-        to.u16(self.active);
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        let (finalized, active) = (from.u16()?, from.u16()?);
-        if active > finalized {
-            return Err(WireError::BadValue("the cluster version"));
-        }
-        Ok(Self { finalized, active })
-    }
-}
+wire_struct!(ClusterVersion, 4, { finalized, active }, check "the cluster version": |it| it.active <= it.finalized);

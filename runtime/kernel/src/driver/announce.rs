@@ -122,7 +122,7 @@ pub(super) fn announce(
         std::thread::sleep(CHECK_AGAIN);
         match driver
             .upgrade()
-            .map(|driver| driver.core().host.is_detached())
+            .map(|driver| driver.core.lock().host.is_detached())
         {
             Some(false) => {}
             Some(true) if until_accepted(driver, peers, options).is_some() => {}
@@ -139,7 +139,8 @@ fn require_keys(driver: &Weak<Driver>, connector: &Connector) {
             driver.note("unencrypted connections are accepted until all hosts have the secret");
         }
         let have_keys = driver
-            .core()
+            .core
+            .lock()
             .host
             .peers()
             .values()
@@ -161,7 +162,7 @@ fn until_accepted(
 ) -> Option<u128> {
     let began = driver.upgrade()?.folder.as_ref()?.began();
     loop {
-        let cluster = driver.upgrade()?.core().host.cluster();
+        let cluster = driver.upgrade()?.core.lock().host.cluster();
         let announced = announce_once(peers, options, cluster, began);
         let driver = driver.upgrade()?;
         let why = match announced {

@@ -185,7 +185,7 @@ impl Driver {
         let Ok((Sender { cluster, host }, notice)) = Wire::from_bytes(bytes) else {
             return self.drop_connection(Some(connection));
         };
-        let mut core = self.core();
+        let mut core = self.core.lock();
         let is_its_own = core.peers.get(&host).map(Connection::id) == Some(connection.id());
         let belongs = cluster != 0 && cluster == core.host.cluster();
         // Datagrams are sealed with a key that all receivers share, so they prove no sender.
@@ -249,7 +249,7 @@ async fn keep_probing(driver: Weak<Driver>) {
     while let Some(driver) = driver.upgrade().filter(|one| !one.ending.is_over()) {
         {
             let _guard = thread::PanicGuard;
-            let mut core = driver.core();
+            let mut core = driver.core.lock();
             core.probe();
             driver.log_choices(&mut core);
         }

@@ -52,7 +52,11 @@ impl Connections {
     fn client_joined(&self, client: ClientId, connection: &Connection) {
         let session = session_of(&connection.peer().identity.host);
         let (rights, key) = (connection.peer().rights, connection.peer().key);
-        self.0.core().clients.insert(client, connection.clone());
+        self.0
+            .core
+            .lock()
+            .clients
+            .insert(client, connection.clone());
         // The client's key may have been revoked since the handshake.
         self.0.close_unless_listed(connection);
         self.0.dispatch(move |core, now, effects| {
@@ -97,7 +101,7 @@ impl Handler for Connections {
     fn connected(&self, connection: &Connection) {
         match self.other(connection) {
             Other::Peer(host) => {
-                let mut core = self.0.core();
+                let mut core = self.0.core.lock();
                 let name = &connection.peer().identity.host;
                 if !core.host.knows(host, name, connection.peer().key) {
                     let stranger = core.host.stranger(host);
@@ -146,7 +150,11 @@ impl Handler for Connections {
             }
             Other::Client(client) => self.client_joined(client, connection),
             Other::Data(client) => {
-                self.0.core().clients.insert(client, connection.clone());
+                self.0
+                    .core
+                    .lock()
+                    .clients
+                    .insert(client, connection.clone());
                 self.0.close_unless_listed(connection);
             }
             Other::Stranger => {
@@ -208,7 +216,7 @@ impl Handler for Connections {
         match self.other(connection) {
             Other::Peer(host) => {
                 let is_current = {
-                    let mut core = self.0.core();
+                    let mut core = self.0.core.lock();
                     let is_current = core
                         .peers
                         .get(&host)
@@ -226,12 +234,12 @@ impl Handler for Connections {
                 }
             }
             Other::Client(client) => {
-                self.0.core().clients.remove(&client);
+                self.0.core.lock().clients.remove(&client);
                 self.0.dispatch(move |core, now, effects| {
                     core.handle(Event::ClientLeft(client), now, effects);
                 });
             }
-            Other::Data(client) => drop(self.0.core().clients.remove(&client)),
+            Other::Data(client) => drop(self.0.core.lock().clients.remove(&client)),
             Other::Stranger => {}
         }
     }

@@ -32,7 +32,7 @@ impl Driver {
 
     /// Checks some stores, beginning with that of `first`. Returns the server that follows them.
     fn check_files(self: &Arc<Self>, first: ServerId) -> Option<ServerId> {
-        let (commit, core) = (self.commit.get()?, self.core());
+        let (commit, core) = (self.commit.get()?, self.core.lock());
         let mut stores = core.stores.range(first..);
         for (&server, &store) in stores.by_ref().take(CHECKED_MAX) {
             let driver = Arc::downgrade(self);
@@ -115,7 +115,7 @@ impl Driver {
         let Some(server) = self.folder.as_ref().zip(self.commit.get()).and_then(record) else {
             return Err(error);
         };
-        if self.core().store_owners.contains_key(&store) {
+        if self.core.lock().store_owners.contains_key(&store) {
             self.dispatch(move |host, _, effects| host.lost_files(server, &error, effects));
         }
         Ok(())

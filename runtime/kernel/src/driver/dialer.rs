@@ -5,13 +5,14 @@ use super::Driver;
 use super::connections::Connections;
 use crate::host::{Event, Peer};
 use cmsl_base::identity::{HostId, JoinState, Known};
+use cmsl_base::mutex::Mutex;
 use cmsl_base::sorted::SortedMap;
 use cmsl_base::thread;
 use cmsl_net::transport::tcp::Tcp;
 use cmsl_net::transport::{Dialing, Endpoint, Introduction, resolve_all};
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::thread::Thread;
 use std::time::Duration;
 
@@ -51,10 +52,6 @@ impl Dialer {
         }
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// See [`Introduction::finalize`]. It applies to incoming connections too.
     pub(super) fn finalize(&self, version: u16) {
         self.identity.finalize(version);
@@ -62,7 +59,7 @@ impl Dialer {
 
     /// Replaces the set of hosts to connect to.
     pub(super) fn follow(&self, driver: &Arc<Driver>, peers: &SortedMap<HostId, Peer>) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let stays = |host: &HostId, at: &str| peers.get(host).is_some_and(|peer| peer.at == at);
         state.dialing.retain(|host, (at, _)| stays(host, at));
         for (host, peer) in dialled(self.me, peers) {
@@ -90,7 +87,7 @@ impl Dialer {
     /// Notes that a host has connected. If it has a DNS name, it may have a new address, and the one
     /// that the connection uses is known to work.
     pub(super) fn connected(&self, host: HostId, address: &str) {
-        let state = self.state();
+        let state = self.state.lock();
         let Some((at, resolver)) = state.named.get(&host).zip(state.resolver.as_ref()) else {
             return;
         };
@@ -116,7 +113,7 @@ fn look_up(driver: &Weak<Driver>) {
         let named = driver
             .dialer
             .get()
-            .map(|dialer| dialer.state().named.clone());
+            .map(|dialer| dialer.state.lock().named.clone());
         let named = named.unwrap_or_default();
         let endpoints: Vec<Endpoint> = named.values().map(|at| Endpoint::parse(at)).collect();
         let found = resolve_all(&endpoints, LOOK_UP_TIMEOUT);
@@ -149,10 +146,9 @@ impl Driver {
             let Some(dialer) = driver.dialer.get() else {
                 return;
             };
-            let following = dialer.following.lock();
-            let _following = following.unwrap_or_else(PoisonError::into_inner);
+            let _following = dialer.following.lock();
             let (cluster, peers) = {
-                let host = &driver.core().host;
+                let host = &driver.core.lock().host;
                 (host.cluster(), host.peers().clone())
             };
             dialer.follow(&driver, &peers);

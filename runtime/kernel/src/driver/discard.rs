@@ -19,7 +19,7 @@ impl Driver {
         let driver = Arc::clone(self);
         self.in_background(move || {
             for server in servers {
-                while driver.core().closing.contains(&server) && !driver.ending.is_over() {
+                while driver.core.lock().closing.contains(&server) && !driver.ending.is_over() {
                     std::thread::sleep(CLOSING);
                 }
                 if let Some(folder) = driver.folder.as_ref().filter(|_| !driver.ending.is_over())
@@ -27,7 +27,7 @@ impl Driver {
                 {
                     driver.note(error);
                 }
-                driver.core().discarding.remove(&server);
+                driver.core.lock().discarding.remove(&server);
             }
         });
     }

@@ -18,8 +18,8 @@ use cmsl_client::message::{BETWEEN_KERNELS, Offer, ToPeer};
 use cmsl_net::transport::{Connection, Listed, Rights};
 use cmsl_protocol::{Bytes, WriteSequence};
 use cmsl_storage::{Completed, Folder, GroupCommit, Kept, LOG_PREFIX, StorageError, StoreId};
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 /// Free space is measured after this many bytes have been written, and also at regular intervals.
@@ -200,7 +200,7 @@ impl Driver {
     }
 
     pub(super) fn await_closed(&self, server: ServerId) {
-        while self.core().is_folder_busy(server) && !self.ending.is_over() {
+        while self.core.lock().is_folder_busy(server) && !self.ending.is_over() {
             std::thread::sleep(CLOSING);
         }
     }
@@ -214,7 +214,7 @@ impl Driver {
                 connection.close();
             }
         }
-        *self.known.lock().unwrap_or_else(PoisonError::into_inner) = known(peers);
+        *self.known.lock() = known(peers);
         core.renew_key();
         self.follow_peers();
     }
@@ -349,7 +349,7 @@ impl Driver {
     /// Opens a replica's store and passes its contents to the core.
     pub(super) fn open(self: &Arc<Self>, server: ServerId, in_memory: bool) {
         self.await_closed(server);
-        let cluster = self.core().host.cluster();
+        let cluster = self.core.lock().host.cluster();
         let (stored, kept) = match &self.folder {
             Some(folder) if !in_memory => {
                 self.open_shared_log(folder, cluster);
@@ -362,7 +362,7 @@ impl Driver {
                             return;
                         };
                         let store = commit.add(u128::from(server.0), Box::new(log));
-                        let mut core = self.core();
+                        let mut core = self.core.lock();
                         core.stores.insert(server, store);
                         core.store_owners.insert(store, server);
                         (recovered, kept)
@@ -420,7 +420,7 @@ impl Driver {
                 .strip_prefix(LOG_PREFIX)
                 .and_then(|number| number.parse().ok());
             if let Some(number) = number
-                && self.core().host.is_gone(ServerId(number))
+                && self.core.lock().host.is_gone(ServerId(number))
                 && let Err(error) = folder.remove_log(&name)
             {
                 self.note(error);
@@ -436,7 +436,7 @@ impl Driver {
             core.closing.insert(server);
             let driver = Arc::clone(self);
             commit.remove(store, move || {
-                driver.core().closing.remove(&server);
+                driver.core.lock().closing.remove(&server);
             });
         }
     }
@@ -480,7 +480,7 @@ impl Driver {
             self.lacks_room(&completed.without_room);
         }
         let (durable, is_measurement_due): (Vec<(ServerId, WriteSequence)>, bool) = {
-            let mut core = self.core();
+            let mut core = self.core.lock();
             let is_due = core.unmeasured_bytes >= UNMEASURED_BYTES_MAX;
             if is_due {
                 core.unmeasured_bytes = 0;

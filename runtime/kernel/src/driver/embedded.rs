@@ -173,7 +173,7 @@ fn clean_up(runtime: Runtime, running: Running, done: impl FnOnce(Result<(), Str
         dialer.follow(&driver, &SortedMap::new());
     }
     {
-        let mut core = driver.core();
+        let mut core = driver.core.lock();
         core.host.end();
         for connection in core.peers.values().chain(core.clients.values()) {
             connection.close();

@@ -7,7 +7,7 @@
 //! Until then it listens, so that other new hosts can ask it the same question.
 
 use super::logger::Logger;
-use super::start::{StartError, identity, node_identity};
+use super::start::{StartError, identity, node_identity, waiting_runtime};
 use crate::admin::register;
 use crate::fatal::Fatal;
 use crate::monitoring::log::Level;
@@ -27,7 +27,6 @@ use cmsl_storage::Folder;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tokio::runtime::Builder;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -90,11 +89,7 @@ pub(super) fn find_cluster(
         Folder::open(data, node_identity(program, &options)?).map_err(StartError::Storage)?;
     let contact = Contact::default().with_key(key.clone());
     let access = Arc::new(contact.access());
-    let runtime = Builder::new_multi_thread()
-        .worker_threads(1)
-        .enable_all()
-        .build();
-    let runtime = runtime.map_err(StartError::System)?;
+    let runtime = waiting_runtime()?;
     let identity = identity(program, &options, JoinState::New);
     let identity = Introduction::new(identity, Arc::default(), Arc::clone(&access));
     let listening = Tcp::new(runtime.handle().clone())

@@ -22,9 +22,10 @@ use crate::host::{Event, Host};
 use crate::job::{Finished, Job};
 use crate::replica::ClientId;
 use cmsl_base::clock::Time;
+use cmsl_base::mutex::Mutex;
 use cmsl_base::thread;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 /// A producer that finds this many batches in the queue blocks until its own has been taken.
@@ -73,14 +74,9 @@ pub(super) struct EventQueue {
 }
 
 impl EventQueue {
-    fn state(&self) -> MutexGuard<'_, State> {
-        // No code that can panic runs under the lock.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Takes the queued events. If there are none, the calling thread stops serving the core.
     fn next_round(&self) -> Vec<Events> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if state.waiting.is_empty() {
             state.is_being_served = false;
         }
@@ -95,7 +91,7 @@ impl EventQueue {
 
     /// Returns the age of the oldest event that may not have been handled.
     pub(super) fn lag(&self) -> Duration {
-        let state = self.state();
+        let state = self.state.lock();
         let oldest = state.taken_since.or(state.waiting_since);
         oldest.map_or(Duration::ZERO, |it| it.elapsed())
     }
@@ -106,7 +102,7 @@ impl Driver {
     /// `WAITING_BYTES_MAX` bytes are reserved, and then reserves `bytes`.
     pub(super) fn wait_for_room(&self, bytes: usize) {
         while bytes >= LARGE_BYTES && !self.ending.is_over() {
-            let mut state = self.event_queue.state();
+            let mut state = self.event_queue.state.lock();
             if state.bytes < WAITING_BYTES_MAX {
                 state.bytes += bytes;
                 return;
@@ -222,7 +218,7 @@ impl Driver {
             !thread::is_low_priority(),
             "the core must run at full priority"
         );
-        let mut state = self.event_queue.state();
+        let mut state = self.event_queue.state.lock();
         if std::mem::replace(&mut state.is_being_served, true) {
             state.waiting.push(Box::new(events));
             state.waiting_since.get_or_insert_with(Instant::now);

@@ -7,12 +7,13 @@ use super::Driver;
 use crate::host::Event;
 use crate::memory::{MemoryReading, UNLIMITED};
 use crate::options::KernelOptions;
+use cmsl_base::mutex::Mutex;
 use cmsl_base::thread;
 use cmsl_net::status::{MemorySource, MemorySpace};
 use cmsl_object::limits::SpareMemory;
 use std::collections::VecDeque;
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use system::{Limit, System};
 
@@ -48,18 +49,14 @@ struct Queue {
 }
 
 impl Encodings {
-    fn queue(&self) -> MutexGuard<'_, Queue> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn next(&self) -> Option<Box<dyn FnOnce() + Send>> {
-        let mut queue = self.queue();
+        let mut queue = self.0.lock();
         queue.is_running = !queue.tasks.is_empty();
         queue.tasks.pop_front()
     }
 
     fn interval(&self) -> Duration {
-        let Some(space) = self.queue().space else {
+        let Some(space) = self.0.lock().space else {
             return INTERVAL_MAX;
         };
         let room = space.free_bytes.saturating_sub(space.reserve_bytes);
@@ -108,7 +105,7 @@ impl Gauge {
 
     fn read(&self) -> Option<MemoryReading> {
         let system = self.system.as_ref();
-        let mut system = system.map(|it| it.lock().unwrap_or_else(PoisonError::into_inner));
+        let mut system = system.map(|it| it.lock());
         let limits = match &mut system {
             Some(system) => system.limits(self.limit_bytes)?,
             None => vec![Limit::own(
@@ -174,7 +171,7 @@ impl Driver {
 
     /// Like `in_background`, for work that holds an encoded state.
     pub(super) fn encode_in_background(self: &Arc<Self>, task: impl FnOnce() + Send + 'static) {
-        let mut queue = self.encodings.queue();
+        let mut queue = self.encodings.0.lock();
         let has_room = queue.space.is_none_or(|it| {
             it.source != MemorySource::Rlimit
                 && it.free_bytes > 2 * it.reserve_bytes + it.used_bytes
@@ -194,13 +191,13 @@ impl Driver {
     /// Returns the time until the next measurement.
     fn measure_memory(self: &Arc<Self>) -> Duration {
         let _guard = thread::PanicGuard;
-        let was_encoding = self.encodings.queue().is_running;
+        let was_encoding = self.encodings.0.lock().is_running;
         if let Some(mut reading) = self.gauge.read() {
-            reading.is_encoding = was_encoding || self.encodings.queue().is_running;
+            reading.is_encoding = was_encoding || self.encodings.0.lock().is_running;
             let encodings = Arc::clone(&self.encodings);
             self.dispatch(move |host, now, effects| {
                 host.handle(Event::Memory(reading), now, effects);
-                encodings.queue().space = host.memory_space();
+                encodings.0.lock().space = host.memory_space();
             });
         }
         self.encodings.interval()

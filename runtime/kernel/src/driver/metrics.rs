@@ -56,11 +56,16 @@ impl Driver {
         let head = read_head(stream, deadline)?;
         let (status, body) = match requested(&head) {
             Ok(()) => {
-                let metrics = self.core().host.figures();
+                let metrics = self.core.lock().host.figures();
                 let system = SystemMetrics {
                     disk: self.disk_space(),
                     dropped_log_lines: super::logger::dropped_lines(),
-                    fragments: self.core().host.uses_blobs().then(|| self.keeper.traffic()),
+                    fragments: self
+                        .core
+                        .lock()
+                        .host
+                        .uses_blobs()
+                        .then(|| self.keeper.traffic()),
                     dropped_prints: output::STDOUT.dropped(),
                 };
                 let gateway = self

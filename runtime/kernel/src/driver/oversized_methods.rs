@@ -8,10 +8,11 @@
 use super::Driver;
 use crate::host::Event;
 use crate::job::{Finished, Job};
+use cmsl_base::mutex::Mutex;
 use cmsl_client::call::Call;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::sync::mpsc::{Sender, channel};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 /// The methods that have exceeded the limit, and the idle threads kept for them.
@@ -27,14 +28,10 @@ struct State {
 }
 
 impl Greedy {
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Sends the job to an idle thread if its method has exceeded the limit before. Otherwise
     /// returns the job.
     pub(super) fn offer(&self, job: Job) -> Option<Job> {
-        let mut state = self.state();
+        let mut state = self.0.lock();
         let is_greedy = !state.idle.is_empty()
             && Call::decode(&job.call).is_ok_and(|call| state.methods.contains(&call.method()));
         match is_greedy.then(|| state.idle.pop()).flatten() {
@@ -45,7 +42,7 @@ impl Greedy {
 
     /// Lets the threads exit, because the host is stopping.
     pub(super) fn release_threads(&self) {
-        let mut state = self.state();
+        let mut state = self.0.lock();
         state.is_released = true;
         state.idle.clear();
     }
@@ -55,12 +52,12 @@ impl Driver {
     /// Reports a call that exceeded its memory limit on this thread, and then runs such methods
     /// until the host stops.
     pub(super) fn serve_greedy(self: &Arc<Self>, mut finished: Finished, mut took: Duration) {
-        self.greedy.state().methods.insert(finished.method);
+        self.greedy.0.lock().methods.insert(finished.method);
         loop {
             // The thread must be marked idle before the reply is sent, because the caller may retry
             // immediately.
             let (sender, jobs) = channel();
-            let mut state = self.greedy.state();
+            let mut state = self.greedy.0.lock();
             let sender = Some(sender).filter(|_| !state.is_released);
             state.idle.extend(sender);
             drop(state);

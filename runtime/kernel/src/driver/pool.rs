@@ -5,8 +5,9 @@
 //! time. So only one worker is requested at a time, and each worker empties the queue. A worker requests
 //! the next before it begins a task, so no task waits for another to end, unless the pool is at its limit.
 
+use cmsl_base::mutex::Mutex;
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use tokio::runtime::Handle;
 
 /// Maximum number of logs that are opened at once. A host that restarts may have thousands.
@@ -33,7 +34,7 @@ struct Request(Option<Arc<Pool>>);
 impl Drop for Request {
     fn drop(&mut self) {
         drop(self.0.take().map(|pool| {
-            let mut queue = pool.queue();
+            let mut queue = pool.queue.lock();
             queue.has_request = false;
             std::mem::take(&mut queue.tasks)
         }));
@@ -51,14 +52,9 @@ impl Pool {
     }
 
     pub fn run(self: &Arc<Self>, task: impl FnOnce() + Send + 'static) {
-        let mut queue = self.queue();
+        let mut queue = self.queue.lock();
         queue.tasks.push_back(Box::new(task));
         self.request_worker(queue);
-    }
-
-    fn queue(&self) -> MutexGuard<'_, Queue> {
-        // No code that can panic runs under the lock.
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn request_worker(self: &Arc<Self>, mut queue: MutexGuard<'_, Queue>) {
@@ -72,13 +68,13 @@ impl Pool {
     }
 
     fn work(self: &Arc<Self>) {
-        let mut queue = self.queue();
+        let mut queue = self.queue.lock();
         queue.has_request = false;
         queue.workers += 1;
         while let Some(task) = queue.tasks.pop_front() {
             self.request_worker(queue);
             task();
-            queue = self.queue();
+            queue = self.queue.lock();
         }
         queue.workers -= 1;
     }
@@ -101,7 +97,7 @@ mod tests {
             pool.run(move || _ = barrier.wait());
         }
         barrier.wait();
-        assert!(pool.queue().tasks.is_empty());
+        assert!(pool.queue.lock().tasks.is_empty());
     }
 
     #[test]
@@ -116,7 +112,7 @@ mod tests {
         }
         for waiting in [4, 2, 0] {
             barrier.wait();
-            assert_eq!(pool.queue().tasks.len(), waiting);
+            assert_eq!(pool.queue.lock().tasks.len(), waiting);
             barrier.wait();
         }
     }

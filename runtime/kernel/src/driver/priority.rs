@@ -7,9 +7,10 @@
 //! returns causes only a short delay. Each queued method adds one task to the thread pool (`pool`).
 //! A task takes the first method in the queue, which need not be the one that it was added for.
 
+use cmsl_base::mutex::Mutex;
 use cmsl_base::sorted::SortedMap;
 use std::cmp::Reverse;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, PoisonError};
 use std::time::{Duration, Instant};
 
 /// Maximum time for which a running method holds others back.
@@ -54,21 +55,16 @@ impl<T> Turns<T> {
         })
     }
 
-    fn state(&self) -> MutexGuard<'_, State<T>> {
-        // No code that can panic runs under the lock.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Queues an item. The caller must arrange for a thread to call [`Turns::take`].
     pub(super) fn push(&self, priority: i32, waiting: T) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let place = (Reverse(priority), state.number());
         state.waiting.insert(place, waiting);
     }
 
     /// Waits for a turn and takes the next item. Returns `None` if the queue is empty.
     pub(super) fn take(self: &Arc<Self>) -> Option<(T, Turn<T>)> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         loop {
             let now = Instant::now();
             state.turns.retain(|_, (_, ends)| *ends > now);
@@ -108,7 +104,7 @@ impl<T> State<T> {
 
 impl<T> Drop for Turn<T> {
     fn drop(&mut self) {
-        self.all.state().turns.remove(&self.number);
+        self.all.state.lock().turns.remove(&self.number);
         self.all.ended.notify_one();
     }
 }

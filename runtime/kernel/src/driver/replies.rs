@@ -77,12 +77,13 @@ pub(super) fn send_client(connection: &Connection, message: &ToClient) {
 mod tests {
     use super::*;
     use cmsl_base::identity::{RequestId, ServerId};
+    use cmsl_base::mutex::Mutex;
     use cmsl_base::wire::FrameDecoder;
     use cmsl_client::message::ServerRequest;
     use cmsl_net::transport::{
         ConnectionId, Identity, Origin, Outlet, Peer, Rights, Role, SendError,
     };
-    use std::sync::{Arc, Mutex};
+    use std::sync::Arc;
 
     /// For each write, the sizes of the replies in it.
     #[derive(Default)]
@@ -98,7 +99,7 @@ mod tests {
                     other => panic!("{other:?}"),
                 }
             });
-            self.0.lock().unwrap().push(sizes.collect());
+            self.0.lock().push(sizes.collect());
             Ok(())
         }
 
@@ -140,7 +141,7 @@ mod tests {
             replies.end_round(next.map(ClientId), Time::ZERO + Duration::from_micros(time));
         }
         replies.ready.perform();
-        writes.0.lock().unwrap().clone()
+        writes.0.lock().clone()
     }
 
     #[test]

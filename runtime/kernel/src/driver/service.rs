@@ -11,7 +11,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use std::io;
 use std::net::TcpListener;
 use std::process::{Child, Command, Stdio};
-use std::sync::{Arc, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 /// Polling interval for leadership and for the exit of `main`.
@@ -35,12 +35,8 @@ pub(super) struct MainState {
 }
 
 impl Driver {
-    fn main_state(&self) -> MutexGuard<'_, Option<MainState>> {
-        self.main.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(super) fn main_status(&self) -> Option<MainStatus> {
-        self.main_state().as_ref().map(|main| MainStatus {
+        self.main.lock().as_ref().map(|main| MainStatus {
             running: main.since.map(|since| since.elapsed()),
             exits: main.exits,
         })
@@ -49,7 +45,7 @@ impl Driver {
 
 /// Starts a thread that runs `main` with `arguments` whenever this host leads the directory.
 pub(super) fn keep_main(driver: &Arc<Driver>, arguments: Vec<String>) -> io::Result<()> {
-    *driver.main_state() = Some(MainState::default());
+    *driver.main.lock() = Some(MainState::default());
     let driver = Arc::downgrade(driver);
     thread::spawn("main", move || supervise_main(&driver, &arguments))?;
     Ok(())
@@ -76,7 +72,7 @@ fn supervise_main(driver: &Weak<Driver>, arguments: &[String]) {
             ));
             (running, started, exits) = (None, Instant::now(), exits + 1);
         }
-        let is_here = driver.core().host.leads_directory_with_quorum();
+        let is_here = driver.core.lock().host.leads_directory_with_quorum();
         match &mut running {
             Some((main, _)) if !is_here => {
                 driver.note(
@@ -102,7 +98,7 @@ fn supervise_main(driver: &Weak<Driver>, arguments: &[String]) {
             Some(_) | None => {}
         }
         let since = running.as_ref().map(|_| started);
-        *driver.main_state() = Some(MainState { since, exits });
+        *driver.main.lock() = Some(MainState { since, exits });
         drop(driver);
         std::thread::sleep(POLL_INTERVAL);
     }
@@ -113,7 +109,7 @@ fn supervise_main(driver: &Weak<Driver>, arguments: &[String]) {
 fn start(driver: &Driver, arguments: &[String]) -> io::Result<(Child, TcpListener)> {
     let lifeline = TcpListener::bind("127.0.0.1:0")?;
     let cluster = {
-        let core = driver.core();
+        let core = driver.core.lock();
         // List this host first, so that `main` tries the local machine first.
         let mut peers: Vec<_> = core.host.peers().iter().collect();
         peers.order_by_key(|(host, _): &(&HostId, _)| (**host != driver.me, **host));

@@ -101,7 +101,7 @@ impl Driver {
     /// Logs that these snapshots did not fit on the disk, and records that for the compaction
     /// report.
     pub(super) fn lacks_room(&self, snapshots: &[(StoreId, u64)]) {
-        let mut core = self.core();
+        let mut core = self.core.lock();
         for (store, bytes) in snapshots {
             let Some((&server, _)) = core.stores.iter().find(|(_, open)| *open == store) else {
                 continue;
@@ -150,7 +150,7 @@ impl Driver {
                     return;
                 };
                 let data_bytes = driver.data_bytes().unwrap_or(0);
-                let core = driver.core();
+                let core = driver.core.lock();
                 let without_room = core.without_room.clone().into_iter();
                 let without_room = without_room
                     .filter(|(server, _)| core.stores.contains_key(server))

@@ -21,6 +21,7 @@ use crate::options::KernelOptions;
 use crate::replication::ProtocolRecord;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, JoinState, ServerId, VERSION_MIN};
+use cmsl_base::mutex::Mutex;
 use cmsl_base::schema::Schema;
 use cmsl_base::sorted::SortedMap;
 use cmsl_base::thread;
@@ -34,7 +35,7 @@ use cmsl_object::{Program, texts_of};
 use cmsl_storage::{Folder, GroupCommit, NodeIdentity, StorageError};
 use std::num::NonZero;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
-use std::sync::{Arc, Condvar, Mutex, Once, OnceLock, Weak};
+use std::sync::{Arc, Condvar, Once, OnceLock, Weak};
 use std::thread::available_parallelism;
 use std::time::Duration;
 use std::{fmt, io};
@@ -536,6 +537,13 @@ fn delay(variable: &str, default: Duration) -> Result<Option<Duration>, StartErr
 /// Generates the id of a new cluster. It is never 0, which means "no cluster".
 pub(crate) fn new_cluster() -> u128 {
     (u128::from(random_bits()) << 64 | u128::from(random_bits())).max(1)
+}
+
+/// Returns a runtime for a host that only answers handshakes, because it cannot start yet.
+pub(super) fn waiting_runtime() -> Result<tokio::runtime::Runtime, StartError> {
+    let mut builder = Builder::new_multi_thread();
+    let runtime = builder.worker_threads(1).enable_all().build();
+    runtime.map_err(StartError::System)
 }
 
 /// Returns the node identity that the data folder must have.

@@ -86,7 +86,7 @@ impl Driver {
             status.initial_hosts.clone_from(&driver.initial_hosts);
             status.main = driver.main_status();
             let client = {
-                let core = driver.core();
+                let core = driver.core.lock();
                 status.carriers = core.carriers.chosen();
                 core.clients.get(&to).cloned()
             };

@@ -54,7 +54,7 @@ impl Driver {
     /// Runs on a dedicated thread, so that a hung method cannot delay heartbeats.
     pub(super) fn run_timer(self: &Arc<Self>) {
         loop {
-            let mut core = self.core();
+            let mut core = self.core.lock();
             if self.ending.is_over() {
                 return;
             }

@@ -7,9 +7,7 @@ use std::sync::Arc;
 use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
 use std::time::Duration;
 
-use tokio::runtime::Builder;
-
-use super::start::{StartError, node_identity};
+use super::start::{StartError, node_identity, waiting_runtime};
 use crate::backup::{restore_configured, stored_backup};
 use crate::options::KernelOptions;
 use cmsl_base::identity::{
@@ -95,11 +93,7 @@ pub(crate) fn await_configuration(
     let (Some(trust), Some(key)) = (trust, options.key.clone()) else {
         return Ok(Some(options));
     };
-    let runtime = Builder::new_multi_thread()
-        .worker_threads(1)
-        .enable_all()
-        .build();
-    let runtime = runtime.map_err(StartError::System)?;
+    let runtime = waiting_runtime()?;
     let (offers, offered) = sync_channel(16);
     let listed = Listed::pinned(Default::default(), [trust.operator].into());
     let access = Arc::new(Access::new(Some(key.clone()), listed, None));

@@ -5,8 +5,9 @@
 //! time performs the writes, in the order in which the rounds have queued them.
 
 use super::Driver;
+use cmsl_base::mutex::Mutex;
 use cmsl_net::transport::Connection;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 /// Maximum capacity that an empty batch keeps, in bytes.
 const KEPT_BYTES_MAX: usize = 64 << 10;
@@ -59,15 +60,10 @@ struct State {
 }
 
 impl Writes {
-    fn state(&self) -> MutexGuard<'_, State> {
-        // No code that can panic runs under the lock.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Queues the writes of a round, and empties `batch`.
     pub(super) fn queue(&self, batch: &mut Batch) {
         if !batch.writes.is_empty() {
-            let queued = &mut self.state().queued;
+            let queued = &mut self.0.lock().queued;
             queued.writes.append(&mut batch.writes);
             queued.append_bytes(&mut batch.bytes);
         }
@@ -76,7 +72,7 @@ impl Writes {
     /// Performs up to `BATCHES_MAX` batches of queued writes, unless another thread is doing that.
     /// Returns whether the caller must arrange for another call.
     fn flush(&self) -> bool {
-        let mut state = self.state();
+        let mut state = self.0.lock();
         let is_waiting = |state: &State| !state.is_writing && !state.queued.writes.is_empty();
         for _ in 0..BATCHES_MAX {
             if !is_waiting(&state) {
@@ -87,7 +83,7 @@ impl Writes {
             state.is_writing = true;
             drop(state);
             batch.perform();
-            state = self.state();
+            state = self.0.lock();
             (state.spare, state.is_writing) = (batch, false);
         }
         is_waiting(&state)

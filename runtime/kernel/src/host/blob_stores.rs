@@ -1,17 +1,18 @@
 //! The core's part in blob stores: it starts the caretaker, keeps it informed, and reports the redundancy of the data.
 
 use super::Host;
-use crate::blobs::repair::{Board, Caretaker, Cluster, lock};
+use crate::blobs::repair::{Board, Caretaker, Cluster};
 use crate::directory::Catalogue;
 use crate::effect::Effect;
 use crate::replica::Replica;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, ServerId};
+use cmsl_base::mutex::Mutex;
 use cmsl_client::blob::{Coder, HostStates};
 use cmsl_net::status::{StoreReport, StoreStatus};
 use cmsl_object::ServerClass;
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 /// The link to the caretaker of a host whose program uses blobs.
 pub(super) struct Stores {
@@ -35,7 +36,7 @@ impl Stores {
 
 impl Drop for Stores {
     fn drop(&mut self) {
-        lock(&self.board).is_stopped = true;
+        self.board.lock().is_stopped = true;
     }
 }
 
@@ -68,7 +69,7 @@ impl Host {
         let Some(stores) = &mut self.stores else {
             return;
         };
-        let mut board = lock(&stores.board);
+        let mut board = stores.board.lock();
         (board.cluster, stores.is_outdated) = (cluster, false);
         board.connector = connector.or(board.connector.take());
         effects.extend(
@@ -113,7 +114,7 @@ impl Host {
 
     /// Whether a blob store may still have fragments on a host that is leaving.
     pub(super) fn may_have_fragments(&self, catalogue: &Catalogue, host: HostId) -> bool {
-        let board = self.stores.as_ref().map(|it| lock(&it.board));
+        let board = self.stores.as_ref().map(|it| it.board.lock());
         stores(catalogue).any(|store| {
             let report = board.as_ref().and_then(|board| board.reports.get(&store));
             report.is_none_or(|report| !report.drained.contains(&host))
@@ -153,7 +154,9 @@ impl Host {
                 .replicas
                 .get(&server)
                 .and_then(|it| self.store_status(it)),
-            care: lock(&own.board)
+            care: own
+                .board
+                .lock()
                 .reports
                 .get(&server)
                 .map(|it| it.care)

@@ -132,7 +132,6 @@ impl Host {
         }
         let orphans = {
             let shared = self.shared.lock();
-            let shared = shared.unwrap_or_else(std::sync::PoisonError::into_inner);
             let patience = self.options.orphan_after;
             self.presence
                 .orphans(&shared.committed, &here, patience, now)

@@ -18,7 +18,7 @@ use cmsl_base::thread;
 use cmsl_object::{Arrival, ServerClass, Service, UnknownClassService};
 use cmsl_protocol::{Recovered, ReplicaId, Settings};
 use std::collections::BTreeSet;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 impl Host {
     /// Whether the server has been deleted, so that its remaining files can be removed.
@@ -80,7 +80,7 @@ impl Host {
     /// Returns the servers that have changed in the committed catalogue since the last call, with
     /// their entries.
     fn changed_entries(&mut self) -> Vec<(ServerId, Option<Arc<Entry>>)> {
-        let mut shared = self.shared.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut shared = self.shared.lock();
         if std::mem::replace(&mut self.generation, shared.generation) == shared.generation {
             return Vec::new();
         }

@@ -2,6 +2,7 @@
 
 use super::convert;
 use crate::host::build_of;
+use cmsl_base::mutex::Mutex;
 use cmsl_base::random::Random;
 use cmsl_base::thread;
 use cmsl_client::call::{Call, NEVER, ROLL_BACK, SETTLE};
@@ -13,7 +14,6 @@ use cmsl_object::{
     raised,
 };
 use cmsl_protocol::backoff::BYTES_MAX;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 /// Maximum total size of the replies that a server keeps for request ids.
@@ -26,7 +26,7 @@ const ROUND_TIME_MAX: Duration = Duration::from_millis(20);
 /// Lets all clients in this process execute the program's methods.
 pub fn offer_methods(program: &'static Program) {
     static OFFERED: Mutex<Vec<&Program>> = Mutex::new(Vec::new());
-    let mut offered = OFFERED.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut offered = OFFERED.lock();
     if !offered.iter().any(|it| std::ptr::eq(*it, program)) {
         offered.push(program);
         cmsl_client::offer_methods(Box::leak(Box::new(Offered(program))));

@@ -5,10 +5,11 @@
 //! replicates it and then opens the gate.
 use std::time::Duration;
 
+use cmsl_base::mutex::Mutex;
 use cmsl_client::Gate;
 use cmsl_client::world::{self, Parker};
 use cmsl_protocol::Step;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Condvar, OnceLock, PoisonError};
 
 /// Sends a step to the core.
 type Post = Box<dyn Fn(Step) + Send + Sync>;
@@ -63,7 +64,7 @@ impl StepGate {
     }
 
     fn change(&self, change: impl FnOnce(&mut State)) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         change(&mut state);
         let parker = state.parker.clone();
         drop(state);
@@ -71,11 +72,6 @@ impl StepGate {
         if let Some(parker) = parker {
             parker.unpark();
         }
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        // No code that can panic runs under the lock.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Sends a step to the core and blocks until `is_done` holds. Returns false if the gate is
@@ -86,19 +82,19 @@ impl StepGate {
         };
         let parker = world::here().map(|world| world.parker());
         {
-            let mut state = self.state();
+            let mut state = self.state.lock();
             state.committed = false;
             state.parker.clone_from(&parker);
         }
         post(step);
         let waits = |state: &mut State| !is_done(state) && !state.closed;
         if let Some(parker) = parker {
-            while waits(&mut self.state()) {
+            while waits(&mut self.state.lock()) {
                 parker.park();
             }
-            return !self.state().closed;
+            return !self.state.lock().closed;
         }
-        let state = self.state();
+        let state = self.state.lock();
         let state = self.changed.wait_while(state, waits);
         !state.unwrap_or_else(PoisonError::into_inner).closed
     }
@@ -115,26 +111,29 @@ impl Gate for StepGate {
 
     fn order_within(&self, step: Option<Step>, index: usize, most: Duration) {
         let parker = world::here().map(|world| world.parker());
-        self.state().parker.clone_from(&parker);
+        self.state.lock().parker.clone_from(&parker);
         if let Some((step, post)) = step.zip(self.post.get()) {
             post(step);
         }
         let waits = |state: &mut State| state.drawn.len() <= index && !state.closed;
-        let is_waiting = waits(&mut self.state());
+        let is_waiting = waits(&mut self.state.lock());
         match parker {
             Some(parker) if is_waiting => parker.park_for(most),
             Some(_) => {}
-            None => drop(self.changed.wait_timeout_while(self.state(), most, waits)),
+            None => drop(
+                self.changed
+                    .wait_timeout_while(self.state.lock(), most, waits),
+            ),
         }
     }
 
     fn drawn(&self, index: usize) -> Option<Step> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.closed |= state.is_final && index >= state.drawn.len();
         state.drawn.get(index).cloned()
     }
 
     fn is_closed(&self) -> bool {
-        self.state().closed
+        self.state.lock().closed
     }
 }

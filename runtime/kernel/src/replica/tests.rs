@@ -3,12 +3,12 @@
 use super::*;
 use crate::host::failure_detector::ProgramMajority;
 use crate::replication::ProtocolRecord;
+use cmsl_base::mutex::Mutex;
 use cmsl_client::call::Call;
 use cmsl_object::{Damaged, Environment};
 use cmsl_protocol::{
     Bytes, Footprint, Leadership, ReplicaId, Request, RequestId, Status, WriteSequence,
 };
-use std::sync::Mutex;
 use std::time::Duration;
 
 const SERVER: ServerId = ServerId(1);
@@ -32,7 +32,7 @@ struct Scripted(Arc<Mutex<Script>>);
 
 impl Scripted {
     fn script(&self) -> std::sync::MutexGuard<'_, Script> {
-        self.0.lock().unwrap()
+        self.0.lock()
     }
 
     fn saw(&self, what: &str) {

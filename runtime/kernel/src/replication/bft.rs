@@ -15,7 +15,7 @@ use cmsl_base::wire::{Part, WireError, Writer};
 use cmsl_client::call::directory::{DirectoryCall, DirectoryReply, ServerSpec};
 use cmsl_object::ServerClass;
 use cmsl_protocol::bft::{Bft, Config};
-use cmsl_protocol::{Output, Protocol, Status};
+use cmsl_protocol::{Output, Protocol};
 use cmsl_storage::Kept;
 
 /// A server's part of a backup of a Byzantine cluster.
@@ -137,20 +137,8 @@ impl Policy for Record {
         true
     }
 
-    fn is_lost(&self, _entry: &Entry, _incarnation: &dyn Fn(HostId) -> u64) -> bool {
-        false
-    }
-
-    fn is_outdated(&self, _status: &Status) -> bool {
-        false
-    }
-
     fn with_tolerance(&self, _entry: &Entry, _tolerance: u32) -> Result<ProtocolRecord, String> {
         Err("it has the tolerance of its Byzantine cluster".to_owned())
-    }
-
-    fn for_reader(&self, _call: &[u8]) -> Option<Vec<u8>> {
-        None
     }
 
     fn next_move(&self, _entry: &Entry, _cluster: &ClusterView<'_>) -> Option<DirectoryCall> {
@@ -163,14 +151,6 @@ impl Policy for Record {
 
     fn moving_hosts(&self, _: &Entry, _: &Catalogue) -> Vec<HostId> {
         Vec::new()
-    }
-
-    fn target(&self, _: &Entry, _: &Catalogue, _: &Status) -> Option<Vec<HostId>> {
-        None
-    }
-
-    fn report(&self, _entry: &Entry, _status: &Status) -> Option<DirectoryCall> {
-        None
     }
 
     fn decision(&self) -> Option<Vec<u8>> {

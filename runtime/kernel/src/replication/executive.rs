@@ -138,19 +138,11 @@ impl Policy for Record {
         2 * lost.count() >= entry.hosts.len()
     }
 
-    fn is_outdated(&self, _status: &Status) -> bool {
-        false
-    }
-
     fn with_tolerance(&self, entry: &Entry, _tolerance: u32) -> Result<ProtocolRecord, String> {
         match entry.durable {
             true => Ok(ProtocolRecord::Executive(self.clone())),
             false => Err("it is not durable, so its number of replicas is fixed".to_owned()),
         }
-    }
-
-    fn for_reader(&self, _call: &[u8]) -> Option<Vec<u8>> {
-        None
     }
 
     fn next_move(&self, entry: &Entry, cluster: &ClusterView<'_>) -> Option<DirectoryCall> {

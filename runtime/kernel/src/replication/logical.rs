@@ -168,21 +168,12 @@ impl Policy for Record {
         entry.all_hosts().contains(&host)
     }
 
-    fn is_lost(&self, _entry: &Entry, _incarnation: &dyn Fn(HostId) -> u64) -> bool {
-        // The replicas restart, and declare the loss themselves.
-        false
-    }
-
     fn is_outdated(&self, status: &Status) -> bool {
         status.round > self.group.active.number
     }
 
     fn with_tolerance(&self, _entry: &Entry, _tolerance: u32) -> Result<ProtocolRecord, String> {
         Ok(ProtocolRecord::Logical(self.clone()))
-    }
-
-    fn for_reader(&self, _call: &[u8]) -> Option<Vec<u8>> {
-        None
     }
 
     fn next_move(&self, entry: &Entry, cluster: &ClusterView<'_>) -> Option<DirectoryCall> {
@@ -218,14 +209,6 @@ impl Policy for Record {
             true => Vec::new(),
             false => super::differing_hosts(entry, self.group.active.replica_ids()),
         }
-    }
-
-    fn target(&self, _: &Entry, _: &Catalogue, _: &Status) -> Option<Vec<HostId>> {
-        None
-    }
-
-    fn report(&self, _entry: &Entry, _status: &Status) -> Option<DirectoryCall> {
-        None
     }
 
     fn decision(&self) -> Option<Vec<u8>> {

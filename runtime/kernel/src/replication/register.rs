@@ -16,7 +16,7 @@ use cmsl_client::call::directory::{DirectoryCall, DirectoryReply, ServerSpec};
 use cmsl_net::status::ReplicaStatus;
 use cmsl_object::{Cells, ServerClass};
 use cmsl_protocol::register::{self, Config, Group, Member, Origin, Proposal, Register, Store};
-use cmsl_protocol::{Output, Protocol, ReplicaId, Status};
+use cmsl_protocol::{Output, Protocol, ReplicaId};
 use cmsl_storage::Kept;
 use std::time::Duration;
 
@@ -115,15 +115,6 @@ impl Policy for Record {
         entry.all_hosts().contains(&host)
     }
 
-    fn is_lost(&self, _entry: &Entry, _incarnation: &dyn Fn(HostId) -> u64) -> bool {
-        // The replicas restart, and report the loss themselves.
-        false
-    }
-
-    fn is_outdated(&self, _status: &Status) -> bool {
-        false
-    }
-
     fn with_tolerance(&self, _entry: &Entry, tolerance: u32) -> Result<ProtocolRecord, String> {
         self.0.with_tolerance(tolerance).map(Self).map(ProtocolRecord::Register).ok_or_else(|| {
             let before = self.0.tolerance;
@@ -171,14 +162,6 @@ impl Policy for Record {
 
     fn moving_hosts(&self, entry: &Entry, _: &Catalogue) -> Vec<HostId> {
         super::differing_hosts(entry, self.0.active.replica_ids())
-    }
-
-    fn target(&self, _: &Entry, _: &Catalogue, _: &Status) -> Option<Vec<HostId>> {
-        None
-    }
-
-    fn report(&self, _entry: &Entry, _status: &Status) -> Option<DirectoryCall> {
-        None
     }
 
     fn decision(&self) -> Option<Vec<u8>> {

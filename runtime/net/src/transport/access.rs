@@ -12,10 +12,11 @@
 use super::tls::{Keys, Tls};
 use super::{Closed, Endpoint, Identity, Role, Seeds};
 use cmsl_base::identity::{HostId, HostInfo, PublicKey, Secret, SignedConfiguration};
+use cmsl_base::mutex::Mutex;
 use cmsl_base::sorted::SortedMap;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 /// Start of the refusal for an invalid invitation. The joining host matches on this text, so it is
@@ -209,16 +210,12 @@ impl Access {
     /// Returns the trusted configuration, or `None` unless this is a client of a Byzantine cluster.
     #[must_use]
     pub fn configuration(&self) -> Option<SignedConfiguration> {
-        let known = self.configuration.lock();
-        known.unwrap_or_else(PoisonError::into_inner).clone()
+        self.configuration.lock().clone()
     }
 
     /// Trusts the hosts of this configuration from now on, unless a later one is known.
     pub fn adopt(&self, signed: SignedConfiguration) {
-        let mut known = self
-            .configuration
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.configuration.lock();
         let new = &signed.configuration;
         if known
             .as_ref()
@@ -234,12 +231,12 @@ impl Access {
     /// such proof and hands out the host's own key.
     #[must_use]
     pub fn is_byzantine(&self) -> bool {
-        self.listed().pinned.is_some()
+        self.listed.lock().pinned.is_some()
     }
 
     /// Rejects a kernel of a Byzantine cluster that claims the id of another host.
     pub(super) fn check_pin(&self, peer: &Identity, key: Option<PublicKey>) -> Result<(), Closed> {
-        let listed = self.listed();
+        let listed = self.listed.lock();
         let pinned = listed.pinned.as_ref().filter(|_| peer.role == Role::Kernel);
         if pinned.is_some_and(SortedMap::is_empty) {
             let why = "a new host is still waiting for `kernel configure`";
@@ -256,23 +253,19 @@ impl Access {
 
     /// Returns the current key.
     fn current(&self) -> Option<Own> {
-        let own = self.own.lock().unwrap_or_else(PoisonError::into_inner);
+        let own = self.own.lock();
         own.clone()
-    }
-
-    fn listed(&self) -> MutexGuard<'_, Listed> {
-        self.listed.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Adopts the key that a host on this machine provided, unless the process has its own key.
     pub fn take_key(&self, secret: Secret) {
-        let mut own = self.own.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut own = self.own.lock();
         if own
             .as_ref()
             .is_none_or(|own| own.is_given && own.secret != secret)
         {
             // The key is a host's key, so a peer that presents it is a host.
-            self.listed().hosts.insert(secret.public());
+            self.listed.lock().hosts.insert(secret.public());
             *own = Some(Own {
                 keys: Keys::new(&secret, Arc::clone(&self.listed)),
                 secret,
@@ -283,20 +276,20 @@ impl Access {
 
     /// Replaces the authorized keys.
     pub fn list(&self, listed: Listed) {
-        *self.listed() = listed;
+        *self.listed.lock() = listed;
     }
 
     /// Whether the key is still authorized, for a host or for a program.
     #[must_use]
     pub fn knows(&self, key: &PublicKey) -> bool {
-        let listed = self.listed();
+        let listed = self.listed.lock();
         listed.hosts.contains(key) || listed.programs.contains(key)
     }
 
     /// Whether peers without a key may connect.
     #[must_use]
     pub fn is_open(&self) -> bool {
-        !self.is_encrypted() || self.listed().open
+        !self.is_encrypted() || self.listed.lock().open
     }
 
     /// Whether this process has a key.
@@ -321,7 +314,7 @@ impl Access {
         let address = address.to_string();
         let name = endpoint
             .name()
-            .filter(|_| !self.listed().plain.contains(&address));
+            .filter(|_| !self.listed.lock().plain.contains(&address));
         name.map_or(address, str::to_owned)
     }
 
@@ -330,7 +323,7 @@ impl Access {
         let Some(Own { keys, .. }) = self.current() else {
             return Ok(None);
         };
-        if !self.listed().plain.contains(address) {
+        if !self.listed.lock().plain.contains(address) {
             return keys.dial().map(Some);
         }
         // An invitation may be sent only to hosts whose keys are listed.
@@ -350,8 +343,7 @@ impl Access {
     }
 
     fn has_key_now(&self) -> MutexGuard<'_, BTreeSet<String>> {
-        let has_key_now = self.has_key_now.lock();
-        has_key_now.unwrap_or_else(PoisonError::into_inner)
+        self.has_key_now.lock()
     }
 
     /// Returns the TLS state for an accepted connection that begins with a TLS record.
@@ -397,7 +389,7 @@ impl Access {
         let Some(key) = key else {
             return self.admit_plain().map(|()| Rights::All);
         };
-        let listed = self.listed();
+        let listed = self.listed.lock();
         let invited = invitation.and_then(|secret| listed.invited.get(&secret.digest()));
         if listed.hosts.contains(&key) || identity.role == Role::Kernel {
             // For a kernel, the caller checks against the cluster's hosts that the peer is the host

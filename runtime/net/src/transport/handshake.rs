@@ -9,8 +9,8 @@
 use super::Access;
 use super::Closed;
 use cmsl_base::identity::{Secret, VERSION_MAX, VERSION_MIN};
-use cmsl_base::wire::{self, Frame, Reader, Wire, WireError, Writer};
-use cmsl_base::wire_enum;
+use cmsl_base::wire::{self, Frame, Reader, WireError, Writer};
+use cmsl_base::{wire_enum, wire_struct};
 #[cfg(feature = "host")]
 use std::sync::atomic::{AtomicU16, Ordering};
 #[cfg(feature = "host")]
@@ -134,35 +134,10 @@ wire_enum!(Role, 1, "role" {
     4 => Data,
 });
 
-impl Wire for Identity {
-    const BYTES_MIN: usize = 27;
-    fn write(&self, to: &mut Writer) {
-        to.u128(self.cluster);
-        to.value(&self.role);
-        to.str(&self.host);
-        to.str(&self.program);
-        to.u16(self.number);
-        to.u32(self.hosts);
-        to.u16(self.finalized);
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        let identity = Self {
-            cluster: from.u128()?,
-            role: from.value()?,
-            host: from.value()?,
-            program: from.value()?,
-            number: from.u16()?,
-            hosts: from.u32()?,
-            finalized: from.u16()?,
-        };
-        for name in [&identity.host, &identity.program] {
-            if name.len() > NAME_BYTES_MAX || name.chars().any(char::is_control) {
-                return Err(WireError::BadValue("name"));
-            }
-        }
-        Ok(identity)
-    }
-}
+wire_struct!(Identity, 27, { cluster, role, host, program, number, hosts, finalized }, check "name": |it| {
+    let is_valid = |name: &str| name.len() <= NAME_BYTES_MAX && !name.chars().any(char::is_control);
+    is_valid(&it.host) && is_valid(&it.program)
+});
 
 /// The handshake message: an identity and an optional secret. From a dialer, the secret is the
 /// single-use invitation with which a new host joins. From a host, it is the host's own key, which

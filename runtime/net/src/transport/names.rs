@@ -5,10 +5,11 @@
 //! caller that knows an address therefore waits only briefly for a slow or failing name server.
 
 use cmsl_base::identity::HostInfo;
+use cmsl_base::mutex::Mutex;
 use cmsl_base::sorted::{Sort, SortedMap};
 use std::fmt;
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs as _};
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Condvar, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 /// Time after the start of a lookup for which callers wait although they know an address.
@@ -222,7 +223,7 @@ fn ask_system(name: &str) {
 }
 
 fn table() -> MutexGuard<'static, SortedMap<String, Entry>> {
-    TABLE.lock().unwrap_or_else(PoisonError::into_inner)
+    TABLE.lock()
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@
 use super::Closed;
 use super::access::Listed;
 use cmsl_base::identity::{PublicKey, Secret};
+use cmsl_base::mutex::Mutex;
 use cmsl_base::wire::FrameDecoder;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{AlwaysResolvesClientRawPublicKeys, Resumption};
@@ -23,7 +24,7 @@ use rustls::{
 use std::borrow::Cow;
 use std::fmt;
 use std::io::{Read as _, Write as _};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 /// The first byte of a TLS connection. An unencrypted connection never begins with it.
 pub(super) const FIRST_BYTE: u8 = 0x16;
@@ -144,14 +145,10 @@ impl Tls {
         Ok(Self(Mutex::new(connection)))
     }
 
-    fn connection(&self) -> MutexGuard<'_, Connection> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Encrypts `plain`, and returns it together with any pending TLS records. During the
     /// handshake, `plain` is buffered and returned by a later call.
     pub(crate) fn seal(&self, plain: &[u8]) -> Vec<u8> {
-        let mut connection = self.connection();
+        let mut connection = self.0.lock();
         let mut sealed = Vec::with_capacity(plain.len() + plain.len() / 512 + 64);
         // Both calls write to unbounded memory buffers, so they cannot fail.
         let _ = connection.writer().write_all(plain);
@@ -163,7 +160,7 @@ impl Tls {
 
     /// Decrypts `sealed`, and appends the plaintext to `plain`.
     pub(crate) fn open(&self, mut sealed: &[u8], plain: &mut Vec<u8>) -> Result<(), Closed> {
-        let mut connection = self.connection();
+        let mut connection = self.0.lock();
         while !sealed.is_empty() {
             let taken = connection.read_tls(&mut sealed);
             let state = connection.process_new_packets();
@@ -188,7 +185,7 @@ impl Tls {
 
     /// Returns the key that the peer presented. Available after the handshake.
     pub(super) fn peer(&self) -> Option<PublicKey> {
-        let connection = self.connection();
+        let connection = self.0.lock();
         let shown = connection.peer_certificates()?.first()?;
         public(shown)
     }
@@ -257,7 +254,7 @@ impl Verifier {
     fn check(&self, shown: &[u8]) -> Result<(), Error> {
         let is_listed = |key| match &self.listed {
             Some(listed) => {
-                let listed = listed.lock().unwrap_or_else(PoisonError::into_inner);
+                let listed = listed.lock();
                 listed.hosts.contains(&key)
             }
             None => true,

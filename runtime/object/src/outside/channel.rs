@@ -1,11 +1,12 @@
 //! A bounded channel that also works in a simulation. It blocks through the thread's `Parker`,
 //! which lets the simulator run other threads in the meantime.
 
+use cmsl_base::mutex::Mutex;
 use cmsl_client::world::{self, Clock, Parker};
 use std::collections::VecDeque;
 use std::fmt;
 use std::sync::mpsc::{RecvError, RecvTimeoutError, SendError};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 struct State<T> {
@@ -36,7 +37,7 @@ impl<T> Queue<T> {
 
     /// Locks the state. The lock is never held while a thread is parked.
     fn state(&self) -> MutexGuard<'_, State<T>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Releases the lock and wakes all blocked threads.

@@ -14,10 +14,11 @@ use crate::store::AnyStore;
 use crate::tracer::trace_value;
 use crate::value::{Array, List, Value};
 use crate::{Damaged, Decoder, observe};
+use cmsl_base::mutex::Mutex;
 use cmsl_client::world::{self, CallId, Observation, Target};
 use cmsl_client::{CallError, Ticket};
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// `invoke object->method (arguments)`: sends a call of method `number` to a server and returns
@@ -36,7 +37,7 @@ pub fn invoke<C, A: Arguments, T: Value, S: AnyStore + ?Sized>(
     let Some(server) = object.server()? else {
         let outcome = locally(object, arguments, cx);
         let future = Future::default();
-        future.complete(&mut future.lock(), outcome, None, S::erased_mut(cx));
+        future.complete(&mut future.shared.lock(), outcome, None, S::erased_mut(cx));
         return Ok(future);
     };
     let cx = S::erased_mut(cx);
@@ -54,7 +55,7 @@ pub fn invoke<C, A: Arguments, T: Value, S: AnyStore + ?Sized>(
     });
     let ticket = ticket.inspect_err(|error| observe::failed(call, error));
     let future = Future::with(State::Sent(raise_call_error(ticket)?, call));
-    future.lock().waits_at = waits.then_some(server.id);
+    future.shared.lock().waits_at = waits.then_some(server.id);
     Ok(future)
 }
 
@@ -104,22 +105,18 @@ impl<T: Clone> Future<T> {
             })),
         }
     }
-
-    fn lock(&self) -> MutexGuard<'_, Shared<T>> {
-        self.shared.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl<T: Value> Pending for Mutex<Shared<T>> {
     fn drop_result(&self) {
-        let state = &mut self.lock().unwrap_or_else(PoisonError::into_inner).state;
+        let state = &mut self.lock().state;
         if let State::Done(_, reply) = state {
             *state = reply.take().map_or(State::Expired, State::Received);
         }
     }
 
     fn store(&self, retention: Retention) {
-        let state = &mut self.lock().unwrap_or_else(PoisonError::into_inner).state;
+        let state = &mut self.lock().state;
         if let (Retention::Nothing, _) | (Retention::Results, State::Sent(..)) = (retention, &state)
         {
             *state = State::Expired;
@@ -127,7 +124,7 @@ impl<T: Value> Pending for Mutex<Shared<T>> {
     }
 
     fn trace(&self, visit: &mut dyn FnMut(Handle)) {
-        match &self.lock().unwrap_or_else(PoisonError::into_inner).state {
+        match &self.lock().state {
             State::Done(Ok(value), _) => trace_value(value, visit),
             State::Done(Err(raised), _) => {
                 if let Cause::Object(object) = raised.cause() {
@@ -164,7 +161,7 @@ impl<T: Value> Future<T> {
     /// The exception that the method raised, or `null_reference` if the future is unassigned.
     #[track_caller]
     pub fn result(&self, cx: &mut Context) -> Outcome<T> {
-        let mut shared = self.lock();
+        let mut shared = self.shared.lock();
         if let State::Sent(ticket, call) = shared.state {
             let reply = cx.connector()?.with(|client| {
                 let reply = client.reply(ticket);
@@ -217,7 +214,7 @@ impl<T> Default for Future<T> {
 /// Expired futures are all equal, because a replica that has read them cannot tell them apart.
 impl<T: Clone> PartialEq for Future<T> {
     fn eq(&self, other: &Future<T>) -> bool {
-        let is_expired = |future: &Future<T>| matches!(future.lock().state, State::Expired);
+        let is_expired = |future: &Future<T>| matches!(future.shared.lock().state, State::Expired);
         Arc::ptr_eq(&self.shared, &other.shared) || (is_expired(self) && is_expired(other))
     }
 }
@@ -333,7 +330,7 @@ fn next_reply<T: Value>(
         if i64::from(place) >= count {
             break;
         }
-        let mut shared = future.lock();
+        let mut shared = future.shared.lock();
         match shared.state {
             State::Done(..) | State::Received(_) if !shared.accepted => {
                 shared.accepted = true;
@@ -369,7 +366,7 @@ fn next_reply<T: Value>(
         world::observe(|| Observation::TimedOut { calls, seconds });
         return Ok(None);
     };
-    future.lock().accepted = true;
+    future.shared.lock().accepted = true;
     Ok(Some(*place))
 }
 
@@ -382,7 +379,7 @@ fn withdraw<T: Value>(
 ) -> Outcome<Option<usize>> {
     let calls = tickets.iter().zip(futures).enumerate();
     let calls = calls.filter_map(|(index, (ticket, (_, future)))| {
-        Some((index, (future.lock().waits_at?, *ticket)))
+        Some((index, (future.shared.lock().waits_at?, *ticket)))
     });
     let (indices, calls): (Vec<usize>, Vec<_>) = calls.unzip();
     if calls.is_empty() {

@@ -144,27 +144,7 @@ impl State {
 
 wire_struct!(Stamp, 33, { version as Counter, hash });
 
-impl Wire for Body {
-    const BYTES_MIN: usize = 5;
-
-    fn write(&self, to: &mut Writer) {
-        to.varint(self.version);
-        to.varint(self.earlier);
-        self.sessions.write(to);
-        to.bytes(&self.service);
-    }
-
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        // A log index has a limit that leaves room for increments.
-        let (LogIndex(version), LogIndex(earlier)) = from.value()?;
-        Ok(Self {
-            version,
-            earlier,
-            sessions: from.value()?,
-            service: from.bytes()?.to_vec().into(),
-        })
-    }
-}
+wire_struct!(Body, 5, { version as Counter, earlier as Counter, sessions, service });
 
 impl Wire for State {
     const BYTES_MIN: usize = Body::BYTES_MIN;

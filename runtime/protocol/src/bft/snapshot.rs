@@ -120,9 +120,8 @@ impl Encoded {
     /// Splits the output of [`Encoded::with`] from the bytes that follow it, and hashes the body.
     pub fn split(bytes: &Part) -> Result<(Checkpoint, Self, &[u8]), WireError> {
         let mut from = Reader::new(bytes);
-        let (certificate, length) = (from.value()?, from.bytes()?.len());
-        let end = bytes.len() - from.remaining();
-        let mut body = Self::new(Vec::from_iter(bytes.part(end - length..end)));
+        let certificate = from.value()?;
+        let mut body = Self::new(vec![bytes.read_within(&mut from)?]);
         body.hash_more(usize::MAX);
         Ok((certificate, body, from.rest()))
     }

@@ -12,7 +12,6 @@ use super::configuration::Configuration;
 use crate::sessions::{Answer, Eviction, SessionLimits, Sessions};
 use crate::{Bytes, LogIndex, ReplicaId, RequestId, Step};
 use cmsl_base::clock::Time;
-use cmsl_base::wire::{Reader, Wire, WireError, Writer};
 
 /// Identifies an attempt to lead. Ballots are totally ordered, and each is owned by one replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -48,24 +47,7 @@ impl fmt::Display for Ballot {
     }
 }
 
-impl Wire for Ballot {
-    const BYTES_MIN: usize = 2;
-
-    fn write(&self, to: &mut Writer) {
-        to.varint(self.round);
-        to.varint(u64::from(self.replica_id.0));
-    }
-
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        let round = from.varint()?;
-        let replica_id =
-            u16::try_from(from.varint()?).map_err(|_| WireError::BadValue("replica id"))?;
-        Ok(Ballot {
-            round,
-            replica_id: ReplicaId(replica_id),
-        })
-    }
-}
+wire_struct!(Ballot, 2, { round as Varint, replica_id as Compact });
 
 /// The identity of a command. It is unique because a ballot proposes only one command per log
 /// index.
@@ -224,29 +206,9 @@ impl Command {
     }
 }
 
-impl Wire for Command {
-    const BYTES_MIN: usize = 2 * CommandId::BYTES_MIN + 9;
-
-    fn write(&self, to: &mut Writer) {
-        self.id.write(to);
-        self.precedent.write(to);
-        to.i64(self.time.nanos());
-        to.sequence(&self.entries, |to, entry| entry.write(to));
-    }
-
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        let command = Command {
-            id: CommandId::read(from)?,
-            precedent: CommandId::read(from)?,
-            time: Time::from_nanos(from.i64()?),
-            entries: from.sequence(Entry::BYTES_MIN, Entry::read)?,
-        };
-        if command.precedent.log_index.0.checked_add(1) != Some(command.id.log_index.0) {
-            return Err(WireError::BadValue("precedent"));
-        }
-        Ok(command)
-    }
-}
+wire_struct!(Command, 2 * CommandId::BYTES_MIN + 9, { id, precedent, time, entries }, check "precedent": |it| {
+    it.precedent.log_index.0.checked_add(1) == Some(it.id.log_index.0)
+});
 
 /// A replica's vote for a command.
 #[derive(Debug, Clone, PartialEq, Eq)]

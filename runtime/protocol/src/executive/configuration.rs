@@ -3,9 +3,12 @@
 //! A quorum is a majority, so any two quorums have a replica in common. A group starts with the
 //! configuration with which it was created, and commands [change it](super::members).
 
+use crate::encoding::Compact;
 use crate::{MoveProgress, MoveStage, REPLICAS_MAX, ReplicaId};
 use cmsl_base::sorted::Sort;
+use cmsl_base::wire::forms::Form as _;
 use cmsl_base::wire::{Reader, Wire, WireError, Writer};
+use cmsl_base::wire_enum;
 
 /// The members of a group, in an order on which all replicas agree.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -78,6 +81,12 @@ impl Configuration {
     }
 }
 
+wire_enum!(MoveStage, 1, "stage of a move" {
+    0 => Joint,
+    1 => Switched,
+    2 => Ended,
+});
+
 impl Wire for Configuration {
     const BYTES_MIN: usize = 2;
 
@@ -86,40 +95,22 @@ impl Wire for Configuration {
         if self.last_move.number > 0 {
             to.length(0);
             to.varint(self.last_move.number);
-            to.u8(match self.last_move.stage {
-                MoveStage::Joint => 0,
-                MoveStage::Switched => 1,
-                MoveStage::Ended => 2,
-            });
+            self.last_move.stage.write(to);
         }
-        to.sequence(&self.replica_ids, |to, replica_id| {
-            to.varint(u64::from(replica_id.0))
-        });
+        <Vec<Compact>>::write(&self.replica_ids, to);
     }
 
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
         let invalid = || WireError::BadValue("configuration");
-        let replica_ids = read_replica_ids(from)?;
+        let replica_ids = <Vec<Compact>>::read(from)?;
         if !replica_ids.is_empty() {
             return Configuration::new(replica_ids).ok_or_else(invalid);
         }
         let number = from.varint()?;
-        let stage = match from.u8()? {
-            0 => MoveStage::Joint,
-            1 => MoveStage::Switched,
-            2 => MoveStage::Ended,
-            _ => return Err(WireError::BadTag("stage of a move")),
-        };
-        let members = Configuration::new(read_replica_ids(from)?).filter(|_| number > 0);
+        let stage = from.value()?;
+        let members = Configuration::new(<Vec<Compact>>::read(from)?).filter(|_| number > 0);
         Ok(members.ok_or_else(invalid)?.at(number, stage))
     }
-}
-
-fn read_replica_ids(from: &mut Reader<'_>) -> Result<Vec<ReplicaId>, WireError> {
-    from.sequence(1, |from| {
-        let id = u16::try_from(from.varint()?).map(ReplicaId);
-        id.map_err(|_| WireError::BadValue("replica id"))
-    })
 }
 
 impl ReplicaSet {

@@ -150,26 +150,12 @@ impl Executive {
             Message::BeginBallot { frontier, .. } | Message::Success { frontier } => {
                 self.handle_success(from, frontier, out);
             }
-            Message::Commands { commands, frontier } => {
-                self.handle_commands(from, commands, frontier, out);
-            }
-            Message::CatchUp { first } => self.handle_catch_up(from, first, out),
-            Message::Snapshot {
-                log_index,
-                offset,
-                total,
-                piece,
-            } => self.handle_snapshot(from, log_index, offset, total, &piece, out),
-            Message::MoreSnapshot {
-                log_index,
-                offset,
-                sum,
-            } => {
-                self.renew_snapshot(log_index, out);
-                self.send_snapshot(from, log_index, offset, sum, out);
-            }
-            Message::LostRecovery { nonce } => self.handle_report_request(from, nonce),
-            Message::Report { nonce, state } => self.handle_report(from, nonce, state, out),
+            Message::Commands { .. }
+            | Message::CatchUp { .. }
+            | Message::Snapshot { .. }
+            | Message::MoreSnapshot { .. }
+            | Message::LostRecovery { .. }
+            | Message::Report { .. } => self.dispatch(from, message, out),
             Message::NextBallot { .. }
             | Message::BallotInfo { .. }
             | Message::MyNextBallot { .. }

@@ -135,11 +135,7 @@ impl Shared {
             time: Time::from_nanos(from.i64()?),
             sessions: Sessions::read(from)?,
             journal: Journal::read(from)?,
-            state: {
-                let length = from.bytes()?.len();
-                let end = bytes.len() - from.remaining();
-                bytes.part(end - length..end).unwrap_or_default()
-            },
+            state: bytes.read_within(from)?,
         })
     }
 }

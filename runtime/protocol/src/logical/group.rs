@@ -160,20 +160,7 @@ wire_struct!(ReplicaId, 2, { 0 });
 
 wire_struct!(Member, 10, { replica_id, incarnation });
 
-impl Wire for Group {
-    const BYTES_MIN: usize = 20;
-    fn write(&self, to: &mut Writer) {
-        self.active.write(to);
-        self.next.write(to);
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        let (active, next): (Epoch, _) = (from.value()?, from.value()?);
-        if active.members.is_empty() {
-            return Err(WireError::BadValue("members"));
-        }
-        Ok(Self { active, next })
-    }
-}
+wire_struct!(Group, 20, { active, next }, check "members": |it| !it.active.members.is_empty());
 
 wire_struct!(Epoch, 9, { number, members as Distinct });
 

@@ -4,6 +4,8 @@
 //! message. Batches are sent in numbered *fragments*. A *delivered* batch is committed, and is a
 //! command of the log.
 
+use cmsl_base::tagged;
+use cmsl_base::wire::forms::{Form as _, Varint};
 use cmsl_base::{wire_enum, wire_struct};
 use std::sync::Arc;
 
@@ -94,68 +96,41 @@ impl Message {
     }
 }
 
-fn write_counts(counts: &[u64], to: &mut Writer) {
-    to.sequence(counts, |to, count| to.varint(*count));
-}
-
-fn read_counts(from: &mut Reader<'_>) -> Result<Vec<u64>, WireError> {
-    from.sequence(1, Reader::varint)
-}
-
-fn read_place(from: &mut Reader<'_>) -> Result<usize, WireError> {
-    usize::try_from(from.varint()?).map_err(|_| WireError::BadValue("member"))
-}
+wire_struct!(Ack, 3, { sent as Varint, holds as Vec<Varint>, asked as Vec<Varint> });
+wire_struct!(Nak, 2, { source as Varint, numbers as Vec<Varint> });
+// The tag of the message says whether the fragment is the last.
+wire_struct!(Fragment, 3, { source as Varint, number as Varint, bytes; is_last: false });
 
 impl Wire for Traffic {
     const BYTES_MIN: usize = 3;
     fn write(&self, to: &mut Writer) {
         match self {
-            Self::Data(fragment) => {
-                to.u8(u8::from(fragment.is_last));
-                to.length(fragment.source);
-                to.varint(fragment.number);
-                to.bytes(&fragment.bytes);
-            }
+            Self::Data(fragment) => tagged!(to, u8::from(fragment.is_last), fragment),
             Self::Ack {
                 fragments,
                 ack,
                 mark,
             } => {
                 to.u8(2);
-                write_counts(fragments, to);
-                to.varint(ack.sent);
-                write_counts(&ack.holds, to);
-                write_counts(&ack.asked, to);
+                <Vec<Varint>>::write(fragments, to);
+                ack.write(to);
                 mark.write(to);
             }
-            Self::Nak(nak) => {
-                to.u8(3);
-                to.length(nak.source);
-                write_counts(&nak.numbers, to);
-            }
+            Self::Nak(nak) => tagged!(to, 3, nak),
         }
     }
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
         Ok(match from.u8()? {
             tag @ (0 | 1) => Self::Data(Fragment {
                 is_last: tag == 1,
-                source: read_place(from)?,
-                number: from.varint()?,
-                bytes: from.bytes()?.into(),
+                ..from.value()?
             }),
             2 => Self::Ack {
-                fragments: read_counts(from)?,
-                ack: Ack {
-                    sent: from.varint()?,
-                    holds: read_counts(from)?,
-                    asked: read_counts(from)?,
-                },
+                fragments: <Vec<Varint>>::read(from)?,
+                ack: from.value()?,
                 mark: from.value()?,
             },
-            3 => Self::Nak(Nak {
-                source: read_place(from)?,
-                numbers: read_counts(from)?,
-            }),
+            3 => Self::Nak(from.value()?),
             _ => return Err(WireError::BadTag("message in an epoch")),
         })
     }

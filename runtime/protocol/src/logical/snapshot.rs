@@ -84,9 +84,7 @@ impl Snapshot {
     /// Splits the bytes into the leading snapshot and the remainder, without copying the state.
     pub(super) fn split(bytes: &Part) -> Result<(Self, &[u8]), WireError> {
         let mut from = Reader::new(bytes);
-        let (executed, length) = (from.value()?, from.bytes()?.len());
-        let end = bytes.len() - from.remaining();
-        let state = bytes.part(end - length..end).unwrap_or_default();
+        let (executed, state) = (from.value()?, bytes.read_within(&mut from)?);
         Ok((Self { executed, state }, from.rest()))
     }
 

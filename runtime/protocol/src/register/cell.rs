@@ -145,18 +145,4 @@ impl State {
 
 wire_struct!(Tag, 18, { count as Counter, session, write as Varint });
 
-impl Wire for Cell {
-    const BYTES_MIN: usize = Tag::BYTES_MIN + 2;
-    fn write(&self, to: &mut Writer) {
-        to.str(&self.name);
-        self.tag.write(to);
-        to.bytes(&self.value);
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Ok(Self {
-            name: from.str()?.into(),
-            tag: from.value()?,
-            value: from.bytes()?.into(),
-        })
-    }
-}
+wire_struct!(Cell, Tag::BYTES_MIN + 2, { name, tag, value });

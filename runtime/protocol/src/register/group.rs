@@ -3,7 +3,7 @@
 use crate::{Output, REPLICAS_MAX, ReplicaId};
 use cmsl_base::replication::Quorum;
 use cmsl_base::sorted::Sort;
-use cmsl_base::wire::{Reader, Wire, WireError, Writer};
+use cmsl_base::wire::Wire;
 use cmsl_base::{wire_enum, wire_struct};
 
 /// A replica, with the incarnation of its storage. Storage that was lost or copied gets a new one.
@@ -152,21 +152,11 @@ wire_struct!(Member, 9, { replica_id, incarnation });
 wire_struct!(Base, 2, { delta, reply });
 wire_struct!(Group, 24, { tolerance, base, active, next });
 
-impl Wire for Epoch {
-    const BYTES_MIN: usize = 18;
-    fn write(&self, to: &mut Writer) {
-        to.u64(self.number);
-        self.members.write(to);
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        let (number, members): (u64, Vec<Member>) = from.value()?;
-        let is_ordered = members.is_sorted_by(|one, next| one.replica_id < next.replica_id);
-        if !is_ordered || !(1..=REPLICAS_MAX).contains(&members.len()) || number >= 1 << 62 {
-            return Err(WireError::BadValue("an epoch"));
-        }
-        Ok(Self { number, members })
-    }
-}
+wire_struct!(Epoch, 18, { number, members }, check "an epoch": |it| {
+    it.members.is_sorted_by(|one, next| one.replica_id < next.replica_id)
+        && (1..=REPLICAS_MAX).contains(&it.members.len())
+        && it.number < 1 << 62
+});
 
 wire_enum!(Proposal, 3, "proposal" {
     0 => Base(base),

@@ -8,6 +8,7 @@
 use super::Report;
 use crate::embed::pool::Job;
 use cmsl_base::clock::Time;
+use cmsl_base::mutex::Mutex;
 use cmsl_client::Connector;
 use cmsl_client::world::{self, World as _};
 use cmsl_object::{Code, Context};
@@ -17,7 +18,7 @@ use std::future::poll_fn;
 use std::io;
 use std::pin::pin;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::task::{self, Poll, Wake, Waker};
 use std::time::Duration;
 use tokio::sync::Notify;
@@ -60,13 +61,9 @@ struct Waiting<'a>(&'a Simulation, (Time, u64));
 
 impl Drop for Waiting<'_> {
     fn drop(&mut self) {
-        lock(&self.0.waiting).remove(&self.1);
+        self.0.waiting.lock().remove(&self.1);
         self.0.activity.fetch_add(1, Ordering::SeqCst);
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Simulation {
@@ -115,7 +112,7 @@ impl Simulation {
             if self.now() >= deadline {
                 return Poll::Ready(None);
             }
-            lock(&self.waiting).insert(place.1, waker);
+            self.waiting.lock().insert(place.1, waker);
             self.is_needed.notify_one();
             Poll::Pending
         })
@@ -130,7 +127,7 @@ impl Simulation {
     /// Like `spawn`, for a job that needs a session.
     pub(in crate::embed) fn submit(&self, job: Job) -> io::Result<()> {
         let (code, connectors) = (self.code, Arc::clone(&self.connectors));
-        let connector = lock(&connectors).pop().unwrap_or_else(|| {
+        let connector = connectors.lock().pop().unwrap_or_else(|| {
             Connector::with_access(self.hosts.addresses(), Arc::new(self.hosts.access()))
         });
         self.spawn(move || {
@@ -140,7 +137,7 @@ impl Simulation {
                 connector.clone(),
                 world::random_bits(),
             ));
-            lock(&connectors).push(connector);
+            connectors.lock().push(connector);
         })
     }
 
@@ -184,7 +181,7 @@ impl Simulation {
     fn step(&self) -> bool {
         let activity = Arc::clone(&self.activity);
         let before = activity.load(Ordering::SeqCst);
-        let Some((deadline, _)) = lock(&self.waiting).keys().next().copied() else {
+        let Some((deadline, _)) = self.waiting.lock().keys().next().copied() else {
             return false;
         };
         let until = deadline.min(self.now() + STEP);
@@ -198,7 +195,7 @@ impl Simulation {
                 Time::NEVER
             }
         };
-        let mut waiting = lock(&self.waiting);
+        let mut waiting = self.waiting.lock();
         while let Some(first) = waiting.first_entry().filter(|first| first.key().0 <= due) {
             first.remove().wake();
         }

@@ -229,7 +229,8 @@ impl Job {
         let bytes = self.parts.iter().map(|part| part.len() as u64).sum();
         self.shared.push(self.id, Request::NoRoom(bytes));
         while self.must_wait {
-            let is_last = self.is_removed.load(Ordering::Relaxed) || self.shared.queue().stopping;
+            let is_last =
+                self.is_removed.load(Ordering::Relaxed) || self.shared.queue.lock().stopping;
             if self.snapshot.allocate(&self.parts) {
                 return true;
             }

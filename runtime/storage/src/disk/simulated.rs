@@ -1,10 +1,11 @@
 //! A simulated disk that loses any data that POSIX allows it to lose, and fails on request.
 
+use cmsl_base::mutex::Mutex;
 use cmsl_base::sorted::SortedMap;
 use std::collections::BTreeSet;
 use std::io;
 use std::ops::Range;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use super::{Disk, DiskFile};
 
@@ -102,38 +103,34 @@ impl Simulated {
         Self::default()
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Lets this many more modifying operations succeed, and fails all later ones. `None` repairs
     /// the disk.
     pub fn fail_after(&self, operations: Option<u64>) {
-        self.state().operations_left = operations;
+        self.state.lock().operations_left = operations;
     }
 
     /// Sets the capacity of the disk, in bytes.
     pub fn limit(&self, bytes: Option<usize>) {
-        self.state().bytes_max = bytes;
+        self.state.lock().bytes_max = bytes;
     }
 
     /// Whether the count set by `fail_after` has run out.
     #[must_use]
     pub fn has_failed(&self) -> bool {
-        self.state().operations_left == Some(0)
+        self.state.lock().operations_left == Some(0)
     }
 
     /// Returns the number of successful file syncs.
     #[must_use]
     pub fn syncs(&self) -> u64 {
-        self.state().syncs
+        self.state.lock().syncs
     }
 
     /// Simulates a power failure. The synced bytes of every file survive. `keep` receives the
     /// number of unsynced bytes and returns how many of them survive. An unsynced change to a name
     /// survives if `keep(1)` returns 1.
     pub fn power_cut(&self, mut keep: impl FnMut(usize) -> usize) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let state = &mut *state;
         for content in state.files.values_mut() {
             let bytes = content.left(&mut keep);
@@ -166,7 +163,7 @@ impl Simulated {
     /// Fails if the file does not exist.
     pub fn reader(&self, name: &str) -> io::Result<SimulatedReader> {
         Ok(SimulatedReader {
-            file: self.state().file(name)?,
+            file: self.state.lock().file(name)?,
             state: Arc::clone(&self.state),
             position: 0,
         })
@@ -184,7 +181,7 @@ impl Simulated {
 
     /// Creates a file whose name and contents are already durable.
     pub fn put(&self, name: &str, bytes: Vec<u8>) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let file = state.next_file;
         state.next_file += 1;
         state.names.insert(name.to_owned(), file);
@@ -198,7 +195,7 @@ impl Simulated {
     /// # Errors
     /// Fails if the disk has failed.
     pub fn sync_names(&self, mut which: impl FnMut(&str) -> bool) -> io::Result<()> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.operate()?;
         let state = &mut *state;
         state.durable_names.retain(|name, _| !which(name));
@@ -210,7 +207,7 @@ impl Simulated {
 
     /// Replaces the contents of a file, as faulty hardware would.
     pub fn overwrite(&self, name: &str, bytes: Vec<u8>) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if let Ok(file) = state.file(name) {
             state.files.insert(file, Content::durable(bytes));
         }
@@ -227,11 +224,11 @@ impl Disk for Simulated {
     }
 
     fn list(&self) -> io::Result<Vec<String>> {
-        Ok(self.state().names.keys().cloned().collect())
+        Ok(self.state.lock().names.keys().cloned().collect())
     }
 
     fn read(&self, name: &str) -> io::Result<Vec<u8>> {
-        let state = self.state();
+        let state = self.state.lock();
         let file = state.file(name)?;
         Ok(state
             .files
@@ -241,7 +238,7 @@ impl Disk for Simulated {
     }
 
     fn create(&mut self, name: &str) -> io::Result<Box<dyn DiskFile>> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.operate()?;
         let file = state.next_file;
         state.next_file += 1;
@@ -254,7 +251,7 @@ impl Disk for Simulated {
     }
 
     fn open(&mut self, name: &str) -> io::Result<Box<dyn DiskFile>> {
-        let file = self.state().file(name)?;
+        let file = self.state.lock().file(name)?;
         Ok(Box::new(SimulatedFile {
             state: Arc::clone(&self.state),
             file,
@@ -262,7 +259,7 @@ impl Disk for Simulated {
     }
 
     fn rename(&mut self, from: &str, to: &str) -> io::Result<()> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.operate()?;
         let file = state.file(from)?;
         state.names.remove(from);
@@ -271,7 +268,7 @@ impl Disk for Simulated {
     }
 
     fn remove(&mut self, name: &str) -> io::Result<()> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.operate()?;
         state.file(name)?;
         state.names.remove(name);
@@ -279,7 +276,7 @@ impl Disk for Simulated {
     }
 
     fn sync_folder(&mut self) -> io::Result<()> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.operate()?;
         let state = &mut *state;
         state.durable_names = state.names.clone();
@@ -299,7 +296,7 @@ pub struct SimulatedReader {
 
 impl io::Read for SimulatedReader {
     fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
-        let state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let state = self.state.lock();
         let content = state.files.get(&self.file);
         let rest = content.and_then(|content| content.bytes.get(self.position..));
         let read = io::Read::read(&mut rest.unwrap_or(&[]), bytes)?;
@@ -315,7 +312,7 @@ struct SimulatedFile {
 
 impl SimulatedFile {
     fn change(&self, change: impl FnOnce(&mut Content)) -> io::Result<()> {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
         state.operate()?;
         change(state.files.entry(self.file).or_default());
         Ok(())
@@ -324,7 +321,7 @@ impl SimulatedFile {
 
 impl DiskFile for SimulatedFile {
     fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
         state.operate()?;
         let room = state.bytes_max.map_or(usize::MAX, |max| {
             let held: usize = state.files.values().map(|file| file.bytes.len()).sum();
@@ -376,16 +373,13 @@ impl DiskFile for SimulatedFile {
             content.replaced.clear();
         });
         if synced.is_err() {
-            let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut state = self.state.lock();
             let content = state.files.entry(self.file).or_default();
             let unsynced = content.synced..content.bytes.len();
             content.dropped.push(unsynced);
         }
         synced?;
-        self.state
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .syncs += 1;
+        self.state.lock().syncs += 1;
         Ok(())
     }
 }

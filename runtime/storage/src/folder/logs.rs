@@ -40,7 +40,7 @@ impl Folder {
         let generation = self.prepare_generation(name, kept)?;
         let (mut log, recovered) = Log::open(self.disk(self.prepare_scratch(name)?), owner)?;
         self.progress.follow(name, &mut log, generation, kept);
-        self.replicas().after_open(name, kept)?;
+        self.replicas.lock().after_open(name, kept)?;
         Ok((log, recovered, kept))
     }
 
@@ -52,7 +52,7 @@ impl Folder {
     pub fn open_shared_log(&self, cluster: u128) -> Result<Log, StorageError> {
         let (mut shared, found, kept) = self.open_log(cluster, SHARED, u128::MAX)?;
         if kept == Kept::Lost {
-            self.replicas().mark_all_stale()?;
+            self.replicas.lock().mark_all_stale()?;
             self.votes(SHARED, true)?;
         }
         let shown = self.path.join(SHARED).display().to_string();
@@ -67,7 +67,7 @@ impl Folder {
             };
             self.replace_if_missing(&tail)?;
             // Skip a removed replica, even if part of its folder still exists.
-            if !self.replicas().is_known(&name) || !path.is_dir() {
+            if !self.replicas.lock().is_known(&name) || !path.is_dir() {
                 return Ok(());
             }
             // These records have been saved, or belong to a repair that will begin again.
@@ -98,7 +98,7 @@ impl Folder {
     pub fn remove_log(&self, name: &str) -> Result<(), StorageError> {
         self.discard_log(name)?;
         self.forget_progress(name)?;
-        self.replicas().gone(name)
+        self.replicas.lock().gone(name)
     }
 
     /// Removes a replica's log, if there is one. The replica stays marked as lost, so that it does not
@@ -112,7 +112,7 @@ impl Folder {
         }
         // Mark the replica as lost first, which stays true if a crash leaves the folder half
         // removed.
-        self.replicas().lost(name)?;
+        self.replicas.lock().lost(name)?;
         self.remove_files(name)
     }
 
@@ -132,7 +132,7 @@ impl Folder {
             self.store_generation(name)?;
             self.end_replacement(name).map_err(failed)?;
         }
-        self.replicas().votes(name, again)?;
+        self.replicas.lock().votes(name, again)?;
         if again {
             self.progress.confirm(name);
         }

@@ -15,7 +15,7 @@ use crate::{Kept, LOG_PREFIX, Owner, StorageError, Tail, log_name, private};
 use cmsl_base::identity::{CONTAINMENT_VERSION, ServerId};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::sync::{MutexGuard, PoisonError};
+use std::sync::MutexGuard;
 use std::{fs, io};
 
 pub(super) const MISSING: &str = "missing";
@@ -63,7 +63,7 @@ impl Folder {
         let name = log_name(tail.owner.replica);
         let is_exempt = self.version() < CONTAINMENT_VERSION
             || tail.owner.replica == ServerId::DIRECTORY.0.into()
-            || !self.replicas().is_known(&name)
+            || !self.replicas.lock().is_known(&name)
             || self.saved_tail(&name).is_dir();
         if is_exempt {
             return Ok(());
@@ -109,7 +109,7 @@ impl Folder {
             has_log(&path, &self.descriptors)?,
             self.is_replacement(name),
         );
-        if self.replicas().is_known(name) {
+        if self.replicas.lock().is_known(name) {
             let has_tail = self.saved_tail(name).is_dir();
             if has_tail && !has_log && !is_replacement {
                 self.missing().insert(name.to_owned());
@@ -130,7 +130,8 @@ impl Folder {
             self.refuse_older_copy(name, owner)?;
         }
         let kept = self
-            .replicas()
+            .replicas
+            .lock()
             .before_open(name, has_log && !is_replacement)?;
         if kept == Kept::Lost {
             // Any folder found here is the remainder of an interrupted removal, or holds data
@@ -143,7 +144,7 @@ impl Folder {
     /// Returns the folder in which a replica's log is opened. A Byzantine replica never regains its vote, so its
     /// replacement never ends. It uses an empty subfolder, or else each start would set another log aside.
     pub(super) fn prepare_scratch(&self, name: &str) -> Result<PathBuf, StorageError> {
-        if self.node_identity().byzantine.is_none() || !self.is_replacement(name) {
+        if self.node_identity.lock().byzantine.is_none() || !self.is_replacement(name) {
             return Ok(self.path.join(name));
         }
         let path = self.path.join(name).join(SCRATCH);
@@ -201,6 +202,6 @@ impl Folder {
     }
 
     pub(super) fn missing(&self) -> MutexGuard<'_, BTreeSet<String>> {
-        self.missing.lock().unwrap_or_else(PoisonError::into_inner)
+        self.missing.lock()
     }
 }

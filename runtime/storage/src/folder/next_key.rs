@@ -42,7 +42,7 @@ impl Folder {
 
     /// Removes the file once the `cluster` file has its key.
     pub(super) fn remove_used_key(&self) {
-        if read(&self.path).is_some_and(|key| Some(key) == self.node_identity().key) {
+        if read(&self.path).is_some_and(|key| Some(key) == self.node_identity.lock().key) {
             let _ = fs::remove_file(self.path.join(NEXT_KEY));
         }
     }

@@ -17,12 +17,13 @@ use crate::disk::Disk;
 use crate::log::{Extent, falls_short};
 use crate::{Kept, Log, Owner, StorageError, private};
 use cmsl_base::identity::CONTAINMENT_VERSION;
+use cmsl_base::mutex::Mutex;
 use cmsl_base::sorted::SortedMap;
 use cmsl_base::wire::checksum;
 use std::fs::{self, File};
 use std::io::{self, Read as _};
 use std::os::unix::fs::FileExt as _;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
 pub(super) const PROGRESS: &str = "progress";
 const GENERATION: &str = "generation";
@@ -71,7 +72,7 @@ impl Progress {
     /// Records the position of a log that has just been opened, now and after each sync.
     pub fn follow(self: &Arc<Self>, name: &str, log: &mut Log, generation: u64, kept: Kept) {
         {
-            let Slots { used, free } = &mut *self.slots();
+            let Slots { used, free } = &mut *self.slots.lock();
             let end = (used.len() * SLOT_BYTES) as u64;
             let slot = used.entry(name.to_owned()).or_insert_with(|| Slot {
                 offset: free.pop().unwrap_or(end),
@@ -98,7 +99,7 @@ impl Progress {
 
     fn position(&self, name: &str) -> Option<Position> {
         self.file.get()?;
-        Some(self.slots().used.get(name)?.position)
+        Some(self.slots.lock().used.get(name)?.position)
     }
 
     /// Whether the log on `disk` lacks something that the log of this name has had.
@@ -117,7 +118,7 @@ impl Progress {
     }
 
     fn update(&self, name: &str, change: impl FnOnce(&mut Slot)) {
-        if let Some(slot) = self.slots().used.get_mut(name) {
+        if let Some(slot) = self.slots.lock().used.get_mut(name) {
             change(slot);
             self.write(name, slot);
         }
@@ -125,7 +126,7 @@ impl Progress {
 
     /// Reads the file, or fills it if logs are already open.
     pub fn attach(&self, mut file: File) -> io::Result<()> {
-        let (mut slots, mut bytes) = (self.slots(), Vec::new());
+        let (mut slots, mut bytes) = (self.slots.lock(), Vec::new());
         file.read_to_end(&mut bytes)?;
         self.file.get_or_init(|| file);
         slots
@@ -189,7 +190,7 @@ impl Progress {
     /// Frees a slot durably, because a later log of the same name would have generation 0.
     fn forget(&self, name: &str) -> io::Result<()> {
         {
-            let mut slots = self.slots();
+            let mut slots = self.slots.lock();
             let Some(offset) = slots.used.get(name).map(|it| it.offset) else {
                 return Ok(());
             };
@@ -200,10 +201,6 @@ impl Progress {
             slots.free.push(offset);
         }
         self.file.get().map_or(Ok(()), File::sync_data)
-    }
-
-    fn slots(&self) -> MutexGuard<'_, Slots> {
-        self.slots.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -273,7 +270,8 @@ impl Folder {
     pub(super) fn store_generation(&self, name: &str) -> Result<(), StorageError> {
         let position = self
             .progress
-            .slots()
+            .slots
+            .lock()
             .used
             .get(name)
             .and_then(|it| it.unconfirmed);

@@ -3,8 +3,8 @@
 use super::numbers::{LEGACY_LIFETIME, SERVERS_MAX};
 use super::*;
 use cmsl_base::identity::Caller;
+use cmsl_base::mutex::Mutex;
 use cmsl_base::sorted::SortedMap;
-use std::sync::Mutex;
 
 /// A stand-in for the journal, which accepts and stores every step (journal entry).
 #[derive(Default)]
@@ -12,7 +12,7 @@ struct Open(Mutex<Vec<Step>>);
 
 impl Gate for Open {
     fn commit(&self, step: Step) -> bool {
-        self.0.lock().unwrap().push(step);
+        self.0.lock().push(step);
         true
     }
 

@@ -9,6 +9,7 @@ use crate::host::build_of;
 use crate::job::{Offline, StoredCall};
 use crate::replication::Salvager;
 use cmsl_base::identity::ServerId;
+use cmsl_base::mutex::Mutex;
 use cmsl_base::sorted::Sort;
 use cmsl_base::thread;
 use cmsl_base::wire::Part;
@@ -16,7 +17,7 @@ use cmsl_object::{Arrival, Damaged, ServerClass, Service};
 use cmsl_protocol::salvage::{Driver, History, Performed, Replayed};
 use cmsl_protocol::{LogIndex, Output};
 use std::cmp::Reverse;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 /// The hash of a state, if the protocol does not compare the results of its replicas itself.
 type Hash = Option<[u8; 32]>;

@@ -4,15 +4,16 @@
 //! store does not answer. The other stores then get another worker, which has its own client.
 
 use super::store::Store;
-use super::{Caretaker, Cluster, Context, lock};
+use super::{Caretaker, Cluster, Context};
 use crate::blobs::fragment_server::Keeper;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::ServerId;
+use cmsl_base::mutex::Mutex;
 use cmsl_client::Connector;
 use cmsl_client::world::{self, Clock};
 use std::collections::VecDeque;
 use std::mem::take;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 const WORKERS_MAX: usize = 16;
 /// Maximum number of workers for stores whose last step has failed.
@@ -79,13 +80,9 @@ impl Workers {
         })
     }
 
-    fn queue(&self) -> MutexGuard<'_, Queue> {
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Makes later steps use these addresses and keys.
     pub(super) fn reconnect(&self, template: Connector) {
-        let mut queue = self.queue();
+        let mut queue = self.queue.lock();
         queue.template = Some(template);
         queue.generation += 1;
         // Closing a client can block.
@@ -94,12 +91,12 @@ impl Workers {
     }
 
     pub(super) fn add(&self, store: ServerId, now: Time) {
-        self.queue().stores.push_back(Store::new(store, now));
+        self.queue.lock().stores.push_back(Store::new(store, now));
     }
 
     /// Starts a worker if a store is due, and the running workers are held up.
     pub(super) fn tick(self: &Arc<Self>, cluster: &Cluster, now: Time) {
-        let mut queue = self.queue();
+        let mut queue = self.queue.lock();
         queue.stores.retain(|it| cluster.stores.contains(&it.id()));
         let used = self.keeper.take_used();
         for store in &mut queue.stores {
@@ -116,30 +113,30 @@ impl Workers {
         let this = Arc::clone(self);
         if world::spawn("caretaker", move || this.work()).is_err() {
             // The next tick tries again.
-            self.queue().workers -= 1;
+            self.queue.lock().workers -= 1;
         }
     }
 
     fn work(&self) {
         let clock = Clock::here();
-        while !lock(&self.caretaker.board).is_stopped {
+        while !self.caretaker.board.lock().is_stopped {
             let now = clock.now();
-            let Some(mut step) = self.queue().start(now) else {
+            let Some(mut step) = self.queue.lock().start(now) else {
                 break;
             };
             self.perform(&mut step, &clock);
-            let mut queue = self.queue();
+            let mut queue = self.queue.lock();
             queue.stores.push_back(step.store);
             queue.retries -= usize::from(step.is_retry);
             if step.generation == queue.generation && queue.spare.len() <= RETRIES_MAX {
                 queue.spare.push(step.connector);
             }
         }
-        self.queue().workers -= 1;
+        self.queue.lock().workers -= 1;
     }
 
     fn perform(&self, step: &mut Step, clock: &Clock) {
-        let hosts = lock(&self.caretaker.board).cluster.hosts.clone();
+        let hosts = self.caretaker.board.lock().cluster.hosts.clone();
         let mut cx = Context {
             me: self.caretaker.me,
             coder: self.caretaker.coder,
@@ -149,7 +146,7 @@ impl Workers {
             lines: Vec::new(),
         };
         step.store.step(&step.connector, &mut cx);
-        let mut board = lock(&self.caretaker.board);
+        let mut board = self.caretaker.board.lock();
         board.reports.insert(step.store.id(), step.store.report());
         board.lines.append(&mut cx.lines);
     }

@@ -2,8 +2,10 @@
 //! record of how a server's replicas move between hosts (`Moves`).
 
 use super::{Member, Members, Moves, PendingMove};
-use cmsl_base::identity::{HostId, PublicKey};
+use cmsl_base::identity::HostId;
+use cmsl_base::sorted::SortedMap;
 use cmsl_base::wire::{Reader, Wire, WireError, Writer};
+use cmsl_base::wire_struct;
 use std::collections::BTreeSet;
 
 /// The flags that follow the lists of hosts and clients. Release 0.2.0 knew only the first.
@@ -11,44 +13,17 @@ const OPEN: u8 = 1;
 /// Set if the read-only clients, and the next and former keys of each host, follow.
 const MORE_KEYS: u8 = 2;
 
-impl Wire for Member {
-    const BYTES_MIN: usize = 14;
-    fn write(&self, to: &mut Writer) {
-        to.str(&self.name);
-        to.str(&self.address);
-        to.u64(self.folder);
-        self.replaces.write(to);
-        to.bool(self.leaves);
-        self.key.write(to);
-        self.admission.write(to);
-    }
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Ok(Self {
-            name: from.value()?,
-            address: from.value()?,
-            folder: from.u64()?,
-            replaces: from.value()?,
-            leaves: from.bool()?,
-            key: from.value()?,
-            admission: from.value()?,
-            next_key: None,
-            former_keys: Vec::new(),
-        })
-    }
-}
+wire_struct!(Member, 14, {
+    name, address, folder, replaces, leaves, key, admission;
+    next_key: None, former_keys: Vec::new(),
+});
 
 impl Wire for Members {
     const BYTES_MIN: usize = 5;
     fn write(&self, to: &mut Writer) {
         to.u16(self.next);
-        to.sequence(&self.hosts, |to, (id, member)| {
-            id.write(to);
-            member.write(to);
-        });
-        to.sequence(&self.programs, |to, (name, key)| {
-            to.str(name);
-            key.write(to);
-        });
+        self.hosts.write(to);
+        self.programs.write(to);
         let is_rotated = |it: &Member| it.next_key.is_some() || !it.former_keys.is_empty();
         let has_more = !self.readers.is_empty() || self.hosts.values().any(is_rotated);
         to.u8((u8::from(self.open) * OPEN) | (u8::from(has_more) * MORE_KEYS));
@@ -62,25 +37,21 @@ impl Wire for Members {
     }
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
         let next = from.u16()?;
-        let hosts = from.sequence(2 + Member::BYTES_MIN, |from| {
-            Ok((HostId::read(from)?, Member::read(from)?))
-        })?;
+        let hosts: SortedMap<HostId, Member> = from.value()?;
         // Every id is below `next`. The list is empty only before the first id is assigned, because
         // the last host is never removed.
-        if hosts.iter().any(|(id, _)| id.0 >= next) || hosts.is_empty() && next > 0 {
+        if hosts.keys().any(|id| id.0 >= next) || hosts.is_empty() && next > 0 {
             return Err(WireError::BadValue("a host id"));
         }
-        let programs = from.sequence(1 + PublicKey::BYTES_MIN, |from| {
-            Ok((String::read(from)?, PublicKey::read(from)?))
-        })?;
+        let programs = from.value()?;
         let flags = from.u8()?;
         if flags > OPEN | MORE_KEYS {
             return Err(WireError::BadValue("the flags of the host list"));
         }
         let mut members = Self {
             next,
-            hosts: hosts.into_iter().collect(),
-            programs: programs.into_iter().collect(),
+            hosts,
+            programs,
             readers: BTreeSet::new(),
             open: flags & OPEN != 0,
         };

@@ -3,10 +3,11 @@
 
 use crate::host::{Host, Peer};
 use crate::monitoring::log::Level;
+use cmsl_base::mutex::Mutex;
 use cmsl_net::transport::Carrier;
 use cmsl_net::transport::udp::{Datagrams, Port, Sources, group_of};
 use std::net::{IpAddr, SocketAddr};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::MutexGuard;
 
 /// Environment variable with a comma-separated list of the allowed carriers.
 const VARIABLE: &str = "CMSL_CARRIERS";
@@ -60,7 +61,7 @@ impl Ports {
 
     pub(super) fn sources(&self) -> MutexGuard<'_, Sources> {
         // Poisoning can be ignored: a panic under the lock has already stopped the kernel.
-        self.sources.lock().unwrap_or_else(PoisonError::into_inner)
+        self.sources.lock()
     }
 
     /// Sends datagrams to the multicast group. Returns whether the operating system accepted them.

@@ -77,7 +77,7 @@ impl Driver {
 
     fn bring_batch(self: &Arc<Self>, batch: Batch, cluster: u128) {
         for (host, probe) in batch.probes {
-            self.core().tell(host, &Notice::Arrived(probe));
+            self.core.lock().tell(host, &Notice::Arrived(probe));
         }
         if batch.packets.is_empty() {
             return;

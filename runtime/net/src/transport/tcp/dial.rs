@@ -1,7 +1,8 @@
 //! Maintains a connection to one address, redialing when it is lost.
 
+use cmsl_base::mutex::Mutex;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::net::TcpStream;
@@ -35,12 +36,8 @@ enum State {
 }
 
 impl Current {
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn set(&self, connection: &Connection) {
-        let mut state = self.state();
+        let mut state = self.0.lock();
         match *state {
             State::Stopped => connection.close(),
             State::Idle | State::Connected(_) => *state = State::Connected(connection.clone()),
@@ -49,7 +46,7 @@ impl Current {
 
     /// Closes the current connection, and any that is established later.
     pub(super) fn stop(&self) {
-        let before = std::mem::replace(&mut *self.state(), State::Stopped);
+        let before = std::mem::replace(&mut *self.0.lock(), State::Stopped);
         if let State::Connected(connection) = before {
             connection.close();
         }

@@ -1,10 +1,11 @@
 //! Limits shared by all connections of a listener, so that one peer cannot starve the others of
 //! connection slots, memory or log lines.
 
+use cmsl_base::mutex::Mutex;
 use std::collections::HashMap;
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use rustix::process::{Resource, getrlimit};
@@ -49,16 +50,12 @@ struct Lines {
     untold: u32,
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 /// A slot for one handshake, released on drop.
 pub(super) struct Handshake(Arc<Limits>, IpAddr);
 
 impl Drop for Handshake {
     fn drop(&mut self) {
-        let mut handshakes = lock(&self.0.handshakes);
+        let mut handshakes = self.0.handshakes.lock();
         if let Some(count) = handshakes.get_mut(&self.1) {
             *count -= 1;
             if *count == 0 {
@@ -95,7 +92,7 @@ impl Limits {
     /// Reserves a slot for a handshake from this address.
     pub(super) fn handshake(self: &Arc<Self>, from: IpAddr) -> Option<Handshake> {
         let from = network(from);
-        let mut handshakes = lock(&self.handshakes);
+        let mut handshakes = self.handshakes.lock();
         let all: usize = handshakes.values().sum();
         let own = handshakes.get(&from).copied().unwrap_or_default();
         if all >= HANDSHAKES_MAX || own >= HANDSHAKES_OF_ONE_MAX {
@@ -108,7 +105,7 @@ impl Limits {
     /// Logs a line unless the limit for this minute is reached. The first call after that minute
     /// reports the number of suppressed lines.
     pub(super) fn note(&self, handler: &dyn Handler, line: &str) {
-        let mut lines = lock(&self.lines);
+        let mut lines = self.lines.lock();
         let untold = if lines.since.elapsed() > MINUTE {
             lines.since = Instant::now();
             lines.told = 0;
@@ -250,7 +247,7 @@ mod tests {
         fn received(&self, _: &Connection, _: &mut Vec<Frame>) {}
         fn closed(&self, _: &Connection, _: &Closed) {}
         fn note(&self, line: &str) {
-            lock(&self.0).push(line.to_owned());
+            self.0.lock().push(line.to_owned());
         }
     }
 
@@ -258,11 +255,11 @@ mod tests {
     fn log_lines_over_the_limit_are_counted() {
         let (limits, log) = (Limits::new(), Log(Mutex::default()));
         (0..LINES_MAX + 7).for_each(|_| limits.note(&log, "closed"));
-        assert_eq!(lock(&log.0).len(), LINES_MAX as usize);
+        assert_eq!(log.0.lock().len(), LINES_MAX as usize);
         if let Some(before) = Instant::now().checked_sub(MINUTE * 2) {
-            lock(&limits.lines).since = before;
+            limits.lines.lock().since = before;
             limits.note(&log, "closed");
-            let log = lock(&log.0);
+            let log = log.0.lock();
             let last = log.iter().rev().take(2).collect::<Vec<_>>();
             assert_eq!(last, ["closed", "closed 7 more connections in that minute"]);
         }

@@ -1,9 +1,10 @@
 //! One TCP connection: the handshake, the reader task and the send queue.
 
+use cmsl_base::mutex::Mutex;
 use std::collections::VecDeque;
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use socket2::SockRef;
@@ -133,13 +134,13 @@ pub(super) async fn run(
     open(&connection);
     handler.connected(&connection);
     let reading = Reading { read, tls, limits };
-    let is_refused = end.0.state().closed;
+    let is_refused = end.0.state.lock().closed;
     let why = if is_refused {
         Closed::Here
     } else {
         reading.run(decoder, &connection, handler.as_ref()).await
     };
-    let why = if end.0.state().closed {
+    let why = if end.0.state.lock().closed {
         Closed::Here
     } else {
         why
@@ -290,7 +291,7 @@ impl Queue {
 
 impl Outlet for TcpOutlet {
     fn send(&self, frames: &[u8]) -> Result<(), SendError> {
-        let mut queue = self.state();
+        let mut queue = self.state.lock();
         if queue.closed {
             return Err(SendError::Closed);
         }
@@ -331,7 +332,7 @@ impl Outlet for TcpOutlet {
     }
 
     fn close(&self) {
-        let mut queue = self.state();
+        let mut queue = self.state.lock();
         if !queue.closed {
             queue.closed = true;
             // The reader task sees the end of the stream and notifies the handler.
@@ -344,17 +345,12 @@ impl Outlet for TcpOutlet {
 
 impl Drop for TcpOutlet {
     fn drop(&mut self) {
-        let waiting = self.state().waiting;
+        let waiting = self.state.lock().waiting;
         self.limits.unqueue(waiting);
     }
 }
 
 impl TcpOutlet {
-    fn state(&self) -> MutexGuard<'_, Queue> {
-        // No code that can panic runs under the lock.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Writes the queued bytes until the connection closes.
     async fn write_queue(self: Arc<Self>) {
         loop {
@@ -363,7 +359,7 @@ impl TcpOutlet {
                 if self.write.writable().await.is_err() {
                     return self.close();
                 }
-                let mut queue = self.state();
+                let mut queue = self.state.lock();
                 if queue.closed {
                     return;
                 }

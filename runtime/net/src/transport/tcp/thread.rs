@@ -5,11 +5,12 @@
 //! replicated call crosses twice, those of programs on the same machine, and those for blobs. The writer thread
 //! handles only bytes that the socket does not accept immediately.
 
+use cmsl_base::mutex::Mutex;
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, TcpStream};
 use std::os::fd::AsFd;
 use std::os::unix::net::UnixStream;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, PoisonError};
 
 use rustix::event::{PollFd, PollFlags, poll};
 use socket2::SockRef;
@@ -139,13 +140,13 @@ where
         }
         handler.connected(&connection);
         // If the handler rejected the peer, none of the peer's frames may be delivered.
-        let is_refused = outlet.queue().closed;
+        let is_refused = outlet.queue.lock().closed;
         let why = if is_refused {
             Closed::Here
         } else {
             outlet.read_frames(decoder, &connection, handler)
         };
-        let why = if outlet.queue().closed {
+        let why = if outlet.queue.lock().closed {
             Closed::Here
         } else {
             why
@@ -178,7 +179,7 @@ where
     for<'a> &'a S: Read + Write,
 {
     fn send(&self, frames: &[u8]) -> Result<(), SendError> {
-        let mut queue = self.queue();
+        let mut queue = self.queue.lock();
         if queue.closed {
             return Err(SendError::Closed);
         }
@@ -221,7 +222,7 @@ where
     }
 
     fn close(&self) {
-        let mut queue = self.queue();
+        let mut queue = self.queue.lock();
         if !queue.closed {
             queue.closed = true;
             // Both threads see the end of the stream. It is no error if the socket is already shut
@@ -236,11 +237,6 @@ impl<S: Socket> ThreadOutlet<S>
 where
     for<'a> &'a S: Read + Write,
 {
-    fn queue(&self) -> MutexGuard<'_, Queue> {
-        // No code that can panic runs under the lock.
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn read_frames(
         &self,
         mut decoder: FrameDecoder,
@@ -268,7 +264,7 @@ where
 
     /// Writes the queued bytes until the connection closes.
     fn write_queue(&self) {
-        let mut queue = self.queue();
+        let mut queue = self.queue.lock();
         while !queue.closed {
             if queue.bytes.is_empty() {
                 queue = self
@@ -281,7 +277,7 @@ where
             queue.writing = taken.len();
             drop(queue);
             let written = (&self.stream).write_all(&taken);
-            queue = self.queue();
+            queue = self.queue.lock();
             queue.writing = 0;
             if written.is_err() {
                 drop(queue);
