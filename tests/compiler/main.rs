@@ -251,6 +251,23 @@ fn benchmark_corpus_is_valid_and_long_enough() {
     );
 }
 
+#[test]
+fn limit_of_ancestors_does_not_depend_on_the_order_of_declarations() {
+    for (ancestors, expected) in [(256, 0), (257, 1)] {
+        let derived = (0..ancestors).map(|n| format!("class c{} : public c{n} {{ }}\n", n + 1));
+        let mut lines = vec!["class c0 { }\n".to_owned()];
+        lines.extend(derived);
+        for _ in 0..2 {
+            let mut sources = Sources::new();
+            let file = sources.add("tall.cmsl", lines.concat().into_bytes());
+            let (tree, syntax) = parse(&sources, file);
+            let (_, found) = cmsl_codegen::check(&sources, &[tree], &syntax);
+            assert_eq!(found.len(), expected, "{}", shown(&sources, &found));
+            lines.reverse();
+        }
+    }
+}
+
 /// Returns the sorted diagnostics for a single-file program.
 fn compile(sources: &mut Sources, path: &Path) -> Vec<Diagnostic> {
     let name = path.file_name().unwrap().to_string_lossy().into_owned();

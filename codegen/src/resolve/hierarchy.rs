@@ -99,7 +99,7 @@ impl Checker<'_> {
         if self.program.class(base).is_blob_store {
             return Some("the predefined class `blob_store` cannot have subclasses");
         }
-        if self.program.ancestry(base).nth(BASES_MAX - 1).is_some() {
+        if self.program.ancestry(base).nth(BASES_MAX).is_some() {
             return Some("a class can have at most 256 direct and indirect base classes");
         }
         if server(base) && !server(id) {
