@@ -53,7 +53,11 @@ impl Package {
 
 impl Lock {
     fn parse(text: &str) -> Result<Self, String> {
-        toml::from_str(text).map_err(|why| why.message().to_owned())
+        toml::from_str(text).map_err(|why: toml::de::Error| {
+            let before = text.bytes().take(why.span().map_or(0, |it| it.start));
+            let line = 1 + before.filter(|byte| *byte == b'\n').count();
+            format!("line {line}: {}", why.message())
+        })
     }
 
     fn text(&self) -> Result<String, String> {
@@ -119,7 +123,7 @@ pub fn initial(project: &Project) -> Result<String, Failure> {
     if project.dependencies.is_empty() {
         return Ok(packed.to_owned());
     }
-    match fs::read_to_string(&path) {
+    match fs::read(&path).map(|bytes| String::from_utf8_lossy(&bytes).into_owned()) {
         Err(why) if why.kind() == ErrorKind::NotFound => Ok(packed.to_owned()),
         Err(why) => Err(Failure::file("read", &path, &why)),
         Ok(own) => merged(packed, &own, &crate::front::crate_version(&project.source)).map_err(|why| {
@@ -194,6 +198,12 @@ mod tests {
             );
             assert_eq!(next[1].dependencies, [format!("a {version}")]);
         }
+    }
+
+    #[test]
+    fn merge_conflict_is_reported_with_its_line() {
+        let why = merged(&lock("1.0.0"), "version = 4\n\n<<<<<<< HEAD\n", "").unwrap_err();
+        assert!(why.starts_with("line 3: "), "{why}");
     }
 
     #[test]

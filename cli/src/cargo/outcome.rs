@@ -162,6 +162,11 @@ fn refusal(stderr_text: &str) -> Failure {
             "delete the project's cmsl.lock to choose the versions again",
         );
     }
+    if stderr_text.contains("checksum for") && stderr_text.contains("changed between lock files") {
+        let help = "restore the project's cmsl.lock from version control; if it is intact, the registry \
+                    offers other contents under the same version, and should not be trusted";
+        return Failure::world_with_help(what, help);
+    }
     let is_about_network = ["download", "resolve host", "Unable to update", "network"]
         .iter()
         .any(|part| stderr_text.contains(part));
