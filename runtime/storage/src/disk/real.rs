@@ -15,7 +15,7 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, Seek, SeekFrom};
 use std::ops::Range;
 use std::os::unix::fs::{FileExt, MetadataExt};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 /// A folder in the real file system.
@@ -155,12 +155,12 @@ impl RealFile {
             return Ok(file);
         }
         let file = self.descriptors.run(|| private::file().open(&self.path))?;
-        self.check_inode(&file.metadata()?)?;
+        self.check_inode(file.metadata()?.ino())?;
         Ok(file)
     }
 
-    fn check_inode(&self, found: &fs::Metadata) -> io::Result<()> {
-        if found.ino() != self.inode {
+    fn check_inode(&self, found: u64) -> io::Result<()> {
+        if found != self.inode {
             return Err(io::Error::new(
                 io::ErrorKind::NotFound,
                 "the file was replaced by another one",
@@ -247,7 +247,7 @@ impl DiskFile for RealFile {
     }
 
     fn check_name(&self) -> io::Result<()> {
-        self.check_inode(&fs::metadata(&self.path)?)
+        self.check_inode(inode_at(&self.path)?)
     }
 
     fn sync(&mut self) -> io::Result<()> {
@@ -266,6 +266,19 @@ impl Drop for RealFile {
     }
 }
 
+/// Avoids reading the file's times. Once they have been read, Linux gives the next write a new time, and
+/// the next sync may then have to write the inode too.
+fn inode_at(path: &Path) -> io::Result<u64> {
+    #[cfg(target_os = "linux")]
+    {
+        use rustix::fs::{AtFlags, CWD, StatxFlags, statx};
+        if let Ok(found) = statx(CWD, path, AtFlags::empty(), StatxFlags::INO) {
+            return Ok(found.stx_ino);
+        }
+    }
+    Ok(fs::metadata(path)?.ino())
+}
+
 #[cfg(target_os = "linux")]
 fn preallocate(file: &File, bytes: u64) -> rustix::io::Result<()> {
     rustix::fs::fallocate(file, rustix::fs::FallocateFlags::KEEP_SIZE, 0, bytes)
@@ -276,6 +289,7 @@ fn preallocate(file: &File, bytes: u64) -> rustix::io::Result<()> {
 fn preallocate(_: &File, _: u64) -> rustix::io::Result<()> {
     Ok(())
 }
+
 #[cfg(test)]
 mod tests {
     use super::*;
