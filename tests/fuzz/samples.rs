@@ -243,7 +243,7 @@ fn peers() -> Vec<Vec<u8>> {
         message.write(&mut writer);
         writer.into_bytes()
     };
-    let heartbeat = encoded(ToPeer::Heartbeat {
+    let heartbeat = encoded(ToPeer::Heartbeat(cmsl_runtime::message::Heartbeat {
         incarnation: 77,
         owners: vec![1, 1 << 90],
         join_state: JoinState::Member(3),
@@ -266,7 +266,7 @@ fn peers() -> Vec<Vec<u8>> {
         at: Some("a.example:4000".to_owned()),
         versions: Default::default(),
         leads: Some(12),
-    });
+    }));
     let state = encoded(ToPeer::State(Box::new(StateMark {
         server: ServerId(3),
         committed: 1000,

@@ -340,29 +340,7 @@ pub enum Stop {
 /// A message between kernels. The `Group` variant borrows from the received bytes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ToPeer<'a> {
-    Heartbeat {
-        /// A random number, chosen at each start of the kernel.
-        incarnation: u64,
-        /// The sessions that are connected to the sender and have created unnamed servers. Such
-        /// servers are removed when their owner stays disconnected.
-        owners: Vec<u128>,
-        /// The sender's stored cluster membership.
-        join_state: JoinState,
-        /// Fingerprint of the sender's program: a hash of its classes, attributes and method
-        /// signatures.
-        program: String,
-        /// A hash of `program` and the code of the program's server classes.
-        code: u64,
-        clock: ClockReport,
-        stop: Stop,
-        /// The sender's disk space, if it is low.
-        short_disk: Option<DiskSpace>,
-        /// The sender's address, if the host announces its own address.
-        at: Option<String>,
-        versions: Versions,
-        /// Number of servers that the sender leads, or `None` if it takes no part in balancing.
-        leads: Option<u32>,
-    },
+    Heartbeat(Heartbeat),
     /// Another process with the receiver's host name is already connected. The connection is
     /// closed.
     NameTaken,
@@ -391,6 +369,32 @@ pub enum ToPeer<'a> {
     },
     /// The sender's memory, after each measurement. Needs cluster version 4.
     Memory(MemorySpace, Capacity),
+}
+
+/// What a host regularly tells every other host about itself.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Heartbeat {
+    /// A random number, chosen at each start of the kernel.
+    pub incarnation: u64,
+    /// The sessions that are connected to the sender and have created unnamed servers. Such
+    /// servers are removed when their owner stays disconnected.
+    pub owners: Vec<u128>,
+    /// The sender's stored cluster membership.
+    pub join_state: JoinState,
+    /// Fingerprint of the sender's program: a hash of its classes, attributes and method
+    /// signatures.
+    pub program: String,
+    /// A hash of `program` and the code of the program's server classes.
+    pub code: u64,
+    pub clock: ClockReport,
+    pub stop: Stop,
+    /// The sender's disk space, if it is low.
+    pub short_disk: Option<DiskSpace>,
+    /// The sender's address, if the host announces its own address.
+    pub at: Option<String>,
+    pub versions: Versions,
+    /// Number of servers that the sender leads, or `None` if it takes no part in balancing.
+    pub leads: Option<u32>,
 }
 
 /// The figures from which the directory's leader decides whether a replica fits on a host.
@@ -423,27 +427,7 @@ impl<'a> ToPeer<'a> {
 
     pub fn write(self, to: &mut Writer) {
         match self {
-            Self::Heartbeat {
-                incarnation,
-                owners,
-                join_state,
-                program,
-                code,
-                clock,
-                stop,
-                short_disk,
-                at,
-                versions,
-                leads,
-            } => {
-                tagged!(to, 0, &incarnation, &owners, &join_state, &program, &code);
-                clock.write(to);
-                stop.write(to);
-                short_disk.write(to);
-                at.write(to);
-                versions.write(to);
-                leads.write(to);
-            }
+            Self::Heartbeat(heartbeat) => tagged!(to, 0, &heartbeat),
             Self::Configuration(signed) => tagged!(to, 6, &signed),
             Self::NameTaken => to.u8(2),
             Self::Removed => to.u8(3),
@@ -484,19 +468,7 @@ impl<'a> ToPeer<'a> {
 
     fn read(mut from: Reader<'a>) -> Result<Self, WireError> {
         let message = match from.u8()? {
-            0 => Self::Heartbeat {
-                incarnation: from.u64()?,
-                owners: from.sequence(16, Reader::u128)?,
-                join_state: from.value()?,
-                program: from.value()?,
-                code: from.u64()?,
-                clock: from.value()?,
-                stop: from.value()?,
-                short_disk: from.value()?,
-                at: from.value()?,
-                versions: from.value()?,
-                leads: from.option(Reader::u32)?,
-            },
+            0 => Self::Heartbeat(from.value()?),
             6 => Self::Configuration(from.value()?),
             2 => Self::NameTaken,
             3 => Self::Removed,
@@ -520,6 +492,9 @@ impl<'a> ToPeer<'a> {
 }
 
 wire_enum!(Stop, 1, "stop" { 0 => Running, 1 => Draining, 2 => Drained, });
+wire_struct!(Heartbeat, 24, {
+    incarnation, owners, join_state, program, code, clock, stop, short_disk, at, versions, leads,
+});
 wire_struct!(Offer, 9, { token, is_unanimous });
 wire_struct!(Capacity, 9, { room_bytes, needs });
 wire_struct!(Sender, 18, { cluster, host });

@@ -5,8 +5,7 @@ use super::Host;
 use crate::effect::Effect;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, JoinState, ServerId};
-use cmsl_base::wire::{Wire as _, Writer};
-use cmsl_client::message::{Sender, ToPeer};
+use cmsl_client::message::{Heartbeat, Sender, ToPeer};
 use std::time::Duration;
 
 /// Delay before an unfinished bootstrap logs the hosts that it is waiting for.
@@ -146,13 +145,9 @@ impl Host {
     /// Encodes this host's heartbeat message.
     #[must_use]
     pub fn heartbeat(&self) -> Vec<u8> {
-        let mut bytes = Writer::new();
-        let incarnation = self.options.incarnation;
-        let owners = self.owners_here();
-        self.sender().write(&mut bytes);
-        ToPeer::Heartbeat {
-            incarnation,
-            owners,
+        let heartbeat = Heartbeat {
+            incarnation: self.options.incarnation,
+            owners: self.owners_here(),
             join_state: self.bootstrap.join_state(),
             program: self.options.fingerprint.to_owned(),
             code: self.program,
@@ -164,8 +159,7 @@ impl Host {
             leads: self
                 .takes_part_in_balancing()
                 .then(|| self.balancing.leads()),
-        }
-        .write(&mut bytes);
-        bytes.into_bytes()
+        };
+        ToPeer::Heartbeat(heartbeat).sent_by(self.sender())
     }
 }

@@ -48,9 +48,7 @@ impl Host {
             }
             ToPeer::NameTaken => self.name_is_taken(from, effects),
             ToPeer::Removed => self.is_removed(from, effects),
-            ToPeer::Heartbeat { join_state, .. } if !belongs => {
-                self.on_peer_join_state(from, join_state)
-            }
+            ToPeer::Heartbeat(beat) if !belongs => self.on_peer_join_state(from, beat.join_state),
             ToPeer::Group { .. }
             | ToPeer::Quiet { .. }
             | ToPeer::Directory(_)
@@ -61,31 +59,20 @@ impl Host {
             ToPeer::Directory(call) => self.ask_directory(call, now, effects)?,
             ToPeer::State(mark) => self.compare(from, *mark, effects)?,
             ToPeer::Memory(space, capacity) => self.heard_memory(from, space, capacity),
-            ToPeer::Heartbeat {
-                incarnation,
-                owners,
-                join_state,
-                program: fingerprint,
-                code,
-                clock,
-                stop,
-                short_disk,
-                at,
-                versions,
-                leads,
-            } => {
-                self.balancing.heard(from, leads);
-                self.upgrade.peers.insert(from, versions);
-                self.stopping.heard(from, stop);
-                self.disks.heard(from, short_disk);
+            ToPeer::Heartbeat(beat) => {
+                let (incarnation, fingerprint, code) = (beat.incarnation, beat.program, beat.code);
+                self.balancing.heard(from, beat.leads);
+                self.upgrade.peers.insert(from, beat.versions);
+                self.stopping.heard(from, beat.stop);
+                self.disks.heard(from, beat.short_disk);
                 self.expire_memory(from, incarnation);
                 self.time
                     .clocks
-                    .heard(from, incarnation, self.options.me, &clock, now);
-                let at = at.filter(|_| !is_byzantine);
+                    .heard(from, incarnation, self.options.me, &beat.clock, now);
+                let at = beat.at.filter(|_| !is_byzantine);
                 changed |= at.is_some_and(|at| self.record_peer_address(from, &at, effects));
-                self.on_peer_join_state(from, join_state);
-                self.heard_owners(from, owners, now);
+                self.on_peer_join_state(from, beat.join_state);
+                self.heard_owners(from, beat.owners, now);
                 let program = ProgramId { fingerprint, code };
                 changed |= self.detector.record_incarnation(from, incarnation, program);
             }

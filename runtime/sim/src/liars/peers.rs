@@ -126,20 +126,11 @@ impl Forger<'_> {
             4 => return ToPeer::Configuration(self.next_configuration().signed(self.signer)),
             _ => {}
         }
-        if let ToPeer::Heartbeat {
-            incarnation,
-            owners,
-            code,
-            clock,
-            stop,
-            at,
-            ..
-        } = &mut message
-        {
-            (*incarnation, *code) = (self.random.bits(), self.random.bits());
-            (clock.sent, *stop) = (clock.sent + HOUR, Stop::Drained);
-            *at = Some("10.9.9.9:7400".to_owned());
-            owners.clear();
+        if let ToPeer::Heartbeat(beat) = &mut message {
+            (beat.incarnation, beat.code) = (self.random.bits(), self.random.bits());
+            (beat.clock.sent, beat.stop) = (beat.clock.sent + HOUR, Stop::Drained);
+            beat.at = Some("10.9.9.9:7400".to_owned());
+            beat.owners.clear();
         }
         message
     }

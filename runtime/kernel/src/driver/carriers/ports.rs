@@ -60,7 +60,6 @@ impl Ports {
     }
 
     pub(super) fn sources(&self) -> MutexGuard<'_, Sources> {
-        // Poisoning can be ignored: a panic under the lock has already stopped the kernel.
         self.sources.lock()
     }
 
