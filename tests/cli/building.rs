@@ -230,15 +230,24 @@ fn versions_come_from_the_project_and_not_from_the_cache() {
     assert_eq!(faked.build().len(), 2);
     let lock = faked.read("lock");
     assert!(lock.contains("1.77.2") && lock.contains("rustls") && !lock.contains("1.77.1"));
-    write(top, "app/cmsl.lock", "<<<<<<< HEAD");
-    assert!(
-        faked
-            .command()
-            .run()
-            .expect_status(125)
-            .stderr
-            .contains("cmsl.lock")
-    );
+}
+
+#[test]
+fn damaged_lock_file_is_refused_with_its_line_and_kept() {
+    let faked = Faked::new();
+    let path = faked.0.path().join("app/cmsl.lock");
+    for rest in [
+        &b"<<<<<<< HEAD\n"[..],
+        b"name = 'ex\xffra'\nversion = '1.0.0'\n",
+        b"version = '1.0.x'\nname = 'extra'\n",
+    ] {
+        let damaged = [b"version = 4\n[[package]]\n", rest].concat();
+        fs::write(&path, &damaged).unwrap();
+        let said = faked.command().run().expect_status(125).stderr;
+        assert!(said.contains("cmsl.lock: line 3: "), "{said}");
+        assert!(said.contains("restore the file"), "{said}");
+        assert_eq!(fs::read(&path).unwrap(), damaged);
+    }
 }
 
 #[test]

@@ -6,7 +6,7 @@
 use crate::failure::Failure;
 use crate::project::Project;
 use crate::{cache, say};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, de};
 use std::fs;
 use std::io::ErrorKind;
 use std::path::Path;
@@ -28,6 +28,7 @@ struct Lock {
 #[derive(Deserialize, Serialize)]
 struct Package {
     name: String,
+    #[serde(deserialize_with = "valid_version")]
     version: String,
     /// `None` for a path dependency.
     source: Option<String>,
@@ -38,6 +39,12 @@ struct Package {
     /// Whether the project's requirements have ruled out the later version in the runtime's lock file.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     held_back: bool,
+}
+
+fn valid_version<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
+    let text = String::deserialize(from)?;
+    semver::Version::parse(&text).map_err(de::Error::custom)?;
+    Ok(text)
 }
 
 impl Package {
@@ -52,12 +59,14 @@ impl Package {
 }
 
 impl Lock {
-    fn parse(text: &str) -> Result<Self, String> {
-        toml::from_str(text).map_err(|why: toml::de::Error| {
-            let before = text.bytes().take(why.span().map_or(0, |it| it.start));
-            let line = 1 + before.filter(|byte| *byte == b'\n').count();
-            format!("line {line}: {}", why.message())
-        })
+    fn parse(bytes: impl AsRef<[u8]>) -> Result<Self, String> {
+        let bytes = bytes.as_ref();
+        let at = |offset: usize, why: &str| {
+            let before = bytes.iter().take(offset).filter(|byte| **byte == b'\n');
+            format!("line {}: {why}", 1 + before.count())
+        };
+        let text = str::from_utf8(bytes).map_err(|why| at(why.valid_up_to(), "invalid UTF-8"))?;
+        toml::from_str(text).map_err(|why| at(why.span().map_or(0, |it| it.start), why.message()))
     }
 
     fn text(&self) -> Result<String, String> {
@@ -66,7 +75,7 @@ impl Lock {
 }
 
 /// Joins the runtime's lock file and the project's, for a generated crate of this version.
-fn merged(packed: &str, own: &str, version: &str) -> Result<String, String> {
+fn merged(packed: &str, own: &[u8], version: &str) -> Result<String, String> {
     let (mut packed, mut own) = (Lock::parse(packed)?, Lock::parse(own)?);
     packed.package.retain(|it| it.source.is_some());
     own.package
@@ -123,7 +132,7 @@ pub fn initial(project: &Project) -> Result<String, Failure> {
     if project.dependencies.is_empty() {
         return Ok(packed.to_owned());
     }
-    match fs::read(&path).map(|bytes| String::from_utf8_lossy(&bytes).into_owned()) {
+    match fs::read(&path) {
         Err(why) if why.kind() == ErrorKind::NotFound => Ok(packed.to_owned()),
         Err(why) => Err(Failure::file("read", &path, &why)),
         Ok(own) => merged(packed, &own, &crate::front::crate_version(&project.source)).map_err(|why| {
@@ -189,21 +198,16 @@ mod tests {
             let resolved = lock(version)
                 + "[[package]]\nname = 'app'\nversion = '0.0.0-cmsl+here'\ndependencies = ['a']\n";
             let own = own_part(&lock("1.5.0"), &resolved).unwrap().text().unwrap();
-            let next = Lock::parse(&merged(&lock("1.5.0"), &own, "0.0.0-cmsl+there").unwrap())
-                .unwrap()
-                .package;
+            let next =
+                Lock::parse(merged(&lock("1.5.0"), own.as_bytes(), "0.0.0-cmsl+there").unwrap())
+                    .unwrap()
+                    .package;
             assert_eq!(
                 Vec::from_iter(next.iter().map(|it| &it.version)),
                 [version, "0.0.0-cmsl+there"]
             );
             assert_eq!(next[1].dependencies, [format!("a {version}")]);
         }
-    }
-
-    #[test]
-    fn merge_conflict_is_reported_with_its_line() {
-        let why = merged(&lock("1.0.0"), "version = 4\n\n<<<<<<< HEAD\n", "").unwrap_err();
-        assert!(why.starts_with("line 3: "), "{why}");
     }
 
     #[test]
@@ -214,7 +218,8 @@ mod tests {
             ("1.2.0+a", "1.2.0+a", &["1.2.0+a"]),
             ("0.2.0", "0.1.9", &["0.2.0", "0.1.9"]),
         ] {
-            let merged = Lock::parse(&merged(&lock(packed), &lock(own), "").unwrap()).unwrap();
+            let merged =
+                Lock::parse(merged(&lock(packed), lock(own).as_bytes(), "").unwrap()).unwrap();
             assert_eq!(
                 Vec::from_iter(merged.package.iter().map(|it| &it.version)),
                 expected
