@@ -142,8 +142,8 @@ use super::journal::Journal;
 use super::sessions::Sessions;
 use super::stable::Stable;
 use crate::{
-    Bytes, CommitPoint, Footprint, Input, Leadership, LogIndex, MayServe, Output, Protocol,
-    ReplicaId, Status,
+    BackupPoint, Bytes, CommitPoint, Footprint, Input, Leadership, LogIndex, MayServe, Output,
+    Protocol, ReplicaId, Status,
 };
 use cmsl_base::clock::Time;
 use cmsl_base::identity::Caller;
@@ -514,6 +514,16 @@ impl Protocol for Executive {
         self.snapshots.latest()
     }
 
+    fn begin_backup(&mut self) {
+        if let RoleState::Leading(leader) = &mut self.role {
+            leader.reads.backup = None;
+        }
+    }
+
+    fn backup_point(&mut self, _: LogIndex) -> BackupPoint {
+        self.read_for_backup()
+    }
+
     fn settled_round(&self) -> Option<u64> {
         self.round_if_settled()
     }
@@ -584,6 +594,7 @@ impl Protocol for Executive {
         }
         self.step_down_if_required(out);
         self.continue_transfer(out);
+        self.begin_round(out);
         self.run_local_read(out);
         self.continue_compaction();
         self.end_step(ticked, out);

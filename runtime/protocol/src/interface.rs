@@ -1,6 +1,7 @@
 //! The trait that every protocol implements, and the types that cross it.
 
 mod authority;
+mod backup_point;
 mod commit_point;
 mod execution;
 mod input;
@@ -21,6 +22,7 @@ pub use super::recovered::{Damaged, Recovered};
 pub use super::sessions::SessionLimits;
 pub(crate) use authority::request_text;
 pub use authority::{Authority, Endorsement, Privilege, SESSION_EXPIRY_DELAY};
+pub use backup_point::BackupPoint;
 pub use cmsl_base::identity::RequestId;
 pub use commit_point::CommitPoint;
 pub use execution::{Execution, Journaled, Mode, Request, Stamped, Step, Ticket, Verdict};
@@ -62,10 +64,18 @@ pub trait Protocol: Any + Send {
     /// Announces that the clock, which the driver had stopped, runs again.
     fn resume(&mut self) {}
 
-    /// Announces a backup. Until the state holds every change that has been answered so far,
-    /// [`Protocol::snapshot`] must return `None`. Nothing needs to be done if a serving replica
-    /// always has these changes.
+    /// Announces a backup, which must hold every change that has been answered so far. A protocol
+    /// implements [`Protocol::backup_point`], or withholds its snapshot until it has these changes.
     fn begin_backup(&mut self) {}
+
+    /// Returns the index that a snapshot for the latest backup must reach. `committed` is the commit
+    /// index when that backup began. The next step sends any request for confirmation.
+    fn backup_point(&mut self, committed: LogIndex) -> BackupPoint {
+        BackupPoint {
+            log_index: committed,
+            is_confirmed: true,
+        }
+    }
 
     /// Returns a committed command that covers every reply so far. Only a protocol that answers
     /// [`Input::LocalRead`] locally must implement it.

@@ -85,8 +85,8 @@ use super::offered::Offered;
 use super::recovered::{Damaged, Recovered};
 use super::stable::Stable;
 use super::{
-    Bytes, CommitPoint, Footprint, Input, LogIndex, MayServe, Output, PACKET_BYTES_MAX, Protocol,
-    ReplicaId, Status,
+    BackupPoint, Bytes, CommitPoint, Footprint, Input, LogIndex, MayServe, Output,
+    PACKET_BYTES_MAX, Protocol, ReplicaId, Status,
 };
 use cmsl_base::clock::Time;
 use cmsl_base::identity::Caller;
@@ -496,6 +496,31 @@ impl Protocol for Logical {
 
     fn commit_point(&self) -> CommitPoint {
         self.last_commit_point()
+    }
+
+    fn begin_backup(&mut self) {
+        if let Some(member) = &mut self.member {
+            member.backup = None;
+        }
+    }
+
+    /// Every member of the current epoch holds every batch that has been answered.
+    fn backup_point(&mut self, _: LogIndex) -> BackupPoint {
+        let held = self.store.length();
+        let Some(Membership { backup, order, .. }) = &mut self.member else {
+            return BackupPoint {
+                log_index: held,
+                is_confirmed: false,
+            };
+        };
+        let (log_index, round) = *backup.get_or_insert_with(|| {
+            order.ask();
+            (held, order.round())
+        });
+        BackupPoint {
+            log_index,
+            is_confirmed: round <= order.confirmed(),
+        }
     }
 
     fn snapshot(&self) -> Option<(LogIndex, Vec<Part>)> {

@@ -1,6 +1,7 @@
 //! The episodes of a run: things that happen to a cluster, each followed by the remedy that the
 //! manual prescribes. An episode begins with a healthy cluster.
 
+mod backups;
 mod byzantine;
 mod clocks;
 mod damage;
@@ -16,6 +17,8 @@ use crate::operator::{KIOSK, MACHINES, OFFICE, Operator, SECOND, Step, Storage};
 use crate::protocols::Protocol;
 use crate::versions::Version;
 use cmsl_runtime::world;
+
+pub use backups::backups_during_faults;
 
 /// Number of episodes in a run.
 const EPISODES_PER_RUN: usize = 3;

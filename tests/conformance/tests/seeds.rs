@@ -1,6 +1,8 @@
 //! Runs the conformance suite: a few seeds in CI, and many in `.ci/long`.
 
-use cmsl_conformance::{Coverage, PROTOCOLS, Protocol, run, run_blobs, run_episode};
+use cmsl_conformance::{
+    Coverage, PROTOCOLS, Protocol, backups_during_faults, run, run_blobs, run_episode, run_with,
+};
 use std::ops::Range;
 
 /// Returns so many seeds. They start at `CMSL_FIRST_SEED`, with which scheduled runs try new ones.
@@ -162,6 +164,31 @@ fn stale_copy_of_an_only_replica_does_not_lead_alone() {
     let run = run_episode(PROTOCOLS[0], 0, "stale copy during changes");
     if let Some(failure) = run.expect("threads can be started").failure {
         panic!("{failure}");
+    }
+}
+
+fn assert_backups_are_recent(name: &str, seeds: Range<u64>) {
+    let protocol = PROTOCOLS.into_iter().find(|it| it.name == name).unwrap();
+    for seed in seeds {
+        let run = run_with(protocol, seed, backups_during_faults);
+        if let Some(failure) = run.expect("threads can be started").failure {
+            panic!("{failure}");
+        }
+    }
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn backups_are_recent() {
+    assert_backups_are_recent("executive", seeds(6));
+    assert_backups_are_recent("logical", seeds(1));
+}
+
+#[test]
+#[ignore = "takes long"]
+fn backups_are_recent_in_many_runs() {
+    for (name, count) in [("executive", 100), ("logical", 40), ("timed", 10)] {
+        assert_backups_are_recent(name, seeds(count));
     }
 }
 

@@ -24,7 +24,7 @@ use std::time::Duration;
 const NAME: &str = "backup";
 /// The backup fails if it makes no progress for this long.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// Polling interval while no chunk is available.
+/// Longest polling interval while no chunk is available.
 const AGAIN: Duration = Duration::from_millis(50);
 /// Interval between checks that a server without a leader still exists.
 const CHECK_EVERY: Duration = Duration::from_secs(1);
@@ -145,8 +145,8 @@ impl Hosts {
         Ok(index.map(|index| (index, snapshot)))
     }
 
-    /// Whether a server was deleted after `listed_at`. A new leader of the directory may briefly
-    /// serve an older snapshot, which proves nothing.
+    /// Whether a server was deleted after `listed_at`. A new leader of the directory that runs
+    /// release 0.3.0 may briefly serve an older snapshot, which proves nothing.
     fn is_deleted(&mut self, server: ServerId) -> Result<bool, Failed> {
         let (index, directory) = self.directory()?;
         Ok(index > self.listed_at && catalogue(&directory)?.entry(server).is_none())
@@ -163,7 +163,7 @@ impl Hosts {
     ) -> Result<Option<u64>, Failed> {
         let clock = Clock::here();
         let mut last = clock.now();
-        let (mut number, mut offset) = (0, 0);
+        let (mut number, mut offset, mut pause) = (0, 0, AGAIN / 32);
         let (mut turn, mut checked, mut diagnosed) = (0, last, last);
         while clock.now().since(last) < PATIENCE {
             let Some(piece) = self.ask(server, number, offset) else {
@@ -192,9 +192,10 @@ impl Hosts {
             };
             number = piece.number;
             if piece.total == 0 {
-                // The snapshot is still being taken.
+                // The snapshot is still being taken, or the other replicas have yet to confirm it.
                 last = clock.now();
-                world::sleep(AGAIN);
+                world::sleep(pause);
+                pause = AGAIN.min(pause * 2);
                 continue;
             }
             if piece.offset != offset || piece.piece.is_empty() {

@@ -42,6 +42,12 @@ impl MemoryBackup {
         .map(|(backup, _)| backup)
     }
 
+    /// Returns the snapshot of a server.
+    #[must_use]
+    pub fn part(&self, server: ServerId) -> Option<Part> {
+        self.read(server).ok()
+    }
+
     /// Passes to `save` the snapshots that `kernel restore` writes to the data folder of `host`.
     pub fn restore(
         &self,

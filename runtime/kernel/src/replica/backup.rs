@@ -7,7 +7,7 @@ use cmsl_base::clock::Time;
 use cmsl_base::identity::ServerId;
 use cmsl_base::wire::{Part, piece_bytes, piece_of};
 use cmsl_client::message::BackupPiece;
-use cmsl_protocol::Input;
+use cmsl_protocol::{Input, LogIndex};
 
 /// Maximum size of a chunk.
 const PIECE_BYTES_MAX: usize = 1 << 20;
@@ -56,9 +56,9 @@ impl BackupDownload {
 impl Replica {
     /// Returns the chunk at `offset` of the snapshot with log index `number`.
     ///
-    /// For the first chunk, any snapshot at or after `number` qualifies, and 0 means the current
-    /// commit index. The chunk is empty while that snapshot is still being taken. Returns `None` if
-    /// this replica does not serve requests, because it may then lack acknowledged commands.
+    /// For the first chunk, a `number` of 0 begins a backup. The chunk is empty until the protocol has
+    /// confirmed a log index and a snapshot has reached it, and the client then asks again with the
+    /// chunk's number. Returns `None` if this replica does not serve requests.
     pub(crate) fn backup(
         &mut self,
         client: ClientId,
@@ -84,18 +84,24 @@ impl Replica {
         if !(status.serves || is_voted) || !status.quorum_connected || is_blank {
             return Ok(None);
         }
-        let wanted = if number == 0 {
+        let committed = if number == 0 {
             self.machine.begin_backup();
-            status.committed.0
+            status.committed
         } else {
-            number
+            LogIndex(number)
         };
+        let wanted = self.machine.backup_point(committed);
         // A snapshot from before this process started may have the format of another release.
         let taken = self
             .machine
             .snapshot()
-            .filter(|_| self.backups.has_snapshot || is_voted);
-        if let Some((taken, parts)) = taken.filter(|(taken, _)| taken.0 >= wanted) {
+            .filter(|_| self.backups.has_snapshot || is_voted)
+            .filter(|(taken, _)| *taken >= wanted.log_index);
+        let input = match taken {
+            Some(_) => Input::Tick,
+            None => Input::WantSnapshot,
+        };
+        if let Some((taken, parts)) = taken.filter(|_| wanted.is_confirmed) {
             let number = taken.0;
             let mut copied = BackupDownload {
                 client,
@@ -107,9 +113,10 @@ impl Replica {
             self.backups.download = Some(copied);
             return Ok(Some(piece));
         }
-        self.step(Input::WantSnapshot, cx)?;
+        self.step(input, cx)?;
         Ok(Some(BackupPiece {
-            number: wanted,
+            // The directory may be at index 0, which would begin another backup.
+            number: wanted.log_index.0.max(1),
             ..BackupPiece::default()
         }))
     }

@@ -13,7 +13,8 @@
 //! in the leader state. One round serves all reads that are waiting when it starts, and no round
 //! starts unless a read is waiting.
 //!
-//! A *local* read needs only the first condition, and a failed precondition is its reply.
+//! A *local* read needs only the first condition, and a failed precondition is its reply. A backup
+//! needs both.
 //!
 //! A request that cannot be answered this way is refused. That applies to an execution that changed
 //! the state or was about to call another server, since it is not a read after all, and to an
@@ -31,7 +32,8 @@ use super::configuration::ReplicaSet;
 use super::message::Message;
 use super::{Executive, RoleState};
 use crate::{
-    Bytes, Execution, LogIndex, Output, Refusal, ReplicaId, Request, RequestId, Ticket, Verdict,
+    BackupPoint, Bytes, Execution, LogIndex, Output, Refusal, ReplicaId, Request, RequestId,
+    Ticket, Verdict,
 };
 use cmsl_base::clock::Time;
 
@@ -72,6 +74,8 @@ pub(super) struct Reads {
     by: ReplicaSet,
     /// The time at which `Confirm` was last sent.
     asked: Time,
+    /// The command and the round that the latest backup waits for.
+    pub(super) backup: Option<(LogIndex, u64)>,
 }
 
 #[derive(Debug, Clone)]
@@ -175,6 +179,29 @@ impl Executive {
         reads.arrived.push_back(Arrived { id, call, round });
         self.begin_round(out);
         self.run_waiting(out);
+    }
+
+    /// Implements [`Protocol::backup_point`](crate::Protocol::backup_point).
+    pub(super) fn read_for_backup(&mut self) -> BackupPoint {
+        let last = self.log.last();
+        let RoleState::Leading(leader) = &mut self.role else {
+            return BackupPoint {
+                log_index: last.log_index,
+                is_confirmed: false,
+            };
+        };
+        // Earlier leaders may have answered the commands that a new leader proposes again.
+        let answered = match last.ballot == leader.ballot() {
+            true => last.log_index,
+            false => leader.tail_index(),
+        };
+        let reads = &mut leader.reads;
+        let (log_index, round) = *reads.backup.get_or_insert((answered, reads.begun + 1));
+        reads.wanted = reads.wanted.max(round);
+        BackupPoint {
+            log_index,
+            is_confirmed: round <= reads.confirmed,
+        }
     }
 
     /// Checks a read of `bytes` against the limits, given the number and the size of those that wait.
@@ -316,7 +343,7 @@ impl Executive {
     }
 
     /// Starts the round that reads are waiting for, unless a round is in progress.
-    fn begin_round(&mut self, out: &mut Vec<Output>) {
+    pub(super) fn begin_round(&mut self, out: &mut Vec<Output>) {
         if matches!(&self.role, RoleState::Leading(leader) if leader.reads.wants_round()) {
             self.send_round(out);
         }

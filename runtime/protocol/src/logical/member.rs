@@ -24,7 +24,7 @@ use super::order::Order;
 use super::retransmit::{Retransmissions, Route};
 use super::store::Record;
 use super::{Logical, PACKET_BYTES_MAX, Pending};
-use crate::{Output, ReplicaId};
+use crate::{LogIndex, Output, ReplicaId};
 use cmsl_base::clock::Time;
 use cmsl_base::wire::{Wire, Writer};
 
@@ -44,6 +44,8 @@ pub(super) struct Membership {
     others: Vec<ReplicaId>,
     pub link: Link,
     pub order: Order,
+    /// The command and the confirmation round that the latest backup waits for.
+    pub backup: Option<(LogIndex, u64)>,
     /// When to resend the last acknowledgement. It is resent at least once, because other members
     /// may still be waiting for it.
     again: Time,
@@ -66,6 +68,7 @@ impl Membership {
                 .collect(),
             link: Link::new(place, replica_ids.len(), config.receive_packets),
             order: Order::new(place, &replica_ids, last),
+            backup: None,
             again: Time::NEVER,
             lossy_until: Time::ZERO,
             repaired: SortedMap::new(),

@@ -61,6 +61,12 @@ pub struct Snapshot {
 pub(super) type Trailer = (Vec<Record>, LogIndex);
 
 impl Snapshot {
+    /// Returns the index of the last command in the snapshot.
+    #[must_use]
+    pub fn log_index(&self) -> LogIndex {
+        self.executed.mark.number
+    }
+
     /// Decodes the bytes returned by [`Protocol::snapshot`](crate::Protocol::snapshot).
     ///
     /// # Errors

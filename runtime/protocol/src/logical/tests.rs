@@ -1,6 +1,7 @@
 //! Tests of each layer in isolation. `tests/laboratory` tests the layers together.
 
 mod abandon;
+mod backup;
 mod damage;
 mod epoch;
 mod executor;

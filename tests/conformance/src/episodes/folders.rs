@@ -104,11 +104,7 @@ fn forget(operator: &mut Operator, victim: HostId, server: &str, damage: impl Fn
 /// Takes a backup, and some time later destroys all hosts.
 pub(super) fn back_up_and_destroy(operator: &mut Operator) -> Step<MemoryBackup> {
     operator.maybe_start_noise();
-    let (begun, backup) = operator.insist("kernel backup", || {
-        let begun = operator.cluster.elapsed();
-        let backup = MemoryBackup::take(&operator.cluster.contact()?);
-        Ok((begun, backup.map_err(|why| why.to_string())?))
-    })?;
+    let (begun, backup) = super::backups::back_up(operator)?;
     operator.note("the backup is complete");
     operator.pause(SECOND * 2);
     operator.calm()?;

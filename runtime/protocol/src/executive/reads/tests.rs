@@ -3,8 +3,9 @@
 //! A *round* is one exchange of `Confirm` messages, in which a quorum confirms the leader's ballot.
 
 use super::*;
+use crate::executive::Vote;
 use crate::executive::harness::{
-    Harness, executes, id, messages, proposals, read, refused, reply, ticket,
+    Harness, command, executes, frontier, id, messages, proposals, read, refused, reply, ticket,
 };
 use crate::{Input, Protocol, Step};
 use cmsl_base::wire::Wire;
@@ -60,6 +61,35 @@ fn round_confirms_only_reads_that_arrived_before_it() {
         };
         message.first() == Some(&Message::HEARTBEAT)
     }));
+}
+
+#[test]
+fn each_backup_waits_for_a_round_of_its_own() {
+    let mut bench = Harness::leading();
+    for round in 1..=2 {
+        bench.replica.begin_backup();
+        assert!(!bench.replica.read_for_backup().is_confirmed);
+        assert_eq!(rounds(bench.step(Input::Tick)), [round; 2]);
+        bench.confirmed(1, round - 1);
+        assert!(!bench.replica.read_for_backup().is_confirmed);
+        bench.confirmed(1, round);
+        assert!(bench.replica.read_for_backup().is_confirmed);
+    }
+}
+
+#[test]
+fn backup_from_a_new_leader_waits_for_the_commands_of_its_predecessor() {
+    let (mut bench, command) = (Harness::trying(3), command(1));
+    let ballot = command.id.ballot;
+    let promise = Message::BallotInfo {
+        ballot: bench.ballot(),
+        committed: Vec::new(),
+        votes: vec![Vote { ballot, command }],
+        frontier: frontier(),
+    };
+    bench.deliver(2, &promise);
+    assert_eq!(bench.replica.last_committed(), LogIndex(0));
+    assert!(bench.replica.read_for_backup().log_index >= LogIndex(1));
 }
 
 #[test]
