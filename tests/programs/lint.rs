@@ -13,6 +13,7 @@ use cmsl_tests::{Cmsl, beside_tests, repository, run};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::path::Path;
+use std::process::Command;
 
 #[test]
 #[ignore = "takes long"]
@@ -23,6 +24,10 @@ fn program_with_extern_code_passes_clippy() {
         .arg(repository().join("examples/air-traffic-control"))
         .run()
         .expect_status(0);
+    // Clippy runs offline, and the example has dependencies that the workspace lacks.
+    let mut fetch = Command::new(env!("CARGO"));
+    fetch.arg("fetch").current_dir(&folder);
+    let _ = run(fetch).expect_status(0);
     let complaints = complaints(&folder);
     assert!(complaints.is_empty(), "{}", shown(&complaints));
 }
