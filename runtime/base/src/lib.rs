@@ -14,6 +14,7 @@
 )]
 
 pub mod clock;
+mod debug;
 pub mod finding;
 pub mod identity;
 pub mod json;

@@ -197,8 +197,4 @@ impl Service for Store {
         self.undo.clear();
         Ok(())
     }
-
-    fn hash(&self) -> [u8; 32] {
-        *blake3::hash(&self.snapshot()).as_bytes()
-    }
 }

@@ -467,10 +467,6 @@ impl Service for Directory {
         shared.generation += 1;
         Ok(())
     }
-
-    fn hash(&self) -> [u8; 32] {
-        *blake3::hash(&self.snapshot()).as_bytes()
-    }
 }
 
 #[cfg(test)]

@@ -171,7 +171,7 @@ impl Job {
             execution: cmsl_protocol::Execution {
                 delta: Bytes::default(),
                 reply: why.as_bytes().into(),
-                verdict: cmsl_protocol::Verdict::Raised,
+                verdict: Verdict::Raised,
             },
             service: Box::new(cmsl_object::UnknownClassService(why)),
             outcome: Outcome::Panicked,
@@ -226,7 +226,7 @@ impl Job {
             execution: cmsl_protocol::Execution {
                 delta: Bytes::default(),
                 reply: [NEVER].as_slice().into(),
-                verdict: cmsl_protocol::Verdict::Raised,
+                verdict: Verdict::Raised,
             },
             outcome: Outcome::Executed,
         }
@@ -313,11 +313,7 @@ fn convert(execution: Execution) -> cmsl_protocol::Execution {
     cmsl_protocol::Execution {
         delta: delta.into(),
         reply: tagged.into(),
-        verdict: match verdict {
-            Verdict::Completed => cmsl_protocol::Verdict::Completed,
-            Verdict::Raised => cmsl_protocol::Verdict::Raised,
-            Verdict::PreconditionFailed => cmsl_protocol::Verdict::PreconditionFailed,
-        },
+        verdict,
     }
 }
 

@@ -291,10 +291,6 @@ impl Service for BlobStore {
         Ok(())
     }
 
-    fn hash(&self) -> [u8; 32] {
-        blake3::hash(&self.snapshot()).into()
-    }
-
     fn summary(&self) -> Option<Summary> {
         Some(super::summary_of(self.freeze()))
     }

@@ -301,10 +301,6 @@ impl Service for Cells {
         Ok(())
     }
 
-    fn hash(&self) -> [u8; 32] {
-        blake3::hash(&self.snapshot()).into()
-    }
-
     fn summary(&self) -> Option<Summary> {
         Some(super::summary_of(self.freeze()))
     }

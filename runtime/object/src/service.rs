@@ -16,6 +16,7 @@ use cmsl_client::Connector;
 use cmsl_client::blob::{Census, Coder};
 use cmsl_client::message::Digest;
 use cmsl_protocol::Settings;
+pub use cmsl_protocol::Verdict;
 use std::fmt;
 
 /// Maximum size of a call with its arguments.
@@ -33,18 +34,6 @@ pub struct Execution {
     /// The encoded result or exception for the caller. Its first byte distinguishes the two.
     pub reply: Vec<u8>,
     pub verdict: Verdict,
-}
-
-/// The way in which an execution ended.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Verdict {
-    /// The method returned; its changes are in the delta.
-    Completed,
-    /// The method raised an exception. The state is unchanged.
-    Raised,
-    /// The method's precondition failed. The state is unchanged, and the leader may retry the call
-    /// after other requests that it dequeued together with this one.
-    PreconditionFailed,
 }
 
 /// The inputs of an execution other than the state and the call.
@@ -364,7 +353,9 @@ pub trait Service: Send {
 
     /// Returns a hash of the committed state. It is equal on all replicas that have committed the
     /// same commands.
-    fn hash(&self) -> [u8; 32];
+    fn hash(&self) -> [u8; 32] {
+        blake3::hash(&self.snapshot()).into()
+    }
 
     /// Returns a closure that computes the digest of the committed state on any thread. Later
     /// changes to the service do not affect the result. Returns `None` if the state cannot be

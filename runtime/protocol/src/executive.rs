@@ -520,7 +520,7 @@ impl Protocol for Executive {
         }
     }
 
-    fn backup_point(&mut self, _: LogIndex) -> BackupPoint {
+    fn backup_point(&mut self, _: LogIndex) -> Option<BackupPoint> {
         self.read_for_backup()
     }
 

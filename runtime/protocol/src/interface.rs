@@ -25,7 +25,7 @@ pub use authority::{Authority, Endorsement, Privilege, SESSION_EXPIRY_DELAY};
 pub use backup_point::BackupPoint;
 pub use cmsl_base::identity::RequestId;
 pub use commit_point::CommitPoint;
-pub use execution::{Execution, Journaled, Mode, Request, Stamped, Step, Ticket, Verdict};
+pub use execution::{Execute, Execution, Journaled, Mode, Request, Stamped, Step, Ticket, Verdict};
 pub use input::{Input, MayServe};
 pub use output::{Output, Refusal};
 pub use settings::{PACKET_BYTES_MAX, REPLICAS_MAX, Settings};
@@ -69,12 +69,13 @@ pub trait Protocol: Any + Send {
     fn begin_backup(&mut self) {}
 
     /// Returns the index that a snapshot for the latest backup must reach. `committed` is the commit
-    /// index when that backup began. The next step sends any request for confirmation.
-    fn backup_point(&mut self, committed: LogIndex) -> BackupPoint {
-        BackupPoint {
+    /// index when that backup began. The next step sends any request for confirmation. Returns `None` if
+    /// this replica cannot serve a backup.
+    fn backup_point(&mut self, committed: LogIndex) -> Option<BackupPoint> {
+        Some(BackupPoint {
             log_index: committed,
             is_confirmed: true,
-        }
+        })
     }
 
     /// Returns a committed command that covers every reply so far. Only a protocol that answers

@@ -505,22 +505,17 @@ impl Protocol for Logical {
     }
 
     /// Every member of the current epoch holds every batch that has been answered.
-    fn backup_point(&mut self, _: LogIndex) -> BackupPoint {
+    fn backup_point(&mut self, _: LogIndex) -> Option<BackupPoint> {
         let held = self.store.length();
-        let Some(Membership { backup, order, .. }) = &mut self.member else {
-            return BackupPoint {
-                log_index: held,
-                is_confirmed: false,
-            };
-        };
+        let Membership { backup, order, .. } = self.member.as_mut()?;
         let (log_index, round) = *backup.get_or_insert_with(|| {
             order.ask();
             (held, order.round())
         });
-        BackupPoint {
+        Some(BackupPoint {
             log_index,
             is_confirmed: round <= order.confirmed(),
-        }
+        })
     }
 
     fn snapshot(&self) -> Option<(LogIndex, Vec<Part>)> {

@@ -92,5 +92,5 @@ impl Salvage {
 
 /// Removes the `Execute` from the outputs of an executor that has reached the limit of a replay.
 pub(crate) fn withhold_execution(outputs: &mut Vec<Output>) {
-    outputs.retain(|output| !matches!(output, Output::Execute { .. }));
+    outputs.retain(|output| !matches!(output, Output::Execute(_)));
 }

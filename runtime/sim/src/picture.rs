@@ -155,7 +155,7 @@ impl Scene<'_> {
     fn lanes(&self, place: &Placed, svg: &mut Svg) {
         let ends = (place.top - HEAD + 26.0, place.y(self.end));
         for end in std::iter::once(None).chain((0..self.hosts).map(|host| Some(HostId(host)))) {
-            let name = end.map_or("main".to_owned(), |host| format!("host{}", host.0 + 1));
+            let name = crate::sockets::name_of(end);
             svg.text("lane", (x(end), ends.0 - 4.0), &name);
             svg.add(
                 Shape::line("lane", (x(end), ends.0), (x(end), ends.1)),

@@ -133,8 +133,8 @@ impl Sockets {
 }
 
 /// Returns a machine's host name.
-fn name_of(machine: End) -> String {
-    machine.map_or_else(|| "main".to_owned(), |host| format!("host{}", host.0 + 1))
+pub(crate) fn name_of(machine: End) -> String {
+    machine.map_or_else(|| "main".to_owned(), crate::folder::name)
 }
 
 impl Inner {

@@ -168,7 +168,8 @@ fn stale_copy_of_an_only_replica_does_not_lead_alone() {
 }
 
 fn assert_backups_are_recent(name: &str, seeds: Range<u64>) {
-    let protocol = PROTOCOLS.into_iter().find(|it| it.name == name).unwrap();
+    let protocol = PROTOCOLS.into_iter().find(|it| it.name == name);
+    let protocol = protocol.expect("the suite has this protocol");
     for seed in seeds {
         let run = run_with(protocol, seed, backups_during_faults);
         if let Some(failure) = run.expect("threads can be started").failure {

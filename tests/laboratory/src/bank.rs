@@ -284,10 +284,6 @@ impl Service for Bank {
         };
         Ok(())
     }
-
-    fn hash(&self) -> [u8; 32] {
-        *blake3::hash(&self.snapshot()).as_bytes()
-    }
 }
 
 #[cfg(test)]

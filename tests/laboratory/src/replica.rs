@@ -8,10 +8,10 @@
 use std::collections::VecDeque;
 
 use cmsl_runtime::clock::Time;
-use cmsl_runtime::object::{self, Environment, Service, Verdict};
+use cmsl_runtime::object::{self, Environment, Service};
 use cmsl_runtime::protocol::executive::{Config, Executive};
 use cmsl_runtime::protocol::{
-    self, Bytes, Execution, Input, Journaled, LogIndex, Output, Protocol, RequestId, Ticket,
+    Bytes, Execute, Execution, Input, Journaled, LogIndex, Output, Protocol, RequestId, Ticket,
 };
 
 use cmsl_runtime::wire::Part;
@@ -179,14 +179,14 @@ impl<S: Service + Default> Replica<S> {
     /// Queues an output for the service, or returns it if it is not a service operation.
     pub fn take(&mut self, output: Output) -> Option<Output> {
         let operation = match output {
-            Output::Execute {
+            Output::Execute(Execute {
                 ticket,
                 id,
                 call,
                 journaled,
                 time,
                 stamped: None,
-            } => Operation::Execute {
+            }) => Operation::Execute {
                 time,
                 ticket,
                 id,
@@ -262,11 +262,7 @@ pub fn executed(ticket: Ticket, execution: object::Execution) -> Input<'static> 
         execution: Execution {
             delta: Bytes::from(execution.delta),
             reply: Bytes::from(execution.reply),
-            verdict: match execution.verdict {
-                Verdict::Completed => protocol::Verdict::Completed,
-                Verdict::Raised => protocol::Verdict::Raised,
-                Verdict::PreconditionFailed => protocol::Verdict::PreconditionFailed,
-            },
+            verdict: execution.verdict,
         },
     }
 }

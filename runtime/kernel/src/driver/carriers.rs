@@ -66,7 +66,7 @@ impl Carriers {
     pub(super) fn lost(&mut self, host: HostId) {
         self.chooser.retain(|other| other != host);
         if let Some(ports) = &self.ports {
-            ports.sources().lost(host);
+            ports.sources.lock().lost(host);
         }
     }
 }
@@ -78,7 +78,7 @@ impl Core {
             return;
         };
         let stays = |host| self.host.peers().contains_key(&host);
-        ports.sources().retain(stays);
+        ports.sources.lock().retain(stays);
         self.carriers.chooser.retain(stays);
         self.carriers.sealer = Sealer::generate(self.host.sender().host).ok();
         self.tell_key();
@@ -124,7 +124,7 @@ impl Core {
         else {
             return;
         };
-        ports.sources().next_round();
+        ports.sources.lock().next_round();
         let round = chooser.next_round();
         if chooser.chosen().next().is_none() {
             return;
@@ -196,7 +196,7 @@ impl Driver {
             Notice::Key { secret, next } => {
                 self.open_ports(&mut core);
                 if let Some(ports) = &core.carriers.ports {
-                    ports.sources().told(host, secret, next);
+                    ports.sources.lock().told(host, secret, next);
                 }
             }
             Notice::Arrived(probe) => core.carriers.chooser.arrived(host, probe),

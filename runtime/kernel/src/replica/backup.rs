@@ -90,7 +90,9 @@ impl Replica {
         } else {
             LogIndex(number)
         };
-        let wanted = self.machine.backup_point(committed);
+        let Some(wanted) = self.machine.backup_point(committed) else {
+            return Ok(None);
+        };
         // A snapshot from before this process started may have the format of another release.
         let taken = self
             .machine

@@ -6,14 +6,15 @@ use super::{BackgroundTask, HostContext, InternalInput, Replica};
 use crate::effect::Effect;
 use crate::fatal::Fatal;
 use crate::job::{Finished, Job, Journal, Outcome, Quickness, StepGate};
-use cmsl_base::clock::Time;
-use cmsl_base::identity::{HostId, RequestId, ServerId};
+use cmsl_base::identity::{HostId, ServerId};
 use cmsl_base::sorted::SortedMap;
 use cmsl_client::Connector;
 use cmsl_client::call::Call;
 use cmsl_object::limits::CallLimits;
 use cmsl_object::{Environment, Service};
-use cmsl_protocol::{Bytes, Execution, Input, Journaled, Mode, Stamped, Step, Ticket, Verdict};
+use cmsl_protocol::{
+    Bytes, Execute, Execution, Input, Journaled, Mode, Stamped, Step, Ticket, Verdict,
+};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
@@ -89,25 +90,6 @@ impl Gates {
         let gate = self.early.remove(&ticket).unwrap_or_default();
         self.running = Some((ticket, Arc::clone(&gate)));
         gate
-    }
-}
-
-/// The fields of [`Output::Execute`](cmsl_protocol::Output::Execute).
-pub(super) struct Execute {
-    pub ticket: Ticket,
-    pub id: RequestId,
-    pub call: Bytes,
-    pub time: Time,
-    pub journaled: Option<Box<Journaled>>,
-    pub stamped: Option<Stamped>,
-}
-
-impl Execute {
-    /// Whether an earlier leader has already started this execution.
-    fn is_open(&self) -> bool {
-        self.journaled
-            .as_ref()
-            .is_some_and(|told| !told.recorded_values.is_empty())
     }
 }
 

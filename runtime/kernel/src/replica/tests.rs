@@ -7,7 +7,7 @@ use cmsl_base::mutex::Mutex;
 use cmsl_client::call::Call;
 use cmsl_object::{Damaged, Environment};
 use cmsl_protocol::{
-    Bytes, Footprint, Leadership, ReplicaId, Request, RequestId, Status, WriteSequence,
+    Bytes, Execute, Footprint, Leadership, ReplicaId, Request, RequestId, Status, WriteSequence,
 };
 use std::time::Duration;
 
@@ -327,14 +327,14 @@ fn stopped_replica_responds_to_every_waiting_client() {
 #[test]
 fn operations_wait_for_the_running_method_but_writes_do_not() {
     let mut bench = Bench::constructed();
-    let execute = Output::Execute {
+    let execute = Output::Execute(Execute {
         ticket: Ticket(1),
         id: ID,
         call: call(),
         time: Time::ZERO,
         journaled: None,
         stamped: None,
-    };
+    });
     let apply = Output::Apply {
         log_index: LogIndex(2),
         delta: [].into(),

@@ -8,14 +8,13 @@
 //! Under `reads any`, reads leave the bound alone. Each client instead sends the latest time that it
 //! has seen, so `now ()` never goes back for one program.
 
-use super::execution::Execute;
 use super::{HostContext, Replica};
 use crate::effect::Effect;
 use crate::monitoring::log::Rfc3339;
 use cmsl_base::clock::Time;
 use cmsl_client::call::Call;
 use cmsl_object::{Executors, FROZEN_BEYOND, Service, Timing};
-use cmsl_protocol::Mode;
+use cmsl_protocol::{Execute, Mode};
 use std::time::Duration;
 
 /// A frozen `now ()` counts as following the clock again once the bound is within this distance.

@@ -1,14 +1,14 @@
 //! The queue of operations on the *service*, the object that holds a server's state and runs its
 //! methods. The operations run in order, one at a time.
 
-use super::execution::{Execute, nothing};
+use super::execution::nothing;
 use super::unreadable::load;
 use super::{HostContext, InternalInput, Replica};
 use crate::fatal::Fatal;
 use cmsl_base::wire::Part;
 use cmsl_client::blob::Census;
 use cmsl_object::{Garbage, Service};
-use cmsl_protocol::{Bytes, LogIndex, Output};
+use cmsl_protocol::{Bytes, Execute, LogIndex, Output};
 use std::collections::VecDeque;
 
 /// The service of a replica, and the operations that wait for it.
@@ -70,21 +70,7 @@ impl Work {
     /// service.
     pub(super) fn of(output: Output) -> Option<Work> {
         Some(match output {
-            Output::Execute {
-                ticket,
-                id,
-                call,
-                time,
-                journaled,
-                stamped,
-            } => Work::Execute(Execute {
-                ticket,
-                id,
-                call,
-                time,
-                journaled,
-                stamped,
-            }),
+            Output::Execute(execute) => Work::Execute(execute),
             Output::Apply { delta, .. } => Work::Apply(delta),
             Output::Undo => Work::Undo,
             Output::DiscardUndo => Work::DiscardUndo,

@@ -22,7 +22,6 @@ use rustls::{
     DistinguishedName, Error, ServerConfig, ServerConnection, SignatureScheme,
 };
 use std::borrow::Cow;
-use std::fmt;
 use std::io::{Read as _, Write as _};
 use std::sync::Arc;
 
@@ -48,11 +47,7 @@ pub(super) struct Keys {
     accepts: Arc<ServerConfig>,
 }
 
-impl fmt::Debug for Keys {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Keys")
-    }
-}
+cmsl_base::opaque_debug!(Keys);
 
 impl Keys {
     /// Builds the configurations for the key `own`. `dial` accepts only hosts whose keys are in
@@ -131,11 +126,7 @@ impl Keys {
 /// The TLS state of one connection. Threads may send while another thread receives.
 pub struct Tls(Mutex<Connection>);
 
-impl fmt::Debug for Tls {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Tls")
-    }
-}
+cmsl_base::opaque_debug!(Tls);
 
 impl Tls {
     fn of(connection: Result<Connection, Error>) -> Result<Self, Closed> {

@@ -4,7 +4,6 @@
 use cmsl_base::mutex::Mutex;
 use cmsl_client::world::{self, Clock, Parker};
 use std::collections::VecDeque;
-use std::fmt;
 use std::sync::mpsc::{RecvError, RecvTimeoutError, SendError};
 use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
@@ -101,11 +100,7 @@ impl<T> Drop for Sender<T> {
     }
 }
 
-impl<T> fmt::Debug for Sender<T> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Sender")
-    }
-}
+cmsl_base::opaque_debug!(Sender<T>);
 
 /// The receiving half of a channel.
 pub struct Receiver<T>(Arc<Queue<T>>);
@@ -159,11 +154,7 @@ impl<T> Drop for Receiver<T> {
     }
 }
 
-impl<T> fmt::Debug for Receiver<T> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Receiver")
-    }
-}
+cmsl_base::opaque_debug!(Receiver<T>);
 
 #[cfg(test)]
 mod tests {

@@ -3,7 +3,6 @@
 use super::Outside;
 use cmsl_client::world::system::System;
 use cmsl_client::world::{Files, WriteFile};
-use std::fmt;
 use std::io::{self, Read, Write};
 use std::path::Path;
 use std::sync::Arc;
@@ -17,11 +16,7 @@ impl Read for FileReader {
     }
 }
 
-impl fmt::Debug for FileReader {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("FileReader")
-    }
-}
+cmsl_base::opaque_debug!(FileReader);
 
 /// A file that is open for appending. Writes are unbuffered, so they survive a crash of the
 /// process. They survive a crash of the machine only after [`FileWriter::sync`].
@@ -49,11 +44,7 @@ impl Write for FileWriter {
     }
 }
 
-impl fmt::Debug for FileWriter {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("FileWriter")
-    }
-}
+cmsl_base::opaque_debug!(FileWriter);
 
 /// Files. In a simulation, each host reads the real files of the simulating machine, which should
 /// not change between runs. Its writes, renames and removals are visible only to that simulated

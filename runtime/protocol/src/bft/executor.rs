@@ -15,8 +15,8 @@ use super::snapshot::{Executed, Snapshot};
 use super::terms::Handover;
 use crate::sessions::{Answer, Eviction, Known, Sessions};
 use crate::{
-    Bytes, Execution, LogIndex, Mode, Output, Privilege, Refusal, ReplicaId, Request, RequestId,
-    Stamped, Step, Ticket,
+    Bytes, Execute, Execution, LogIndex, Mode, Output, Privilege, Refusal, ReplicaId, Request,
+    RequestId, Stamped, Step, Ticket,
 };
 use cmsl_base::clock::Time;
 use cmsl_base::random::Random;
@@ -367,14 +367,14 @@ impl Executor {
         self.ticket.0 += 1;
         self.running = Some(request.clone());
         let ticket = self.ticket;
-        out.push(Output::Execute {
+        out.push(Output::Execute(Execute {
             ticket,
             id: request.id,
             call: Bytes::clone(&request.call),
             time: Time::ZERO,
             journaled: self.executed.journal.tell(request.id),
             stamped: Some(stamped),
-        });
+        }));
         let steps = self.values.get(&self.execution()).into_iter().flatten();
         out.extend(
             steps

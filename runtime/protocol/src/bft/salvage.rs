@@ -20,7 +20,7 @@ use crate::backoff::{Stamp, State};
 use crate::salvage::{
     Driver, History, OTHER_BUILD, Performed, Remnant, Replayed, Salvage, withhold_execution,
 };
-use crate::{LogIndex, Output, ReplicaId};
+use crate::{Execute, LogIndex, Output, ReplicaId};
 use cmsl_base::wire::{Part, Wire, WireError};
 
 /// The unverified contents of all remnants.
@@ -265,10 +265,10 @@ impl History for Entries {
                 withhold_execution(&mut out);
             }
             for output in &mut out {
-                if let Output::Execute {
+                if let Output::Execute(Execute {
                     stamped: Some(stamped),
                     ..
-                } = output
+                }) = output
                 {
                     stamped.version = self.version.unwrap_or(stamped.version);
                 }

@@ -23,7 +23,7 @@ use super::request_queue::RequestQueue;
 use super::{Executive, RoleState};
 use crate::sessions::Known;
 use crate::{
-    Bytes, Execution, MayServe, Output, Refusal, Request, RequestId, Step, Ticket, Verdict,
+    Bytes, Execute, Execution, MayServe, Output, Refusal, Request, RequestId, Step, Ticket, Verdict,
 };
 use cmsl_base::clock::Time;
 use cmsl_base::sorted::SortedMap;
@@ -416,14 +416,14 @@ impl Executive {
             .is_some_and(|open| open.id == request.id);
         let time = leader.tail_time();
         let ticket = self.executor.next_ticket();
-        out.push(Output::Execute {
+        out.push(Output::Execute(Execute {
             ticket,
             id: request.id,
             call: Bytes::clone(&request.call),
             time,
             journaled,
             stamped: None,
-        });
+        }));
         self.executor.ahead += 1;
         self.executor.executing = Some(Executing {
             ticket,

@@ -6,8 +6,8 @@ use super::command::{Ballot, Command};
 use super::heartbeat::{Advice, Candidacy, Heartbeat, Timing};
 use super::{CommandId, Config, Configuration, Executive, Frontier, Message, Record, RoleState};
 use crate::{
-    Bytes, Execution, Input, LogIndex, Output, Protocol, Refusal, ReplicaId, Request, RequestId,
-    Ticket, Verdict,
+    Bytes, Execute, Execution, Input, LogIndex, Output, Protocol, Refusal, ReplicaId, Request,
+    RequestId, Ticket, Verdict,
 };
 use cmsl_base::clock::Time;
 use cmsl_base::wire::Wire;
@@ -222,7 +222,7 @@ impl Harness {
 
 pub(super) fn ticket(asked: &[Output]) -> Ticket {
     let mut tickets = asked.iter().filter_map(|output| match output {
-        Output::Execute { ticket, .. } => Some(*ticket),
+        Output::Execute(Execute { ticket, .. }) => Some(*ticket),
         _ => None,
     });
     tickets.next_back().unwrap()
@@ -284,7 +284,7 @@ pub(super) fn proposals(out: &[Output]) -> Vec<Arc<Command>> {
 /// Returns the ids of the requests to be executed.
 pub(super) fn executes(out: &[Output]) -> Vec<RequestId> {
     let ids = out.iter().filter_map(|output| match output {
-        Output::Execute { id, .. } => Some(*id),
+        Output::Execute(Execute { id, .. }) => Some(*id),
         _ => None,
     });
     ids.collect()

@@ -141,15 +141,7 @@ impl Executive {
                 id,
                 calls: false,
             });
-            let execute = Output::Execute {
-                ticket,
-                id,
-                call: request.call,
-                time: self.log.last_time(),
-                journaled: None,
-                stamped: None,
-            };
-            out.extend([execute, Output::Undo]);
+            out.extend(Output::read(ticket, id, request.call, self.log.last_time()));
         }
     }
 

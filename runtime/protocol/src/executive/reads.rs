@@ -182,13 +182,10 @@ impl Executive {
     }
 
     /// Implements [`Protocol::backup_point`](crate::Protocol::backup_point).
-    pub(super) fn read_for_backup(&mut self) -> BackupPoint {
+    pub(super) fn read_for_backup(&mut self) -> Option<BackupPoint> {
         let last = self.log.last();
         let RoleState::Leading(leader) = &mut self.role else {
-            return BackupPoint {
-                log_index: last.log_index,
-                is_confirmed: false,
-            };
+            return None;
         };
         // Earlier leaders may have answered the commands that a new leader proposes again.
         let answered = match last.ballot == leader.ballot() {
@@ -198,10 +195,10 @@ impl Executive {
         let reads = &mut leader.reads;
         let (log_index, round) = *reads.backup.get_or_insert((answered, reads.begun + 1));
         reads.wanted = reads.wanted.max(round);
-        BackupPoint {
+        Some(BackupPoint {
             log_index,
             is_confirmed: round <= reads.confirmed,
-        }
+        })
     }
 
     /// Checks a read of `bytes` against the limits, given the number and the size of those that wait.
@@ -274,16 +271,7 @@ impl Executive {
             self.executor.unproposed() == 0,
             "a read sees the state at a command boundary",
         );
-        out.push(Output::Execute {
-            ticket,
-            id,
-            call,
-            time,
-            journaled: None,
-            stamped: None,
-        });
-        // A read leaves no trace in the state, whatever its method does.
-        out.push(Output::Undo);
+        out.extend(Output::read(ticket, id, call, time));
         true
     }
 

@@ -18,7 +18,32 @@ pub struct Request {
     pub call: Bytes,
 }
 
-/// The outcome of executing a call.
+/// A call that the driver must run.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Execute {
+    pub ticket: Ticket,
+    pub id: RequestId,
+    pub call: Bytes,
+    /// The time of the last command that release 0.1.0 or 0.2.0 stored, or zero if there is
+    /// none. It is a lower bound for `now()`. Later releases keep that bound in the service's
+    /// state instead.
+    pub time: Time,
+    /// `None` if this server has never called another server.
+    pub journaled: Option<Box<Journaled>>,
+    /// `None` unless all replicas execute the call.
+    pub stamped: Option<Stamped>,
+}
+
+impl Execute {
+    /// Whether an earlier leader has already started this execution.
+    #[must_use]
+    pub fn is_open(&self) -> bool {
+        let told = self.journaled.as_ref();
+        told.is_some_and(|told| !told.recorded_values.is_empty())
+    }
+}
+
+/// The way in which an execution ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verdict {
     Completed,

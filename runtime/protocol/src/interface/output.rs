@@ -2,9 +2,7 @@
 
 use std::fmt;
 
-use super::{
-    Bytes, Journaled, LogIndex, ReplicaId, RequestId, Stamped, Step, Ticket, WriteSequence,
-};
+use super::{Bytes, Execute, LogIndex, ReplicaId, RequestId, Step, Ticket, WriteSequence};
 #[cfg(doc)]
 use super::{Input, PACKET_BYTES_MAX};
 use cmsl_base::clock::Time;
@@ -119,19 +117,7 @@ pub enum Output {
     },
     /// Run a call on the service's live state, then deliver [`Input::Executed`]. At most one
     /// execution is outstanding.
-    Execute {
-        ticket: Ticket,
-        id: RequestId,
-        call: Bytes,
-        /// The time of the last command that release 0.1.0 or 0.2.0 stored, or zero if there is
-        /// none. It is a lower bound for `now()`. Later releases keep that bound in the service's
-        /// state instead.
-        time: Time,
-        /// `None` if this server has never called another server.
-        journaled: Option<Box<Journaled>>,
-        /// `None` unless all replicas execute the call.
-        stamped: Option<Stamped>,
-    },
+    Execute(Execute),
     /// The next recorded value that all replicas must use. It may arrive before the method needs
     /// it, or even before the method has started.
     ValueRecorded {
@@ -185,4 +171,19 @@ pub enum Output {
     },
     /// Deliver [`Input::Tick`] at this time. Replaces the previous `Wake`.
     Wake { at: Time },
+}
+
+impl Output {
+    /// Executes a read and rolls it back, so that it leaves no trace whatever its method does.
+    pub(crate) fn read(ticket: Ticket, id: RequestId, call: Bytes, time: Time) -> [Self; 2] {
+        let execute = Execute {
+            ticket,
+            id,
+            call,
+            time,
+            journaled: None,
+            stamped: None,
+        };
+        [Self::Execute(execute), Self::Undo]
+    }
 }

@@ -23,8 +23,8 @@ use super::snapshot::Executed;
 
 use crate::sessions::{Answer, Eviction, Known};
 use crate::{
-    Bytes, Execution, LogIndex, Mode, Output, Refusal, Request, RequestId, Settings, Stamped, Step,
-    Ticket, Verdict,
+    Bytes, Execute, Execution, LogIndex, Mode, Output, Refusal, Request, RequestId, Settings,
+    Stamped, Step, Ticket, Verdict,
 };
 use cmsl_base::random::Random;
 use cmsl_base::wire::checksum_from;
@@ -355,14 +355,14 @@ impl Executor {
             "only one execution may run at a time"
         );
         self.ticket.0 += 1;
-        out.push(Output::Execute {
+        out.push(Output::Execute(Execute {
             ticket: self.ticket,
             id: request.id,
             call: Bytes::clone(&request.call),
             time: self.executed.time,
             journaled: self.executed.journal.tell(request.id),
             stamped,
-        });
+        }));
     }
 
     fn end_command(&mut self, batch: &Batch, out: &mut Vec<Output>) {

@@ -154,15 +154,7 @@ impl Register {
             queries.bytes -= call.len();
             queries.epoch = self.config.group.active.number;
             (queries.running, queries.tickets) = (Some(id), queries.tickets + 1);
-            let execute = Output::Execute {
-                ticket: Ticket(queries.tickets),
-                id,
-                call,
-                time: Time::ZERO,
-                journaled: None,
-                stamped: None,
-            };
-            out.extend([execute, Output::Undo]);
+            out.extend(Output::read(Ticket(queries.tickets), id, call, Time::ZERO));
         }
     }
 

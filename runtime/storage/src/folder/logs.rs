@@ -122,7 +122,7 @@ impl Folder {
     /// Fails on an I/O error.
     pub fn votes(&self, name: &str, again: bool) -> Result<(), StorageError> {
         if again {
-            if self.missing().contains(name) {
+            if self.missing.lock().contains(name) {
                 // The replica has stopped, perhaps before its recovered state was stored.
                 return Ok(());
             }

@@ -13,9 +13,7 @@ use crate::log::read_prefix;
 use crate::shared::Records;
 use crate::{Kept, LOG_PREFIX, Owner, StorageError, Tail, log_name, private};
 use cmsl_base::identity::{CONTAINMENT_VERSION, ServerId};
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::sync::MutexGuard;
 use std::{fs, io};
 
 pub(super) const MISSING: &str = "missing";
@@ -47,7 +45,7 @@ impl Folder {
     pub fn record_missing(&self, tail: &Tail) -> bool {
         let name = log_name(tail.owner.replica);
         let log = self.path.join(&name);
-        self.missing().insert(name.clone());
+        self.missing.lock().insert(name.clone());
         if self.version() < CONTAINMENT_VERSION {
             // Release 0.3.0 would start a new log, and leave the tail of the old one in `missing`.
             return has_log(&log, &self.descriptors) == Ok(true)
@@ -112,9 +110,9 @@ impl Folder {
         if self.replicas.lock().is_known(name) {
             let has_tail = self.saved_tail(name).is_dir();
             if has_tail && !has_log && !is_replacement {
-                self.missing().insert(name.to_owned());
+                self.missing.lock().insert(name.to_owned());
             }
-            if self.missing().contains(name) {
+            if self.missing.lock().contains(name) {
                 self.refuse_older_copy(name, owner)?;
                 let why =
                     "files have been removed or replaced; stop the host before you put them back";
@@ -173,7 +171,7 @@ impl Folder {
             disk.sync_folder()?;
             self.sync()?;
         }
-        self.missing().remove(name);
+        self.missing.lock().remove(name);
         Ok(())
     }
 
@@ -190,7 +188,7 @@ impl Folder {
     /// Removes all that is stored for a replica whose loss has been recorded.
     pub(super) fn remove_files(&self, name: &str) -> Result<(), StorageError> {
         let path = self.path.join(name);
-        self.missing().remove(name);
+        self.missing.lock().remove(name);
         let remove = || {
             self.remove_tail(&self.saved_tail(name))?;
             if path.is_dir() {
@@ -199,9 +197,5 @@ impl Folder {
             self.sync()
         };
         remove().map_err(|error| StorageError::io("remove", path.display().to_string(), &error))
-    }
-
-    pub(super) fn missing(&self) -> MutexGuard<'_, BTreeSet<String>> {
-        self.missing.lock()
     }
 }

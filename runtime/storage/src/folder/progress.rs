@@ -295,7 +295,7 @@ impl Folder {
         if !self.is_older_copy(name, owner)? {
             return Ok(());
         }
-        self.missing().insert(name.to_owned());
+        self.missing.lock().insert(name.to_owned());
         let why = "this is an older copy, or it has lost its snapshot or the file `generation`";
         Err(StorageError::damaged(
             self.path.join(name).display().to_string(),

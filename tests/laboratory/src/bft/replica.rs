@@ -4,7 +4,7 @@ use cmsl_runtime::clock::Time;
 use cmsl_runtime::protocol::Recovered;
 use cmsl_runtime::protocol::bft::{Bft, Config, Entry, Position};
 use cmsl_runtime::protocol::{
-    Bytes, Execution, Input, Output, Protocol, ReplicaId, Verdict, WriteSequence,
+    Bytes, Execute, Execution, Input, Output, Protocol, ReplicaId, Verdict, WriteSequence,
 };
 
 pub(super) struct Replica {
@@ -97,7 +97,7 @@ impl Replica {
                     write_sequence,
                     records,
                 } => self.unsynced.push((write_sequence, records)),
-                Output::Execute { ticket, .. } if !self.is_blocked => {
+                Output::Execute(Execute { ticket, .. }) if !self.is_blocked => {
                     let execution = Execution {
                         delta: [].into(),
                         reply: [].into(),

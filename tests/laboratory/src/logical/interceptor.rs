@@ -11,7 +11,7 @@ use cmsl_runtime::identity::{Caller, HostId, ServerId};
 use cmsl_runtime::kernel::replication::Starter;
 use cmsl_runtime::protocol::logical::{Group, Logical};
 use cmsl_runtime::protocol::{
-    Footprint, Input, LogIndex, Output, Protocol, Refusal, ReplicaId, Status,
+    Execute, Footprint, Input, LogIndex, Output, Protocol, Refusal, ReplicaId, Status,
 };
 use cmsl_runtime::wire::{Part, Wire};
 
@@ -211,10 +211,10 @@ impl Interceptor {
     /// Counts an output, and changes the random numbers of a diverging replica.
     fn observe(&self, probe: &mut Probe, output: &mut Output) {
         match output {
-            Output::Execute {
+            Output::Execute(Execute {
                 stamped: Some(stamped),
                 ..
-            } => stamped.seed ^= u64::from(probe.diverging.contains(&self.host)),
+            }) => stamped.seed ^= u64::from(probe.diverging.contains(&self.host)),
             Output::Install { .. } => {
                 probe.diverging.remove(&self.host);
                 probe.counters.count("snapshots installed", 1);

@@ -15,7 +15,7 @@ use cmsl_base::thread;
 use cmsl_base::wire::Part;
 use cmsl_object::{Arrival, Damaged, ServerClass, Service};
 use cmsl_protocol::salvage::{Driver, History, Performed, Replayed};
-use cmsl_protocol::{LogIndex, Output};
+use cmsl_protocol::{Execute, LogIndex, Output};
 use std::cmp::Reverse;
 use std::sync::Arc;
 
@@ -196,14 +196,14 @@ impl Driver for Attempt<'_> {
                 Output::Undo => service.undo(),
                 Output::DiscardUndo => service.discard_undo(),
                 Output::Committed { log_index } => self.reached = log_index,
-                Output::Execute {
+                Output::Execute(Execute {
                     ticket,
                     call,
                     time,
                     journaled,
                     stamped: Some(stamped),
                     ..
-                } => {
+                }) => {
                     stored = Some(StoredCall {
                         ticket,
                         call,

@@ -7,7 +7,6 @@ use cmsl_base::mutex::Mutex;
 use cmsl_net::transport::Carrier;
 use cmsl_net::transport::udp::{Datagrams, Port, Sources, group_of};
 use std::net::{IpAddr, SocketAddr};
-use std::sync::MutexGuard;
 
 /// Environment variable with a comma-separated list of the allowed carriers.
 const VARIABLE: &str = "CMSL_CARRIERS";
@@ -19,7 +18,7 @@ pub(super) struct Ports {
     group: Option<(Port, SocketAddr)>,
     /// The keys with which the other hosts encrypt their datagrams. Lock order: a thread that holds
     /// this lock must not wait for `Driver::core`.
-    sources: Mutex<Sources>,
+    pub(super) sources: Mutex<Sources>,
 }
 
 impl Ports {
@@ -57,10 +56,6 @@ impl Ports {
         self.own
             .iter()
             .chain(self.group.iter().map(|(port, _)| port))
-    }
-
-    pub(super) fn sources(&self) -> MutexGuard<'_, Sources> {
-        self.sources.lock()
     }
 
     /// Sends datagrams to the multicast group. Returns whether the operating system accepted them.

@@ -68,7 +68,7 @@ impl Driver {
             let mut batch = Batch::default();
             for (port, wait) in ports.all().zip(&waits) {
                 if !wait.revents().is_empty() {
-                    batch.fill(port, &mut inbox, &mut ports.sources());
+                    batch.fill(port, &mut inbox, &mut ports.sources.lock());
                 }
             }
             self.bring_batch(batch, cluster);

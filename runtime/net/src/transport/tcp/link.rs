@@ -5,7 +5,6 @@ use std::collections::VecDeque;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 
 use socket2::SockRef;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -28,7 +27,7 @@ pub(super) const READ_BYTES: usize = 64 << 10;
 /// A connection is dropped if sent data stays unacknowledged for this long. TCP's default is far
 /// longer.
 #[cfg(target_os = "linux")]
-const UNACKNOWLEDGED_TIMEOUT: Duration = Duration::from_secs(3);
+const UNACKNOWLEDGED_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(3);
 
 /// A stream that has completed its handshake.
 pub(super) struct Introduced {

@@ -8,7 +8,7 @@
 use super::*;
 use crate::executive::harness::{Harness, bytes, executes, id, messages, proposals, ticket};
 use crate::executive::{CommandId, Message};
-use crate::{Execution, Input, LogIndex, Protocol, Verdict};
+use crate::{Execute, Execution, Input, LogIndex, Protocol, Verdict};
 use cmsl_base::sorted::SortedMap;
 use cmsl_base::wire::Wire;
 use std::sync::Arc;
@@ -211,7 +211,7 @@ fn an_open_request_is_executed_before_all_others() {
     assert_eq!(bench.replica.last_committed(), log_index);
     assert_eq!(executes(&out), [id(1)]);
     let told = out.iter().find_map(|output| match output {
-        Output::Execute { journaled, .. } => journaled.clone(),
+        Output::Execute(Execute { journaled, .. }) => journaled.clone(),
         _ => None,
     });
     let journaled = told.unwrap();

@@ -68,12 +68,12 @@ fn each_backup_waits_for_a_round_of_its_own() {
     let mut bench = Harness::leading();
     for round in 1..=2 {
         bench.replica.begin_backup();
-        assert!(!bench.replica.read_for_backup().is_confirmed);
+        assert!(!bench.replica.read_for_backup().unwrap().is_confirmed);
         assert_eq!(rounds(bench.step(Input::Tick)), [round; 2]);
         bench.confirmed(1, round - 1);
-        assert!(!bench.replica.read_for_backup().is_confirmed);
+        assert!(!bench.replica.read_for_backup().unwrap().is_confirmed);
         bench.confirmed(1, round);
-        assert!(bench.replica.read_for_backup().is_confirmed);
+        assert!(bench.replica.read_for_backup().unwrap().is_confirmed);
     }
 }
 
@@ -89,7 +89,7 @@ fn backup_from_a_new_leader_waits_for_the_commands_of_its_predecessor() {
     };
     bench.deliver(2, &promise);
     assert_eq!(bench.replica.last_committed(), LogIndex(0));
-    assert!(bench.replica.read_for_backup().log_index >= LogIndex(1));
+    assert!(bench.replica.read_for_backup().unwrap().log_index >= LogIndex(1));
 }
 
 #[test]

@@ -9,8 +9,8 @@ use crate::logical::hashes::Hashes;
 use crate::logical::snapshot::Executed;
 use crate::logical::{Batch, Mark, RecordedValue, Rules};
 use crate::{
-    Bytes, Execution, LogIndex, Mode, Output, Refusal, ReplicaId, Request, RequestId, Settings,
-    Step, Ticket, Verdict,
+    Bytes, Execute, Execution, LogIndex, Mode, Output, Refusal, ReplicaId, Request, RequestId,
+    Settings, Step, Ticket, Verdict,
 };
 use std::sync::Arc;
 
@@ -85,10 +85,10 @@ fn duplicate_and_out_of_order_requests_are_not_executed() {
     let mut executor = Executor::new(BUILD, Executed::default());
     executor.waiting.extend([id(1), id(3)]);
     let [
-        Output::Execute {
+        Output::Execute(Execute {
             stamped: Some(stamped),
             ..
-        },
+        }),
     ] = deliver(&mut executor, &[1, 1, 3], None)[..]
     else {
         panic!("expected exactly one execution to start");
@@ -166,7 +166,7 @@ fn divergence_leaves_replica_in_doubt_until_majority_agrees() {
 /// Returns the mode of the execution that these outputs start.
 fn begun(out: &[Output]) -> Option<Mode> {
     out.iter().find_map(|output| match output {
-        Output::Execute { stamped, .. } => Some(stamped.as_ref()?.mode),
+        Output::Execute(Execute { stamped, .. }) => Some(stamped.as_ref()?.mode),
         _ => None,
     })
 }

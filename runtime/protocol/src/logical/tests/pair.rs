@@ -4,8 +4,8 @@ use super::at;
 use super::damage::config;
 use crate::logical::{Group, Logical, Proposal};
 use crate::{
-    Execution, Input, Mode, Output, Protocol, Recovered, ReplicaId, Request, RequestId, Ticket,
-    Verdict,
+    Execute, Execution, Input, Mode, Output, Protocol, Recovered, ReplicaId, Request, RequestId,
+    Ticket, Verdict,
 };
 use cmsl_base::wire::Wire;
 use std::collections::VecDeque;
@@ -112,9 +112,9 @@ impl Pair {
             Output::Persist { write_sequence, .. } => {
                 self.step(replica_id, Input::Durable { write_sequence })
             }
-            Output::Execute {
+            Output::Execute(Execute {
                 ticket, stamped, ..
-            } => self.begun[replica_id].push((ticket, stamped.map_or(Mode::Own, |it| it.mode))),
+            }) => self.begun[replica_id].push((ticket, stamped.map_or(Mode::Own, |it| it.mode))),
             Output::Directory(proposal) if replica_id == 0 || !self.is_partitioned => {
                 let proposal = Proposal::from_bytes(&proposal).expect("a replica encoded it");
                 if let Some(group) = self.group.after(&proposal) {

@@ -142,7 +142,7 @@ impl World {
             Output::Send { to, message } => Some((to.0, Packet::Peer(message))),
             Output::Directory(proposal) => Some((DIRECTORY, Packet::Proposal(proposal))),
             Output::Persist { .. } | Output::SaveSnapshot { .. } => Some((from, Packet::Sync)),
-            Output::Execute { .. } => Some((SERVICE, Packet::Executed)),
+            Output::Execute(_) => Some((SERVICE, Packet::Executed)),
             Output::Reply { id, reply } => Some((
                 id.session as u16,
                 Packet::Reply(id.sequence, Response::in_reply(&reply)?),

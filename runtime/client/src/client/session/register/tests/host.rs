@@ -7,8 +7,8 @@ use cmsl_protocol::register::{
     Cell, Config, Epoch, Evaluation, Group, Origin, Register, State, Tag,
 };
 use cmsl_protocol::{
-    Execution, Input, Output, Protocol, Recovered, ReplicaId, RequestId, Settings, Ticket, Verdict,
-    WriteSequence,
+    Execute, Execution, Input, Output, Protocol, Recovered, ReplicaId, RequestId, Settings, Ticket,
+    Verdict, WriteSequence,
 };
 use std::collections::VecDeque;
 
@@ -118,7 +118,7 @@ impl Host {
                     let state = State::encode(&[], self.cell.iter()).into();
                     inputs.push(Input::SnapshotTaken { log_index, state });
                 }
-                Output::Execute { ticket, call, .. } => {
+                Output::Execute(Execute { ticket, call, .. }) => {
                     self.executed = Some((*ticket, self.execute(call)));
                 }
                 _ => {}
