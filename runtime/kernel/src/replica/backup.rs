@@ -5,6 +5,7 @@ use super::{ClientId, HostContext, Replica};
 use crate::fatal::Fatal;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::ServerId;
+use cmsl_base::sorted::SortedMap;
 use cmsl_base::wire::{Part, piece_bytes, piece_of};
 use cmsl_client::message::BackupPiece;
 use cmsl_protocol::{Input, LogIndex};
@@ -17,19 +18,33 @@ const PIECE_BYTES_MAX: usize = 1 << 20;
 pub(super) struct Backups {
     /// Whether a snapshot has been taken since this process started.
     pub has_snapshot: bool,
-    download: Option<BackupDownload>,
+    downloads: SortedMap<ClientId, BackupDownload>,
 }
 
 impl Backups {
     pub fn forget(&mut self, client: ClientId) {
-        self.download.take_if(|download| download.client == client);
+        self.downloads.remove(&client);
+    }
+
+    /// Returns the chunk at `offset`, and keeps the download if more chunks follow.
+    fn send(
+        &mut self,
+        to: ClientId,
+        mut download: BackupDownload,
+        offset: u64,
+        now: Time,
+    ) -> BackupPiece {
+        let piece = download.piece(offset, now);
+        if piece.offset + (piece.piece.len() as u64) < piece.total {
+            self.downloads.insert(to, download);
+        }
+        piece
     }
 }
 
 /// A snapshot that a client is downloading. It is kept until the client has received the last chunk
 /// or disconnects.
 struct BackupDownload {
-    client: ClientId,
     number: u64,
     parts: Vec<Part>,
     /// Time of the client's last request.
@@ -66,15 +81,9 @@ impl Replica {
         offset: u64,
         cx: &mut HostContext<'_>,
     ) -> Result<Option<BackupPiece>, Fatal> {
-        let copied = self
-            .backups
-            .download
-            .take_if(|copied| copied.client == client);
-        if let Some(mut copied) = copied.filter(|copied| copied.number == number && offset > 0) {
-            let piece = copied.piece(offset, cx.now);
-            let is_last = piece.offset + piece.piece.len() as u64 >= piece.total;
-            self.backups.download = (!is_last).then_some(copied);
-            return Ok(Some(piece));
+        let copied = self.backups.downloads.remove(&client);
+        if let Some(copied) = copied.filter(|copied| copied.number == number && offset > 0) {
+            return Ok(Some(self.backups.send(client, copied, offset, cx.now)));
         }
         let status = self.machine.status();
         // The directory of a new cluster has no commands. Other servers begin with a constructor.
@@ -104,16 +113,13 @@ impl Replica {
             None => Input::WantSnapshot,
         };
         if let Some((taken, parts)) = taken.filter(|_| wanted.is_confirmed) {
-            let number = taken.0;
-            let mut copied = BackupDownload {
-                client,
+            let (number, asked) = (taken.0, cx.now);
+            let copied = BackupDownload {
                 number,
                 parts,
-                asked: cx.now,
+                asked,
             };
-            let piece = copied.piece(0, cx.now);
-            self.backups.download = Some(copied);
-            return Ok(Some(piece));
+            return Ok(Some(self.backups.send(client, copied, 0, cx.now)));
         }
         self.step(input, cx)?;
         Ok(Some(BackupPiece {

@@ -21,6 +21,8 @@ const ID: RequestId = RequestId {
 #[derive(Default)]
 struct Script {
     serves: bool,
+    /// The protocol's snapshot, and its commit index.
+    snapshot: Option<(LogIndex, Vec<Part>)>,
     /// The outputs of the protocol's next step.
     outputs: Vec<Output>,
     /// The protocol's inputs and the service's operations, in order.
@@ -54,6 +56,7 @@ impl Protocol for Scripted {
 
     fn status(&self) -> Status {
         let serves = self.script().serves;
+        let committed = Protocol::snapshot(self).unwrap_or_default().0;
         Status {
             audit: None,
             replica_id: ReplicaId(0),
@@ -66,7 +69,7 @@ impl Protocol for Scripted {
                 reason: None,
             }),
             round: 1,
-            committed: LogIndex(0),
+            committed,
             voted: LogIndex(0),
             behind: 0,
             replica_ids: Vec::new(),
@@ -91,7 +94,7 @@ impl Protocol for Scripted {
     }
 
     fn snapshot(&self) -> Option<(LogIndex, Vec<Part>)> {
-        None
+        self.script().snapshot.clone()
     }
 }
 
@@ -452,5 +455,22 @@ fn replica_that_lags_or_has_work_does_not_offer_the_same_token() {
         let mut status = level.clone();
         change(&mut status);
         assert_ne!(quiet::token_of(1, status.clone()), token, "{status:?}");
+    }
+}
+
+#[test]
+fn two_clients_download_a_backup_at_the_same_time() {
+    let (mut bench, state) = (Bench::constructed(), vec![7; 100_000]);
+    bench.scripted.script().serves = true;
+    bench.scripted.script().snapshot = Some((LogIndex(1), vec![state.into()]));
+    bench.replica.backups.has_snapshot = true;
+    let mut piece = |client, number, offset| {
+        let piece = bench.with(|replica, cx| replica.backup(ClientId(client), number, offset, cx));
+        let piece = piece.unwrap().unwrap();
+        piece.offset..piece.offset + piece.piece.len() as u64
+    };
+    let first = [1, 2].map(|client| (client, piece(client, 0, 0).end));
+    for (client, offset) in first {
+        assert_eq!(piece(client, 1, offset), offset..100_000);
     }
 }

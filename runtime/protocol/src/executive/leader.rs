@@ -88,6 +88,12 @@ impl Leader {
         !self.proposals.is_empty()
     }
 
+    /// Whether commands of earlier leaders have yet to be committed. They precede this leader's own.
+    pub(super) fn has_inherited_proposals(&self) -> bool {
+        let first = self.proposals.front();
+        first.is_some_and(|it| it.command.id.ballot != self.ballot)
+    }
+
     pub(super) fn proposes_members(&self) -> bool {
         (self.proposals.iter()).any(|it| it.command.members().is_some())
     }

@@ -183,17 +183,13 @@ impl Executive {
 
     /// Implements [`Protocol::backup_point`](crate::Protocol::backup_point).
     pub(super) fn read_for_backup(&mut self) -> Option<BackupPoint> {
-        let last = self.log.last();
-        let RoleState::Leading(leader) = &mut self.role else {
-            return None;
+        let committed = self.last_committed();
+        let reads = match &mut self.role {
+            // Earlier leaders may have answered the commands that a new leader proposes again.
+            RoleState::Leading(leader) if !leader.has_inherited_proposals() => &mut leader.reads,
+            RoleState::Leading(_) | RoleState::Following | RoleState::Trying(_) => return None,
         };
-        // Earlier leaders may have answered the commands that a new leader proposes again.
-        let answered = match last.ballot == leader.ballot() {
-            true => last.log_index,
-            false => leader.tail_index(),
-        };
-        let reads = &mut leader.reads;
-        let (log_index, round) = *reads.backup.get_or_insert((answered, reads.begun + 1));
+        let (log_index, round) = *reads.backup.get_or_insert((committed, reads.begun + 1));
         reads.wanted = reads.wanted.max(round);
         Some(BackupPoint {
             log_index,

@@ -80,7 +80,7 @@ fn each_backup_waits_for_a_round_of_its_own() {
 #[test]
 fn backup_from_a_new_leader_waits_for_the_commands_of_its_predecessor() {
     let (mut bench, command) = (Harness::trying(3), command(1));
-    let ballot = command.id.ballot;
+    let (ballot, id) = (command.id.ballot, command.id);
     let promise = Message::BallotInfo {
         ballot: bench.ballot(),
         committed: Vec::new(),
@@ -89,7 +89,11 @@ fn backup_from_a_new_leader_waits_for_the_commands_of_its_predecessor() {
     };
     bench.deliver(2, &promise);
     assert_eq!(bench.replica.last_committed(), LogIndex(0));
-    assert!(bench.replica.read_for_backup().unwrap().log_index >= LogIndex(1));
+    assert_eq!(bench.replica.read_for_backup(), None);
+    let ballot = bench.ballot();
+    bench.deliver(2, &Message::Voted { ballot, id });
+    let point = bench.replica.read_for_backup().unwrap();
+    assert_eq!(point.log_index, LogIndex(1));
 }
 
 #[test]
@@ -299,4 +303,16 @@ fn round_is_resent_only_after_a_heartbeat_interval() {
     assert_eq!(asked_after(&mut bench, 50), [1, 1]);
     bench.confirmed(1, 1);
     assert_eq!(asked_after(&mut bench, 50), [0_u64; 0]);
+}
+
+#[test]
+fn backup_does_not_wait_for_the_first_proposal_of_a_leader() {
+    let mut bench = Harness::leading();
+    let asked = bench.ask(id(1));
+    let proposed = bench.executed(&asked, "change", Verdict::Completed);
+    assert_eq!(proposals(&proposed).len(), 1);
+    // No follower votes, as if their disks were full, so the call has not been answered.
+    bench.replica.begin_backup();
+    let point = bench.replica.read_for_backup().unwrap();
+    assert_eq!(point.log_index, bench.replica.last_committed());
 }
