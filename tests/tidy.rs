@@ -62,7 +62,7 @@ const CRATES: [(&str, &[&str]); 20] = [
 const LAYERS: [(&str, &str); 5] = [
     (
         "runtime/base/src/",
-        "large sorted wire clock json mutex once random thread signals wall identity schema finding replication",
+        "debug large sorted wire clock json mutex once random thread signals wall identity schema finding replication",
     ),
     ("runtime/net/src/", "transport status"),
     (
@@ -380,11 +380,11 @@ fn modules_of_the_runtime_use_only_the_modules_below_them() {
                 continue;
             };
             for (line, name) in root_names(&file.code, file.depth) {
-                // The macros of `wire` are exported from the root of its crate.
-                let used = if name.starts_with("wire_") {
-                    "wire"
-                } else {
-                    name
+                // Macros are exported from the root of their crate.
+                let used = match name {
+                    "opaque_debug" => "debug",
+                    _ if name.starts_with("wire_") => "wire",
+                    _ => name,
                 };
                 if rank(used).is_none_or(|used| used > own) {
                     found.push(format!("{}:{line}: {name}", file.path));
