@@ -371,7 +371,7 @@ pub enum ToPeer<'a> {
     Memory(MemorySpace, Capacity),
 }
 
-/// What a host regularly tells every other host about itself.
+/// The periodic message in which a host reports its own state to all other hosts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Heartbeat {
     /// A random number, chosen at each start of the kernel.

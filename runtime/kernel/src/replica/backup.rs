@@ -73,7 +73,7 @@ impl Replica {
     ///
     /// For the first chunk, a `number` of 0 begins a backup. The chunk is empty until the protocol has
     /// confirmed a log index and a snapshot has reached it, and the client then asks again with the
-    /// chunk's number. Returns `None` if this replica does not serve requests.
+    /// chunk's number. Returns `None` if this replica may lack answered calls.
     pub(crate) fn backup(
         &mut self,
         client: ClientId,
@@ -123,7 +123,7 @@ impl Replica {
         }
         self.step(input, cx)?;
         Ok(Some(BackupPiece {
-            // The directory may be at index 0, which would begin another backup.
+            // A new directory is at index 0, but a retry with that number would restart the backup.
             number: wanted.log_index.0.max(1),
             ..BackupPiece::default()
         }))

@@ -14,7 +14,7 @@
 //! starts unless a read is waiting.
 //!
 //! A *local* read needs only the first condition, and a failed precondition is its reply. A backup
-//! needs both.
+//! waits for a round too, and is declined until the commands of earlier leaders are committed.
 //!
 //! A request that cannot be answered this way is refused. That applies to an execution that changed
 //! the state or was about to call another server, since it is not a read after all, and to an

@@ -2,11 +2,11 @@
 
 use super::LogIndex;
 
-/// What a serving replica knows about the changes that were answered before a backup began.
+/// The read index of a backup, and the state of its confirmation round.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct BackupPoint {
-    /// The last of these changes has at most this index, provided that the replica still serves.
+    /// Covers every call that was answered before the backup began, once it is confirmed.
     pub log_index: LogIndex,
-    /// Whether the other replicas have confirmed, since the backup began, that it still serves.
+    /// Whether the other replicas have confirmed, since the backup began, that this one is current.
     pub is_confirmed: bool,
 }

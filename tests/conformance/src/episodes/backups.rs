@@ -24,7 +24,7 @@ pub(super) fn back_up(operator: &Operator) -> Step<(Duration, MemoryBackup)> {
         {
             return Err(format!(
                 "backup: {server} ends at command {last}, but had committed {issued} at \
-                     {seconds:.6} s"
+                 {seconds:.6} s"
             )
             .into());
         }
