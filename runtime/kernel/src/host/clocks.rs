@@ -12,6 +12,10 @@
 //! A difference within the error of its reading counts as 0. Hosts on one machine therefore use exactly
 //! its system clock, as `main` does.
 //!
+//! Until a host has echoed a heartbeat, its clocks may only seem early because its own heartbeats were
+//! delayed. Such a *doubtful* reading never moves the cluster clock. A starting host, whose system clock
+//! may be far ahead, holds calls back and uses the earlier time for as long as the doubt lasts.
+//!
 //! All offsets and differences are in nanoseconds.
 
 mod peer;
@@ -43,6 +47,8 @@ const NOISE: u64 = 1_000_000;
 const AHEAD_MAX: Duration = Duration::from_secs(6);
 /// Maximum time that a starting host waits for the clocks of the other hosts.
 const START: Duration = Duration::from_millis(500);
+/// Maximum time that a starting host waits for the echo that decides a doubtful reading.
+const DOUBT_MAX: Duration = Duration::from_secs(5);
 /// Time after its start at which the clock of a host outweighs those of hosts that are starting.
 const SETTLED_AFTER: Duration = Duration::from_secs(2);
 /// Maximum number of hosts whose readings one heartbeat returns.
@@ -69,9 +75,18 @@ pub struct Clocks {
     /// Number of ticks, by which the echoes take turns.
     ticks: usize,
     are_known: bool,
+    doubt: Option<Doubt>,
     is_settled: bool,
     skew: i64,
     is_synchronised: bool,
+}
+
+/// The state of a starting host whose clock is ahead if its doubtful readings are right.
+#[derive(Clone, Copy, Debug)]
+struct Doubt {
+    /// The offset that the host uses meanwhile. Other hosts are not told.
+    offset: i64,
+    since: Time,
 }
 
 /// Returns the median. `picks_later` chooses between two middle values.
@@ -142,7 +157,8 @@ impl Clocks {
         (self.hosts, self.ticks) = (hosts, self.ticks.wrapping_add(1));
         self.peers.retain(|_, peer| !peer.is_forgotten(now));
         self.are_known |= uptime >= START || hosts <= 1;
-        self.is_settled |= uptime >= SETTLED_AFTER && 2 * (self.readings(now).count() + 1) > hosts;
+        self.is_settled |=
+            uptime >= SETTLED_AFTER && 2 * (self.reliable_readings(now).len() + 1) > hosts;
         let ticked = self.ticked.replace(now).unwrap_or(now);
         match self.slew {
             (left, Some(until)) if now < until => {
@@ -165,19 +181,31 @@ impl Clocks {
             .filter_map(move |peer| peer.reading(now))
     }
 
+    /// Like `readings`, without the doubtful ones.
+    fn reliable_readings(&self, now: Time) -> Vec<Reading> {
+        let latest = self.offset.max(self.expected_system());
+        Vec::from_iter(self.readings(now).filter(|it| !it.is_doubtful(latest)))
+    }
+
+    /// The offset that a correct system clock should have.
+    fn expected_system(&self) -> i64 {
+        let is_right = self.system.abs_diff(self.offset) <= CUTOFF.unsigned_abs();
+        if is_right { self.system } else { self.offset }
+    }
+
     fn next_correction(&self, now: Time) -> i64 {
         let near = self.readings(now).filter(|it| it.is_near(self.offset));
         let sum: i64 = near
             .map(|it| it.judged(it.cluster, self.offset) - self.offset)
             .sum();
         let mean = sum / self.hosts.max(self.peers.len() + 1) as i64;
-        let distance = self.reference(now).saturating_sub(self.offset);
+        let reference = self.reference(&self.reliable_readings(now));
+        let distance = reference.saturating_sub(self.offset);
         mean + distance.clamp(-SLEW_MAX, SLEW_MAX)
     }
 
     /// Returns the offset that the cluster clock should have.
-    fn reference(&self, now: Time) -> i64 {
-        let readings: Vec<Reading> = self.readings(now).collect();
+    fn reference(&self, readings: &[Reading]) -> i64 {
         if self.hosts <= 1 || (!self.is_settled && readings.is_empty()) {
             return self.system;
         } else if readings.len() < 2 * self.liars {
@@ -195,8 +223,7 @@ impl Clocks {
         let common = clocks(true)
             .or_else(|| clocks(false))
             .unwrap_or(self.offset);
-        let is_right = self.system.abs_diff(self.offset) <= CUTOFF.unsigned_abs();
-        let expected = if is_right { self.system } else { self.offset };
+        let expected = self.expected_system();
         let others = readings.iter().map(|it| it.judged(it.system, expected));
         let mut systems = Vec::from_iter(others.chain([self.system]));
         systems.order();
@@ -215,10 +242,11 @@ impl Clocks {
 
     /// Steps the clock if it is far from the reference, and measures the skew.
     fn review(&mut self, now: Time) {
-        let reference = self.reference(now);
+        let reference = self.reference(&self.reliable_readings(now));
         if reference.abs_diff(self.offset) > STEP_MIN.unsigned_abs() || self.peers.is_empty() {
             (self.offset, self.slew.0) = (reference, 0);
         }
+        self.doubt = self.doubt_at(now);
         let near = self.readings(now).filter(|it| it.is_near(self.offset));
         let distances = near.map(|it| (it.cluster - self.offset).abs() + it.error);
         self.skew = distances
@@ -230,17 +258,27 @@ impl Clocks {
         self.is_synchronised = is_synchronised && has_majority && self.skew < SKEW_MAX;
     }
 
-    /// Whether the clocks of a majority of the hosts have been known at some point since startup,
-    /// or the wait for them has timed out.
+    fn doubt_at(&self, now: Time) -> Option<Doubt> {
+        if self.is_settled {
+            return None;
+        }
+        let offset = self.reference(&Vec::from_iter(self.readings(now)));
+        let since = self.doubt.map_or(now, |it| it.since);
+        (self.offset.saturating_sub(offset) > STEP_MIN).then_some(Doubt { offset, since })
+    }
+
+    /// Whether the clocks of a majority of the hosts have been known at some point since startup and
+    /// leave no doubt, or the wait for them has timed out.
     #[must_use]
     pub fn are_known(&self) -> bool {
-        self.are_known
+        let has_timed_out = |it: Doubt| self.ticked >= Some(it.since + DOUBT_MAX);
+        self.are_known && self.doubt.is_none_or(has_timed_out)
     }
 
     /// The offset of the cluster clock from the monotonic time.
     #[must_use]
     pub fn offset(&self) -> i64 {
-        self.offset
+        self.doubt.map_or(self.offset, |it| it.offset)
     }
 
     /// An upper bound on the distance to the cluster clock of any synchronised host.
@@ -252,7 +290,7 @@ impl Clocks {
     /// The cluster clock at the monotonic time `now`.
     #[must_use]
     pub fn time(&self, now: Time) -> Time {
-        shifted(now, self.offset)
+        shifted(now, self.offset())
     }
 
     /// The latest time that a method on any host should see at the monotonic time `now`.
@@ -264,7 +302,12 @@ impl Clocks {
     /// The nanoseconds to add to the system clock to get the cluster clock.
     #[must_use]
     pub fn correction(&self) -> i64 {
-        self.offset.saturating_sub(self.system)
+        let offset = if self.are_known() {
+            self.offset()
+        } else {
+            self.offset
+        };
+        offset.saturating_sub(self.system)
     }
 
     #[must_use]

@@ -306,7 +306,7 @@ impl Replica {
 
     /// Returns the sequence number of a tick that must be sent now, and schedules the next check.
     fn due_tick(&mut self, cx: &HostContext<'_>) -> Option<u64> {
-        let attends = self.attends() && !self.postpones_timers(cx);
+        let attends = self.attends() && cx.clocks.are_known() && !self.postpones_timers(cx);
         let attendant = &mut self.attendant;
         let agenda = attendant.agenda.as_ref()?;
         let (due, sequence) = (

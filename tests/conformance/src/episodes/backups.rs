@@ -33,9 +33,8 @@ pub(super) fn back_up(operator: &Operator) -> Step<(Duration, MemoryBackup)> {
 }
 
 /// A script for [`run_with`](crate::run_with). It takes many backups while faults make leaders and
-/// members change.
+/// members change. The clocks are perfect, so `now ()` may never be behind.
 pub fn backups_during_faults(operator: &mut Operator) -> Step {
-    super::clocks::set_all(operator, 0);
     operator.set_up(3, 3, Storage::Durable)?;
     let workload = Workload {
         thinking: SECOND / 50,

@@ -127,6 +127,11 @@ impl Peer {
 }
 
 impl Reading {
+    /// Whether a clock of the host seems to be behind this offset, but no echo has ruled out a delay.
+    pub fn is_doubtful(&self, offset: i64) -> bool {
+        self.error == FIRST_ERROR && self.cluster.min(self.system) + self.error < offset
+    }
+
     /// Whether the host's cluster clock has been measured, and is within the cutoff of this offset.
     pub fn is_near(&self, offset: i64) -> bool {
         self.error < FIRST_ERROR

@@ -18,6 +18,8 @@ struct Machine {
     error: i64,
     started: i64,
     is_cut_off: bool,
+    /// Whether its own heartbeats are lost.
+    is_mute: bool,
     /// The amount by which it shifts its reports: forwards for odd hosts, and backwards for even ones.
     lie: i64,
     /// The amounts that it adds to its system clock and its cluster clock in all reports.
@@ -49,7 +51,9 @@ struct Cluster {
     random: Random,
     /// The heartbeats in flight, by time of arrival and receiver.
     sent: SortedMap<(i64, usize), ((HostId, u64), ClockReport)>,
-    delay_max: i64,
+    /// A heartbeat takes `latency`, plus a random time below `jitter`.
+    latency: i64,
+    jitter: i64,
 }
 
 impl Cluster {
@@ -63,6 +67,7 @@ impl Cluster {
             error,
             started: 0,
             is_cut_off: false,
+            is_mute: false,
             lie: 0,
             boast: (0, 0),
         };
@@ -71,7 +76,8 @@ impl Cluster {
             time: 0,
             random,
             sent: SortedMap::new(),
-            delay_max: MILLISECOND,
+            latency: 0,
+            jitter: MILLISECOND,
         }
     }
 
@@ -95,7 +101,7 @@ impl Cluster {
             let machine = &self.machines[from];
             let is_open =
                 |to: &usize| *to != from && !machine.is_cut_off && !self.machines[*to].is_cut_off;
-            for to in (0..count).filter(is_open) {
+            for to in (0..count).filter(|to| is_open(to) && !machine.is_mute) {
                 let mut report = machine.clocks.report(now);
                 let lie = if to % 2 == 1 {
                     machine.lie
@@ -105,7 +111,7 @@ impl Cluster {
                 (report.system, report.cluster) = (report.system + lie, report.cluster + lie);
                 report.system += machine.boast.0;
                 report.cluster += machine.boast.1;
-                let at = self.time + self.random.below(self.delay_max as u64) as i64;
+                let at = self.time + self.latency + self.random.below(self.jitter as u64) as i64;
                 let sender = (HostId(from as u16), machine.clocks.incarnation);
                 self.sent.insert((at, to), (sender, report));
             }
@@ -185,7 +191,7 @@ fn drifting_clocks_stay_within_two_milliseconds() {
 fn hosts_on_one_machine_use_exactly_its_system_clock() {
     for count in 1..=4 {
         let mut cluster = Cluster::new(count, &[(7 * SECOND, 0); 4][..count as usize]);
-        cluster.delay_max = 40 * MILLISECOND;
+        cluster.jitter = 40 * MILLISECOND;
         for _ in 0..200 {
             cluster.beat();
             assert_eq!(cluster.range(), (7 * SECOND, 7 * SECOND));
@@ -267,11 +273,44 @@ fn suspended_and_cut_off_hosts_rejoin() {
 fn delayed_heartbeats_do_not_move_the_clock() {
     let mut cluster = Cluster::new(5, &[(0, 0); 3]);
     cluster.run(3);
-    cluster.delay_max = 10 * SECOND;
+    cluster.jitter = 10 * SECOND;
     for _ in 0..600 {
         cluster.beat();
         assert_eq!(cluster.range(), (0, 0));
     }
+}
+
+#[test]
+fn delayed_first_heartbeats_do_not_move_the_clock() {
+    for seed in 0..40 {
+        let mut cluster = Cluster::new(seed, &[(0, 0); 3]);
+        cluster.run(3);
+        (0..=seed as usize % 3).for_each(|host| cluster.restart(host));
+        cluster.latency = [1_008, 1_040, 1_500][seed as usize / 3 % 3] * MILLISECOND;
+        cluster.sent.clear();
+        for beat in 0..200 {
+            if beat == 60 {
+                cluster.latency = 0;
+            }
+            cluster.beat();
+            for machine in cluster.machines.iter().filter(|it| it.clocks.are_known()) {
+                assert_eq!(machine.ahead(cluster.time), 0, "seed {seed}, beat {beat}");
+            }
+        }
+        assert!(cluster.machines.iter().all(|it| it.clocks.are_known()));
+    }
+}
+
+#[test]
+fn starting_host_that_nobody_hears_ignores_its_fast_clock() {
+    let mut cluster = Cluster::new(10, &[(HOUR, 0), (0, 0), (0, 0)]);
+    cluster.machines[0].is_mute = true;
+    cluster.beat();
+    for _ in 0..200 {
+        cluster.beat();
+        cluster.assert_near(0);
+    }
+    assert!(cluster.machines[0].clocks.are_known());
 }
 
 #[test]
