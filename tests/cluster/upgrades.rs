@@ -114,6 +114,32 @@ fn an_operator_abandons_an_endless_method() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn a_backup_names_an_endless_method_and_its_advice_works() {
+    for protocol in PROTOCOLS {
+        let hosts = CompiledCluster::with_servers(protocol);
+        let folder = tempfile::tempdir().unwrap();
+        let backup = format!("backup {}", folder.path().join("saved").display());
+        let _client = hosts.begin("relay-spin");
+        hosts.await_output("get", "1");
+        let operate = |words: &str, status| hosts.operate(&ORIGINAL, words).expect_status(status);
+        for command in [&backup, "verify"] {
+            let said = operate(&format!("{command} --wait 3"), 125).stderr;
+            let cause = "relay \"relay\" (server 2), which is blocked by the method spin";
+            for part in [cause, "`kernel abandon 2`", "--except 2"] {
+                assert!(said.contains(part), "{protocol}: {said}");
+            }
+        }
+        assert_eq!(folder.path().read_dir().unwrap().count(), 0);
+        let said = operate(&format!("{backup} --except 2"), 0).stdout;
+        assert!(said.contains("backed up 1 server "), "{protocol}: {said}");
+        let _ = operate("abandon 2", 0);
+        let said = operate(&backup, 0).stdout;
+        assert!(said.contains("backed up 2 servers"), "{protocol}: {said}");
+    }
+}
+
+#[test]
 fn an_endless_logical_method_is_abandoned_after_a_restart() {
     let mut hosts = CompiledCluster::with_servers("logical");
     let client = hosts.begin("spin");

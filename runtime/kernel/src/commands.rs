@@ -56,6 +56,7 @@ use running::contact;
 pub use running::{introduce, invite, own_contact, remove, require_keys, status, status_with};
 use std::num::NonZero;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 pub use tokens::{TokenCommand, token};
 pub use tolerance::{Tolerance, set_tolerance};
 
@@ -122,11 +123,13 @@ pub enum Command {
         cluster: Box<Contact>,
         /// The servers to back up.
         servers: Selection,
+        /// The time limit for the snapshot of each server.
+        wait: Option<Duration>,
     },
     /// Write a backup from the data folders of stopped hosts.
     Rescue(Rescue),
     /// Add a backup to this folder, and keep only so many.
-    BackupInto(PathBuf, NonZero<usize>, Box<Contact>),
+    BackupInto(PathBuf, NonZero<usize>, Box<Contact>, Option<Duration>),
     /// Bootstrap a cluster from a backup.
     Restore {
         /// The backup file.
@@ -137,7 +140,7 @@ pub enum Command {
     /// Check that this program can restore a backup.
     VerifyFile(PathBuf),
     /// Check that this program can read the data of a running cluster.
-    VerifyCluster(Box<Contact>),
+    VerifyCluster(Box<Contact>, Option<Duration>),
     /// Delete the server with this name, class or id.
     Delete(String, Box<Contact>, Confirmation),
     /// Change the tolerance of a server.
@@ -255,12 +258,14 @@ fn convert(program: &str, matches: &ArgMatches) -> Result<Command, String> {
                 positional(matches, "FILE")?.into(),
                 keep,
                 cluster_to_read(matches)?,
+                wait(matches)?,
             )
         }
         "backup" => Command::Backup {
             file: positional(matches, "FILE")?.into(),
             cluster: cluster_to_read(matches)?,
             servers: selection(matches),
+            wait: wait(matches)?,
         },
         "rescue" => Command::Rescue(Rescue {
             file: positional(matches, "FILE")?.into(),
@@ -280,7 +285,7 @@ fn convert(program: &str, matches: &ArgMatches) -> Result<Command, String> {
         "rollback" => Command::Rollback(cluster(matches)?, confirmation(matches)),
         "verify" => match value(matches, "FILE") {
             Some(file) => Command::VerifyFile(file.into()),
-            None => Command::VerifyCluster(cluster_to_read(matches)?),
+            None => Command::VerifyCluster(cluster_to_read(matches)?, wait(matches)?),
         },
         "delete" => {
             let server = positional(matches, "SERVER")?.to_owned();
@@ -314,6 +319,17 @@ fn convert(program: &str, matches: &ArgMatches) -> Result<Command, String> {
         },
         other => byzantine::convert(other, matches)?,
     })
+}
+
+fn wait(matches: &ArgMatches) -> Result<Option<Duration>, String> {
+    let parse = |text: &str| match text.parse::<NonZero<u32>>() {
+        Ok(seconds) => Ok(Duration::from_secs(seconds.get().into())),
+        Err(_) => Err(format!(
+            "--wait {text}: not a whole number of seconds from 1 to {}",
+            u32::MAX
+        )),
+    };
+    value(matches, "wait").map(parse).transpose()
 }
 
 fn selection(matches: &ArgMatches) -> Selection {

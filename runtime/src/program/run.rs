@@ -185,12 +185,13 @@ fn kernel(program: &'static Program, arguments: &[String]) -> i32 {
             file,
             cluster,
             servers,
+            wait,
         } => {
-            let summary = backup::backup(program, &file, &cluster, &servers);
+            let summary = backup::backup(program, &file, &cluster, &servers, wait);
             finish("kernel backup", summary.map(line))
         }
-        Command::BackupInto(folder, keep, cluster) => {
-            let summary = backup::backup_into(program, &folder, keep, &cluster);
+        Command::BackupInto(folder, keep, cluster, wait) => {
+            let summary = backup::backup_into(program, &folder, keep, &cluster, wait);
             finish("kernel backup", summary.map(line))
         }
         Command::Rescue(options) => {
@@ -204,9 +205,9 @@ fn kernel(program: &'static Program, arguments: &[String]) -> i32 {
             "kernel verify",
             backup::verify_file(program, &file).map(line),
         ),
-        Command::VerifyCluster(cluster) => finish(
+        Command::VerifyCluster(cluster, wait) => finish(
             "kernel verify",
-            backup::verify_cluster(program, &cluster).map(line),
+            backup::verify_cluster(program, &cluster, wait).map(line),
         ),
         Command::Delete(server, cluster, confirmation) => {
             let summary = commands::delete(&cluster, &server, confirmation);

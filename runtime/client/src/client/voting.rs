@@ -14,8 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::session::Outgoing;
-use super::{CallError, Client, LinkEvent, observe_reply};
-use crate::call::SETTLE;
+use super::{CallError, Client, LinkEvent, Ticket, observe_reply};
 use crate::message::{ToClient, ToKernel};
 use crate::world::Pinned;
 use ballots::{Ballots, vouched};
@@ -122,10 +121,19 @@ impl Client {
         self.voting.as_ref()?.access.configuration()
     }
 
-    /// Has a server order a request that does nothing, and returns the id of that request. Returns
-    /// `None` if the server has been deleted.
-    pub fn order_nothing(&mut self, server: ServerId) -> Result<Option<RequestId>, CallError> {
-        let ticket = self.invoke(server, SETTLE, &[])?;
+    /// Returns the id of this client's latest request to a server.
+    #[must_use]
+    pub fn last_request(&self, server: ServerId) -> Option<RequestId> {
+        self.session.last_request(server)
+    }
+
+    /// Waits until a server has ordered this client's latest request, and returns the id of that
+    /// request. Returns `None` if the server has been deleted.
+    pub fn ordered(
+        &mut self,
+        server: ServerId,
+        ticket: Ticket,
+    ) -> Result<Option<RequestId>, CallError> {
         let outcome = self.reply(ticket);
         self.forget(ticket);
         match outcome {

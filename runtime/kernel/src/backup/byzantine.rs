@@ -15,17 +15,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::file::VerifiedBackup;
-use super::obstacles::{RESCUE_ADVICE, check_health};
+use super::obstacles::{RESCUE_ADVICE, check_health, stalled};
 use super::restore::{check, open_for, save_first_snapshot};
 use super::{Failed, Selection, Sink, Source, counted};
 use crate::admin::link::Link;
-use crate::directory::Catalogue;
+use crate::admin::wait::ServerWait;
+use crate::directory::{Catalogue, Entry};
 use crate::driver::{introduction, open_unconfigured};
 use crate::options::KernelOptions;
 use crate::replication::CertifiedBackup;
 use cmsl_base::identity::{Configuration, HostId, ServerId, SignedConfiguration};
 use cmsl_base::wire::{Part, Wire};
 use cmsl_client::Connector;
+use cmsl_client::call::SETTLE;
 use cmsl_client::contact::Contact;
 use cmsl_client::message::{BackupPiece, ToClient, ToKernel};
 use cmsl_client::world::{self, Clock};
@@ -33,7 +35,7 @@ use cmsl_net::transport::Access;
 use cmsl_object::Program;
 use cmsl_storage::{BACKUP_FILE, Folder};
 
-/// The backup fails if no host delivers a snapshot for this long.
+/// The backup fails if no host delivers a snapshot for this long, although no method is in the way.
 const PATIENCE: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Interval between checks that the server still exists.
@@ -47,13 +49,19 @@ const BYTES_PER_SECOND_MIN: u64 = 64 << 10;
 pub(super) fn download<S: Sink>(
     cluster: &Contact,
     selection: &Selection,
+    wait: Option<Duration>,
     create: impl FnOnce(u128) -> Result<S, Failed>,
 ) -> Result<(S, usize), Failed> {
     let access = Arc::new(cluster.access());
     let connector = Connector::with_access(Vec::new(), Arc::clone(&access));
-    let hosts = Hosts { access, connector };
+    let hosts = Hosts {
+        contact: cluster,
+        access,
+        connector,
+        wait,
+    };
     let (bytes, directory) = hosts
-        .copy(ServerId::DIRECTORY)
+        .copy(ServerId::DIRECTORY, &[])
         .map_err(|why| Failed::new(format_args!("{why}. {RESCUE_ADVICE}")))?
         .ok_or_else(|| Failed::new("the directory does not answer"))?;
     let servers = selection.among(&catalogue(&directory)?)?;
@@ -61,8 +69,8 @@ pub(super) fn download<S: Sink>(
     let mut sink = create(hosts.configuration()?.cluster)?;
     sink.put(ServerId::DIRECTORY, &bytes)?;
     let mut copied = 0;
-    for server in servers {
-        if let Some((bytes, _)) = hosts.copy(server.id)? {
+    for server in &servers {
+        if let Some((bytes, _)) = hosts.copy(server.id, &servers)? {
             sink.put(server.id, &bytes)?;
             copied += 1;
         }
@@ -75,29 +83,44 @@ fn catalogue(directory: &CertifiedBackup) -> Result<Catalogue, Failed> {
     Catalogue::from_bytes(&directory.state).map_err(damaged)
 }
 
-struct Hosts {
+struct Hosts<'a> {
+    contact: &'a Contact,
     access: Arc<Access>,
     connector: Connector,
+    wait: Option<Duration>,
 }
 
-impl Hosts {
+impl Hosts<'_> {
     fn configuration(&self) -> Result<Arc<Configuration>, Failed> {
         let known = self.access.configuration().map(|it| it.configuration);
         known.ok_or_else(|| Failed::new("the cluster has no configuration"))
     }
 
     /// Returns a certified and current snapshot of a server, or `None` if it has been deleted.
-    fn copy(&self, server: ServerId) -> Result<Option<(Part, CertifiedBackup)>, Failed> {
-        let mark = || {
-            self.connector
-                .with(|client| client.order_nothing(server))
-                .map_err(Failed::new)
+    fn copy(
+        &self,
+        server: ServerId,
+        selected: &[Arc<Entry>],
+    ) -> Result<Option<(Part, CertifiedBackup)>, Failed> {
+        let mut wait = ServerWait::begin(self.contact, server, self.wait);
+        let mut mark = || {
+            let outcome = self.connector.with(|client| {
+                let ticket = client.invoke(server, SETTLE, &[])?;
+                match wait.until_complete(client, ticket) {
+                    Ok(()) => client.ordered(server, ticket).map(Ok),
+                    Err(why) => Ok(Err(why)),
+                }
+            });
+            outcome
+                .map_err(Failed::new)?
+                .map_err(|why| stalled(&why, selected))
         };
         let Some(marker) = mark()? else {
             return Ok(None);
         };
         let (configuration, clock) = (self.configuration()?, Clock::here());
-        let (deadline, mut checked) = (clock.now() + PATIENCE, clock.now());
+        let mut checked = clock.now();
+        let mut deadline = checked + PATIENCE.max(self.wait.unwrap_or_default());
         // A checkpoint takes the requests of t + 1 hosts, so all are asked in turn.
         let open = |host| Link::open_pinned(host, &self.access, "backup").ok();
         let mut links: Vec<(Option<Link>, Offer)> = configuration
@@ -131,10 +154,12 @@ impl Hosts {
             }
             world::sleep(POLL_INTERVAL);
             if clock.now().since(checked) > CHECK_EVERY {
-                checked = clock.now();
+                let asked = clock.now();
                 if mark()?.is_none() {
                     return Ok(None);
                 }
+                checked = clock.now();
+                deadline = deadline + checked.since(asked);
             }
         }
         Err(Failed::new(format_args!(

@@ -5,6 +5,7 @@ use super::blobs::Pin;
 use super::file::BackupWriter;
 use super::{Failed, Selection, Sink, counted, obstacles};
 use crate::admin::link::{ANSWER, Link};
+use crate::admin::wait::ServerWait;
 use crate::directory::{Catalogue, Entry};
 use crate::replication::DirectoryBackup;
 use cmsl_base::identity::{HostId, HostInfo, ServerId};
@@ -22,7 +23,7 @@ use std::time::Duration;
 
 /// The name under which the command connects to hosts.
 const NAME: &str = "backup";
-/// The backup fails if it makes no progress for this long.
+/// The backup fails if no replica of a server serves it for this long.
 const PATIENCE: Duration = Duration::from_secs(60);
 /// Longest polling interval while no chunk is available.
 const AGAIN: Duration = Duration::from_millis(50);
@@ -31,7 +32,8 @@ const CHECK_EVERY: Duration = Duration::from_secs(1);
 /// Interval between checks that a server without a leader can get one. Hosts that are starting have this long.
 const DIAGNOSE_EVERY: Duration = Duration::from_secs(5);
 
-/// Writes the selected servers of a cluster to a file. Returns a summary line.
+/// Writes the selected servers of a cluster to a file. Returns a summary line. `wait` replaces the
+/// default time limits for the snapshot of each server.
 ///
 /// # Errors
 /// Returns the reason for the failure. An existing file at the path is left unchanged.
@@ -40,9 +42,10 @@ pub fn backup(
     path: &Path,
     cluster: &Contact,
     selection: &Selection,
+    wait: Option<Duration>,
 ) -> Result<String, Failed> {
     let create = |id| BackupWriter::create(path, id, program.name);
-    let (file, copied) = download(cluster, program.coder(), selection, create)?;
+    let (file, copied) = download(cluster, program.coder(), selection, wait, create)?;
     file.finish()?;
     Ok(format!(
         "backed up {} to {}",
@@ -57,12 +60,13 @@ pub(super) fn download<S: Sink>(
     cluster: &Contact,
     coder: Option<&'static Coder>,
     selection: &Selection,
+    wait: Option<Duration>,
     create: impl FnOnce(u128) -> Result<S, Failed>,
 ) -> Result<(S, usize), Failed> {
     if cluster.configuration.is_some() {
-        return super::byzantine::download(cluster, selection, create);
+        return super::byzantine::download(cluster, selection, wait, create);
     }
-    let mut hosts = Hosts::find(cluster)?;
+    let mut hosts = Hosts::find(cluster, wait)?;
     let (listed_at, directory) = hosts.directory()?;
     hosts.listed_at = listed_at;
     let servers = selection.among(&catalogue(&directory)?)?;
@@ -101,10 +105,11 @@ pub(super) fn catalogue(directory: &[u8]) -> Result<Catalogue, Failed> {
 }
 
 /// The hosts of a cluster, and the connection to one of them.
-struct Hosts {
+struct Hosts<'a> {
     cluster: u128,
-    contact: Contact,
+    contact: &'a Contact,
     access: Access,
+    wait: Option<Duration>,
     hosts: Vec<HostInfo>,
     link: Option<(HostId, Link)>,
     /// The log index of the first snapshot of the directory, which determines the servers to copy.
@@ -112,16 +117,17 @@ struct Hosts {
     selected: Vec<Arc<Entry>>,
 }
 
-impl Hosts {
+impl<'a> Hosts<'a> {
     /// Gets the list of hosts from the first address that responds.
-    fn find(contact: &Contact) -> Result<Self, Failed> {
+    fn find(contact: &'a Contact, wait: Option<Duration>) -> Result<Self, Failed> {
         let access = contact.access();
         let (link, me, hosts) =
             Link::first(&contact.addresses, &access, NAME).map_err(Failed::new)?;
         Ok(Self {
             cluster: link.cluster(),
-            contact: contact.clone(),
+            contact,
             access,
+            wait,
             hosts,
             link: Some((me, link)),
             listed_at: 0,
@@ -165,7 +171,12 @@ impl Hosts {
         let mut last = clock.now();
         let (mut number, mut offset, mut pause) = (0, 0, AGAIN / 32);
         let (mut turn, mut checked, mut diagnosed) = (0, last, last);
+        let mut wait = ServerWait::begin(self.contact, server, self.wait);
         while clock.now().since(last) < PATIENCE {
+            if offset == 0 {
+                wait.check()
+                    .map_err(|why| obstacles::stalled(&why, &self.selected))?;
+            }
             let Some(piece) = self.ask(server, number, offset) else {
                 if offset > 0 {
                     let why = format_args!(
@@ -181,8 +192,8 @@ impl Hosts {
                 }
                 if clock.now().since(diagnosed.max(last)) > DIAGNOSE_EVERY {
                     match server {
-                        ServerId::DIRECTORY => obstacles::check_majority(&self.contact)?,
-                        _ => obstacles::check_health(&self.contact, &self.selected)?,
+                        ServerId::DIRECTORY => obstacles::check_majority(self.contact)?,
+                        _ => obstacles::check_health(self.contact, &self.selected)?,
                     }
                     diagnosed = clock.now();
                 }

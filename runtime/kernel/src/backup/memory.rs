@@ -6,10 +6,12 @@ use super::restore::Restoration;
 use super::{Failed, Selection, Sink, Source};
 use cmsl_base::identity::{HostId, ServerId, SignedConfiguration};
 use cmsl_base::wire::Part;
+use cmsl_client::blob::{Coder, REED_SOLOMON};
 use cmsl_client::contact::Contact;
 use cmsl_object::Program;
 use cmsl_storage::{FragmentFiles, StorageError};
 use std::ops::Range;
+use std::time::Duration;
 
 /// A backup of all durable servers.
 #[derive(Clone, Debug, Default)]
@@ -21,13 +23,7 @@ impl MemoryBackup {
     /// # Errors
     /// Returns the reason for the failure.
     pub fn take(cluster: &Contact) -> Result<Self, Failed> {
-        download(
-            cluster,
-            None,
-            &Selection::default(),
-            |_| Ok(Self::default()),
-        )
-        .map(|(backup, _)| backup)
+        Self::download(cluster, None, None)
     }
 
     /// Like `take`, with the content of blob stores.
@@ -35,11 +31,16 @@ impl MemoryBackup {
     /// # Errors
     /// Returns the reason for the failure.
     pub fn take_with_blobs(cluster: &Contact) -> Result<Self, Failed> {
-        let coder = Some(&cmsl_client::blob::REED_SOLOMON);
-        download(cluster, coder, &Selection::default(), |_| {
-            Ok(Self::default())
-        })
-        .map(|(backup, _)| backup)
+        Self::download(cluster, Some(&REED_SOLOMON), None)
+    }
+
+    pub(super) fn download(
+        cluster: &Contact,
+        coder: Option<&'static Coder>,
+        wait: Option<Duration>,
+    ) -> Result<Self, Failed> {
+        let create = |_| Ok(Self::default());
+        download(cluster, coder, &Selection::default(), wait, create).map(|(backup, _)| backup)
     }
 
     /// Returns the snapshot of a server.

@@ -2,6 +2,7 @@
 
 use super::Failed;
 use super::selection::title;
+use crate::admin::wait::Stalled;
 use crate::directory::Entry;
 use cmsl_base::identity::ServerId;
 use cmsl_client::contact::Contact;
@@ -69,6 +70,17 @@ pub(super) fn unavailable(server: ServerId, selected: &[Arc<Entry>]) -> Failed {
             "the directory is not available. {RESCUE_ADVICE}"
         )),
     }
+}
+
+/// Returns the error for a server that has not delivered its snapshot in time.
+pub(super) fn stalled(why: &Stalled, selected: &[Arc<Entry>]) -> Failed {
+    let advice = match why.server {
+        ServerId::DIRECTORY => String::new(),
+        server => except_advice(&[server], selected),
+    };
+    Failed::new(format_args!(
+        "{why}. To wait longer, use --wait SECONDS{advice}"
+    ))
 }
 
 /// The advice has numbers, because servers of several classes can have the same name.

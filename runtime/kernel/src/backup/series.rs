@@ -14,6 +14,7 @@ use cmsl_object::Program;
 use std::fs;
 use std::num::NonZero;
 use std::path::Path;
+use std::time::Duration;
 
 const EXTENSION: &str = ".backup";
 
@@ -26,6 +27,7 @@ pub fn backup_into(
     folder: &Path,
     keep: NonZero<usize>,
     cluster: &Contact,
+    wait: Option<Duration>,
 ) -> Result<String, Failed> {
     let failed = |why| {
         Failed::new(format_args!(
@@ -36,7 +38,8 @@ pub fn backup_into(
     fs::create_dir_all(folder).map_err(failed)?;
     let time = Rfc3339(system_time()).to_string().replace([':', '-'], "");
     let (mut prefix, mut name) = (String::new(), String::new());
-    let (file, copied) = download(cluster, program.coder(), &Selection::default(), |id| {
+    let all = Selection::default();
+    let (file, copied) = download(cluster, program.coder(), &all, wait, |id| {
         prefix = format!("{}-{:08x}-", program.name, id >> 96);
         name = format!("{prefix}{time}{EXTENSION}");
         BackupWriter::create(&folder.join(&name), id, program.name)

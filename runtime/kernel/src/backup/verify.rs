@@ -10,6 +10,7 @@ use cmsl_base::identity::{HostId, ServerId};
 use cmsl_client::contact::Contact;
 use cmsl_object::Program;
 use std::path::Path;
+use std::time::Duration;
 
 /// Makes the checks of a restore. Returns a summary line.
 ///
@@ -27,16 +28,21 @@ pub fn verify_file(program: &Program, file: &Path) -> Result<String, Failed> {
 ///
 /// # Errors
 /// Fails if a server is unavailable, or this program cannot read its state.
-pub fn verify_cluster(program: &Program, cluster: &Contact) -> Result<String, Failed> {
+pub fn verify_cluster(
+    program: &Program,
+    cluster: &Contact,
+    wait: Option<Duration>,
+) -> Result<String, Failed> {
     let count = if cluster.configuration.is_some() {
-        check_whole(program, &MemoryBackup::take(cluster)?)?
+        check_whole(program, &MemoryBackup::download(cluster, None, wait)?)?
     } else {
         let checker = Checker {
             program,
             catalogue: Catalogue::default(),
             part: None,
         };
-        let (mut checker, count) = download(cluster, None, &Selection::default(), |_| Ok(checker))?;
+        let (mut checker, count) =
+            download(cluster, None, &Selection::default(), wait, |_| Ok(checker))?;
         checker.check_part()?;
         count
     };

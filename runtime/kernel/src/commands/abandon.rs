@@ -1,11 +1,12 @@
 //! `kernel abandon`, which ends a method that blocks its server.
 
 use crate::admin::link::Link;
+use crate::admin::wait::methods;
 use crate::commands::CommandError;
 use cmsl_client::contact::Contact;
 use cmsl_client::message::{ServerRequest, ToClient, ToKernel};
 use cmsl_client::world::{self, Clock};
-use cmsl_net::status::{ClusterStatus, Running, ServerView};
+use cmsl_net::status::ClusterStatus;
 use cmsl_net::transport::Access;
 
 use crate::commands::polling::{ANSWER, POLL_INTERVAL, TIMEOUT, named, status_of};
@@ -60,13 +61,6 @@ pub fn abandon(cluster: &Contact, name: &str) -> Result<String, CommandError> {
         method: method.method.clone(),
         server: title,
     })
-}
-
-/// Returns the methods that are running at the replicas of a server, and the interrupted methods
-/// that wait for another version of the program.
-fn methods(view: &ServerView) -> impl Iterator<Item = &Running> {
-    let replicas = view.replicas.iter().map(|(_, replica)| replica);
-    replicas.flat_map(|replica| replica.interrupted.iter().chain(&replica.running))
 }
 
 /// Asks every reachable host to abandon a request.

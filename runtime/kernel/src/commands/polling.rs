@@ -1,7 +1,10 @@
 //! Queries and polls the status of a cluster for the commands.
 
 use crate::admin::link::simulated_status;
+use crate::admin::wait::ServerWait;
 use crate::commands::CommandError;
+use cmsl_base::identity::ServerId;
+use cmsl_client::Connector;
 use cmsl_client::contact::Contact;
 use cmsl_client::world::{self, Clock};
 use cmsl_net::status::{self, ClusterStatus, ServerView};
@@ -45,6 +48,27 @@ pub(crate) fn wait_for(
         world::sleep(POLL_INTERVAL);
     }
     Ok(true)
+}
+
+/// Makes an administrative call to a server. Returns false if the server refuses it.
+pub(super) fn call_server(
+    cluster: &Contact,
+    connector: &Connector,
+    server: ServerId,
+    method: u64,
+    arguments: &[u8],
+) -> Result<bool, CommandError> {
+    let outcome = connector.with(|client| {
+        let ticket = client.invoke(server, method, arguments)?;
+        match ServerWait::begin(cluster, server, None).until_complete(client, ticket) {
+            Ok(()) => client.reply(ticket).map(|reply| Ok(!reply.raised)),
+            Err(why) => Ok(Err(why)),
+        }
+    });
+    outcome.map_err(CommandError::Call)?.map_err(|why| {
+        let report = format!("{why}. The change may still take effect when the server continues");
+        CommandError::Incomplete { report }
+    })
 }
 
 /// Finds the server with this name or, failing that, with this class or id.

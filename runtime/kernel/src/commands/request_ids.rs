@@ -1,7 +1,7 @@
 //! `kernel request-ids`: sets the memory in which a server remembers request ids.
 
 use super::CommandError;
-use crate::commands::polling::{named, status_of};
+use crate::commands::polling::{call_server, named, status_of};
 use cmsl_base::identity::ServerId;
 use cmsl_client::call::SET_REQUEST_IDS;
 use cmsl_client::contact::Contact;
@@ -22,11 +22,14 @@ pub fn set_request_ids(
     if server == ServerId::DIRECTORY {
         return Err(has_none());
     }
-    let reply = cluster.connector().with(|client| {
-        let ticket = client.invoke(server, SET_REQUEST_IDS, &mebibytes.to_le_bytes())?;
-        client.reply(ticket)
-    });
-    if reply.map_err(CommandError::Call)?.raised {
+    let budget = mebibytes.to_le_bytes();
+    if !call_server(
+        cluster,
+        &cluster.connector(),
+        server,
+        SET_REQUEST_IDS,
+        &budget,
+    )? {
         return Err(has_none());
     }
     Ok(format!("{title} keeps {mebibytes} MiB of request ids"))

@@ -8,15 +8,15 @@
 
 use super::compact::compact;
 use crate::commands::CommandError;
-use crate::commands::polling::status_of;
+use crate::commands::polling::{call_server, status_of};
 use crate::replication::kept_in_rollback;
 use cmsl_base::identity::ServerId;
 use cmsl_base::sorted::Sort;
 use cmsl_base::wire::Wire;
+use cmsl_client::Connector;
 use cmsl_client::call::ROLL_BACK;
 use cmsl_client::contact::Contact;
 use cmsl_client::world::{self, Clock};
-use cmsl_client::{CallError, Client, Connector};
 use cmsl_net::status::{Availability, ClusterStatus, ReplicaStatus, ServerView, Unreadable};
 use cmsl_net::transport::Access;
 use cmsl_object::Program;
@@ -88,7 +88,7 @@ pub fn rollback(
     let connector = cluster.clone().connector();
     let mut dropped = String::new();
     for (view, loss) in &losses {
-        let obstacle = match drop_data(&connector, view.about.server, loss) {
+        let obstacle = match drop_data(cluster, &connector, view.about.server, loss) {
             Ok(true) => None,
             Ok(false) => Some(UNLISTED.to_owned()),
             Err(why) => Some(why.to_string()),
@@ -239,13 +239,23 @@ fn describe(view: &ServerView, loss: &Loss) -> String {
 }
 
 /// Returns false if the server refused, because it has attributes that `loss` does not list.
-fn drop_data(connector: &Connector, server: ServerId, loss: &Loss) -> Result<bool, CallError> {
-    let call = |client: &mut Client| match loss {
-        Loss::Server => client.delete(&[server]).map(|()| true),
-        Loss::Attributes(attributes) => {
-            let ticket = client.invoke(server, ROLL_BACK, &attributes.to_bytes())?;
-            client.reply(ticket).map(|reply| !reply.raised)
+fn drop_data(
+    cluster: &Contact,
+    connector: &Connector,
+    server: ServerId,
+    loss: &Loss,
+) -> Result<bool, CommandError> {
+    match loss {
+        Loss::Server => {
+            let deleted = connector.with(|client| client.delete(&[server]));
+            deleted.map(|()| true).map_err(CommandError::Call)
         }
-    };
-    connector.with(call)
+        Loss::Attributes(attributes) => call_server(
+            cluster,
+            connector,
+            server,
+            ROLL_BACK,
+            &attributes.to_bytes(),
+        ),
+    }
 }

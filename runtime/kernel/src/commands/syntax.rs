@@ -305,13 +305,20 @@ fn status() -> Command {
 
 fn backup() -> Command {
     let about = "Write all durable servers to a file, while the cluster runs";
-    let form = "BIN kernel backup FILE (--data FOLDER | --cluster CLUSTER | --key FILE)\n                         [[--servers NAME,…] [--except NAME,…] | --keep N]";
+    let form = "BIN kernel backup FILE (--data FOLDER | --cluster CLUSTER | --key FILE)\n                         [[--servers NAME,…] [--except NAME,…] | --keep N] [--wait SECONDS]";
     let keep = "Treat FILE as a folder: add a backup that is named after the time,\n\
                 and delete all but the latest N of this cluster";
     cluster_command("backup", about, form)
         .arg(Arg::new("FILE").required(true).help("The file to write"))
         .args(selection())
         .arg(option("keep", "N", keep).conflicts_with_all(["servers", "except"]))
+        .arg(wait())
+}
+
+fn wait() -> Arg {
+    let help = "Time limit for each server to take its snapshot (default: 60 behind\n\
+                one method, and 900 in total)";
+    option("wait", "SECONDS", help)
 }
 
 fn selection() -> [Arg; 2] {
@@ -341,9 +348,11 @@ fn rescue() -> Command {
 
 fn verify() -> Command {
     let about = "Check that this program can read a backup, or the data of a running cluster";
-    let form = "BIN kernel verify (FILE | --data FOLDER | --cluster CLUSTER | --key FILE)";
+    let form = "BIN kernel verify (FILE | --data FOLDER | --cluster CLUSTER | --key FILE)\n                         [--wait SECONDS]";
     let file = Arg::new("FILE").help("The backup to check");
-    cluster_command("verify", about, form).arg(file.conflicts_with_all(["data", "cluster", "key"]))
+    cluster_command("verify", about, form)
+        .arg(file.conflicts_with_all(["data", "cluster", "key", "wait"]))
+        .arg(wait())
 }
 
 fn delete() -> Command {

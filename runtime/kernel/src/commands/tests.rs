@@ -111,9 +111,13 @@ fn backup_and_restore_are_parsed() {
             only: vec!["a".to_owned(), "b".to_owned()],
             except: vec!["c".to_owned()],
         },
+        wait: Some(Duration::from_secs(90)),
     };
-    let line = "backup f --cluster 127.0.0.1:1 --servers a,b --except c";
+    let line = "backup f --cluster 127.0.0.1:1 --servers a,b --except c --wait 90";
     assert_eq!(parsed(line), Ok(backup));
+    for wrong in ["0", "5m", "1.5"] {
+        assert!(parsed(&line.replace("90", wrong)).is_err(), "{wrong}");
+    }
     let Ok(Command::Restore { file, host }) =
         parsed("restore --data no/folder f --name a --listen 127.0.0.1:1")
     else {
