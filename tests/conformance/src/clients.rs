@@ -71,6 +71,8 @@ impl Default for Workload {
 pub(crate) struct Board {
     pub history: History,
     pub workload: Workload,
+    /// The time for which a relay's method continues after its own call, in place of a random one.
+    pub relay_pause: Option<Duration>,
     /// The `reads` property of the servers.
     pub reads: Reads,
     /// Whether the servers other than the relays are boards.

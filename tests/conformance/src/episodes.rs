@@ -2,6 +2,7 @@
 //! manual prescribes. An episode begins with a healthy cluster.
 
 mod backups;
+mod blocked;
 mod byzantine;
 mod clocks;
 mod damage;
@@ -19,6 +20,8 @@ use crate::versions::Version;
 use cmsl_runtime::world;
 
 pub use backups::backups_during_faults;
+pub use blocked::commands_behind_long_methods;
+pub use idle::timer_on_a_fast_clock;
 
 /// Number of episodes in a run.
 const EPISODES_PER_RUN: usize = 3;
@@ -152,11 +155,7 @@ const ORDINARY: &[Episode] = &[
 /// Plays a whole run, with only the episode of this name if one is given.
 pub(crate) fn play(operator: &mut Operator, only: Option<&str>) -> Step {
     clocks::set_all(operator, 0);
-    match operator.protocol.is_byzantine() {
-        true => byzantine::bootstrap(operator, None)?,
-        false => hosts::bootstrap(operator)?,
-    }
-    operator.create_servers(Storage::Durable)?;
+    bootstrap(operator)?;
     operator.renew_volatile()?;
     start_clients(operator);
     if operator.protocol.has_turns() {
@@ -182,6 +181,15 @@ pub(crate) fn play(operator: &mut Operator, only: Option<&str>) -> Step {
         operator.count(episode.name);
     }
     operator.finish()
+}
+
+/// Starts the protocol's kind of cluster, and creates the durable servers.
+fn bootstrap(operator: &mut Operator) -> Step {
+    match operator.protocol.is_byzantine() {
+        true => byzantine::bootstrap(operator, None)?,
+        false => hosts::bootstrap(operator)?,
+    }
+    operator.create_servers(Storage::Durable)
 }
 
 fn start_clients(operator: &mut Operator) {

@@ -1,7 +1,8 @@
 //! Runs the conformance suite: a few seeds in CI, and many in `.ci/long`.
 
 use cmsl_conformance::{
-    Coverage, PROTOCOLS, Protocol, backups_during_faults, run, run_blobs, run_episode, run_with,
+    Coverage, PROTOCOLS, Protocol, backups_during_faults, commands_behind_long_methods, run,
+    run_blobs, run_episode, run_with, timer_on_a_fast_clock,
 };
 use std::ops::Range;
 
@@ -190,6 +191,35 @@ fn backups_are_recent() {
 fn backups_are_recent_in_many_runs() {
     for (name, count) in [("executive", 100), ("logical", 40), ("timed", 10)] {
         assert_backups_are_recent(name, seeds(count));
+    }
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn commands_name_the_method_that_blocks_them() {
+    let names = ["executive", "logical", "bft"];
+    for protocol in PROTOCOLS.into_iter().filter(|it| names.contains(&it.name)) {
+        let run = run_with(protocol, seeds(1).start, commands_behind_long_methods);
+        if let Some(failure) = run.expect("threads can be started").failure {
+            panic!("{failure}");
+        }
+    }
+}
+
+/// In this run, the first heartbeats that a restarted host receives are more than a second old.
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn time_is_exact_after_delayed_heartbeats() {
+    assert_backups_are_recent("executive", 141..142);
+}
+
+#[test]
+fn timers_wait_for_the_clocks_of_other_hosts() {
+    for seed in seeds(3) {
+        let run = run_with(PROTOCOLS[0], seed, timer_on_a_fast_clock);
+        if let Some(failure) = run.expect("threads can be started").failure {
+            panic!("{failure}");
+        }
     }
 }
 

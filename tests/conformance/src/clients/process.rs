@@ -149,7 +149,7 @@ impl Process {
             Call::ReadClock => "read_clock",
         };
         let pause = self.random.between(Duration::ZERO, board.workload.thinking);
-        let pause = pause.as_secs_f64();
+        let pause = board.relay_pause.unwrap_or(pause).as_secs_f64();
         let (target, pause) = (plan.target.unwrap_or_default(), format!("{pause:.3}"));
         Some(
             [

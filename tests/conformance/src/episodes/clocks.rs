@@ -10,7 +10,7 @@ use cmsl_runtime::sim::Cluster;
 use cmsl_runtime::world;
 
 const MILLISECOND: i64 = 1_000_000;
-const HOUR: i64 = 3_600_000 * MILLISECOND;
+pub(super) const HOUR: i64 = 3_600_000 * MILLISECOND;
 /// Maximum error of a clock that has just been set.
 const OFFSET_MAX: i64 = 100 * MILLISECOND;
 /// Maximum drift, in parts per million.

@@ -47,6 +47,35 @@ pub(super) fn idle_servers(operator: &mut Operator) -> Step {
     operator.delete(ALARM, ALARM)
 }
 
+/// A script for [`run_with`](crate::run_with). The only host of a server restarts with a clock that is
+/// an hour ahead, shortly before the other hosts. The server's timer must not run early.
+pub fn timer_on_a_fast_clock(operator: &mut Operator) -> Step {
+    operator.set_up(3, 3, Storage::Durable)?;
+    let server = operator.create_with_replicas(ALARM, ALARM, 0, 1)?;
+    let host_with_timer = |operator: &Operator| {
+        world::sleep(SECOND * 2);
+        let views = operator.status().servers.into_iter();
+        let mut replicas = views
+            .filter(|it| it.about.server == server)
+            .flat_map(|it| it.replicas);
+        let found = replicas.find(|(_, it)| it.timers == 1);
+        found
+            .map(|(host, _)| host)
+            .ok_or_else(|| "time: a timer ran early".to_owned())
+    };
+    let (fast, members) = (host_with_timer(operator)?, operator.shuffled());
+    members.iter().for_each(|machine| operator.kill(*machine));
+    world::sleep(SECOND);
+    operator.cluster.set_clock(fast, super::clocks::HOUR, 0);
+    operator.start(fast, operator.version);
+    world::sleep(SECOND / 3);
+    for machine in members.into_iter().filter(|it| *it != fast) {
+        operator.start(machine, operator.version);
+    }
+    host_with_timer(operator)?;
+    await_alarm(operator)
+}
+
 /// Waits until the servers that the clients call are available, level and quiet.
 fn await_quiet(operator: &Operator) -> Step {
     if !operator.cluster.liars().is_empty() {

@@ -104,7 +104,7 @@ impl Scene {
         let mut servers = Vec::new();
         for &replicas in replicas {
             let (name, tolerance) = (operator.new_name("small"), (replicas - 1) / 2);
-            let id = operator.create_with_replicas(&name, tolerance, replicas)?;
+            let id = operator.create_with_replicas("journal", &name, tolerance, replicas)?;
             operator.clients.board().durable.push(name.clone());
             servers.push(Server {
                 id,

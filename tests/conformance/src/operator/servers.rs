@@ -57,9 +57,10 @@ impl Operator {
         self.create_from(name, &spec).map(drop)
     }
 
-    /// Creates a durable journal without preferred hosts.
+    /// Creates a durable server without preferred hosts.
     pub(crate) fn create_with_replicas(
         &self,
+        class: &str,
         name: &str,
         tolerance: u32,
         replicas: u32,
@@ -67,7 +68,7 @@ impl Operator {
         let spec = ServerSpec {
             tolerance,
             replicas,
-            ..self.spec(Vec::new(), ("journal", name), Storage::Durable)?
+            ..self.spec(Vec::new(), (class, name), Storage::Durable)?
         };
         self.create_from(name, &spec)
     }
