@@ -78,9 +78,10 @@ impl Failure {
         }
     }
 
-    /// Returns the exit status for `cmsl run` and `cmsl sim`. It is never 1, which could be
-    /// mistaken for the exit status of the program's own `main`.
-    pub fn status_of_run(&self) -> u8 {
+    /// Reports the failure, and returns the exit status for `cmsl run` and `cmsl sim`. It is never 1,
+    /// which could be mistaken for the exit status of the program's own `main`.
+    pub fn end_run(self) -> u8 {
+        self.report();
         match self {
             Self::Usage(_) => STATUS_USAGE,
             Self::Reported(_) | Self::ProgramError(_) | Self::World { .. } | Self::Internal(_) => {

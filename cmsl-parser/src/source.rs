@@ -202,6 +202,12 @@ pub struct Sources {
     files: Vec<Source>,
 }
 
+impl Default for &Sources {
+    fn default() -> Self {
+        const { &Sources { files: Vec::new() } }
+    }
+}
+
 impl Sources {
     /// Creates an empty set of files.
     #[must_use]

@@ -32,6 +32,7 @@ const REPORTED_MAX: usize = 200;
 const KEPT_MAX: usize = 10 * REPORTED_MAX;
 
 /// The state of one compilation during checking.
+#[derive(Default)]
 pub(crate) struct Checker<'a> {
     pub sources: &'a Sources,
     pub program: Program,
@@ -93,41 +94,8 @@ impl<'a> Checker<'a> {
     pub fn new(sources: &'a Sources, form: SyntaxDamage) -> Self {
         let mut checker = Self {
             sources,
-            program: Program::default(),
-            diagnostics: Vec::new(),
-            errors: 0,
-            warnings: 0,
-            modules: Vec::new(),
-            opened: BTreeMap::new(),
-            usings: Vec::new(),
-            members: Vec::new(),
-            variants: Vec::new(),
-            function_sets: Vec::new(),
-            class_sources: Vec::new(),
-            typedef_sources: Vec::new(),
-            global_sources: Vec::new(),
-            global_depth: 0,
-            text_bytes: 0,
-            needs_unknown_future: false,
-            typedef_depth: 0,
-            function_sources: Vec::new(),
-            method_sources: Vec::new(),
-            constructor_sources: Vec::new(),
-            field_sources: Vec::new(),
-            former_names: Vec::new(),
-            former_modules: BTreeMap::new(),
-            enum_sources: Vec::new(),
-            out_of_line: Vec::new(),
-            forward: Vec::new(),
-            function_facts: Vec::new(),
-            method_facts: Vec::new(),
-            constructor_facts: Vec::new(),
             form,
-            replicated: Vec::new(),
-            class_facts: BTreeMap::new(),
-            defaults: BTreeMap::new(),
-            index: None,
-            bodies: None,
+            ..Self::default()
         };
         checker.add_module(String::new(), Span::default(), None);
         checker

@@ -29,6 +29,7 @@ mod visit;
 pub use allocation::Allocation;
 pub use builtin::{Builtin, Rust};
 pub use effects::Effects;
+pub(crate) use expr::typed;
 pub use expr::{
     Accept, BinaryOp, CallTarget, Comparison, Conversion, Dispatch, Expr, ExprKind, FaultModel,
     Layout, Link, LinkOp, Literal, Place, PlaceRoot, PlaceStep, Protocol, ServerCreation, Shape,

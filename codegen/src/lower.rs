@@ -43,7 +43,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use cmsl_parser::{Diagnostic, Span, ast};
 
 use crate::checker::{Checker, Facts, Scope};
-use crate::ir::{ClassId, Expr, ExprKind, Label, Literal, Local, LocalId, Type};
+use crate::ir::{ClassId, Expr, ExprKind, Label, Literal, Local, LocalId, Type, typed};
 use visible::Visible;
 
 /// An enclosing loop or `switch`, which `break` or `continue` can target.
@@ -169,13 +169,5 @@ impl<'c, 'a> Lower<'c, 'a> {
 
 /// Returns a placeholder for an erroneous expression.
 fn poison(span: Span) -> Expr {
-    Expr {
-        kind: ExprKind::Literal(Literal::Null),
-        ty: Type::Poison,
-        span,
-    }
-}
-
-fn typed(kind: ExprKind, ty: Type, span: Span) -> Expr {
-    Expr { kind, ty, span }
+    typed(ExprKind::Literal(Literal::Null), Type::Poison, span)
 }

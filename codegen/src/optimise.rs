@@ -35,7 +35,7 @@ pub(crate) fn optimise(program: &mut Program) {
         let mut body = program.body_of(target).clone();
         let mut block = std::mem::take(&mut body.block);
         let mut rewriting = Rewriting {
-            this: class_of(program, target),
+            this: program.owner_of(target),
             labels: labels(&block),
             written: body.locals.len(),
             locals: std::mem::take(&mut body.locals),
@@ -63,14 +63,6 @@ struct Rewriting<'p> {
     written: usize,
     /// The next unused label.
     labels: u32,
-}
-
-fn class_of(program: &Program, target: CallTarget) -> Option<ClassId> {
-    match target {
-        CallTarget::Function(_) => None,
-        CallTarget::Method(id) => Some(program.method(id).class),
-        CallTarget::Constructor(id) => Some(program.constructor(id).class),
-    }
 }
 
 fn has_server_loop(block: &Block) -> bool {

@@ -16,13 +16,7 @@ use std::process::ExitCode;
 /// Builds and runs the program. Returns the exit status of its `main` or, if something else fails,
 /// such as the build, the status for that failure.
 pub fn run(arguments: &Run) -> ExitCode {
-    match attempt(arguments) {
-        Ok(status) => exit(status),
-        Err(failure) => {
-            failure.report();
-            exit(failure.status_of_run())
-        }
-    }
+    exit(attempt(arguments).unwrap_or_else(Failure::end_run))
 }
 
 fn attempt(arguments: &Run) -> Result<u8, Failure> {

@@ -30,13 +30,7 @@ const FOUND: u8 = 1;
 /// Builds and simulates the program. Returns the simulator's exit status, or that of a failure
 /// outside the simulation.
 pub fn sim(arguments: &Sim) -> ExitCode {
-    match attempt(arguments) {
-        Ok(status) => exit(status),
-        Err(failure) => {
-            failure.report();
-            exit(failure.status_of_run())
-        }
-    }
+    exit(attempt(arguments).unwrap_or_else(Failure::end_run))
 }
 
 fn attempt(arguments: &Sim) -> Result<u8, Failure> {

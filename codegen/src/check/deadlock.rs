@@ -59,7 +59,7 @@ pub(super) fn check(checker: &mut Checker<'_>) {
             let program = &search.checker.program;
             let waits = path.iter().filter(|step| step.is_remote);
             if known.insert(waits.map(|step| (step.from, step.to)).collect()) {
-                let classes = path.iter().filter_map(|step| owner(program, step.to));
+                let classes = path.iter().filter_map(|step| program.owner_of(step.to));
                 found.entry(classes.collect()).or_default().push(path);
             }
         }
@@ -222,17 +222,9 @@ fn path(steps: &[Step]) -> Vec<Step> {
     path
 }
 
-pub(super) fn owner(program: &Program, target: CallTarget) -> Option<ClassId> {
-    match target {
-        CallTarget::Function(_) => None,
-        CallTarget::Method(id) => Some(program.method(id).class),
-        CallTarget::Constructor(id) => Some(program.constructor(id).class),
-    }
-}
-
 /// Whether a remote call to `target` may reach a server of `class`.
 fn is_of(program: &Program, target: CallTarget, class: ClassId) -> bool {
-    owner(program, target).is_some_and(|owner| {
+    program.owner_of(target).is_some_and(|owner| {
         program.derives_from(owner, class) || program.derives_from(class, owner)
     })
 }

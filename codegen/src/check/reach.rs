@@ -12,7 +12,6 @@ use std::collections::btree_map::Entry;
 
 use cmsl_parser::Span;
 
-use crate::check::deadlock::owner;
 use crate::check::effects;
 use crate::checker::{Call, Checker, ClassPart, Facts, Receiver};
 use crate::ir::{CallTarget, ClassId, ClassKind, ExprKind, MethodId, Program};
@@ -29,7 +28,8 @@ impl Node {
     pub(super) fn is_external(self, program: &Program) -> bool {
         match self {
             Node::Body(CallTarget::Function(id)) => program.function(id).is_external,
-            Node::Body(target) => owner(program, target)
+            Node::Body(target) => program
+                .owner_of(target)
                 .is_some_and(|class| program.class(class).kind == ClassKind::External),
             Node::Part(..) => false,
         }
@@ -173,7 +173,7 @@ impl<'c, 'a> Graph<'c, 'a> {
                 let overriders = self.overriders.get(id.index()).into_iter().flatten();
                 targets.extend(overriders.copied().map(CallTarget::Method));
             }
-            let class = owner(&self.checker.program, target);
+            let class = self.checker.program.owner_of(target);
             if class.is_none_or(|class| self.may_be_local(server, class)) {
                 let other = class.filter(|&id| call.may_be_remote && self.is_other(server, id));
                 steps.push(Step {

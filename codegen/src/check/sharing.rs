@@ -168,11 +168,6 @@ fn report(checker: &mut Checker<'_>, uses: &Uses, code: Code, verb: &str) {
 }
 
 fn is_of_server(checker: &Checker<'_>, target: CallTarget) -> bool {
-    let program = &checker.program;
-    let class = match target {
-        CallTarget::Function(_) => return false,
-        CallTarget::Method(id) => program.method(id).class,
-        CallTarget::Constructor(id) => program.constructor(id).class,
-    };
-    program.class(class).kind == ClassKind::Server
+    let owner = checker.program.owner_of(target);
+    owner.is_some_and(|it| checker.program.class(it).kind == ClassKind::Server)
 }

@@ -22,6 +22,10 @@ pub struct Expr {
     pub span: Span,
 }
 
+pub(crate) fn typed(kind: ExprKind, ty: Type, span: Span) -> Expr {
+    Expr { kind, ty, span }
+}
+
 /// A constant value. The enclosing expression holds its type.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Literal {
@@ -214,9 +218,10 @@ pub enum Template {
 }
 
 /// The kind of replica failure that a server must tolerate.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum FaultModel {
     /// Replicas do not fail.
+    #[default]
     Correct,
     /// Replicas fail by stopping.
     Crash,
@@ -258,7 +263,7 @@ impl Protocol {
 
 /// A `server` expression. The constructor arguments are evaluated first, then the size, then the
 /// properties in the order of the fields below.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct ServerCreation {
     /// Always a server class.
     pub class: ClassId,

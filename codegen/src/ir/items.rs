@@ -27,8 +27,9 @@ pub struct Module {
     pub was: Vec<String>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum ClassKind {
+    #[default]
     Ordinary,
     Server,
     /// A class declared as `extern` and implemented in Rust.
@@ -129,7 +130,7 @@ impl PredefinedClass {
     }
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Class {
     /// The unqualified name.
     pub name: String,

@@ -170,6 +170,15 @@ impl Program {
         }
     }
 
+    /// Returns the class that declares a method or a constructor.
+    pub(crate) fn owner_of(&self, target: CallTarget) -> Option<ClassId> {
+        match target {
+            CallTarget::Function(_) => None,
+            CallTarget::Method(id) => Some(self.method(id).class),
+            CallTarget::Constructor(id) => Some(self.constructor(id).class),
+        }
+    }
+
     /// Formats a type in source syntax.
     #[must_use]
     pub fn show(&self, ty: Type) -> String {

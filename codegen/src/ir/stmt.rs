@@ -21,6 +21,12 @@ pub struct Stmt {
     pub span: Span,
 }
 
+impl Stmt {
+    pub(crate) fn new(kind: StmtKind, span: Span) -> Self {
+        Self { kind, span }
+    }
+}
+
 /// Identifies a loop or `switch` as the target of `break` and `continue`. Unique within a body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Label(pub u32);

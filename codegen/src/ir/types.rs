@@ -163,12 +163,6 @@ impl Type {
             _ => return None,
         })
     }
-
-    /// Whether a value can be `null`.
-    #[must_use]
-    pub fn is_reference(self) -> bool {
-        matches!(self, Self::Class(_) | Self::Null)
-    }
 }
 
 /// The interner for types nested in other types.

@@ -12,29 +12,6 @@ use crate::ir::{
     Protocol, ServerCreation, Type,
 };
 
-/// Returns a `server` expression with the default of each property, and placeholders for the rest.
-fn without_properties() -> ServerCreation {
-    ServerCreation {
-        class: ClassId(0),
-        constructor: ConstructorId(0),
-        arguments: Vec::new(),
-        size: None,
-        replicas: None,
-        tolerance: None,
-        replicas_known: None,
-        hosts_needed: None,
-        tolerance_known: None,
-        model: FaultModel::Correct,
-        hosts: Vec::new(),
-        disjoint: false,
-        priority: None,
-        protocol: None,
-        reads_any: false,
-        name: None,
-        durable: None,
-    }
-}
-
 impl<'a> Lower<'_, 'a> {
     /// `new C (a) [n]`
     pub fn new_object(&mut self, new: &'a ast::New, span: Span) -> Expr {
@@ -254,7 +231,7 @@ impl<'a> Lower<'_, 'a> {
         let creation = ServerCreation {
             class,
             size,
-            ..without_properties()
+            ..ServerCreation::default()
         };
         let creation = self.properties(&server.properties, Some(creation), head);
         if let Some(class) = self.checker.class_mut(class) {
@@ -283,7 +260,7 @@ impl<'a> Lower<'_, 'a> {
         span: Span,
     ) -> Option<ServerCreation> {
         let wanted = creation.is_some();
-        let mut creation = creation.unwrap_or_else(without_properties);
+        let mut creation = creation.unwrap_or_default();
         let mut seen: Vec<(std::mem::Discriminant<ast::PropertyKind>, Span)> = Vec::new();
         for property in properties {
             let kind = std::mem::discriminant(&property.kind);

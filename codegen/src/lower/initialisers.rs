@@ -93,9 +93,6 @@ impl<'a> Lower<'_, 'a> {
 
     fn assignment(&mut self, target: Expr, value: Expr, span: Span) -> Option<Stmt> {
         let place = self.place(target)?;
-        Some(Stmt {
-            kind: self.store(place, value),
-            span,
-        })
+        Some(Stmt::new(self.store(place, value), span))
     }
 }

@@ -43,16 +43,10 @@ impl<'a> Lower<'_, 'a> {
                 span,
             );
             let place = self.place(sorted.clone())?;
-            statements.push(Stmt {
-                kind: self.store(place, value),
-                span,
-            });
+            statements.push(Stmt::new(self.store(place, value), span));
         }
         let place = self.place(list)?;
-        statements.push(Stmt {
-            kind: self.store(place, sorted),
-            span,
-        });
+        statements.push(Stmt::new(self.store(place, sorted), span));
         Some(StmtKind::Block(Block { statements, span }))
     }
 

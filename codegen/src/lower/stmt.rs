@@ -382,10 +382,7 @@ impl<'a> Lower<'_, 'a> {
         otherwise: Option<&'a ast::Stmt>,
     ) -> (StmtKind, bool) {
         let label = self.label();
-        let leave = |span| Stmt {
-            kind: StmtKind::Break(label),
-            span,
-        };
+        let leave = |span| Stmt::new(StmtKind::Break(label), span);
         let mut statements = Vec::with_capacity(arms.len() + 1);
         let mut reachable = false;
         for arm in arms {

@@ -145,24 +145,10 @@ impl<'a> Lower<'_, 'a> {
 
 /// Whether values of this type are printable, and are neither collections nor objects.
 pub(super) fn has_no_parts(ty: Type) -> bool {
-    ty.is_number()
+    super::operator::is_ordered(ty)
         || matches!(
             ty,
-            Type::Boolean
-                | Type::Char
-                | Type::String
-                | Type::Bytes
-                | Type::Blob
-                | Type::Decimal
-                | Type::Enum(_)
-                | Type::Date
-                | Type::Time
-                | Type::Timestamp
-                | Type::Interval
-                | Type::Timer
-                | Type::Host
-                | Type::Error
-                | Type::Poison
+            Type::Boolean | Type::Blob | Type::Timer | Type::Host | Type::Error | Type::Poison
         )
 }
 

@@ -12,7 +12,7 @@ use super::independent::Plan;
 use super::split::{read, uses};
 use crate::ir::{
     Accept, BinaryOp, Block, Comparison, Expr, ExprKind, Label, Literal, Local, LocalId, Mutation,
-    Place, PlaceRoot, Stmt, StmtKind, Type,
+    Place, PlaceRoot, Stmt, StmtKind, Type, typed,
 };
 
 /// Maximum number of outstanding calls of one loop.
@@ -47,21 +47,17 @@ impl Replies {
     fn at(&self, position: Expr) -> Expr {
         let span = position.span;
         let replies = Box::new(read(self.local, self.list, span));
-        Expr {
-            kind: ExprKind::Index(replies, Box::new(position)),
-            ty: self.future,
+        typed(
+            ExprKind::Index(replies, Box::new(position)),
+            self.future,
             span,
-        }
+        )
     }
 
     /// Builds `replies[position]->result`, which replaces the call.
     pub fn result(&self, call: &Expr) -> Expr {
         let reply = self.at(self.position.clone());
-        Expr {
-            kind: ExprKind::FutureResult(Box::new(reply)),
-            ty: call.ty,
-            span: call.span,
-        }
+        typed(ExprKind::FutureResult(Box::new(reply)), call.ty, call.span)
     }
 
     /// `if (position >= 64) accept (replies[position - 64], 1);`
@@ -78,10 +74,10 @@ impl Replies {
             timeout: None,
         };
         let is_full = ExprKind::Compare(Comparison::GreaterOrEqual, position(), limit());
-        let wait = Stmt {
-            kind: StmtKind::Expr(expr(ExprKind::Accept(accept), Type::Int)),
+        let wait = Stmt::new(
+            StmtKind::Expr(expr(ExprKind::Accept(accept), Type::Int)),
             span,
-        };
+        );
         Stmt {
             kind: StmtKind::If {
                 condition: expr(is_full, Type::Boolean),

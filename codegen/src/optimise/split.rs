@@ -19,7 +19,7 @@ use super::send::{Replies, fits_in_flight};
 use super::{Rewriting, server_call};
 use crate::ir::{
     BinaryOp, Block, Conversion, Expr, ExprKind, Literal, Local, LocalId, PlaceRoot, Stmt,
-    StmtKind, Type,
+    StmtKind, Type, typed,
 };
 
 impl Rewriting<'_> {
@@ -69,10 +69,10 @@ impl Rewriting<'_> {
         let first = self.sending(stmt, plan, &replies, sent);
         remove_unused_declarations(stmt, plan);
         out.push(first);
-        out.push(Stmt {
-            kind: std::mem::replace(&mut stmt.kind, StmtKind::Rethrow),
+        out.push(Stmt::new(
+            std::mem::replace(&mut stmt.kind, StmtKind::Rethrow),
             span,
-        });
+        ));
         stmt.kind = StmtKind::Block(Block {
             statements: out,
             span,
@@ -143,22 +143,26 @@ impl Rewriting<'_> {
                 Type::UnsignedLong => Conversion::Cast,
                 _ => Conversion::Widen,
             };
-            Expr {
-                kind: ExprKind::Convert(conversion, Box::new(expr)),
-                ty: Type::Long,
+            typed(
+                ExprKind::Convert(conversion, Box::new(expr)),
+                Type::Long,
                 span,
-            }
+            )
         };
-        let minus = |left: Expr, right: Expr| Expr {
-            kind: ExprKind::Binary(BinaryOp::Subtract, Box::new(left), Box::new(right)),
-            ty: Type::Long,
-            span,
+        let minus = |left: Expr, right: Expr| {
+            typed(
+                ExprKind::Binary(BinaryOp::Subtract, Box::new(left), Box::new(right)),
+                Type::Long,
+                span,
+            )
         };
         let mut position = long(read(index, ty, span));
-        let literal = |number: i128| Expr {
-            kind: ExprKind::Literal(Literal::Integer(number)),
-            ty: Type::Long,
-            span,
+        let literal = |number: i128| {
+            typed(
+                ExprKind::Literal(Literal::Integer(number)),
+                Type::Long,
+                span,
+            )
         };
         let is_zero = matches!(low.kind, ExprKind::Literal(Literal::Integer(0)));
         if !is_zero {

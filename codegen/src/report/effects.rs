@@ -75,15 +75,8 @@ pub fn effects(program: &Program) -> Vec<EffectRow> {
 }
 
 fn has_code(program: &Program, target: CallTarget) -> bool {
-    let class = match target {
-        CallTarget::Function(_) => return true,
-        CallTarget::Method(id) => program.method(id).class,
-        CallTarget::Constructor(id) => program.constructor(id).class,
-    };
-    matches!(
-        program.class(class).kind,
-        ClassKind::Ordinary | ClassKind::Server
-    )
+    let kind = program.owner_of(target).map(|it| program.class(it).kind);
+    matches!(kind, None | Some(ClassKind::Ordinary | ClassKind::Server))
 }
 
 fn row(program: &Program, target: CallTarget, span: Span, declared: bool) -> EffectRow {

@@ -2,7 +2,7 @@
 //! receive the time as an argument, so that they can be simulated.
 
 use crate::clock::Time;
-use std::time::{Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 /// A clock that starts at the system time and advances with the monotonic clock, so it never runs
 /// backwards.
@@ -46,6 +46,11 @@ pub fn system_time() -> Time {
         + SystemTime::now()
             .duration_since(UNIX_EPOCH)
             .unwrap_or_default()
+}
+
+/// Returns the time that an environment variable gives in seconds, unless it is missing or invalid.
+pub fn seconds_variable(name: &str) -> Option<Duration> {
+    Duration::try_from_secs_f64(std::env::var(name).ok()?.parse().ok()?).ok()
 }
 
 /// Returns random bits seeded by the operating system.

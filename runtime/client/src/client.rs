@@ -34,6 +34,7 @@ use crate::world::{self, Clock, Observation, random_bits};
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{Caller, HostId, HostInfo, ServerId, marked};
 use cmsl_base::sorted::SortedMap;
+use cmsl_base::wall::seconds_variable;
 use cmsl_base::wire::checksum;
 use cmsl_net::transport::{Access, Endpoint, Identity, Role, find_key};
 use link::Sockets;
@@ -246,7 +247,8 @@ impl Client {
         clock: Clock,
         voting: Option<voting::Voting>,
     ) -> Self {
-        let (now, unavailable_after) = (clock.now(), unavailable_after());
+        let configured = seconds_variable("CMSL_UNAVAILABLE_SECONDS");
+        let (now, unavailable_after) = (clock.now(), configured.unwrap_or(UNAVAILABLE_AFTER));
         Self {
             session: Session::new(id, unavailable_after, now),
             links,
@@ -515,13 +517,4 @@ fn observe_reply(message: &ToClient) {
             reply: checksum(&[reply.get(1..).unwrap_or_default()]),
         });
     }
-}
-
-fn unavailable_after() -> Duration {
-    let seconds = std::env::var("CMSL_UNAVAILABLE_SECONDS")
-        .ok()
-        .and_then(|text| text.parse().ok());
-    seconds
-        .and_then(|seconds| Duration::try_from_secs_f64(seconds).ok())
-        .unwrap_or(UNAVAILABLE_AFTER)
 }

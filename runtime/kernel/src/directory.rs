@@ -37,7 +37,7 @@ use cmsl_base::mutex::Mutex;
 use cmsl_base::sorted::SortedMap;
 use cmsl_base::wire::Wire;
 use cmsl_client::call::directory::{DirectoryCall, DirectoryReply, STAMP, ServerSpec};
-use cmsl_object::{Damaged, Environment, Execution, ServerClass, Service, Verdict};
+use cmsl_object::{Damaged, Environment, Execution, ServerClass, Service};
 use cmsl_protocol::REPLICAS_MAX;
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::{Arc, MutexGuard};
@@ -398,11 +398,7 @@ impl Service for Directory {
     fn execute(&mut self, call: &[u8], _environment: &Environment) -> Execution {
         if call == STAMP.to_le_bytes() {
             self.push(Change::default());
-            return Execution {
-                delta: Vec::new(),
-                reply: self.live.stamp().to_bytes(),
-                verdict: Verdict::Completed,
-            };
+            return Execution::completed(Vec::new(), self.live.stamp().to_bytes());
         }
         let (reply, change) = match DirectoryCall::from_bytes(call) {
             Ok(call) => self.decide(&call),
@@ -417,11 +413,7 @@ impl Service for Directory {
             change.to_bytes()
         };
         self.push(change);
-        Execution {
-            delta,
-            reply: reply.to_bytes(),
-            verdict: Verdict::Completed,
-        }
+        Execution::completed(delta, reply.to_bytes())
     }
 
     fn apply(&mut self, delta: &[u8]) -> Result<(), Damaged> {

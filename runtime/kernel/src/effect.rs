@@ -146,3 +146,7 @@ pub enum Effect {
     /// Stop the kernel.
     Fail(Fatal),
 }
+
+pub(crate) fn to_client(to: ClientId, message: ToClient) -> Effect {
+    Effect::ToClient { to, message }
+}

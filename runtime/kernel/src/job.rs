@@ -292,11 +292,7 @@ impl Job {
         // Every execution must push one undo record. Applying an empty delta does that, and cannot
         // fail.
         let _ = self.service.apply(&[]);
-        Execution {
-            delta: Vec::new(),
-            reply,
-            verdict: Verdict::Raised,
-        }
+        Execution::raised(reply)
     }
 }
 

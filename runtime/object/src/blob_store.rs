@@ -193,11 +193,7 @@ impl BlobStore {
         executed.unwrap_or_else(|raised| {
             let raised = raised.without_runtime_position();
             observe::raised(&raised, cx);
-            Execution {
-                delta: Vec::new(),
-                reply: encode_raised(&raised, cx),
-                verdict: Verdict::Raised,
-            }
+            Execution::raised(encode_raised(&raised, cx))
         })
     }
 }

@@ -223,11 +223,7 @@ impl Cells {
 }
 
 fn raising(kind: Predefined, why: &str) -> Execution {
-    Execution {
-        delta: Vec::new(),
-        reply: super::call::described(kind, why),
-        verdict: Verdict::Raised,
-    }
+    Execution::raised(super::call::described(kind, why))
 }
 
 impl Service for Cells {
@@ -239,11 +235,9 @@ impl Service for Cells {
         let mut environment = environment.clone();
         (environment.timing.executors, environment.program) = (Executors::Any, None);
         match &self.base {
-            _ if call.starts_with(&RESET_CLOCK.to_le_bytes()) => Execution {
-                delta: Vec::new(),
-                reply: Vec::new(),
-                verdict: Verdict::Completed,
-            },
+            _ if call.starts_with(&RESET_CLOCK.to_le_bytes()) => {
+                Execution::completed(Vec::new(), Vec::new())
+            }
             None => self.construct(call, &environment),
             Some(_) => self.evaluate(call, &environment),
         }

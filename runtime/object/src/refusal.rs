@@ -9,8 +9,7 @@ use super::class::ClassInfo;
 use super::exception::{Cause, Position, Predefined, Raised};
 use super::graph::MESSAGE_BYTES_MAX;
 use super::{
-    ARGUMENT_BYTES_MAX, EFFECT_BYTES_MAX, Environment, Execution, Executors, Service, Verdict,
-    parameters,
+    ARGUMENT_BYTES_MAX, EFFECT_BYTES_MAX, Environment, Execution, Executors, Service, parameters,
 };
 use crate::EncodeError;
 use crate::limits::Exceeded;
@@ -156,13 +155,12 @@ pub fn refused(service: &mut dyn Service, call: &Call<'_>) -> Execution {
     // Applying an empty delta always succeeds, and pushes the undo record for this execution.
     let _ = service.apply(&[]);
     let repeated = |id| service.repeated(id, u64::from_le_bytes(*hash));
-    call.request_id
-        .and_then(repeated)
-        .unwrap_or_else(|| Execution {
-            delta: Vec::new(),
-            reply: described(Predefined::ResourceExhausted, &String::from_utf8_lossy(why)),
-            verdict: Verdict::Raised,
-        })
+    call.request_id.and_then(repeated).unwrap_or_else(|| {
+        Execution::raised(described(
+            Predefined::ResourceExhausted,
+            &String::from_utf8_lossy(why),
+        ))
+    })
 }
 
 /// Returns a `resource_exhausted` without a source position, for the method as a whole.

@@ -207,16 +207,8 @@ impl Replies {
         let mebibytes = cmsl_client::call::queued::number_in(call).filter(|it| is_budget(*it));
         let reply = mebibytes.map(|it| Reply::of(Entry::of_budget(it)));
         let execution = match &reply {
-            Some(reply) => Execution {
-                delta: [&WITH_REPLIES, &*reply.0].concat(),
-                reply: Vec::new(),
-                verdict: Verdict::Completed,
-            },
-            None => Execution {
-                delta: Vec::new(),
-                reply: super::raised("the budget for request ids is out of range"),
-                verdict: Verdict::Raised,
-            },
+            Some(reply) => Execution::completed([&WITH_REPLIES, &*reply.0].concat(), Vec::new()),
+            None => Execution::raised(super::raised("the budget for request ids is out of range")),
         };
         self.push(reply);
         execution

@@ -154,11 +154,7 @@ impl Replica {
             let reset = self.headers.reset_time(environment);
             let reset = reset.map(|(bound, delta)| (bound.to_le_bytes().to_vec(), delta));
             let (reply, delta) = reset.unwrap_or_default();
-            return Execution {
-                delta,
-                reply,
-                verdict: Verdict::Completed,
-            };
+            return Execution::completed(delta, reply);
         }
         if method == SET_REQUEST_IDS {
             self.heap_mut().push_empty_record();
@@ -199,11 +195,7 @@ impl Replica {
         {
             Ok(delta) => {
                 self.replies.push(None);
-                Execution {
-                    delta,
-                    reply: Vec::new(),
-                    verdict: Verdict::Completed,
-                }
+                Execution::completed(delta, Vec::new())
             }
             Err(NoDelta::Other(why)) => self.without_effect(&why),
             Err(NoDelta::TooLarge) => self.without_effect("its classes are too large"),
@@ -214,11 +206,7 @@ impl Replica {
     fn without_effect(&mut self, why: &str) -> Execution {
         self.heap_mut().push_empty_record();
         self.replies.push(None);
-        Execution {
-            delta: Vec::new(),
-            reply: super::raised(why),
-            verdict: Verdict::Raised,
-        }
+        Execution::raised(super::raised(why))
     }
 
     /// Runs a call, unless its request id already has a stored reply.
@@ -252,11 +240,7 @@ impl Replica {
             }
             self.agendas.abandon();
             self.heap_mut().push_empty_record();
-            execution = Execution {
-                delta: Vec::new(),
-                reply: too_large(call, bytes, environment),
-                verdict: Verdict::Raised,
-            };
+            execution = Execution::raised(too_large(call, bytes, environment));
             reply = Some(add_reply(&mut execution, id));
         }
         self.replies.push(reply);
@@ -317,11 +301,7 @@ impl Replica {
             self.check_transaction(delta);
         }
         Some(match outcome {
-            Ok((Answer(reply), delta)) => Execution {
-                delta,
-                reply,
-                verdict: Verdict::Completed,
-            },
+            Ok((Answer(reply), delta)) => Execution::completed(delta, reply),
             Err(raised) => {
                 let raised = named(self.class.name, raised, call, environment);
                 let raised = convert_escaping(raised, self.dispatch.context());

@@ -36,11 +36,31 @@ pub struct Execution {
     pub verdict: Verdict,
 }
 
+impl Execution {
+    /// The result of a call that has returned.
+    pub fn completed(delta: Vec<u8>, reply: Vec<u8>) -> Self {
+        Self {
+            delta,
+            reply,
+            verdict: Verdict::Completed,
+        }
+    }
+
+    /// The result of a call that has raised an exception, and therefore changed nothing.
+    pub fn raised(reply: Vec<u8>) -> Self {
+        Self {
+            delta: Vec::new(),
+            reply,
+            verdict: Verdict::Raised,
+        }
+    }
+}
+
 /// The inputs of an execution other than the state and the call.
 ///
 /// It holds everything that can vary between executions, so the same call on the same state in the
 /// same environment gives the same result.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub struct Environment {
     /// The clock for `now()`: nanoseconds since 1970 in UTC.
     pub now: i64,
@@ -75,17 +95,8 @@ impl Environment {
     pub fn isolated(now: i64, seed: u64) -> Environment {
         Environment {
             now,
-            timing: Timing::default(),
-            program: None,
             seed,
-            host: HostId(0),
-            server: ServerId(0),
-            is_replicated: false,
-            logged_version: None,
-            connector: None,
-            limits: CallLimits::default(),
-            calls: &[],
-            request_id: None,
+            ..Environment::default()
         }
     }
 }

@@ -1,18 +1,14 @@
 //! The placeholder for the state of a server whose class the running version of the program does
 //! not have, for example during an upgrade. Its replica only votes and stores commands.
 
-use super::{Damaged, Environment, Execution, Service, Verdict, raised};
+use super::{Damaged, Environment, Execution, Service, raised};
 
 /// A service that rejects every state and call. The string is the reason to report.
 pub struct UnknownClassService(pub String);
 
 impl Service for UnknownClassService {
     fn execute(&mut self, _call: &[u8], _environment: &Environment) -> Execution {
-        Execution {
-            delta: Vec::new(),
-            reply: raised(&self.0),
-            verdict: Verdict::Raised,
-        }
+        Execution::raised(raised(&self.0))
     }
 
     fn apply(&mut self, _delta: &[u8]) -> Result<(), Damaged> {

@@ -289,12 +289,8 @@ impl Bft {
         } else {
             0
         };
-        let message = Bytes::from(Message { epoch, payload }.to_bytes());
         let others = to.into_iter().filter(|to| *to != self.config.me);
-        out.extend(others.map(|to| Output::Send {
-            to,
-            message: Bytes::clone(&message),
-        }));
+        Output::send_each(others, Message { epoch, payload }.to_bytes(), out);
     }
 
     /// Sends a message to the other replicas of the current configuration.

@@ -310,15 +310,9 @@ impl Executive {
 
     /// Like `send`, but to all other members. The message is encoded once.
     fn broadcast(&self, message: &Message, out: &mut Vec<Output>) {
-        let message = Bytes::from(message.to_bytes());
-        for to in self.configuration().replica_ids() {
-            if *to != self.config.replica_id {
-                out.push(Output::Send {
-                    to: *to,
-                    message: Bytes::clone(&message),
-                });
-            }
-        }
+        let all = self.configuration().replica_ids().iter().copied();
+        let others = all.filter(|to| *to != self.config.replica_id);
+        Output::send_each(others, message.to_bytes(), out);
     }
 
     /// Sends a message once everything that this replica has written is durable.

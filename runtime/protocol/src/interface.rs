@@ -96,7 +96,7 @@ pub type Bytes = Arc<[u8]>;
 
 /// The identity of a replica within its group. A replica that has lost its disk must not vote under
 /// its old identity.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct ReplicaId(pub u16);
 
 impl fmt::Display for ReplicaId {

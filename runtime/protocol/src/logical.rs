@@ -85,8 +85,8 @@ use super::offered::Offered;
 use super::recovered::{Damaged, Recovered};
 use super::stable::Stable;
 use super::{
-    BackupPoint, Bytes, CommitPoint, Footprint, Input, LogIndex, MayServe, Output,
-    PACKET_BYTES_MAX, Protocol, ReplicaId, Status,
+    BackupPoint, CommitPoint, Footprint, Input, LogIndex, MayServe, Output, PACKET_BYTES_MAX,
+    Protocol, ReplicaId, Status,
 };
 use cmsl_base::clock::Time;
 use cmsl_base::identity::Caller;
@@ -174,7 +174,7 @@ impl Logical {
             random: Random::new(seed),
             now,
             ageing: Ageing::default(),
-            store: Store::new(),
+            store: Store::default(),
             stable: Stable::default(),
             serial: LogIndex(0),
             epochs: Epochs::new(config.group.clone(), now),
@@ -253,12 +253,8 @@ impl Logical {
         message: &Message,
         out: &mut Vec<Output>,
     ) {
-        let message = Bytes::from(message.to_bytes());
         let others = to.into_iter().filter(|to| *to != self.me.replica_id);
-        out.extend(others.map(|to| Output::Send {
-            to,
-            message: Bytes::clone(&message),
-        }));
+        Output::send_each(others, message.to_bytes(), out);
     }
 
     fn handle_message(&mut self, from: ReplicaId, message: Message, out: &mut Vec<Output>) {

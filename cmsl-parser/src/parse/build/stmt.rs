@@ -11,11 +11,7 @@ use crate::parse::grammar::Rule;
 
 impl<'a> Builder<'a> {
     pub(super) fn block(&mut self, pair: Pair<'a>) -> Block {
-        let span = self.span(pair);
-        let mut statements = Vec::new();
-        for part in pair.parts() {
-            statements.push(self.stmt(part));
-        }
+        let (span, statements) = (self.span(pair), self.stmts(pair));
         Block { statements, span }
     }
 

@@ -6,7 +6,7 @@
 
 use crate::wire_struct;
 use std::collections::BTreeSet;
-use std::fmt::{self, Write as _};
+use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
 
@@ -248,14 +248,7 @@ wire_struct!(SignedConfiguration, Configuration::BYTES_MIN + Signature::BYTES_MI
 
 impl fmt::Display for SignedConfiguration {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let text = self
-            .to_bytes()
-            .iter()
-            .fold(String::new(), |mut text, byte| {
-                let _ = write!(text, "{byte:02x}");
-                text
-            });
-        f.write_str(&text)
+        f.write_str(&crate::wire::hex(&self.to_bytes()))
     }
 }
 

@@ -45,6 +45,7 @@ pub struct Reached {
 
 type Find = Box<dyn FnOnce() -> Result<Reached, String> + Send>;
 
+#[derive(Default)]
 struct Shared {
     find: Option<Find>,
     addresses: Vec<SocketAddr>,
@@ -77,14 +78,9 @@ impl Connector {
     #[must_use]
     pub fn with_access(addresses: Vec<SocketAddr>, access: Arc<Access>) -> Self {
         Self::of(Shared {
-            find: None,
             addresses,
             access,
-            bookmarks: Bookmarks::default(),
-            client: None,
-            remains: None,
-            has_retry_thread: false,
-            keep: None,
+            ..Shared::default()
         })
     }
 
@@ -119,13 +115,7 @@ impl Connector {
         let find: Option<Find> = Some(Box::new(find));
         Self::of(Shared {
             find,
-            addresses: Vec::new(),
-            access: Arc::default(),
-            bookmarks: Bookmarks::default(),
-            client: None,
-            remains: None,
-            has_retry_thread: false,
-            keep: None,
+            ..Shared::default()
         })
     }
 

@@ -19,7 +19,7 @@ use std::sync::Arc;
 const NAME_BYTES_MAX: usize = 200;
 
 /// A host of the cluster.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct Member {
     pub name: String,
     /// The listening address, as HOST:PORT. Empty until the host has joined.
@@ -173,13 +173,8 @@ impl Directory {
             let member = Member {
                 name: host.name,
                 address: host.address,
-                folder: 0,
-                replaces: None,
-                leaves: false,
                 key: host.key,
-                next_key: None,
-                former_keys: Vec::new(),
-                admission: None,
+                ..Member::default()
             };
             (host.id, member)
         };
@@ -249,14 +244,9 @@ impl Directory {
         members.next = next;
         let member = Member {
             name: name.to_owned(),
-            address: String::new(),
-            folder: 0,
             replaces,
-            leaves: false,
-            key: None,
-            next_key: None,
-            former_keys: Vec::new(),
             admission,
+            ..Member::default()
         };
         members.hosts.insert(id, member);
         Ok((DirectoryReply::Invited(id), members))
@@ -560,12 +550,7 @@ mod tests {
             name: format!("h{}", id.0),
             address: format!("h{}:4000", id.0),
             folder: 1,
-            replaces: None,
-            leaves: false,
-            key: None,
-            next_key: None,
-            former_keys: Vec::new(),
-            admission: None,
+            ..Member::default()
         };
         let members = Some(Members {
             hosts: hosts.iter().map(|id| (*id, member(id))).collect(),

@@ -4,6 +4,7 @@
 mod system;
 
 use super::Driver;
+use super::space::size_variable;
 use crate::host::Event;
 use crate::memory::{MemoryReading, UNLIMITED};
 use crate::options::KernelOptions;
@@ -89,13 +90,13 @@ impl Gauge {
     /// # Errors
     /// A message that names an invalid environment variable.
     pub(super) fn new(options: &KernelOptions, ending: &super::Ending) -> Result<Self, String> {
-        let limit_bytes = options.memory_bytes.or(variable(LIMIT_VARIABLE)?);
+        let limit_bytes = options.memory_bytes.or(size_variable(LIMIT_VARIABLE)?);
         if limit_bytes == Some(0) {
             return Err(format!("{LIMIT_VARIABLE} must be above 0"));
         }
         Ok(Self {
             limit_bytes,
-            margin_bytes: variable(MARGIN_VARIABLE)?,
+            margin_bytes: size_variable(MARGIN_VARIABLE)?,
             system: (!ending.is_embedded())
                 .then(|| System::open(Path::new("/")))
                 .flatten()
@@ -140,17 +141,6 @@ impl SpareMemory for Gauge {
             .saturating_sub(unmeasured + reading.margin_bytes / 2);
         usize::try_from(spare).unwrap_or(usize::MAX)
     }
-}
-
-/// Returns the size that an environment variable gives in MiB.
-fn variable(name: &str) -> Result<Option<u64>, String> {
-    let Some(text) = std::env::var_os(name) else {
-        return Ok(None);
-    };
-    let text = text.to_string_lossy();
-    let mib: Result<u32, _> = text.trim().parse();
-    mib.map(|mib| Some(u64::from(mib) << 20))
-        .map_err(|_| format!("{name}: \"{text}\" is not a number of MiB"))
 }
 
 impl Driver {

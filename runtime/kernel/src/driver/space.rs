@@ -17,7 +17,7 @@ use std::time::Duration;
 
 /// Environment variable that sets the *reserve*: the free space, in MiB, below which calls that
 /// change data are rejected.
-const RESERVE_VARIABLE: &str = "CMSL_DISK_RESERVE_MIB";
+pub(super) const RESERVE_VARIABLE: &str = "CMSL_DISK_RESERVE_MIB";
 /// The default reserve. It is capped at 1/[`RESERVE_SHARE`] of the file system.
 const RESERVE_BYTES: u64 = 64 << 20;
 /// The reserve of inodes, with the same cap.
@@ -26,18 +26,15 @@ const RESERVE_SHARE: u64 = 8;
 /// Pause between measurements of the free space.
 const MEASUREMENT_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Returns the reserve that the environment sets, in bytes.
-///
-/// # Errors
-/// Fails if the value is not a number.
-pub(super) fn configured_reserve() -> Result<Option<u64>, String> {
-    let Some(text) = std::env::var_os(RESERVE_VARIABLE) else {
+/// Returns the size that an environment variable gives in MiB, in bytes.
+pub(super) fn size_variable(name: &str) -> Result<Option<u64>, String> {
+    let Some(text) = std::env::var_os(name) else {
         return Ok(None);
     };
     let text = text.to_string_lossy();
     let mib: Result<u64, _> = text.trim().parse();
-    mib.map(|mib| Some(mib.saturating_mul(1 << 20)))
-        .map_err(|_| format!("{RESERVE_VARIABLE}: \"{text}\" is not a number of MiB"))
+    mib.map(|mib| Some(mib.min(u32::MAX.into()) << 20))
+        .map_err(|_| format!("{name}: \"{text}\" is not a number of MiB"))
 }
 
 impl Driver {

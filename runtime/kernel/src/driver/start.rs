@@ -11,7 +11,7 @@ use super::limits::LimitSettings;
 use super::logger::Logger;
 use super::memory::Gauge;
 use super::service::keep_main;
-use super::space::configured_reserve;
+use super::space::{RESERVE_VARIABLE, size_variable};
 use super::{BLOCKING_THREADS_MAX, Core, Driver};
 use crate::driver::oversized_methods::Greedy;
 use crate::driver::priority::Turns;
@@ -25,6 +25,7 @@ use cmsl_base::mutex::Mutex;
 use cmsl_base::schema::Schema;
 use cmsl_base::sorted::SortedMap;
 use cmsl_base::thread;
+use cmsl_base::wall::seconds_variable;
 use cmsl_base::wall::{WallClock, random_bits};
 use cmsl_base::wire::checksum;
 use cmsl_client::contact::address;
@@ -330,7 +331,7 @@ fn host(
             first_classes: first_classes(folder)?,
             assumes_unchanged: assumes_unchanged(),
             programs: programs(folder)?,
-            orphan_after: orphan_after(),
+            orphan_after: seconds_variable("CMSL_ORPHAN_SECONDS").unwrap_or(ORPHAN_AFTER),
             version: folder.map_or(VERSION_MIN, Folder::version),
             finalize_after: delay("CMSL_FINALIZE_SECONDS", FINALIZE_AFTER)?,
             balance_after: delay("CMSL_BALANCE_SECONDS", BALANCE_AFTER)?,
@@ -384,7 +385,7 @@ fn driver(
         join_state,
         clock.now(),
     )?;
-    let disk_reserve = configured_reserve().map_err(StartError::Setting)?;
+    let disk_reserve = size_variable(RESERVE_VARIABLE).map_err(StartError::Setting)?;
     let keeper = super::fragments::keeper(options.me, options.data.as_deref(), disk_reserve);
     let driver = Arc::new(Driver {
         keeper: Arc::new(keeper),
@@ -507,16 +508,6 @@ pub(crate) fn assumes_unchanged() -> bool {
 
 fn is_set(variable: &str) -> bool {
     std::env::var_os(variable).is_some_and(|value| value == "1")
-}
-
-/// Returns `CMSL_ORPHAN_SECONDS`, or the default.
-fn orphan_after() -> Duration {
-    let seconds = std::env::var("CMSL_ORPHAN_SECONDS")
-        .ok()
-        .and_then(|text| text.parse().ok());
-    seconds
-        .and_then(|seconds| Duration::try_from_secs_f64(seconds).ok())
-        .unwrap_or(ORPHAN_AFTER)
 }
 
 /// Reads an environment variable that holds a number of seconds, or `never`.

@@ -6,7 +6,7 @@ mod table;
 pub(super) use table::Clients;
 
 use super::Host;
-use crate::effect::Effect;
+use crate::effect::{Effect, to_client};
 use crate::fatal::Fatal;
 use crate::host::constructors::Arrival;
 use crate::host::redirect::Asked;
@@ -21,11 +21,6 @@ use cmsl_client::message::{Refusal, ServerRequest, ToClient, ToKernel};
 use cmsl_net::status::{HostStatus, ReplicaStatus, ServerStatus, StoreStatus, WriteTimes};
 use cmsl_net::transport::Rights;
 use cmsl_protocol::Request;
-
-fn to(client: ClientId, message: ToClient) -> Effect {
-    let to = client;
-    Effect::ToClient { to, message }
-}
 
 impl Host {
     /// Registers a new client and sends it the list of hosts.
@@ -62,7 +57,12 @@ impl Host {
                 configuration.map(ToClient::Configuration),
             ];
             for client in clients {
-                effects.extend(messages.iter().flatten().map(|it| to(*client, it.clone())));
+                effects.extend(
+                    messages
+                        .iter()
+                        .flatten()
+                        .map(|it| to_client(*client, it.clone())),
+                );
             }
         }
     }
@@ -127,12 +127,12 @@ impl Host {
                     && configuration.configuration.cluster == self.cluster();
                 let refusal =
                     (!is_member).then(|| "it already belongs to another cluster".to_owned());
-                effects.push(to(client, ToClient::Configured(refusal)));
+                effects.push(to_client(client, ToClient::Configured(refusal)));
                 Ok(())
             }
             ToKernel::Probe { request } => {
                 if let Some(message) = self.elsewhere(request, Asked::Probe) {
-                    effects.push(to(client, message));
+                    effects.push(to_client(client, message));
                     return Ok(());
                 }
                 self.with_replica(request.server, now, effects, |replica, cx| {
@@ -142,13 +142,13 @@ impl Host {
             }
             ToKernel::Ask { request, question } => {
                 let refusal = self.elsewhere(request, Asked::Request);
-                effects.extend(refusal.map(|message| to(client, message)));
+                effects.extend(refusal.map(|message| to_client(client, message)));
                 self.with_replica(request.server, now, effects, |replica, cx| {
                     replica.ask(client, request.id, question, cx)
                 })
             }
             ToKernel::Abandon { request } => {
-                effects.push(to(client, ToClient::Working { request }));
+                effects.push(to_client(client, ToClient::Working { request }));
                 self.with_replica(request.server, now, effects, |replica, cx| {
                     replica.abandon(request.id, cx)
                 })
@@ -192,7 +192,7 @@ impl Host {
         effects: &mut Vec<Effect>,
     ) -> Result<(), Fatal> {
         if let Some(message) = self.not_here(request, &call) {
-            effects.push(to(client, message));
+            effects.push(to_client(client, message));
             return Ok(());
         }
         let refusal = self.refusal_for_space(request.server, &call);
@@ -218,7 +218,7 @@ impl Host {
     ) -> Result<(), Fatal> {
         if !self.replicas.contains_key(&server) {
             let state = None;
-            effects.push(to(client, ToClient::ReplicaState { server, state }));
+            effects.push(to_client(client, ToClient::ReplicaState { server, state }));
         }
         self.with_replica(server, now, effects, |replica, cx| {
             replica.show(client, committed, offset, cx);
@@ -241,7 +241,7 @@ impl Host {
             piece = replica.backup(client, number, offset, cx)?;
             Ok(())
         })?;
-        effects.push(to(client, ToClient::Backup { server, piece }));
+        effects.push(to_client(client, ToClient::Backup { server, piece }));
         Ok(())
     }
 

@@ -43,7 +43,7 @@ pub struct ProgramId {
 }
 
 /// The failure detector's state for one host.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 struct Peer {
     heard: Option<Time>,
     alive: bool,
@@ -125,12 +125,8 @@ impl FailureDetector {
             self.peers.entry(*host).or_insert_with(|| {
                 changed = true;
                 Peer {
-                    heard: None,
-                    alive: false,
-                    incarnation: 0,
-                    program: ProgramId::default(),
                     known: now,
-                    pause: Duration::ZERO,
+                    ..Peer::default()
                 }
             });
         }

@@ -1,7 +1,7 @@
 //! Enforces the rights of clients that do not have a host's key.
 
 use super::Host;
-use crate::effect::Effect;
+use crate::effect::{Effect, to_client};
 use crate::replica::ClientId;
 use cmsl_base::identity::{Caller, ServerId, generation_of, is_of_reader};
 use cmsl_base::wire::Wire;
@@ -37,10 +37,7 @@ impl Host {
             (ToKernel::Request { request, .. }, Rights::Reads) if self.is_far_ahead(*request) => {
                 // An honest client may be ahead of a host that is catching up, so it is to try again.
                 let message = ToClient::Unknown { request: *request };
-                return Some(Effect::ToClient {
-                    to: client,
-                    message,
-                });
+                return Some(to_client(client, message));
             }
             (ToKernel::Request { request, call, .. }, _) => {
                 (!self.may_call(rights, request.server, call)).then_some(*request)?
@@ -57,10 +54,7 @@ impl Host {
             _ => return Some(Effect::DropClient(client)),
         };
         let message = ToClient::Refused { request, why };
-        Some(Effect::ToClient {
-            to: client,
-            message,
-        })
+        Some(to_client(client, message))
     }
 
     /// Whether a session's generation is so high that it could use up the generations of other clients.

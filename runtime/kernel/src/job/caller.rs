@@ -108,11 +108,7 @@ fn run(
 ) -> Execution {
     // A snapshot would lose the attributes that a later version of the program has stored.
     if let Some(surplus) = service.surplus().filter(|_| call.method() != ROLL_BACK) {
-        return Execution {
-            delta: Vec::new(),
-            reply: raised(&surplus.reason),
-            verdict: Verdict::Raised,
-        };
+        return Execution::raised(raised(&surplus.reason));
     }
     let environment = Environment {
         timing: Timing {

@@ -3,7 +3,7 @@
 use super::oversized::Oversized;
 use super::{ClientId, HostContext, Replica};
 use crate::directory::Entry;
-use crate::effect::Effect;
+use crate::effect::{Effect, to_client};
 use crate::fatal::Fatal;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{Caller, HostId, ServerId};
@@ -121,10 +121,7 @@ impl Replica {
         let has_log = self.entry.protocol.policy().properties().has_log;
         if id.is_read() && has_log && !self.only_reads(&request) {
             let message = self.refusal(id, cmsl_protocol::Refusal::NeedsCommand);
-            cx.effects.push(Effect::ToClient {
-                to: client,
-                message,
-            });
+            cx.effects.push(to_client(client, message));
             return Ok(());
         }
         if self.intercept_request(client, &request, cx)? || self.take_await(client, &request, cx) {
@@ -145,10 +142,7 @@ impl Replica {
                 hosts: self.entry.hosts.clone(),
                 is_untaken: true,
             };
-            cx.effects.push(Effect::ToClient {
-                to: client,
-                message,
-            });
+            cx.effects.push(to_client(client, message));
             return Ok(());
         }
         self.requests.add(id, client, cx.now);
@@ -216,17 +210,12 @@ impl Replica {
             true if serves => return,
             true => ToClient::Redirect {
                 request,
-                leader: status
-                    .serving_replica
-                    .map(|replica_id| HostId(replica_id.0)),
+                leader: self.serving_host(),
                 hosts: self.entry.hosts.clone(),
                 is_untaken: false,
             },
         };
-        cx.effects.push(Effect::ToClient {
-            to: client,
-            message,
-        });
+        cx.effects.push(to_client(client, message));
     }
 
     pub(super) fn refusal(&self, id: RequestId, why: cmsl_protocol::Refusal) -> ToClient {

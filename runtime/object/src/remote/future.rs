@@ -90,7 +90,7 @@ enum State<T> {
     Expired,
 }
 
-impl<T: Clone> Future<T> {
+impl<T> Future<T> {
     /// Returns a key that identifies the future within this process.
     pub(crate) fn identity(&self) -> usize {
         Arc::as_ptr(&self.shared).addr()
@@ -106,6 +106,8 @@ impl<T: Clone> Future<T> {
         }
     }
 }
+
+impl<T: Clone> Future<T> {}
 
 impl<T: Value> Pending for Mutex<Shared<T>> {
     fn drop_result(&self) {
@@ -201,13 +203,7 @@ impl<T: Value> Future<T> {
 
 impl<T> Default for Future<T> {
     fn default() -> Future<T> {
-        Future {
-            shared: Arc::new(Mutex::new(Shared {
-                state: State::Empty,
-                accepted: false,
-                waits_at: None,
-            })),
-        }
+        Future::with(State::Empty)
     }
 }
 

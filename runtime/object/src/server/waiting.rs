@@ -81,11 +81,7 @@ impl Replica {
     fn nothing(&mut self, reply: Vec<u8>) -> Execution {
         self.has_refused = false;
         self.heap_mut().push_empty_record();
-        Execution {
-            delta: Vec::new(),
-            reply,
-            verdict: Verdict::Completed,
-        }
+        Execution::completed(Vec::new(), reply)
     }
 
     fn call_or_queue(&mut self, call: &[u8], environment: &Environment) -> Execution {

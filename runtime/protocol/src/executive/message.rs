@@ -120,6 +120,15 @@ pub enum Message {
 }
 
 impl Message {
+    /// Requests the beginning of a snapshot that reaches this index.
+    pub(super) fn first_piece(log_index: LogIndex) -> Self {
+        Self::MoreSnapshot {
+            log_index,
+            offset: 0,
+            sum: 0,
+        }
+    }
+
     /// The first byte of an encoded NextBallot.
     pub const NEXT_BALLOT: u8 = 1;
     /// The first byte of an encoded heartbeat.

@@ -33,7 +33,7 @@ impl Executive {
             return;
         };
         repair.ask_at = self.now + ASK_AGAIN;
-        let (log_index, offset, sum) = (repair.log_index, 0, 0);
+        let request = Message::first_piece(repair.log_index);
         if self.ask_for_snapshot(out) {
             return;
         }
@@ -42,15 +42,7 @@ impl Executive {
         let mut sources = self.known_peers();
         sources.retain(|it| leader.is_none_or(|leader| *it == leader));
         for source in sources {
-            self.send(
-                source,
-                &Message::MoreSnapshot {
-                    log_index,
-                    offset,
-                    sum,
-                },
-                out,
-            );
+            self.send(source, &request, out);
         }
     }
 

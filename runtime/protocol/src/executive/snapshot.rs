@@ -247,16 +247,8 @@ impl Executive {
             && !self.ask_for_snapshot(out)
         {
             self.snapshots.uses_leader_snapshot = true;
-            let (log_index, offset, sum) = (self.log.last().log_index, 0, 0);
-            self.send(
-                leader,
-                &Message::MoreSnapshot {
-                    log_index,
-                    offset,
-                    sum,
-                },
-                out,
-            );
+            let request = Message::first_piece(self.log.last().log_index);
+            self.send(leader, &request, out);
         }
     }
 

@@ -174,6 +174,16 @@ pub enum Output {
 }
 
 impl Output {
+    /// Sends one encoded message to several replicas.
+    pub(crate) fn send_each(
+        to: impl Iterator<Item = ReplicaId>,
+        message: Vec<u8>,
+        out: &mut Vec<Self>,
+    ) {
+        let copies = to.zip(std::iter::repeat(Bytes::from(message)));
+        out.extend(copies.map(|(to, message)| Self::Send { to, message }));
+    }
+
     /// Executes a read and rolls it back, so that it leaves no trace whatever its method does.
     pub(crate) fn read(ticket: Ticket, id: RequestId, call: Bytes, time: Time) -> [Self; 2] {
         let execute = Execute {

@@ -14,7 +14,7 @@ use cmsl_base::identity::VERSION_MAX;
 use cmsl_base::wire::{Reader, Wire, WireError, Writer};
 
 /// A Lamport timestamp. Stamps increase along the history, even across epochs.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub struct Stamp {
     /// The logical clock of the source.
     pub time: u64,

@@ -67,7 +67,7 @@ pub fn salvage(remnants: &[Remnant], group: &Group, build: u64) -> Salvage {
 }
 
 fn read(remnant: &Remnant, salvage: &mut Salvage) -> Option<(Option<Snapshot>, Store)> {
-    let (mut base, mut store, mut last) = (None, Store::new(), LogIndex(0));
+    let (mut base, mut store, mut last) = (None, Store::default(), LogIndex(0));
     if let Some(bytes) = &remnant.stored.snapshot {
         let (snapshot, rest) = salvage.accept(remnant, Snapshot::split(bytes))?;
         let (records, serial) = salvage.accept(remnant, Trailer::from_bytes(rest))?;

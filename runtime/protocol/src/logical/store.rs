@@ -49,7 +49,7 @@ pub(super) struct PendingCut {
 }
 
 /// The state that results from applying the records.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct Store {
     /// The epoch whose messages this replica holds, or 0 if there is none.
     pub epoch: u64,
@@ -71,18 +71,6 @@ impl PendingCut {
 }
 
 impl Store {
-    pub(super) fn new() -> Self {
-        Self {
-            epoch: 0,
-            base: LogIndex(0),
-            history: VecDeque::new(),
-            history_bytes: 0,
-            last: Stamp::ZERO,
-            held: SortedMap::new(),
-            pending_cut: None,
-        }
-    }
-
     pub(super) fn apply(&mut self, record: Record) {
         match record {
             Record::Held(batch) => drop(self.held.insert(batch.stamp, batch)),

@@ -10,7 +10,7 @@ use std::time::Duration;
 use super::message::{Cursor, Hello, Message, Page, Pull};
 use super::storage::Record;
 use super::{Pending, Register};
-use crate::{Bytes, MayServe, Output, ReplicaId};
+use crate::{MayServe, Output, ReplicaId};
 use cmsl_base::clock::Time;
 use cmsl_base::wire::Wire;
 
@@ -89,11 +89,11 @@ impl Register {
     pub(super) fn send_hello(&mut self, out: &mut Vec<Output>) {
         let others = self.others();
         self.peers.retain(|id, _| others.contains(id));
-        let message = Bytes::from(Message::Hello(self.hello()).to_bytes());
-        out.extend(others.into_iter().map(|to| Output::Send {
-            to,
-            message: Bytes::clone(&message),
-        }));
+        Output::send_each(
+            others.into_iter(),
+            Message::Hello(self.hello()).to_bytes(),
+            out,
+        );
     }
 
     pub(super) fn handle_hello(&mut self, from: ReplicaId, hello: Hello, out: &mut Vec<Output>) {

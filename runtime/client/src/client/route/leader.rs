@@ -10,6 +10,7 @@ use std::collections::BTreeSet;
 /// Number of consecutive redirects that are followed without a delay.
 const FOLLOWED_AT_ONCE: u32 = 3;
 
+#[derive(Default)]
 pub(in crate::client) struct FindLeader {
     target: HostId,
     /// The hosts of the server's replicas, once known.
@@ -32,12 +33,7 @@ impl FindLeader {
     pub fn new(home: HostId) -> Self {
         Self {
             target: home,
-            replicas: Vec::new(),
-            asks_all: false,
-            tried: BTreeSet::new(),
-            has_response: false,
-            leader: None,
-            followed: 0,
+            ..Self::default()
         }
     }
 

@@ -13,6 +13,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+#[derive(Default)]
 pub(in crate::client) struct Common {
     pub(super) id: u128,
     pub(super) unavailable_after: Duration,
@@ -40,17 +41,7 @@ impl Common {
         Self {
             id,
             unavailable_after,
-            streams: SortedMap::new(),
-            busy: BTreeSet::new(),
-            configuration: None,
-            bookmarks: Bookmarks::default(),
-            tickets: Tickets::default(),
-            hosts: Vec::new(),
-            known: Vec::new(),
-            home: HostId(0),
-            connected: BTreeSet::new(),
-            deleted: BTreeSet::new(),
-            generation: 0,
+            ..Self::default()
         }
     }
 

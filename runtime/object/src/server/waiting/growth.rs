@@ -140,10 +140,6 @@ impl Replica {
         self.heap_mut().push_empty_record();
         let method = Call::parse(call).map(|call| self.name_of(&call, environment));
         let (method, reason) = (method.unwrap_or_default(), &shortage.reason);
-        Execution {
-            delta: Vec::new(),
-            reply: exhausted(&format!("{method} {verb} {reason}")),
-            verdict: Verdict::Raised,
-        }
+        Execution::raised(exhausted(&format!("{method} {verb} {reason}")))
     }
 }
