@@ -81,7 +81,8 @@ pub struct Clocks {
     is_synchronised: bool,
 }
 
-/// The state of a starting host whose clock is ahead if its doubtful readings are right.
+/// The state of a starting host whose clock may be ahead: its doubtful readings say so, or no majority
+/// of the system clocks has reached its time.
 #[derive(Clone, Copy, Debug)]
 struct Doubt {
     /// The offset that the host uses meanwhile. Other hosts are not told.
@@ -213,10 +214,17 @@ impl Clocks {
         }
         // A settled clock can fall behind while its machine is paused, but gets ahead only with a majority.
         // Of two starting clocks the earlier is safer, because a server's time never goes back.
+        // A starting clock that has followed others forwards adds no weight to them.
+        let vote = |is_settled, cluster: i64, system| match is_settled {
+            true => cluster,
+            false => cluster.min(system),
+        };
         let clocks = |is_settled: bool| {
             let others = readings.iter().filter(|it| it.is_settled >= is_settled);
-            let others = others.map(|it| it.judged(it.cluster, self.offset));
-            let own = (self.is_settled >= is_settled).then_some(self.offset);
+            let others =
+                others.map(|it| it.judged(vote(it.is_settled, it.cluster, it.system), self.offset));
+            let own = vote(self.is_settled, self.offset, self.system);
+            let own = (self.is_settled >= is_settled).then_some(own);
             let all = Vec::from_iter(others.chain(own));
             (all.len() > 2 * self.liars).then(|| median(all, is_settled))?
         };
@@ -253,7 +261,8 @@ impl Clocks {
             .max()
             .map_or(0, |it| it + SLEW_MAX / 4)
             .min(SKEW_MAX);
-        let is_synchronised = self.readings(now).all(|it| it.is_near(self.offset));
+        let is_synchronised =
+            self.doubt.is_none() && self.readings(now).all(|it| it.is_near(self.offset));
         let has_majority = 2 * (self.readings(now).count() + 1) > self.hosts;
         self.is_synchronised = is_synchronised && has_majority && self.skew < SKEW_MAX;
     }
@@ -262,7 +271,16 @@ impl Clocks {
         if self.is_settled {
             return None;
         }
-        let offset = self.reference(&Vec::from_iter(self.readings(now)));
+        let readings = Vec::from_iter(self.readings(now));
+        let mut offset = self.reference(&readings);
+        if self.liars == 0 && !readings.iter().any(|it| it.is_settled) {
+            // The hosts that start first may be those whose clocks are wrong.
+            let others = readings.iter().map(|it| it.judged(it.system, offset));
+            let mut systems = Vec::from_iter(others.chain([self.system]));
+            systems.order();
+            let of_majority = systems.into_iter().nth_back(self.hosts / 2);
+            offset = of_majority.map_or(offset, |it| it.min(offset));
+        }
         let since = self.doubt.map_or(now, |it| it.since);
         (self.offset.saturating_sub(offset) > STEP_MIN).then_some(Doubt { offset, since })
     }

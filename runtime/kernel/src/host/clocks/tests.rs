@@ -378,3 +378,29 @@ fn liar_cannot_drag_the_time_while_another_host_is_down() {
     cluster.run(60);
     assert!(cluster.machines[1].ahead(cluster.time) <= CUTOFF);
 }
+
+#[test]
+fn two_fast_clocks_of_five_have_no_effect_on_a_cold_start_with_one_host_down() {
+    for placement in 0..250 {
+        let [one, other, down, latency] = [1, 5, 25, 125].map(|it| placement / it % 5);
+        if one >= other || down == one || down == other {
+            continue;
+        }
+        let mut clocks = [(0, 0); 5];
+        (clocks[one].0, clocks[other].0) = (HOUR, HOUR);
+        let mut cluster = Cluster::new(11, &clocks);
+        cluster.latency = latency as i64 * 20 * MILLISECOND;
+        cluster.machines[down].is_cut_off = true;
+        for machine in &mut cluster.machines {
+            let now = machine.wake(0);
+            machine.clocks.tick(5, Duration::ZERO, now);
+        }
+        for _ in 0..60 {
+            cluster.beat();
+            for machine in cluster.machines.iter().filter(|it| it.clocks.are_known()) {
+                assert!(machine.ahead(cluster.time) <= STEP_MIN, "{placement}");
+            }
+        }
+        assert!(cluster.machines.iter().all(|it| it.clocks.are_known()));
+    }
+}
