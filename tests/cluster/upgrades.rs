@@ -140,6 +140,36 @@ fn a_backup_names_an_endless_method_and_its_advice_works() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn a_backup_advises_abandoning_the_last_method_of_a_chain() {
+    let hosts = CompiledCluster::with_servers("executive");
+    let _endless = hosts.begin("spin");
+    hosts.await_method("counter", "spin");
+    let _caller = hosts.begin("forward 0");
+    hosts.await_method("relay", "forward");
+    let file = hosts.data(0).with_extension("backup");
+    let backup = format!("backup {} --servers relay --wait 6", file.display());
+    let said = hosts.operate(&ORIGINAL, &backup).expect_status(125).stderr;
+    assert!(said.contains("`kernel abandon 1`"), "{said}");
+}
+
+#[test]
+fn an_operator_abandons_an_endless_constructor() {
+    let hosts = CompiledCluster::with_servers("executive");
+    let client = hosts.begin("unborn third");
+    until("the constructor", || {
+        let mut replicas = hosts
+            .status()
+            .servers
+            .into_iter()
+            .flat_map(|it| it.replicas);
+        replicas.find_map(|(_, it)| it.running)
+    });
+    let _ = hosts.operate(&ORIGINAL, "abandon third").expect_status(0);
+    assert!(output_of(client).starts_with("raised"));
+}
+
+#[test]
 fn an_endless_logical_method_is_abandoned_after_a_restart() {
     let mut hosts = CompiledCluster::with_servers("logical");
     let client = hosts.begin("spin");

@@ -20,6 +20,8 @@ const QUERY_EVERY: Duration = Duration::from_secs(5);
 const METHOD_MAX: Duration = Duration::from_secs(60);
 /// Default time limit of the whole wait.
 const TOTAL_MAX: Duration = Duration::from_secs(15 * 60);
+/// The name that the status gives to the command that runs timers, and to other reserved calls.
+const UNNAMED: &str = "?";
 
 /// A command's wait for a server.
 pub(crate) struct ServerWait<'a> {
@@ -44,21 +46,18 @@ pub(crate) struct ServerWait<'a> {
 pub(crate) struct Stalled {
     pub server: ServerId,
     subject: String,
-    is_blocked: bool,
+    advice: String,
     waited: Duration,
 }
 
 impl fmt::Display for Stalled {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (seconds, number) = (self.waited.as_secs(), self.server.0);
-        write!(f, "waited {seconds} s for {}. ", self.subject)?;
-        match self.is_blocked {
-            true => write!(
-                f,
-                "If the method cannot finish, end it with `kernel abandon {number}`"
-            ),
-            false => f.write_str("Check `kernel status`"),
-        }
+        let seconds = self.waited.as_secs();
+        write!(
+            f,
+            "waited {seconds} s for {}. {}",
+            self.subject, self.advice
+        )
     }
 }
 
@@ -86,8 +85,10 @@ impl<'a> ServerWait<'a> {
         if now < self.next_query() {
             return Ok(());
         }
+        let servers = self.servers();
         // Without a status, nothing shows that the method still runs.
-        let blocked = self.view().and_then(|view| self.follow(&view, now));
+        let view = servers.iter().find(|it| it.about.server == self.server);
+        let blocked = view.and_then(|view| self.follow(view, now));
         self.queried = self.clock.now();
         let (waited, subject) = (now.since(self.began), self.subject());
         let is_over = match self.limit {
@@ -98,7 +99,7 @@ impl<'a> ServerWait<'a> {
             return Err(Stalled {
                 server: self.server,
                 subject,
-                is_blocked: self.method.is_some(),
+                advice: self.advice(&servers),
                 waited,
             });
         }
@@ -126,18 +127,22 @@ impl<'a> ServerWait<'a> {
         }
     }
 
+    /// Whether the latest status showed a blocking method.
+    pub(crate) fn is_blocked(&self) -> bool {
+        self.method.is_some()
+    }
+
     fn next_query(&self) -> Time {
         (self.queried + QUERY_EVERY).min(self.began + self.limit.unwrap_or(TOTAL_MAX))
     }
 
-    fn view(&self) -> Option<ServerView> {
+    fn servers(&self) -> Vec<ServerView> {
         let (addresses, access) = (&self.cluster.addresses, self.cluster.access());
         let status = match world::here() {
             Some(_) => simulated_status(addresses, &access).ok(),
             None => status::ask_with(addresses, &access).ok(),
         };
-        let mut servers = status?.servers.into_iter();
-        servers.find(|it| it.about.server == self.server)
+        status.unwrap_or_default().servers
     }
 
     /// Records the server's oldest method, and returns the time for which it has blocked the command.
@@ -159,12 +164,43 @@ impl<'a> ServerWait<'a> {
         Some(now.since(since))
     }
 
+    /// Names the method to abandon, which is the last of a chain of nested calls.
+    fn advice(&self, servers: &[ServerView]) -> String {
+        let blocked = |server: &ServerId| {
+            let view = servers.iter().find(|it| it.about.server == *server)?;
+            Some((view, methods(view).max_by_key(|it| it.age)?))
+        };
+        let first = blocked(&self.server).filter(|_| self.is_blocked());
+        let chain = std::iter::successors(first, |(_, method)| {
+            let mut callees = method.calls.iter().filter_map(blocked);
+            callees.find(|(_, it)| it.age >= QUERY_EVERY)
+        });
+        // The chain may be a cycle.
+        let Some((view, method)) = chain.take(servers.len()).last() else {
+            return "Check `kernel status`".to_owned();
+        };
+        let (server, title) = (view.about.server, view.title());
+        let cause = match server == self.server {
+            true => "If the method".to_owned(),
+            false => format!("It may be waiting for {title} ({server}). If the method there"),
+        };
+        let remedy = match method.method == UNNAMED && view.about.protocol.all_execute() {
+            true => {
+                "deploy a corrected program, because an abandoned timer runs again. Then end it"
+            }
+            false => "end it",
+        };
+        format!(
+            "{cause} cannot finish, {remedy} with `kernel abandon {}`",
+            server.0
+        )
+    }
+
     fn subject(&self) -> String {
         let title = &self.title;
         match self.method.as_ref().map(|(it, _)| it.method.as_str()) {
             None => title.clone(),
-            // The status has no name for the command that runs timers.
-            Some("?") => format!("{title}, which is blocked by a method"),
+            Some(UNNAMED) => format!("{title}, which is blocked by a timer or an internal call"),
             Some(name) => format!("{title}, which is blocked by the method {name}"),
         }
     }

@@ -23,7 +23,8 @@ use std::time::Duration;
 
 /// The name under which the command connects to hosts.
 const NAME: &str = "backup";
-/// The backup fails if no replica of a server serves it for this long.
+/// The backup fails if no replica of a server serves it for this long, unless the operator has set a
+/// limit or a method is in the way.
 const PATIENCE: Duration = Duration::from_secs(60);
 /// Longest polling interval while no chunk is available.
 const AGAIN: Duration = Duration::from_millis(50);
@@ -172,7 +173,7 @@ impl<'a> Hosts<'a> {
         let (mut number, mut offset, mut pause) = (0, 0, AGAIN / 32);
         let (mut turn, mut checked, mut diagnosed) = (0, last, last);
         let mut wait = ServerWait::begin(self.contact, server, self.wait);
-        while clock.now().since(last) < PATIENCE {
+        while clock.now().since(last) < PATIENCE || self.wait.is_some() || wait.is_blocked() {
             if offset == 0 {
                 wait.check()
                     .map_err(|why| obstacles::stalled(&why, &self.selected))?;

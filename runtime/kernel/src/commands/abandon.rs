@@ -3,10 +3,11 @@
 use crate::admin::link::Link;
 use crate::admin::wait::methods;
 use crate::commands::CommandError;
+use cmsl_base::identity::ServerId;
 use cmsl_client::contact::Contact;
 use cmsl_client::message::{ServerRequest, ToClient, ToKernel};
 use cmsl_client::world::{self, Clock};
-use cmsl_net::status::ClusterStatus;
+use cmsl_net::status::{Availability, ClusterStatus};
 use cmsl_net::transport::Access;
 
 use crate::commands::polling::{ANSWER, POLL_INTERVAL, TIMEOUT, named, status_of};
@@ -40,7 +41,15 @@ pub fn abandon(cluster: &Contact, name: &str) -> Result<String, CommandError> {
             .iter()
             .find(|view| view.about.server == server)
         else {
-            break;
+            let directory = latest
+                .servers
+                .iter()
+                .find(|it| it.about.server == ServerId::DIRECTORY);
+            if directory.is_none_or(|it| it.availability == Availability::Unavailable) {
+                continue;
+            }
+            // A server whose constructor fails is deleted.
+            return Ok(format!("{title} has been deleted, which ended its method."));
         };
         let has_gone_on = latest.issued > view.issued || request.id.is_read();
         if has_gone_on && methods(latest).all(|other| other.request != request.id) {

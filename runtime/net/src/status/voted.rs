@@ -12,7 +12,7 @@ use std::cmp::Reverse;
 use std::net::{Ipv4Addr, SocketAddr};
 
 use super::{
-    Availability, ByzantineStatus, ClusterStatus, HostStatus, ReplicaStatus, ServerStatus,
+    Availability, ByzantineStatus, ClusterStatus, HostStatus, ReplicaStatus, Running, ServerStatus,
     ServerView, Verdict,
 };
 use cmsl_base::finding::Finding;
@@ -144,13 +144,9 @@ fn view(
         |it| &mut it.stands_still_until,
         |_| (),
     );
-    drop_unconfirmed(&mut replicas, needed, |it| &mut it.running, |it| it.request);
-    drop_unconfirmed(
-        &mut replicas,
-        needed,
-        |it| &mut it.interrupted,
-        |it| it.request,
-    );
+    let call = |it: &Running| (it.request, it.method.clone());
+    drop_unconfirmed(&mut replicas, needed, |it| &mut it.running, call);
+    drop_unconfirmed(&mut replicas, needed, |it| &mut it.interrupted, call);
     // Damage concerns only the host that reports it, so its word suffices.
     let damage = replicas
         .iter_mut()
