@@ -14,20 +14,13 @@ mod send;
 mod split;
 
 use crate::ir::{
-    Block, CallTarget, ClassId, ConstructorId, Dispatch, Expr, ExprKind, FunctionId, Local,
-    MethodId, Program, ServerLoop, Stmt, StmtKind,
+    Block, CallTarget, ClassId, Dispatch, Expr, ExprKind, Local, MethodId, Program, ServerLoop,
+    Stmt, StmtKind,
 };
 
 /// Rewrites the loops of all bodies, and finds those that create objects.
 pub(crate) fn optimise(program: &mut Program) {
-    let functions = (0..program.functions.len()).map(FunctionId::at);
-    let methods = (0..program.methods.len()).map(MethodId::at);
-    let constructors = (0..program.constructors.len()).map(ConstructorId::at);
-    let all: Vec<CallTarget> = functions
-        .map(CallTarget::Function)
-        .chain(methods.map(CallTarget::Method))
-        .chain(constructors.map(CallTarget::Constructor))
-        .collect();
+    let all = Vec::from_iter(program.targets());
     for &target in &all {
         if !has_server_loop(&program.body_of(target).block) {
             continue;

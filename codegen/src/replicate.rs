@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use cmsl_parser::ast::{Item, ItemKind};
 use cmsl_parser::{FileId, Span};
 
-use crate::ir::{Block, CallTarget, ClassId, ClassKind, Expr, ExprKind, Program};
+use crate::ir::{Block, ClassId, ClassKind, Expr, ExprKind, Program};
 use crate::load::Loaded;
 
 /// A request to turn objects of a class into servers.
@@ -155,14 +155,7 @@ fn creations(program: &Program, class: ClassId) -> Vec<Span> {
             found.push(expr.span);
         }
     };
-    let functions = (0..program.functions.len()).map(crate::ir::FunctionId::at);
-    let methods = (0..program.methods.len()).map(crate::ir::MethodId::at);
-    let constructors = (0..program.constructors.len()).map(crate::ir::ConstructorId::at);
-    let all = functions
-        .map(CallTarget::Function)
-        .chain(methods.map(CallTarget::Method))
-        .chain(constructors.map(CallTarget::Constructor));
-    for target in all {
+    for target in program.targets() {
         in_block(&program.body_of(target).block, &mut note);
         program
             .conditions_of(target)

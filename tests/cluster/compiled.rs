@@ -14,10 +14,12 @@ pub const PROTOCOLS: [&str; 2] = ["executive", "logical"];
 /// The executable of `relay.cmsl`.
 pub static ORIGINAL: LazyLock<PathBuf> = LazyLock::new(|| build("tests/cluster/relay.cmsl"));
 
-/// The same program with an extra attribute in `counter`, and a different body of `relay::forward`.
+/// The same program with an extra attribute in `counter`, and different bodies of `relay::forward` and
+/// `relay::ring`.
 pub static EDITED: LazyLock<PathBuf> = LazyLock::new(|| {
     let text = include_str!("relay.cmsl")
         .replace("return ++count; } // add", "extra++; return ++count; }")
+        .replace("sleep (1000.0); // ring", "")
         .replace("// attributes", "attribute long extra;")
         .replace("sleep (pause); // pause", "sleep (pause / 2.0);");
     built("edited-relay/relay.cmsl", &text)

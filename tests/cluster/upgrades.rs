@@ -170,6 +170,20 @@ fn an_operator_abandons_an_endless_constructor() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn an_abandoned_logical_timer_leaves_time_for_a_backup_and_an_upgrade() {
+    let mut hosts = CompiledCluster::with_servers("logical");
+    assert_eq!(hosts.says("jam"), "");
+    hosts.await_method("relay", "?");
+    let _ = hosts.operate(&ORIGINAL, "abandon relay").expect_status(0);
+    let _ = hosts.operate(&ORIGINAL, "verify").expect_status(0);
+    assert_eq!(hosts.says("forwarded"), "0");
+    hosts.stop(&ALL, Signal::TERM);
+    hosts.start_all(&EDITED);
+    hosts.await_output("forwarded", "1");
+}
+
+#[test]
 fn an_endless_logical_method_is_abandoned_after_a_restart() {
     let mut hosts = CompiledCluster::with_servers("logical");
     let client = hosts.begin("spin");

@@ -210,16 +210,17 @@ pub struct CellUse {
 }
 
 /// The number of objects that one side of a relation refers to, as determined by its type.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum Multiplicity {
     /// A class reference.
+    #[default]
     One,
     /// A set, bag or list of class references.
     Many,
 }
 
 /// An attribute of a class.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Field {
     pub name: String,
     /// The span of the name.
@@ -288,7 +289,7 @@ impl Body {
     }
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Method {
     pub name: String,
     /// The span of the name.
@@ -334,7 +335,7 @@ impl Method {
     }
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Constructor {
     pub class: ClassId,
     /// For an implicit constructor, the span of the class name.
@@ -357,7 +358,7 @@ pub struct Constructor {
 }
 
 /// A function outside a class.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Function {
     /// The unqualified name.
     pub name: String,

@@ -170,6 +170,17 @@ impl Program {
         }
     }
 
+    /// Returns all functions, methods and constructors.
+    pub(crate) fn targets(&self) -> impl Iterator<Item = CallTarget> + use<> {
+        let functions = (0..self.functions.len()).map(FunctionId::at);
+        let methods = (0..self.methods.len()).map(MethodId::at);
+        let constructors = (0..self.constructors.len()).map(ConstructorId::at);
+        functions
+            .map(CallTarget::Function)
+            .chain(methods.map(CallTarget::Method))
+            .chain(constructors.map(CallTarget::Constructor))
+    }
+
     /// Returns the class that declares a method or a constructor.
     pub(crate) fn owner_of(&self, target: CallTarget) -> Option<ClassId> {
         match target {

@@ -52,9 +52,10 @@ ids! {
     TypeId;
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Default)]
 pub enum Type {
     /// The type of a call that returns no value.
+    #[default]
     Void,
     Boolean,
     /// A Unicode scalar value.

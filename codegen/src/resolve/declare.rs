@@ -12,8 +12,8 @@ use crate::checker::{
 use crate::codes::names;
 use crate::index::Entity;
 use crate::ir::{
-    Body, Class, ClassId, ClassKind, Effects, EnumId, Enumeration, Function, FunctionId, Global,
-    GlobalId, ModuleId, Program, Type, Typedef, Variant,
+    Body, Class, ClassId, ClassKind, EnumId, Enumeration, Function, FunctionId, Global, GlobalId,
+    ModuleId, Program, Type, Typedef, Variant,
 };
 use crate::predefined::classes::{BLOB_STORE, TURNS};
 
@@ -281,15 +281,10 @@ impl<'a> Checker<'a> {
             name: function.name.name.as_str().to_owned(),
             span: function.name.span,
             module: scope.module,
-            overload: 0,
             result: Type::Void,
-            body: Body::default(),
             is_external: external,
-            pre: Vec::new(),
-            post: Vec::new(),
-            is_forward: false,
-            effects: Effects::default(),
             documentation: documentation(doc),
+            ..Function::default()
         });
         self.function_sources.push(Source::of(function, scope));
         self.function_facts.push(Facts::default());

@@ -7,8 +7,8 @@ use super::signatures::OVERLOADS_MAX;
 use crate::checker::{Checker, Facts, Member, Scope, Source};
 use crate::codes::{classes, names};
 use crate::ir::{
-    Class, ClassId, ClassKind, Constructor, ConstructorId, Effects, Field, FieldId, Local, Method,
-    MethodId, Multiplicity, Type,
+    Class, ClassId, ClassKind, Constructor, ConstructorId, Field, FieldId, Local, Method, MethodId,
+    Multiplicity, Type,
 };
 
 impl<'a> Checker<'a> {
@@ -159,24 +159,15 @@ impl<'a> Checker<'a> {
         };
         let body = self.parameters(function, scope);
         self.program.methods.push(Method {
-            defaults: Vec::new(),
             name: function.name.name.as_str().to_owned(),
             span: function.name.span,
             class,
-            overload: 0,
             result,
             body,
             is_public,
             is_const: function.constant.is_some(),
-            overrides: None,
-            is_overridden: false,
-            checks_invariants: false,
-            waits: false,
-            is_timer_target: false,
-            pre: Vec::new(),
-            post: Vec::new(),
-            effects: Effects::default(),
             documentation: documentation(doc),
+            ..Method::default()
         });
         self.method_sources.push(Source::of(function, scope));
         self.method_facts.push(Facts::default());
@@ -253,13 +244,7 @@ impl<'a> Checker<'a> {
             span,
             overload: u32::try_from(overload).unwrap_or(u32::MAX),
             is_public,
-            is_implied: false,
-            pre: Vec::new(),
-            post: Vec::new(),
-            base_call: None,
-            body: crate::ir::Body::default(),
-            effects: Effects::default(),
-            documentation: Vec::new(),
+            ..Constructor::default()
         });
         self.constructor_sources.push(Source::none());
         self.constructor_facts.push(Facts::default());

@@ -38,15 +38,11 @@ impl Checker<'_> {
         let field = FieldId::at(self.program.fields.len());
         self.program.fields.push(Field {
             name: "message".to_owned(),
-            span: Span::default(),
             class,
             ty: Type::String,
-            length: None,
-            init: None,
             is_public: true,
-            inverse: None,
             multiplicity: Multiplicity::One,
-            documentation: Vec::new(),
+            ..Field::default()
         });
         self.field_sources.push(None);
         if let Some(class) = self.program.classes.get_mut(class.index()) {

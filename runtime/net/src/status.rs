@@ -476,6 +476,11 @@ impl ServerView {
 }
 
 impl ClusterStatus {
+    #[doc(hidden)]
+    pub fn server(&self, id: ServerId) -> Option<&ServerView> {
+        self.servers.iter().find(|it| it.about.server == id)
+    }
+
     /// Returns the cluster version that all answering hosts use, or `None` if no member answered.
     #[must_use]
     pub fn cluster_version(&self) -> Option<u16> {

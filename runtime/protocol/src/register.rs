@@ -278,23 +278,16 @@ impl Protocol for Register {
             replica_id: self.config.me,
             serves,
             serving_replica: serves.then_some(self.config.me),
-            is_needed: false,
-            leadership: None,
             round: group.active.number,
             committed: self.progress,
             voted: self.progress,
-            behind: 0,
             replica_ids: group.active.replica_ids().collect(),
             quorum_connected: serves && connected.len() >= group.quorums().write,
             connected,
             votes: self.is_member(),
-            needs_other_build: false,
             waiting: self.queries.len(),
-            has_work: false,
-            changes_members: false,
-            last_move: Default::default(),
             garbage: self.garbage,
-            audit: None,
+            ..Status::default()
         }
     }
 

@@ -4,8 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::ir::{
-    Block, CallTarget, ClassId, ClassKind, ConstructorId, Expr, ExprKind, FunctionId, MethodId,
-    Program, Stmt, StmtKind, Type,
+    Block, CallTarget, ClassId, ClassKind, Expr, ExprKind, MethodId, Program, Stmt, StmtKind, Type,
 };
 
 type Classes = BTreeSet<ClassId>;
@@ -50,13 +49,8 @@ pub fn raised_by_servers(program: &Program) -> BTreeSet<ClassId> {
 
 impl Raises {
     pub(in crate::emit) fn of(program: &Program) -> Self {
-        let functions = (0..program.functions.len()).map(FunctionId::at);
-        let methods = (0..program.methods.len()).map(MethodId::at);
-        let constructors = (0..program.constructors.len()).map(ConstructorId::at);
         let mut all = Self::default();
-        all.open.extend(functions.map(CallTarget::Function));
-        all.open.extend(methods.map(CallTarget::Method));
-        all.open.extend(constructors.map(CallTarget::Constructor));
+        all.open.extend(program.targets());
         while let Some(target) = all.open.pop_first() {
             let mut walk = Walk {
                 program,

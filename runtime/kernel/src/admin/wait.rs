@@ -9,7 +9,7 @@ use cmsl_base::identity::{RequestId, ServerId};
 use cmsl_client::contact::Contact;
 use cmsl_client::world::{self, Clock};
 use cmsl_client::{Client, Ticket};
-use cmsl_net::status::{self, Running, ServerView};
+use cmsl_net::status::{self, ClusterStatus, Running, ServerView};
 use cmsl_object::output::log_line;
 use std::fmt;
 use std::time::Duration;
@@ -21,7 +21,7 @@ const METHOD_MAX: Duration = Duration::from_secs(60);
 /// Default time limit of the whole wait.
 const TOTAL_MAX: Duration = Duration::from_secs(15 * 60);
 /// The name that the status gives to the command that runs timers, and to other reserved calls.
-const UNNAMED: &str = "?";
+pub(crate) const UNNAMED: &str = "?";
 
 /// A command's wait for a server.
 pub(crate) struct ServerWait<'a> {
@@ -85,9 +85,9 @@ impl<'a> ServerWait<'a> {
         if now < self.next_query() {
             return Ok(());
         }
-        let servers = self.servers();
+        let status = self.status();
         // Without a status, nothing shows that the method still runs.
-        let view = servers.iter().find(|it| it.about.server == self.server);
+        let view = status.server(self.server);
         let blocked = view.and_then(|view| self.follow(view, now));
         self.queried = self.clock.now();
         let (waited, subject) = (now.since(self.began), self.subject());
@@ -99,7 +99,7 @@ impl<'a> ServerWait<'a> {
             return Err(Stalled {
                 server: self.server,
                 subject,
-                advice: self.advice(&servers),
+                advice: self.advice(&status),
                 waited,
             });
         }
@@ -136,13 +136,13 @@ impl<'a> ServerWait<'a> {
         (self.queried + QUERY_EVERY).min(self.began + self.limit.unwrap_or(TOTAL_MAX))
     }
 
-    fn servers(&self) -> Vec<ServerView> {
+    fn status(&self) -> ClusterStatus {
         let (addresses, access) = (&self.cluster.addresses, self.cluster.access());
         let status = match world::here() {
             Some(_) => simulated_status(addresses, &access).ok(),
             None => status::ask_with(addresses, &access).ok(),
         };
-        status.unwrap_or_default().servers
+        status.unwrap_or_default()
     }
 
     /// Records the server's oldest method, and returns the time for which it has blocked the command.
@@ -165,9 +165,9 @@ impl<'a> ServerWait<'a> {
     }
 
     /// Names the method to abandon, which is the last of a chain of nested calls.
-    fn advice(&self, servers: &[ServerView]) -> String {
+    fn advice(&self, status: &ClusterStatus) -> String {
         let blocked = |server: &ServerId| {
-            let view = servers.iter().find(|it| it.about.server == *server)?;
+            let view = status.server(*server)?;
             Some((view, methods(view).max_by_key(|it| it.age)?))
         };
         let first = blocked(&self.server).filter(|_| self.is_blocked());
@@ -176,7 +176,7 @@ impl<'a> ServerWait<'a> {
             callees.find(|(_, it)| it.age >= QUERY_EVERY)
         });
         // The chain may be a cycle.
-        let Some((view, method)) = chain.take(servers.len()).last() else {
+        let Some((view, _)) = chain.take(status.servers.len()).last() else {
             return "Check `kernel status`".to_owned();
         };
         let (server, title) = (view.about.server, view.title());
@@ -184,14 +184,8 @@ impl<'a> ServerWait<'a> {
             true => "If the method".to_owned(),
             false => format!("It may be waiting for {title} ({server}). If the method there"),
         };
-        let remedy = match method.method == UNNAMED && view.about.protocol.all_execute() {
-            true => {
-                "deploy a corrected program, because an abandoned timer runs again. Then end it"
-            }
-            false => "end it",
-        };
         format!(
-            "{cause} cannot finish, {remedy} with `kernel abandon {}`",
+            "{cause} cannot finish, end it with `kernel abandon {}`",
             server.0
         )
     }

@@ -21,10 +21,7 @@ fn status_of(cluster: &Contact) -> Option<ClusterStatus> {
 
 pub(super) fn check_majority(cluster: &Contact) -> Result<(), Failed> {
     let status = status_of(cluster).unwrap_or_default();
-    let directory = status
-        .servers
-        .iter()
-        .find(|it| it.about.server == ServerId::DIRECTORY);
+    let directory = status.server(ServerId::DIRECTORY);
     let Some(directory) = directory.filter(|it| it.availability == Availability::Unavailable)
     else {
         return Ok(());
@@ -87,9 +84,7 @@ pub(super) fn stalled(why: &Stalled, selected: &[Arc<Entry>]) -> Failed {
 fn except_advice(failed: &[ServerId], selected: &[Arc<Entry>]) -> String {
     let numbers = Vec::from_iter(failed.iter().map(|it| it.0.to_string())).join(",");
     match failed.len() < selected.len() {
-        true => format!(
-            ". To back up the other servers, add --except {numbers} to `kernel backup FILE`"
-        ),
+        true => format!(". `kernel backup FILE --except {numbers}` copies the other servers"),
         false => String::new(),
     }
 }

@@ -1,7 +1,7 @@
 //! `kernel abandon`, which ends a method that blocks its server.
 
 use crate::admin::link::Link;
-use crate::admin::wait::methods;
+use crate::admin::wait::{UNNAMED, methods};
 use crate::commands::CommandError;
 use cmsl_base::identity::ServerId;
 use cmsl_client::contact::Contact;
@@ -10,7 +10,7 @@ use cmsl_client::world::{self, Clock};
 use cmsl_net::status::{Availability, ClusterStatus};
 use cmsl_net::transport::Access;
 
-use crate::commands::polling::{ANSWER, POLL_INTERVAL, TIMEOUT, named, status_of};
+use crate::commands::polling::{ANSWER, POLL_INTERVAL, TIMEOUT, liars, named, status_of};
 
 /// Abandons the method that has blocked a server the longest, and waits until the server resumes.
 ///
@@ -24,6 +24,14 @@ pub fn abandon(cluster: &Contact, name: &str) -> Result<String, CommandError> {
     let Some(method) = methods(view).max_by_key(|method| method.age) else {
         return Err(CommandError::NothingToAbandon { server: title });
     };
+    let (name, sequel) = match (&*method.method, view.about.protocol.all_execute()) {
+        (UNNAMED, true) => (
+            "a timer",
+            " It runs again in 5 minutes; deploy a corrected program before then.",
+        ),
+        (UNNAMED, false) => ("a timer", ""),
+        (name, _) => (name, ""),
+    };
     let request = ServerRequest {
         server,
         id: method.request,
@@ -36,15 +44,8 @@ pub fn abandon(cluster: &Contact, name: &str) -> Result<String, CommandError> {
         tell_hosts(&access, &status, request)?;
         world::sleep(POLL_INTERVAL);
         let latest = status_of(cluster, &access)?;
-        let Some(latest) = latest
-            .servers
-            .iter()
-            .find(|view| view.about.server == server)
-        else {
-            let directory = latest
-                .servers
-                .iter()
-                .find(|it| it.about.server == ServerId::DIRECTORY);
+        let Some(latest) = latest.server(server) else {
+            let directory = latest.server(ServerId::DIRECTORY);
             if directory.is_none_or(|it| it.availability == Availability::Unavailable) {
                 continue;
             }
@@ -54,20 +55,18 @@ pub fn abandon(cluster: &Contact, name: &str) -> Result<String, CommandError> {
         let has_gone_on = latest.issued > view.issued || request.id.is_read();
         if has_gone_on && methods(latest).all(|other| other.request != request.id) {
             return Ok(format!(
-                "{} of {title} was abandoned, unless it had just finished. Its changes to other \
-                 servers are not undone.",
-                method.method
+                "{name} of {title} was abandoned, unless it had just finished. Its changes to other \
+                 servers are not undone.{sequel}"
             ));
         }
     }
     if status.byzantine.is_some() {
         return Err(CommandError::Refused(format!(
-            "{} of {title} was not abandoned, because all hosts must run it and agree; check `kernel status`",
-            method.method
+            "{name} of {title} was not abandoned, because all hosts must run it and agree; check `kernel status`"
         )));
     }
     Err(CommandError::MethodDidNotStop {
-        method: method.method.clone(),
+        method: name.to_owned(),
         server: title,
     })
 }
@@ -93,12 +92,7 @@ fn tell_hosts(
         });
         refusals += usize::from(matches!(answer, Ok(false)));
     }
-    if refusals
-        > status
-            .byzantine
-            .as_ref()
-            .map_or(0, |it| it.tolerance.into())
-    {
+    if refusals > liars(status) {
         return Err(CommandError::NotAllowed);
     }
     Ok(())

@@ -71,6 +71,14 @@ pub(super) fn call_server(
     })
 }
 
+/// Returns the number of hosts whose reports may be false, and must not block the command.
+pub(super) fn liars(status: &ClusterStatus) -> usize {
+    status
+        .byzantine
+        .as_ref()
+        .map_or(0, |it| it.tolerance.into())
+}
+
 /// Finds the server with this name or, failing that, with this class or id.
 pub(crate) fn named<'a>(
     status: &'a ClusterStatus,

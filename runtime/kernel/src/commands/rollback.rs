@@ -8,7 +8,7 @@
 
 use super::compact::compact;
 use crate::commands::CommandError;
-use crate::commands::polling::{call_server, status_of};
+use crate::commands::polling::{call_server, liars, status_of};
 use crate::replication::kept_in_rollback;
 use cmsl_base::identity::ServerId;
 use cmsl_base::sorted::Sort;
@@ -168,14 +168,6 @@ fn is_known(status: &ClusterStatus, view: &ServerView) -> bool {
     let closed = hosts.filter(|host| !is_open(*host) && status.absence(*host).is_none());
     let undecided = closed.count() + replicas().filter(|it| !has_read(it)).count();
     may_be_gone || (is_decided && undecided <= liars(status))
-}
-
-/// Returns the number of hosts whose reports may be false, and must not block the command.
-fn liars(status: &ClusterStatus) -> usize {
-    status
-        .byzantine
-        .as_ref()
-        .map_or(0, |it| it.tolerance.into())
 }
 
 /// Returns the losses of all servers. Deletions come last, because a dropped attribute may refer to

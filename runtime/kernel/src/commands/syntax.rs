@@ -348,7 +348,7 @@ fn rescue() -> Command {
 
 fn verify() -> Command {
     let about = "Check that this program can read a backup, or the data of a running cluster";
-    let form = "BIN kernel verify (FILE | --data FOLDER | --cluster CLUSTER | --key FILE)\n                         [--wait SECONDS]";
+    let form = "BIN kernel verify (FILE | (--data FOLDER | --cluster CLUSTER | --key FILE) [--wait SECONDS])";
     let file = Arg::new("FILE").help("The backup to check");
     cluster_command("verify", about, form)
         .arg(file.conflicts_with_all(["data", "cluster", "key", "wait"]))

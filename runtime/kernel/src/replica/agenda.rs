@@ -26,6 +26,8 @@ const REPEAT: Duration = Duration::from_secs(1);
 const STANDBY: Duration = Duration::from_millis(50);
 /// First pause after a tick that found nothing due, because clocks differ. It doubles each time.
 const EARLY_PAUSE: Duration = Duration::from_millis(2);
+/// Time without ticks after an operator has abandoned one that all replicas execute.
+const ABANDONED_PAUSE: Duration = Duration::from_secs(300);
 /// Time without a connection to its caller after which a waiting call is removed.
 const ORPHANED_AFTER: Duration = Duration::from_secs(10);
 /// Maximum number of calls that are removed in one interval.
@@ -48,6 +50,8 @@ pub(super) struct Attendant {
     /// The due time for which a tick came too early, and the pause before the next.
     early: Option<(i64, Duration)>,
     next_tick: Option<Time>,
+    /// The end of the pause after an abandoned tick. Another tick or due time ends it earlier.
+    paused_until: Option<Time>,
     /// Whether a timer was due at the last check.
     is_due: bool,
     next_sweep: Option<Time>,
@@ -154,6 +158,7 @@ impl Replica {
             .is_none_or(|old| (old.due(), old.ticks()) != (new.due(), new.ticks()))
         {
             (attendant.next_tick, attendant.is_due) = (new.due().map(|_| cx.now), false);
+            attendant.paused_until = None;
         }
         if new.waiting_count() > 0 {
             attendant.next_sweep.get_or_insert(cx.now + REPEAT);
@@ -304,6 +309,12 @@ impl Replica {
         }
     }
 
+    /// Delays the next tick. An abandoned tick leaves its timers due, and an endless one would block the
+    /// snapshot that the upgrade to a corrected program needs.
+    pub(super) fn pause_timers(&mut self, cx: &HostContext<'_>) {
+        self.attendant.paused_until = Some(cx.now + ABANDONED_PAUSE);
+    }
+
     /// Returns the sequence number of a tick that must be sent now, and schedules the next check.
     fn due_tick(&mut self, cx: &HostContext<'_>) -> Option<u64> {
         let attends = self.attends() && cx.clocks.are_known() && !self.postpones_timers(cx);
@@ -318,7 +329,7 @@ impl Replica {
         attendant.is_due = remaining == 0;
         let pause = match attendant.sent {
             _ if remaining > 0 => Duration::from_nanos(remaining),
-            _ if !attends => {
+            _ if !attends || attendant.paused_until > Some(cx.now) => {
                 attendant.sent = None;
                 STANDBY
             }

@@ -9,7 +9,7 @@ use crate::job::{Finished, Job, Journal, Outcome, Quickness, StepGate};
 use cmsl_base::identity::{HostId, ServerId};
 use cmsl_base::sorted::SortedMap;
 use cmsl_client::Connector;
-use cmsl_client::call::Call;
+use cmsl_client::call::{Call, queued::TICK};
 use cmsl_object::limits::CallLimits;
 use cmsl_object::{Environment, Service};
 use cmsl_protocol::{
@@ -165,6 +165,9 @@ impl Replica {
         let interrupt = self.executions.interrupts.begin(ticket, id);
         if mode == Some(Mode::Abandoned) {
             interrupt.raise();
+            if method == TICK {
+                self.pause_timers(cx);
+            }
         }
         Job {
             server: self.entry.id,

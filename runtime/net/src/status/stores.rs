@@ -88,7 +88,7 @@ impl ClusterStatus {
     /// Describes the fragments that a host must check or receive before another host may stop.
     pub(super) fn awaits_fragments(&self, host: HostId) -> Option<String> {
         self.answer(host)?.stores.iter().find_map(|(server, care)| {
-            let view = self.servers.iter().find(|it| it.about.server == *server)?;
+            let view = self.server(*server)?;
             let title = (view.availability != Availability::Unavailable).then(|| view.title())?;
             match care {
                 Care::Checking => Some(format!("it has not checked its fragments of {title} yet")),

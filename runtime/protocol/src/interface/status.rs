@@ -4,7 +4,7 @@ use super::{LogIndex, ReplicaId};
 use cmsl_base::finding::Finding;
 
 /// A summary of a replica's state, for `status` and for tests.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Status {
     pub replica_id: ReplicaId,
     /// Whether the replica accepts requests.
