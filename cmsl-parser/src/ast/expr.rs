@@ -18,6 +18,17 @@ pub struct Expr {
     pub parenthesised: bool,
 }
 
+impl Expr {
+    pub(crate) fn new(kind: ExprKind, span: Span, height: u16) -> Self {
+        Self {
+            kind,
+            span,
+            height,
+            parenthesised: false,
+        }
+    }
+}
+
 #[derive(Debug, Clone)]
 pub enum ExprKind {
     /// `12`, `1.5`, `'c'`, `"text"`, `true`, `null`

@@ -7,10 +7,7 @@ use cmsl_parser::Diagnostic;
 
 use crate::checker::{Call, Checker, Facts, Receiver, Replicated};
 use crate::codes::servers;
-use crate::ir::{
-    CallTarget, ClassId, ClassKind, ConstructorId, Effects, FieldId, FunctionId, MethodId, Program,
-    Type,
-};
+use crate::ir::{CallTarget, ClassId, ClassKind, Effects, FieldId, MethodId, Program, Type};
 
 /// Numbers the nodes of the call graph consecutively: functions, then methods, then constructors.
 pub(super) struct Nodes {
@@ -72,7 +69,7 @@ fn direct(facts: &Facts) -> Effects {
 /// servers.
 pub(super) fn follow(checker: &mut Checker<'_>) {
     let nodes = Nodes::of(checker);
-    let all: Vec<CallTarget> = targets(checker).collect();
+    let all: Vec<CallTarget> = checker.program.targets().collect();
     let mut callers: Vec<Vec<Caller>> = vec![Vec::new(); all.len()];
     for (number, &target) in all.iter().enumerate() {
         let facts = facts_of(checker, target);
@@ -117,16 +114,6 @@ pub(super) fn follow(checker: &mut Checker<'_>) {
         }
     }
     mark_classes(checker);
-}
-
-pub(super) fn targets(checker: &Checker<'_>) -> impl Iterator<Item = CallTarget> + use<> {
-    let functions = (0..checker.function_facts.len()).map(FunctionId::at);
-    let methods = (0..checker.method_facts.len()).map(MethodId::at);
-    let constructors = (0..checker.constructor_facts.len()).map(ConstructorId::at);
-    functions
-        .map(CallTarget::Function)
-        .chain(methods.map(CallTarget::Method))
-        .chain(constructors.map(CallTarget::Constructor))
 }
 
 pub(super) fn facts_of<'c>(checker: &'c Checker<'_>, target: CallTarget) -> &'c Facts {

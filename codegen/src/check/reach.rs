@@ -108,7 +108,10 @@ impl<'c, 'a> Graph<'c, 'a> {
                 made.entry(class).or_insert(span);
             }
         };
-        let bodies = effects::targets(checker).map(|target| effects::facts_of(checker, target));
+        let bodies = checker
+            .program
+            .targets()
+            .map(|target| effects::facts_of(checker, target));
         for call in bodies.flat_map(|facts| &facts.calls) {
             if let CallTarget::Constructor(id) = call.target
                 && call.receiver == Receiver::Fresh

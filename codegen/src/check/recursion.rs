@@ -4,14 +4,14 @@
 //! call graph nodes that have no callees or no callers. Each remaining node is on a cycle or on a
 //! path between two cycles. The latter get an unnecessary check, which is cheap.
 
-use super::effects::{Nodes, facts_of, overriders, targets};
+use super::effects::{Nodes, facts_of, overriders};
 use crate::checker::Checker;
 use crate::ir::CallTarget;
 
 /// Sets `recurses` on every body that may be recursive.
 pub(super) fn mark(checker: &mut Checker<'_>) {
     let nodes = Nodes::of(checker);
-    let all: Vec<CallTarget> = targets(checker).collect();
+    let all: Vec<CallTarget> = checker.program.targets().collect();
     let overriders = overriders(checker);
     let mut calls: Vec<(usize, usize)> = Vec::new();
     for (caller, &target) in all.iter().enumerate() {

@@ -35,7 +35,7 @@ pub(super) fn check(checker: &mut Checker<'_>) {
     }
     let program = &checker.program;
     let asks = |target| !effects::facts_of(checker, target).surroundings.is_empty();
-    let may_differ = program.has_externals() || effects::targets(checker).any(asks);
+    let may_differ = program.has_externals() || checker.program.targets().any(asks);
     if logical.is_empty() && byzantine.is_empty() && !may_differ {
         return;
     }

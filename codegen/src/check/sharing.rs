@@ -68,7 +68,7 @@ fn overrides(
 fn touching(checker: &Checker<'_>, overriders: &[Vec<MethodId>]) -> BTreeSet<CallTarget> {
     let mut callers: BTreeMap<CallTarget, Vec<CallTarget>> = BTreeMap::new();
     let mut found: Vec<CallTarget> = Vec::new();
-    for target in effects::targets(checker) {
+    for target in checker.program.targets() {
         let facts = effects::facts_of(checker, target);
         if !facts.globals.is_empty() {
             found.push(target);

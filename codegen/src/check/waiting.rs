@@ -2,7 +2,7 @@
 
 use cmsl_parser::{Diagnostic, Span};
 
-use super::effects::{facts_of, targets};
+use super::effects::facts_of;
 use crate::checker::Checker;
 use crate::codes::servers;
 use crate::ir::{
@@ -11,7 +11,10 @@ use crate::ir::{
 
 /// Marks the methods that timers call, which are entry points of their servers.
 pub(super) fn mark_timer_targets(checker: &mut Checker<'_>) {
-    let timers = targets(checker).flat_map(|target| &facts_of(checker, target).timers);
+    let timers = checker
+        .program
+        .targets()
+        .flat_map(|target| &facts_of(checker, target).timers);
     for (id, _) in timers.copied().collect::<Vec<_>>() {
         if let Some(method) = checker.program.methods.get_mut(id.index()) {
             method.is_timer_target = true;
@@ -26,7 +29,11 @@ pub(super) fn check(checker: &mut Checker<'_>) {
         found.extend(misplaced(program, method));
         found.extend(method.pre.iter().filter_map(|it| unstable(program, it)));
     }
-    for (id, span) in targets(checker).flat_map(|target| &facts_of(checker, target).timers) {
+    for (id, span) in checker
+        .program
+        .targets()
+        .flat_map(|target| &facts_of(checker, target).timers)
+    {
         if program.method(*id).waits {
             let message = format!(
                 "a timer cannot call `{}`, which has `when`",

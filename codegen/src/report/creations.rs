@@ -99,12 +99,7 @@ fn created(expr: &Expr) -> Option<Span> {
 }
 
 fn bodies(program: &Program) -> impl Iterator<Item = &Body> {
-    let functions = program.functions.iter().map(|function| &function.body);
-    let methods = program.methods.iter().map(|method| &method.body);
-    let constructors = program.constructors.iter();
-    functions
-        .chain(methods)
-        .chain(constructors.map(|constructor| &constructor.body))
+    program.targets().map(|target| program.body_of(target))
 }
 
 fn each_expr(program: &Program, each: &mut dyn FnMut(&Expr)) {

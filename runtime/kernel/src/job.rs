@@ -168,11 +168,7 @@ impl Job {
             incarnation,
             ticket,
             method: 0,
-            execution: cmsl_protocol::Execution {
-                delta: Bytes::default(),
-                reply: why.as_bytes().into(),
-                verdict: Verdict::Raised,
-            },
+            execution: not_run(why.as_bytes()),
             service: Box::new(cmsl_object::UnknownClassService(why)),
             outcome: Outcome::Panicked,
         })
@@ -223,11 +219,7 @@ impl Job {
             ticket: self.ticket,
             method: SETTLE,
             service: self.service,
-            execution: cmsl_protocol::Execution {
-                delta: Bytes::default(),
-                reply: [NEVER].as_slice().into(),
-                verdict: Verdict::Raised,
-            },
+            execution: not_run(&[NEVER]),
             outcome: Outcome::Executed,
         }
     }
@@ -297,19 +289,20 @@ impl Job {
 }
 
 fn convert(execution: Execution) -> cmsl_protocol::Execution {
-    let Execution {
-        delta,
-        reply,
-        verdict,
-    } = execution;
-    let raised = verdict != Verdict::Completed;
-    let mut tagged = Vec::with_capacity(reply.len() + 1);
-    tagged.push(u8::from(raised));
-    tagged.extend_from_slice(&reply);
+    let tag = u8::from(execution.verdict != Verdict::Completed);
     cmsl_protocol::Execution {
-        delta: delta.into(),
-        reply: tagged.into(),
-        verdict,
+        delta: execution.delta.into(),
+        reply: [&[tag], execution.reply.as_slice()].concat().into(),
+        verdict: execution.verdict,
+    }
+}
+
+/// Returns the result of an execution that has run no method. The reply gets no tag.
+pub(crate) fn not_run(reply: &[u8]) -> cmsl_protocol::Execution {
+    cmsl_protocol::Execution {
+        delta: Bytes::default(),
+        reply: reply.into(),
+        verdict: Verdict::Raised,
     }
 }
 

@@ -337,12 +337,7 @@ impl Replica {
     /// Stops a replica that has moved to another host, and redirects its waiting clients.
     pub(crate) fn leave(mut self, effects: &mut Vec<Effect>) {
         for (id, to) in self.requests.take_all() {
-            let message = ToClient::Redirect {
-                request: self.named(id),
-                leader: None,
-                hosts: self.entry.hosts.clone(),
-                is_untaken: false,
-            };
+            let message = self.redirect(id, None);
             effects.push(Effect::ToClient { to, message });
         }
         self.end(effects);

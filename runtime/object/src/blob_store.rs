@@ -152,13 +152,11 @@ impl BlobStore {
         } else {
             NO_SPACE
         };
-        (after?.size() > self.live()?.size()).then(|| Execution {
-            delta: Vec::new(),
-            reply: exhausted(&format!(
+        (after?.size() > self.live()?.size()).then(|| {
+            Execution::raised(exhausted(&format!(
                 "a call of a blob store {verb} {}",
                 shortage.reason
-            )),
-            verdict: Verdict::Raised,
+            )))
         })
     }
 

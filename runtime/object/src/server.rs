@@ -547,13 +547,11 @@ impl Service for Replica {
         });
         let access = access
             .unwrap_or_else(|exceeded| Err(stopped(self.class.name, exceeded, bytes, environment)))
-            .map_err(|raised| Execution {
-                delta: Vec::new(),
-                reply: encode_raised(
+            .map_err(|raised| {
+                Execution::raised(encode_raised(
                     &named(self.class.name, raised, bytes, environment),
                     self.dispatch.context(),
-                ),
-                verdict: Verdict::Raised,
+                ))
             });
         self.heap_mut().abandon();
         self.heap_mut().undo_newest();

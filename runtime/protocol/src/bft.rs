@@ -542,8 +542,6 @@ impl Protocol for Bft {
             needs_other_build: self.config.build != self.configuration.build,
             waiting: self.pool.size().0 + self.executor.backlog.0 + self.rounds.size().0,
             has_work: self.has_work(),
-            changes_members: false,
-            last_move: Default::default(),
             garbage: self.garbage,
             audit: Some(Audit {
                 epoch: if self.has_state() {
@@ -556,6 +554,7 @@ impl Protocol for Bft {
                 is_closing: self.announced_configuration().is_some(),
                 rounds: self.committed_rounds(),
             }),
+            ..Status::default()
         }
     }
 

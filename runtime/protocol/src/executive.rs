@@ -638,12 +638,10 @@ impl Protocol for Executive {
             votes: self.votes(),
             replica_ids: replica_ids.to_vec(),
             waiting: self.executor.waiting() + reads + self.local_reads.len(),
-            has_work: false,
             changes_members: matches!(&self.role, RoleState::Leading(it) if it.proposes_members()),
             last_move: self.configuration().last_move(),
-            needs_other_build: false,
             garbage: self.garbage,
-            audit: None,
+            ..Status::default()
         }
     }
 }

@@ -441,7 +441,6 @@ impl Protocol for Logical {
                 .then_some(me.replica_id)
                 .or_else(|| self.other_member()),
             is_needed: answers || (self.stops && !self.is_ready_to_stop()),
-            leadership: None,
             round: active.number,
             committed: self.store.length(),
             voted: self.store.length(),
@@ -457,11 +456,8 @@ impl Protocol for Logical {
             votes: active.members.contains(&me),
             needs_other_build: !self.can_execute() || self.epochs.others().any(runs_another),
             waiting: self.executor.waiting.len(),
-            has_work: false,
-            changes_members: false,
-            last_move: Default::default(),
             garbage: self.garbage,
-            audit: None,
+            ..Status::default()
         }
     }
 

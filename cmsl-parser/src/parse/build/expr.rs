@@ -122,12 +122,7 @@ impl<'a> Builder<'a> {
             self.too_high(span);
             return error(span);
         }
-        Expr {
-            kind,
-            span,
-            height,
-            parenthesised: false,
-        }
+        Expr::new(kind, span, height)
     }
 
     pub(super) fn too_high(&mut self, span: Span) {
@@ -181,22 +176,12 @@ fn flat(expr: Expr) -> Expr {
     let height = height.max(first.height).saturating_add(1);
     let first = Box::new(first);
     let kind = ExprKind::Chain { first, links };
-    Expr {
-        kind,
-        span,
-        height,
-        parenthesised: false,
-    }
+    Expr::new(kind, span, height)
 }
 
 /// Creates the placeholder for an invalid expression.
 pub(super) fn error(span: Span) -> Expr {
-    Expr {
-        kind: ExprKind::Error,
-        span,
-        height: 1,
-        parenthesised: false,
-    }
+    Expr::new(ExprKind::Error, span, 1)
 }
 
 pub(super) fn binary_op(text: &str) -> BinaryOp {

@@ -75,12 +75,7 @@ impl<'a> Builder<'a> {
             Rule::timer => return self.timer(pair, span),
             _ => ExprKind::Error,
         };
-        Expr {
-            kind,
-            span,
-            height: 1,
-            parenthesised: false,
-        }
+        Expr::new(kind, span, 1)
     }
 
     fn call(&mut self, function: Path, arguments: Pair<'a>) -> Expr {

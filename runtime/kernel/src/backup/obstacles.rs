@@ -26,8 +26,7 @@ pub(super) fn check_majority(cluster: &Contact) -> Result<(), Failed> {
     else {
         return Ok(());
     };
-    let missing =
-        Vec::from_iter(directory.missing.iter().map(|it| status.host_name(*it))).join(", ");
+    let missing = status.names(&directory.missing);
     Err(Failed::new(format_args!(
         "the directory has no majority without {missing}. {RESCUE_ADVICE}"
     )))

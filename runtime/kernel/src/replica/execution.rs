@@ -5,16 +5,14 @@ use super::oversized::Oversized;
 use super::{BackgroundTask, HostContext, InternalInput, Replica};
 use crate::effect::Effect;
 use crate::fatal::Fatal;
-use crate::job::{Finished, Job, Journal, Outcome, Quickness, StepGate};
+use crate::job::{Finished, Job, Journal, Outcome, Quickness, StepGate, not_run};
 use cmsl_base::identity::{HostId, ServerId};
 use cmsl_base::sorted::SortedMap;
 use cmsl_client::Connector;
 use cmsl_client::call::{Call, queued::TICK};
 use cmsl_object::limits::CallLimits;
 use cmsl_object::{Environment, Service};
-use cmsl_protocol::{
-    Bytes, Execute, Execution, Input, Journaled, Mode, Stamped, Step, Ticket, Verdict,
-};
+use cmsl_protocol::{Bytes, Execute, Input, Journaled, Mode, Stamped, Step, Ticket};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
@@ -93,15 +91,6 @@ impl Gates {
     }
 }
 
-/// Returns the placeholder result of a skipped execution.
-pub(super) fn nothing() -> Execution {
-    Execution {
-        delta: Bytes::default(),
-        reply: Bytes::default(),
-        verdict: Verdict::Raised,
-    }
-}
-
 impl Replica {
     /// Starts an execution. The job owns the service until it finishes.
     pub(super) fn execute(
@@ -118,7 +107,7 @@ impl Replica {
             // delta pushes one, and cannot fail.
             let _ = service.apply(&[]);
             self.state.service = Some(service);
-            return inner.push_back(InternalInput::Executed(ticket, nothing()));
+            return inner.push_back(InternalInput::Executed(ticket, not_run(&[])));
         }
         let mut job = self.job(&execute, service, cx);
         self.make_repeatable(&mut job, execute.journaled, execute.stamped);

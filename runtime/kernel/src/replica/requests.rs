@@ -208,12 +208,7 @@ impl Replica {
             }
             true if serves && status.quorum_connected => ToClient::Working { request },
             true if serves => return,
-            true => ToClient::Redirect {
-                request,
-                leader: self.serving_host(),
-                hosts: self.entry.hosts.clone(),
-                is_untaken: false,
-            },
+            true => self.redirect(id, self.serving_host()),
         };
         cx.effects.push(to_client(client, message));
     }
@@ -221,12 +216,9 @@ impl Replica {
     pub(super) fn refusal(&self, id: RequestId, why: cmsl_protocol::Refusal) -> ToClient {
         let request = self.named(id);
         match why {
-            cmsl_protocol::Refusal::Redirect { hint } => ToClient::Redirect {
-                request,
-                leader: hint.map(|replica_id| HostId(replica_id.0)),
-                hosts: self.entry.hosts.clone(),
-                is_untaken: false,
-            },
+            cmsl_protocol::Refusal::Redirect { hint } => {
+                self.redirect(id, hint.map(|replica_id| HostId(replica_id.0)))
+            }
             cmsl_protocol::Refusal::UnknownSession => {
                 // A session id in the format of an earlier release can only belong to a calling
                 // server.
@@ -267,6 +259,16 @@ impl Replica {
     pub(crate) fn serving_host(&self) -> Option<HostId> {
         let serving = self.machine.status().serving_replica;
         serving.map(|replica_id| HostId(replica_id.0))
+    }
+
+    /// Sends the client elsewhere with a request that this replica may have taken.
+    pub(super) fn redirect(&self, id: RequestId, leader: Option<HostId>) -> ToClient {
+        ToClient::Redirect {
+            request: self.named(id),
+            leader,
+            hosts: self.entry.hosts.clone(),
+            is_untaken: false,
+        }
     }
 
     /// Sends a response to every client that waits for the request.

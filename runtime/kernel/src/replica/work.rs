@@ -1,10 +1,10 @@
 //! The queue of operations on the *service*, the object that holds a server's state and runs its
 //! methods. The operations run in order, one at a time.
 
-use super::execution::nothing;
 use super::unreadable::load;
 use super::{HostContext, InternalInput, Replica};
 use crate::fatal::Fatal;
+use crate::job::not_run;
 use cmsl_base::wire::Part;
 use cmsl_client::blob::Census;
 use cmsl_object::{Garbage, Service};
@@ -119,7 +119,7 @@ impl Replica {
             match work {
                 Work::Execute(Execute { ticket, .. }) if self.versions.fit.is_unfit() => {
                     // The replica has stepped down, so the protocol discards this result.
-                    inner.push_back(InternalInput::Executed(ticket, nothing()));
+                    inner.push_back(InternalInput::Executed(ticket, not_run(&[])));
                 }
                 Work::TakeSnapshot(_) if self.versions.is_outdated() => {
                     inner.push_back(InternalInput::SnapshotSkipped);

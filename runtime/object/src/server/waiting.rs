@@ -269,7 +269,7 @@ impl Replica {
                 self.heap_mut().undo_newest();
             }
             self.has_survived_interrupt = true;
-            return Some((failure(raised(ABANDONED)), false));
+            return Some((Execution::raised(raised(ABANDONED)), false));
         }
         let mut execution = self.admit_later(execution?, entry, caller, command);
         command.methods += 1;
@@ -278,7 +278,7 @@ impl Replica {
         if bytes > LATER_BYTES_MAX {
             self.heap_mut().undo_newest();
             let reply = too_large(parameters::split(call).0, bytes, command.environment);
-            return Some((failure(reply), false));
+            return Some((Execution::raised(reply), false));
         }
         command.bytes += bytes;
         self.keep_timers(&execution);
@@ -313,15 +313,6 @@ impl Replica {
                 .into_iter()
                 .for_each(|change| self.agendas.change(change));
         }
-    }
-}
-
-fn failure(reply: Vec<u8>) -> Execution {
-    let (delta, verdict) = (Vec::new(), Verdict::Raised);
-    Execution {
-        delta,
-        reply,
-        verdict,
     }
 }
 

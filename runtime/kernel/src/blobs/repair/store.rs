@@ -35,6 +35,7 @@ const CONNECTING: Duration = Duration::from_secs(10);
 /// Pause after an error.
 const RETRY: Duration = Duration::from_millis(250);
 
+#[derive(Default)]
 pub(super) struct Store {
     id: ServerId,
     report: Report,
@@ -75,19 +76,12 @@ impl Store {
     pub(super) fn new(id: ServerId, now: Time) -> Self {
         Self {
             id,
-            report: Report::default(),
-            census: None,
             connected_at: now + CONNECTING,
             poll_at: now,
-            polls_without_news: 0,
-            hosts: HostStates::default(),
-            has_failed: false,
-            check: None,
             checked: (now, None),
             check_after: now,
-            repair: None,
             repair_after: now,
-            fruitless: None,
+            ..Self::default()
         }
     }
 
