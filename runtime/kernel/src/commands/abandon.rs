@@ -27,7 +27,7 @@ pub fn abandon(cluster: &Contact, name: &str) -> Result<String, CommandError> {
     let (name, sequel) = match (&*method.method, view.about.protocol.all_execute()) {
         (UNNAMED, true) => (
             "a timer",
-            " It runs again in 5 minutes; deploy a corrected program before then.",
+            " It runs again within 5 minutes; deploy a corrected program before then.",
         ),
         (UNNAMED, false) => ("a timer", ""),
         (name, _) => (name, ""),

@@ -107,8 +107,6 @@ impl<T> Future<T> {
     }
 }
 
-impl<T: Clone> Future<T> {}
-
 impl<T: Value> Pending for Mutex<Shared<T>> {
     fn drop_result(&self) {
         let state = &mut self.lock().state;
