@@ -15,7 +15,8 @@ use crate::{Output, RequestId};
 impl Logical {
     /// Handles an operator's order to abandon the method of request `id`.
     pub(super) fn handle_abandon(&mut self, id: RequestId, out: &mut Vec<Output>) {
-        if self.member.is_some() && self.executor.running_command() == Some(id) {
+        let is_running = self.executor.running_command() == Some(id);
+        if self.member.is_some() && is_running && !self.executor.is_abandoned() {
             self.executor.suspend(out);
             self.send_heartbeat(out);
         }

@@ -13,6 +13,16 @@ fn method_running_at_all_members_is_abandoned_everywhere() {
 }
 
 #[test]
+fn repeated_order_does_not_suspend_an_abandoned_execution() {
+    let mut pair = Pair::running();
+    pair.step(1, Input::Abandon(ID));
+    pair.run_for(500);
+    (0..2).for_each(|member| pair.step(member, Input::Abandon(ID)));
+    pair.run_for(500);
+    assert!(pair.replicas.iter().all(|it| !it.executor.is_suspended));
+}
+
+#[test]
 fn a_method_that_one_member_has_finished_is_not_abandoned() {
     let mut pair = Pair::running();
     pair.finish(0);
