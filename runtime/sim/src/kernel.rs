@@ -136,7 +136,7 @@ impl SimulatedHost {
         self.damaged_by_fault = None;
         inner.files_are_lost(self.machine);
         // The key of a liar is lost with its folder.
-        inner.liars.remove(self.machine);
+        inner.liars.remove(self.machine, inner.now);
     }
 
     /// Lets the kernel handle an event, and performs the resulting effects.

@@ -40,6 +40,8 @@ struct Tactic {
 pub(crate) struct Liars {
     /// The id and the key of the host on each lying machine.
     hosts: SortedMap<HostId, (HostId, Signer)>,
+    /// The id of the last liar that was erased. Its messages may be in flight until this time.
+    pub erased: Option<(HostId, Time)>,
     random: Random,
     tactic: Tactic,
     /// Earlier messages to other hosts, which may be sent again.
@@ -54,6 +56,7 @@ impl Liars {
     pub(crate) fn new(seed: u64) -> Self {
         Self {
             hosts: SortedMap::new(),
+            erased: None,
             random: Random::new(seed.rotate_left(16) ^ 0x11e5),
             tactic: Tactic::default(),
             recorded: VecDeque::new(),
@@ -70,8 +73,10 @@ impl Liars {
         self.hosts.keys().copied().collect()
     }
 
-    pub(crate) fn remove(&mut self, machine: HostId) {
-        self.hosts.remove(&machine);
+    pub(crate) fn remove(&mut self, machine: HostId, now: Time) {
+        let until = now + Duration::from_secs(5);
+        let liar = self.hosts.remove(&machine).map(|(id, _)| (id, until));
+        self.erased = liar.or(self.erased);
     }
 
     fn tactic(&mut self, now: Time) -> Tactic {

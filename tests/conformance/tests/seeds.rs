@@ -213,6 +213,14 @@ fn time_is_exact_after_delayed_heartbeats() {
     assert_backups_are_recent("executive", 141..142);
 }
 
+/// In this run, a partition delays the malformed message of a liar until that host has been replaced.
+#[test]
+#[ignore = "takes long"]
+fn late_message_of_a_replaced_liar_is_no_violation() {
+    let backoff = PROTOCOLS.into_iter().find(|it| it.name == "backoff");
+    assert_eq!(run(backoff.unwrap(), 5039).unwrap().failure, None);
+}
+
 #[test]
 fn timers_wait_for_the_clocks_of_other_hosts() {
     for seed in seeds(3) {

@@ -44,16 +44,14 @@ impl SimulatedHost {
             // Simulated connections are not encrypted.
             Effect::Access(_) => {}
             Effect::DropClient(_) => return Err(Stop::fault("a client sent a malformed message")),
-            Effect::DropPeer(host)
-                if self
-                    .peers
-                    .get(&host)
-                    .is_some_and(|it| inner.liars.contains(it.machine)) =>
-            {
+            Effect::DropPeer(host) => {
+                let (liars, peer) = (&inner.liars, self.peers.get(&host));
+                let has_lied =
+                    matches!(liars.erased, Some((id, until)) if id == host && inner.now < until);
+                if !has_lied && !peer.is_some_and(|it| liars.contains(it.machine)) {
+                    return Err(Stop::fault("another kernel sent a malformed message"));
+                }
                 self.disconnect(host, inner);
-            }
-            Effect::DropPeer(_) => {
-                return Err(Stop::fault("another kernel sent a malformed message"));
             }
             Effect::Persist {
                 server,
