@@ -20,7 +20,7 @@ use crate::monitoring::log::Level;
 use cmsl_base::identity::{HostId, ServerId};
 use cmsl_base::sorted::SortedMap;
 use cmsl_client::message::{Capacity, Sender, ToPeer};
-use cmsl_net::status::{MemoryPressure, MemorySource, MemorySpace, size_text};
+use cmsl_net::status::{MEMORY_VERSION, MemoryPressure, MemorySource, MemorySpace, size_text};
 use std::collections::BTreeSet;
 
 /// The limit of a host that knows none. Such a host still reports the sizes of its replicas.
@@ -273,11 +273,9 @@ impl Memory {
 
     /// Returns the room that these hosts have for replicas that move.
     pub fn room(&self, hosts: impl Iterator<Item = HostId>, catalogue: &Catalogue) -> Room {
-        let unreported = match self.response {
-            // A host that has just joined reports within a second.
-            Response::RefuseAndReport(_) => 0,
-            Response::None | Response::Refuse => UNLIMITED,
-        };
+        // A host reports within a second of joining, or of the change of the cluster version.
+        let is_due = self.response != Response::None && catalogue.version.active >= MEMORY_VERSION;
+        let unreported = if is_due { 0 } else { UNLIMITED };
         let capacity = |host| (host, self.reports.get(&host).map(|it| &it.capacity));
         Room::new(&Vec::from_iter(hosts.map(capacity)), unreported, catalogue)
     }

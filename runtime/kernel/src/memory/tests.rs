@@ -146,3 +146,16 @@ fn embedded_host_estimates_its_use_from_its_states() {
     resize(memory, 1, 151);
     assert_eq!(measure(memory, budget), Short);
 }
+
+#[test]
+fn reports_are_awaited_from_the_moment_that_the_cluster_version_has_them() {
+    let (mut memory, mut catalogue) = (Memory::default(), Catalogue::default());
+    measure(&mut memory, reading(0));
+    let fits = |catalogue: &Catalogue| {
+        let room = memory.room([HostId(1)].into_iter(), catalogue);
+        room.fits(ServerId(1), HostId(1))
+    };
+    assert!(fits(&catalogue));
+    catalogue.version.active = MEMORY_VERSION;
+    assert!(!fits(&catalogue));
+}
