@@ -245,7 +245,7 @@ fn with_discovery_a_lost_host_is_removed_and_returns_as_a_new_member() {
     fs::write(&secret, SECRET).unwrap();
     // Of all hosts that a name could resolve to, only the fourth is not in --peers.
     let fourth = hosts.addresses[3].to_string();
-    let start = |hosts: &mut Hosts, host: usize| {
+    let start_with = |hosts: &mut Hosts, host: usize, replace_after: &str| {
         let (name, listen) = (Hosts::name(host), hosts.addresses[host].to_string());
         let program = beside_tests("cluster-program");
         let mut command =
@@ -254,15 +254,20 @@ fn with_discovery_a_lost_host_is_removed_and_returns_as_a_new_member() {
             "--discover",
             &fourth,
             "--replace-after",
-            "1",
+            replace_after,
             "--secret-file",
         ]);
         hosts.spawn(host, command.arg(&secret));
     };
+    let start = |hosts: &mut Hosts, host| start_with(hosts, host, "3600");
     (0..4).for_each(|host| start(&mut hosts, host));
     (0..4).for_each(|host| wait_until_ready(&hosts, host));
-    hosts.kill(3);
+    // The short limit applies only while the fourth host is down, or any pause would remove it too.
+    hosts.kill_all();
+    (0..3).for_each(|host| start_with(&mut hosts, host, "1"));
     hosts.wait_for_log("host host4 was removed from the cluster");
+    hosts.kill_all();
+    (0..3).for_each(|host| start(&mut hosts, host));
     start(&mut hosts, 3);
     assert!(!hosts.wait_for_exit(3).success());
     start(&mut hosts, 3);

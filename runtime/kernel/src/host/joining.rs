@@ -1,7 +1,7 @@
 //! A host's membership in its cluster: driving the bootstrap, building heartbeats, and reporting
 //! why the host is excluded.
 
-use super::Host;
+use super::{Host, Stranger};
 use crate::effect::Effect;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, JoinState, ServerId};
@@ -113,7 +113,10 @@ impl Host {
             return Some(why);
         }
         if self.bootstrap.cluster().is_some() {
-            return None;
+            let is_new =
+                self.byzantine.is_none() && self.stranger(self.options.me) == Stranger::New;
+            let why = "is waiting for the directory to confirm that it is a member";
+            return is_new.then(|| why.to_owned());
         }
         let missing = self.bootstrap.missing();
         let names: Vec<&str> = missing.iter().map(|host| self.name_of(*host)).collect();

@@ -11,7 +11,6 @@ use crate::replica::Replica;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{Caller, HostId, HostInfo, Known, PublicKey, ServerId};
 use cmsl_base::sorted::SortedMap;
-use cmsl_base::wire::{Wire, Writer};
 use cmsl_client::Connector;
 use cmsl_client::call::Call;
 use cmsl_client::call::directory::Admission;
@@ -190,7 +189,7 @@ impl Host {
         }
     }
 
-    /// Classifies a connecting host for which [`Host::knows`] is false.
+    /// Classifies a host by the committed directory, usually one for which [`Host::knows`] is false.
     #[must_use]
     pub fn stranger(&self, host: HostId) -> Stranger {
         let shared = self.shared();
@@ -258,10 +257,7 @@ impl Host {
     /// Encodes the notice that its recipient was replaced or removed.
     #[must_use]
     pub fn farewell(&self) -> Vec<u8> {
-        let mut message = Writer::new();
-        self.sender().write(&mut message);
-        ToPeer::Removed.write(&mut message);
-        message.into_bytes()
+        ToPeer::Removed.sent_by(self.sender())
     }
 
     /// Handles a notice from host `at` that this host was replaced or removed.
@@ -395,10 +391,7 @@ impl Host {
         if !self.leads_directory() {
             let directory = self.replicas.get(&ServerId::DIRECTORY);
             if let Some(to) = directory.and_then(Replica::serving_host) {
-                let mut message = Writer::new();
-                self.sender().write(&mut message);
-                ToPeer::Directory(call).write(&mut message);
-                let message = message.into_bytes();
+                let message = ToPeer::Directory(call).sent_by(self.sender());
                 effects.push(Effect::Tell { to, message });
             }
             return Ok(());
@@ -452,6 +445,7 @@ impl Host {
 mod tests {
     use super::*;
     use crate::host::testing::first_of_four;
+    use cmsl_base::wire::Wire;
     use cmsl_client::call::directory::DirectoryCall;
     use cmsl_object::{Environment, Service};
 
