@@ -1,7 +1,7 @@
 //! Hosts join, are replaced and are removed, so a cluster can outlive all of its machines.
 
 use crate::harness::{Cluster, all, append, call, ledger, with_ledger, within};
-use cmsl_harness::{Process, Signal, free_addresses, until};
+use cmsl_harness::{Process, free_addresses, until};
 use cmsl_runtime::call::method;
 use cmsl_runtime::client::{Client, ServerSpec};
 use cmsl_runtime::identity::{HostId, ServerId};
@@ -73,10 +73,10 @@ pub fn voters(addresses: &[SocketAddr], server: ServerId, hosts: &[u16]) {
 
 #[test]
 fn an_invited_host_is_ready_only_once_it_has_joined() {
-    let (cluster, _, _) = with_ledger();
+    let (mut cluster, _, _) = with_ledger();
     let data = cluster.folder.path().join("new");
     let file = invite(&cluster.data(0), &["new"], data.with_extension("join"));
-    (1..3).for_each(|host| cluster.signal(host, Signal::STOP));
+    (1..3).for_each(|host| cluster.kill(host));
     let address = free_addresses(1);
     let _new = start_host(&["join", file.to_str().unwrap()], &data, address[0]);
     until("the new host", || status::ask(&address).ok());
@@ -87,7 +87,7 @@ fn an_invited_host_is_ready_only_once_it_has_joined() {
         let why = String::from_utf8_lossy(&early.stderr);
         why.contains("is a member").then_some(())
     });
-    (1..3).for_each(|host| cluster.signal(host, Signal::CONT));
+    (1..3).for_each(|host| cluster.restart(host));
     until("a ready host", || ready().status.success().then_some(()));
 }
 

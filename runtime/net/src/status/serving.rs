@@ -51,6 +51,9 @@ impl ClusterStatus {
         if let Some(why) = self.absence(host) {
             return Some(why.to_owned());
         }
+        if !self.hosts.iter().any(|it| it.id == host) {
+            return Some("it is not listed as a member of the cluster".to_owned());
+        }
         let Some(answer) = self.answer(host) else {
             return Some(format!("{name} does not answer"));
         };

@@ -138,6 +138,7 @@ fn host_is_ready_when_its_replicas_have_caught_up() {
     let two = [report(0, &[1], true), report(1, &[0], false)];
     assert_eq!(lacks(&two, 1), None);
     assert_eq!(lacks(&two, 2).unwrap(), "h3 does not answer");
+    assert!(lacks(&two, 9).unwrap().contains("not listed as a member"));
     assert_eq!(lacks(&two[..1], 0), None);
     let alone = [report(0, &[], true)];
     assert_eq!(lacks(&alone, 0).unwrap(), "store is not available");
