@@ -121,8 +121,16 @@ fn the_cluster_may_use_names_that_ssh_does_not() {
     let line = |host: usize| format!("::1 c{host}\n{} c{host}\n", addresses[host].ip());
     let lines: String = (0..3).map(line).collect();
     (0..3).for_each(|host| drop(machines.ask(host, &format!("echo '{lines}' >> /etc/hosts"))));
-    let outcome = machines.deploy(&program, "m1=c0,m2=c1,m3=c2", &[]);
-    expect(&outcome, 0, "CMSL_CLUSTER=c0:7000,c1:7000,c2:7000");
+    // Because of root's umask, the service's user cannot read the new file.
+    let deploy = || machines.deploy(&program, "m1=c0,m2=c1,m3=c2", &[]);
+    let refusal = "m1 cannot reach c1:7000 (the name does not resolve)";
+    expect(&deploy(), 125, refusal);
+    (0..3).for_each(|host| drop(machines.ask(host, "chmod a+r /etc/hosts")));
+    expect(&deploy(), 0, "CMSL_CLUSTER=c0:7000,c1:7000,c2:7000");
+    let book = "CMSL_CLUSTER=c0:7000,c1:7000,c2:7000 /opt/cmsl/ledger/current/ledger book";
+    for host in 0..3 {
+        assert_eq!(machines.ask(host, book), format!("{}\n", host + 1));
+    }
     expect(
         &machines.deploy(&program, ALL, &[]),
         0,

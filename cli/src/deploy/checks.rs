@@ -178,7 +178,7 @@ impl Deployment {
             }
             self.machines
                 .iter()
-                .try_for_each(|machine| connect(machine, &targets))
+                .try_for_each(|machine| self.probe(machine, &targets))
         };
         let checked = check();
         for (machine, pid) in listeners {
@@ -188,6 +188,29 @@ impl Deployment {
             let _ = machine.remote.attempt(&ended)?;
         }
         checked
+    }
+
+    fn probe(&self, machine: &Machine, targets: &[&Machine]) -> Result<(), Failure> {
+        let others = targets.iter().filter(|it| it.host != machine.host);
+        let addresses: Vec<String> = others.map(|it| quoted(&it.at())).collect();
+        if addresses.is_empty() {
+            return Ok(());
+        }
+        let mut probe = format!("{} kernel probe {}", machine.tool, addresses.join(" "));
+        let user = self.service.user();
+        // Root may resolve names and pass firewalls that the host cannot. A dry run creates no user.
+        if !self.mode.is_dry {
+            let make_user = self.service.make_user(&machine.build.version);
+            machine.remote.output(&make_user)?;
+            probe = format!("runuser -u {user} -- {probe}");
+        }
+        machine.remote.attempt(&probe)?.map(drop).map_err(|why| {
+            Failure::world_with_help(
+                format!("{} {}", machine.name(), why.trim_start_matches("kernel probe: ")),
+                format!("open the port in the firewalls, and check that the user {user} can resolve the names; if the \
+                 machines must use other addresses than ssh does, give them as in `--to root@h1=10.0.0.1`"),
+            )
+        })
     }
 
     /// Checks that the new version can read the state of every durable server.
@@ -279,20 +302,4 @@ fn listen(machine: &Machine) -> Result<u32, Failure> {
     pid.trim()
         .parse()
         .map_err(|_| machine.remote.failed("cannot test the port"))
-}
-
-fn connect(machine: &Machine, targets: &[&Machine]) -> Result<(), Failure> {
-    let others = targets.iter().filter(|it| it.host != machine.host);
-    let addresses: Vec<String> = others.map(|it| quoted(&it.at())).collect();
-    if addresses.is_empty() {
-        return Ok(());
-    }
-    let probe = format!("{} kernel probe {}", machine.tool, addresses.join(" "));
-    machine.remote.attempt(&probe)?.map(drop).map_err(|why| {
-        Failure::world_with_help(
-            format!("{} {}", machine.name(), why.trim_start_matches("kernel probe: ")),
-            "open the port in the firewalls; if the machines must use other addresses than ssh does, \
-             give them as in `--to root@h1=10.0.0.1`",
-        )
-    })
 }

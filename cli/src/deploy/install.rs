@@ -55,8 +55,7 @@ impl Deployment {
              {user}
              {writable}
              mkdir -p {data}
-             # Earlier releases created these folders with root's umask.
-             chmod a+rx /opt/cmsl {programs} {programs}/{version} /var/lib/cmsl
+             chmod a+rx /var/lib/cmsl
              # Root may have restored a backup here. The running host may delete a file meanwhile.
              chown -R {owner}: {data} || chown -R {owner}: {data}
              chmod 700 {data}
@@ -66,7 +65,7 @@ impl Deployment {
              [ \"$before\" = {version} ] || for one in $(ls {programs}); do
                  case $one in current|{version}|$before) ;; *) rm -r {programs}/$one ;; esac
              done",
-            user = service.make_user(),
+            user = service.make_user(version),
             writable = service.make_writable(),
             owner = service.user(),
         ))?;

@@ -143,7 +143,7 @@ impl Deployment {
                  rm -f {file}
                  (umask 077; cat > {file})
                  chown {owner}: {file}",
-                user = self.service.make_user(),
+                user = self.service.make_user(&machine.build.version),
                 owner = self.service.user()
             );
             machine.remote.run(&script, &Input::Text(&invitation))?;

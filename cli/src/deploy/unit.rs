@@ -157,11 +157,13 @@ impl Service {
         format!("/var/lib/cmsl/{}", self.program)
     }
 
-    /// Returns a shell command that creates the service's user unless it exists.
-    pub fn make_user(&self) -> String {
-        let (name, data) = (self.user(), self.data());
+    /// Returns shell commands that create the service's user unless it exists, and let it run
+    /// `version`. Earlier releases created the folders with root's umask.
+    pub fn make_user(&self, version: &str) -> String {
+        let (name, data, programs) = (self.user(), self.data(), self.programs());
         format!(
-            "id -u {name} > /dev/null 2>&1 || useradd --system --user-group --no-create-home \
+            "chmod a+rx /opt/cmsl {programs} {programs}/{version}
+             id -u {name} > /dev/null 2>&1 || useradd --system --user-group --no-create-home \
              --home-dir {data} --shell /usr/sbin/nologin {name}"
         )
     }
