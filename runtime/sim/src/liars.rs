@@ -40,8 +40,8 @@ struct Tactic {
 pub(crate) struct Liars {
     /// The id and the key of the host on each lying machine.
     hosts: SortedMap<HostId, (HostId, Signer)>,
-    /// The id of the last liar that was erased. Its messages may be in flight until this time.
-    pub erased: Option<(HostId, Time)>,
+    /// The liars that were erased, each with the time until which its messages may be in flight.
+    pub erased: SortedMap<HostId, Time>,
     random: Random,
     tactic: Tactic,
     /// Earlier messages to other hosts, which may be sent again.
@@ -56,7 +56,7 @@ impl Liars {
     pub(crate) fn new(seed: u64) -> Self {
         Self {
             hosts: SortedMap::new(),
-            erased: None,
+            erased: SortedMap::new(),
             random: Random::new(seed.rotate_left(16) ^ 0x11e5),
             tactic: Tactic::default(),
             recorded: VecDeque::new(),
@@ -76,7 +76,7 @@ impl Liars {
     pub(crate) fn remove(&mut self, machine: HostId, now: Time) {
         let until = now + Duration::from_secs(5);
         let liar = self.hosts.remove(&machine).map(|(id, _)| (id, until));
-        self.erased = liar.or(self.erased);
+        self.erased.extend(liar);
     }
 
     fn tactic(&mut self, now: Time) -> Tactic {

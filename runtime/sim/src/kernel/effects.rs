@@ -46,8 +46,7 @@ impl SimulatedHost {
             Effect::DropClient(_) => return Err(Stop::fault("a client sent a malformed message")),
             Effect::DropPeer(host) => {
                 let (liars, peer) = (&inner.liars, self.peers.get(&host));
-                let has_lied =
-                    matches!(liars.erased, Some((id, until)) if id == host && inner.now < until);
+                let has_lied = liars.erased.get(&host).is_some_and(|end| inner.now < *end);
                 if !has_lied && !peer.is_some_and(|it| liars.contains(it.machine)) {
                     return Err(Stop::fault("another kernel sent a malformed message"));
                 }
