@@ -6,7 +6,7 @@ use crate::effect::Effect;
 use crate::host::{Event, Host, Stranger};
 use crate::replica::ClientId;
 use cmsl_base::identity::HostId;
-use cmsl_base::wire::{Frame, Wire, Writer};
+use cmsl_base::wire::Frame;
 use cmsl_client::message::{
     ABOUT_CARRIERS, BETWEEN_KERNELS, FROM_CLIENT, ToKernel, ToPeer, session_of,
 };
@@ -81,14 +81,6 @@ impl Connections {
     }
 }
 
-/// Encodes the message that explains a rejection to the remote process.
-fn told(host: &Host, why: ToPeer<'_>) -> Vec<u8> {
-    let mut bytes = Writer::new();
-    host.sender().write(&mut bytes);
-    why.write(&mut bytes);
-    bytes.into_bytes()
-}
-
 /// Returns the message that `host` sends to an unknown host before it closes the connection.
 pub fn farewell(host: &Host, stranger: Stranger) -> Option<Vec<u8>> {
     match stranger {
@@ -123,7 +115,8 @@ impl Handler for Connections {
                     // Reject a second connection from a host that is still reachable. If it comes
                     // from the same process, whose previous connection has not closed yet, that
                     // process will retry.
-                    super::effects::send_peer(connection, &told(&core.host, ToPeer::NameTaken));
+                    let refusal = ToPeer::NameTaken.sent_by(core.host.sender());
+                    super::effects::send_peer(connection, &refusal);
                     connection.close();
                     if core.turned_away.insert(host) {
                         let Peer {

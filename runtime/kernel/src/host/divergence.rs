@@ -11,7 +11,6 @@ use crate::fatal::Fatal;
 use crate::replica::Hashed;
 use cmsl_base::identity::{HostId, ServerId};
 use cmsl_base::sorted::SortedMap;
-use cmsl_base::wire::{Wire as _, Writer};
 use cmsl_client::message::{StateMark, ToPeer};
 
 /// Number of log indexes per server for which digests are kept.
@@ -92,10 +91,8 @@ impl Host {
             program: self.options.fingerprint.to_owned(),
             digest: hashed.digest,
         };
-        let mut message = Writer::new();
-        self.sender().write(&mut message);
-        ToPeer::State(Box::new(mark.clone())).write(&mut message);
-        effects.push(Effect::Heartbeat(message.into_bytes()));
+        let message = ToPeer::State(Box::new(mark.clone())).sent_by(self.sender());
+        effects.push(Effect::Heartbeat(message));
         self.compare(self.options.me, mark, effects)
     }
 

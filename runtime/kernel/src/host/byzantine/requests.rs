@@ -14,7 +14,7 @@ use crate::host::Host;
 use crate::replica::ClientId;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{Caller, PublicKey, RequestId, ServerId};
-use cmsl_base::wire::{Wire, Writer};
+use cmsl_base::wire::Wire;
 use cmsl_client::call::Call;
 use cmsl_client::call::directory::DirectoryCall;
 use cmsl_client::message::{Refusal, ServerRequest, ToClient, ToKernel, ToPeer};
@@ -169,10 +169,8 @@ impl Host {
         };
         let endorsement = Endorsement::new(&byzantine.signer, self.cluster(), server, &request);
         let signed = (request, endorsement).to_bytes();
-        let mut message = Writer::new();
-        self.sender().write(&mut message);
-        ToPeer::Directory(signed.clone()).write(&mut message);
-        effects.push(Effect::Heartbeat(message.into_bytes()));
+        let message = ToPeer::Directory(signed.clone()).sent_by(self.sender());
+        effects.push(Effect::Heartbeat(message));
         self.take_proposal(&signed, now, effects)
     }
 
