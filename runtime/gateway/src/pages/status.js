@@ -76,7 +76,7 @@ function duration(seconds) {
 /** @type {(host: Host) => Content[]} */
 function hostState({ alive, absence, unheard_by: unheardBy }) {
   if (!alive) return [span("bad", "down")];
-  if (absence) return [span("weak", "excluded"), small("faint", absence)];
+  if (absence) return [span("weak", "not participating"), small("faint", absence)];
   return [span("good", "up"), unheardBy.length > 0 && small("weak", `unreachable from ${unheardBy.join(", ")}`)];
 }
 

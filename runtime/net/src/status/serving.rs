@@ -52,7 +52,7 @@ impl ClusterStatus {
             return Some(why.to_owned());
         }
         if !self.hosts.iter().any(|it| it.id == host) {
-            return Some("it is not listed as a member of the cluster".to_owned());
+            return Some("it is not listed as a member: it is joining, or was removed".to_owned());
         }
         let Some(answer) = self.answer(host) else {
             return Some(format!("{name} does not answer"));
