@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use proc_macro2::{Ident, Span};
 
-use super::reserved::{FUNCTIONS, TYPES, is_keyword, is_reserved_local};
+use super::reserved::{CALLED, FUNCTIONS, TYPES, is_keyword, is_reserved_local};
 use crate::ir::{self, ClassId, ClassKind, EnumId, FunctionId, GlobalId, MethodId, ModuleId};
 
 /// The Rust names of a program's items, indexed by their ids.
@@ -120,16 +120,16 @@ fn numbered(name: &str, number: u32) -> String {
 
 /// The names in use in one scope.
 struct Scope {
-    reserved: &'static [&'static str],
+    reserved: Vec<&'static str>,
     taken: BTreeSet<String>,
     /// The next suffix to try for each name that is already taken.
     next: BTreeMap<String, u32>,
 }
 
 impl Scope {
-    fn with(reserved: &'static [&'static str]) -> Scope {
+    fn with(reserved: &[&'static str]) -> Scope {
         Scope {
-            reserved,
+            reserved: reserved.to_vec(),
             taken: BTreeSet::new(),
             next: BTreeMap::new(),
         }
@@ -158,7 +158,7 @@ impl Names {
         let mut values: Vec<Scope> = program
             .modules
             .iter()
-            .map(|_| Scope::with(FUNCTIONS))
+            .map(|_| Scope::with(&[CALLED, FUNCTIONS].concat()))
             .collect();
         let modules = module_names(program, &mut values);
         let classes = class_names(program, &mut types);

@@ -79,54 +79,24 @@ pub(super) const TYPES: &[&str] = &[
     "Vec",
 ];
 
-/// Function and module names used by the prelude and by generated code.
+/// Function and module names used by the prelude and by generated code, apart from [`CALLED`].
 pub(super) const FUNCTIONS: &[&str] = &[
-    "accept",
-    "accept_within",
     "alloc",
-    "answer",
-    "assertion",
-    "attempt",
-    "call",
-    "cast",
-    "caught",
     "cmsl_runtime",
     "core",
     "data",
-    "delete",
-    "drawn",
-    "each",
     "edit_related",
-    "embedded",
-    "enumerator",
     "externs",
-    "find_server",
-    "host",
-    "in_time",
     "initialise_globals",
     "int",
-    "invariant",
-    "invoke",
     "main",
     "math",
     "method",
-    "or_timeout",
     "positions",
-    "postcondition",
-    "precondition",
-    "print",
-    "println",
-    "read_only",
     "relate",
-    "result",
     "run_main",
-    "several",
-    "show",
-    "sleep",
     "start_main",
-    "start_server",
     "std",
-    "throw",
     "within_depth",
 ];
 
@@ -145,7 +115,7 @@ const LOCALS: &[&str] = &[
 ];
 
 /// Prelude functions that bodies call unqualified, and that a variable would therefore shadow.
-const CALLED: &[&str] = &[
+pub(super) const CALLED: &[&str] = &[
     "accept",
     "accept_within",
     "answer",

@@ -35,7 +35,7 @@ pub(super) struct Incoming {
 
 impl Executive {
     /// Sends a piece of the latest snapshot, or of an earlier one whose transfer was in progress
-    /// when the latest was taken. The tuple describes the prefix that the receiver has: the
+    /// when the latest was taken. The arguments describe the prefix that the receiver has: the
     /// snapshot's log index, the prefix's length and its checksum.
     pub(super) fn send_snapshot(
         &mut self,
