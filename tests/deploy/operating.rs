@@ -116,7 +116,7 @@ fn a_backup_replaces_the_data_and_a_removal_keeps_it() {
 fn the_cluster_may_use_names_that_ssh_does_not() {
     let machines = Machines::new(3);
     let [program, _] = versions(machines.folder.path());
-    // Each name also has an IPv6 address, at which nothing answers.
+    // Each name also has a loopback address, at which every machine finds its own host.
     let addresses = machines.network.addresses(3);
     let line = |host: usize| format!("::1 c{host}\n{} c{host}\n", addresses[host].ip());
     let lines: String = (0..3).map(line).collect();
@@ -136,6 +136,8 @@ fn the_cluster_may_use_names_that_ssh_does_not() {
         0,
         "CMSL_CLUSTER=c0:7000,",
     );
+    machines.kill(0);
+    assert_eq!(machines.ask(2, book), "4\n");
 }
 
 #[test]

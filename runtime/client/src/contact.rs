@@ -162,7 +162,7 @@ impl Contact {
     pub fn of(nearest: u16, known: &[Known], key: Option<Secret>) -> Self {
         let is_nearest = |host: &&Known| host.number == nearest;
         let (first, others): (Vec<_>, Vec<_>) = known.iter().partition(is_nearest);
-        let endpoint = |host: &Known| Endpoint::parse(&host.address);
+        let endpoint = |host: &Known| Endpoint::parse(&host.address).of(&host.name);
         let plain = known.iter().filter(|host| host.key.is_none());
         let listed = Listed {
             hosts: known

@@ -72,7 +72,7 @@ impl Peer {
 
     #[must_use]
     pub fn endpoint(&self) -> Endpoint {
-        Endpoint::known(Endpoint::parse(&self.at).name(), self.address)
+        Endpoint::known(Endpoint::parse(&self.at).name(), self.address).of(&self.name)
     }
 
     /// Returns a host that a file lists, at the address `at`.

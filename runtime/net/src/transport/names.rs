@@ -34,6 +34,7 @@ pub struct Endpoint {
     /// `NAME:PORT`.
     name: Option<String>,
     address: Option<SocketAddr>,
+    host: Option<String>,
 }
 
 impl Endpoint {
@@ -42,7 +43,11 @@ impl Endpoint {
     pub fn parse(text: &str) -> Self {
         let address = text.parse().ok();
         let name = address.is_none().then(|| text.to_owned());
-        Self { name, address }
+        Self {
+            name,
+            address,
+            host: None,
+        }
     }
 
     /// Combines a name with the address that another process found for it. Port 0 stands for no
@@ -52,7 +57,20 @@ impl Endpoint {
         Self {
             name: name.map(str::to_owned),
             address: Some(address).filter(|it| name.is_none() || it.port() != 0),
+            host: None,
         }
+    }
+
+    /// Says which host to look for among the addresses of the name. A loopback address or an
+    /// outdated record may lead to another host of the cluster.
+    #[must_use]
+    pub fn of(self, host: &str) -> Self {
+        let host = self.name.as_ref().map(|_| host.to_owned());
+        Self { host, ..self }
+    }
+
+    pub(super) fn expects(&self, host: &str) -> bool {
+        self.host.as_ref().is_none_or(|it| it == host)
     }
 
     #[must_use]
@@ -95,7 +113,7 @@ impl Endpoint {
 
 impl From<&HostInfo> for Endpoint {
     fn from(host: &HostInfo) -> Self {
-        Self::known(host.dns_name.as_deref(), host.address)
+        Self::known(host.dns_name.as_deref(), host.address).of(&host.name)
     }
 }
 

@@ -76,8 +76,8 @@ pub fn dial(
     }
     try_addresses(endpoint, timeout, |address| {
         match dial_local(&address.to_string(), own, access) {
-            Some(local) => Ok(local),
-            None => dial_tcp(endpoint, address, own, access, timeout),
+            Some(local) if endpoint.expects(&local.1.peer.identity.host) => Ok(local),
+            other => dial_tcp(endpoint, address, own, access, timeout).or_else(|e| other.ok_or(e)),
         }
     })
 }
@@ -102,23 +102,25 @@ pub fn dial_pinned(
     })
 }
 
-/// Calls `attempt` with each address of an endpoint until it succeeds.
-fn try_addresses<T>(
+/// Calls `attempt` with each address of an endpoint until it reaches the expected host. Failing
+/// that, returns any host that answered, because a restore may have given the hosts new names.
+fn try_addresses(
     endpoint: &Endpoint,
     timeout: Duration,
-    attempt: impl Fn(SocketAddr) -> Result<T, Closed>,
-) -> Result<T, Closed> {
-    let mut why = Closed::unresolved();
+    attempt: impl Fn(SocketAddr) -> Result<(Stream, Established), Closed>,
+) -> Result<(Stream, Established), Closed> {
+    let (mut other, mut why) = (None, Closed::unresolved());
     for address in endpoint.resolve(timeout) {
         match attempt(address) {
-            Ok(connected) => {
+            Ok(connected) if endpoint.expects(&connected.1.peer.identity.host) => {
                 endpoint.prefer(address.ip());
                 return Ok(connected);
             }
+            Ok(connected) => other = other.or(Some(connected)),
             Err(error) => why = why.or_later(error),
         }
     }
-    Err(why)
+    other.ok_or(why)
 }
 
 /// Connects to the local socket with this name.

@@ -13,7 +13,10 @@ use tokio::runtime::Runtime;
 use super::handshake::hello;
 
 use super::tcp::Tcp;
-use super::{Closed, Connection, Handler, Identity, Introduction, Role, SendError};
+use super::{
+    Access, Closed, Connection, Endpoint, Handler, Identity, Introduction, Role, SendError, dial,
+};
+use cmsl_base::identity::{HostId, HostInfo};
 use cmsl_base::wire::{Frame, frame};
 
 /// Long enough for a busy machine, so only a failing test reaches it.
@@ -343,13 +346,54 @@ fn listen_errors_name_the_cause() {
     assert!(error.to_string().contains("not an address"), "{error}");
 }
 
+#[test]
+fn a_client_passes_over_an_address_at_which_another_host_answers() {
+    let runtime = runtime();
+    let tcp = Tcp::new(runtime.handle().clone());
+    let [a, b] = ["a", "b"].map(|host| {
+        tcp.listen("127.0.0.1:0", identity(7, host), Recorder::new(false).0)
+            .unwrap()
+    });
+    let reached = |host: &str| {
+        // The name leads to `a`, and the last known address to `b`.
+        let endpoint = Endpoint::from(&HostInfo {
+            id: HostId(0),
+            name: host.to_owned(),
+            address: b.address().parse().unwrap(),
+            dns_name: Some(a.address().replace("127.0.0.1", "localhost")),
+            alive: true,
+            key: None,
+            next_key: None,
+        });
+        let name = Endpoint::parse(&endpoint.to_string());
+        assert!(!name.resolve(TIMEOUT).is_empty());
+        let own = Identity::outside(Role::Client, "client");
+        let (_, met) = dial(&endpoint, &own, &Access::default(), TIMEOUT).unwrap();
+        met.peer.identity.host
+    };
+    // Any host can tell the client that `gone` is no longer a member.
+    assert_eq!(["a", "b", "gone"].map(reached), ["a", "b", "a"]);
+    // A host also opens local sockets for the addresses of its name that belong to other machines.
+    #[cfg(target_os = "linux")]
+    {
+        let introduction = |host| Introduction::from(identity(7, host));
+        let c = tcp.listen_on_network("127.0.0.1:0", introduction("c"), Recorder::new(false).0);
+        let c = c.unwrap();
+        let _local = tcp.listen_local(c.address(), introduction("a"), Recorder::new(false).0);
+        let endpoint = Endpoint::parse(&c.address().replace("127.0.0.1", "localhost")).of("c");
+        let own = Identity::outside(Role::Client, "client");
+        let (_, met) = dial(&endpoint, &own, &Access::default(), TIMEOUT).unwrap();
+        assert_eq!(met.peer.identity.host, "c");
+    }
+}
+
 #[cfg(target_os = "linux")]
 mod on_this_host {
     use super::*;
     use crate::transport::introduce::introduce;
     use crate::transport::local::LOCAL_CONNECTIONS_MAX;
     use crate::transport::stream::connect_local;
-    use crate::transport::{Access, Listening, Origin};
+    use crate::transport::{Listening, Origin};
     use cmsl_base::wire::FrameDecoder;
     use std::os::unix::net::UnixStream;
 
