@@ -158,14 +158,15 @@ fn ask_each(
     access: &Access,
 ) -> Vec<Answer> {
     let (endpoints, access) = (Vec::from_iter(endpoints.iter().cloned()), access.clone());
-    let is_host = |endpoint: &Endpoint, host: &HostInfo| {
-        *endpoint == Endpoint::from(host) || endpoint.address() == Some(host.address)
-    };
     gather(&endpoints, earlier, is_host, move |endpoint, connected| {
         let talk = BlockingConnection::open(endpoint, &identity(), &access, TIMEOUT)?;
         connected();
         question(talk)
     })
+}
+
+fn is_host(endpoint: &Endpoint, host: &HostInfo) -> bool {
+    endpoint.to_string() == place(host).1 || endpoint.address() == Some(host.address)
 }
 
 fn identity() -> Identity {
@@ -196,8 +197,23 @@ fn question(mut talk: BlockingConnection) -> Answer {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use cmsl_base::identity::Secret;
+    use cmsl_base::identity::{HostId, Secret};
     use std::net::TcpListener;
+
+    #[test]
+    fn a_host_is_recognized_by_its_name_or_its_address() {
+        let host = HostInfo {
+            id: HostId(0),
+            name: "a".to_owned(),
+            address: "10.0.0.1:1".parse().unwrap(),
+            dns_name: Some("a.test:1".to_owned()),
+            alive: false,
+            key: None,
+            next_key: None,
+        };
+        let seeds = ["a.test:1", "10.0.0.1:1", "b.test:1"].map(Endpoint::parse);
+        assert_eq!(seeds.map(|it| is_host(&it, &host)), [true, true, false]);
+    }
 
     #[test]
     fn host_keys_stay_trusted_after_no_host_answered() {
