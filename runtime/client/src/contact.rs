@@ -135,7 +135,9 @@ impl Contact {
                 path.display()
             )),
             (key, hosts, None) => {
-                let endpoints = hosts.iter().map(|host| Endpoint::parse(&host.address));
+                let endpoints = hosts
+                    .iter()
+                    .map(|it| Endpoint::parse(&it.address).of(&it.name));
                 let seeds = Seeds::resolved(endpoints.collect(), LOOKUP_TIMEOUT);
                 let text = read_key_file(path, COMMAND)?;
                 Ok(Self {
