@@ -80,7 +80,8 @@ impl fmt::Display for CommandError {
             ),
             Self::NoHostData(data) => write!(
                 f,
-                "{} contains no host data. Is its disk mounted? If the data is lost, replace the \
+                "{} contains no host data. Is its disk mounted? A new host that is running may still \
+                 be waiting for its peers; see its log. If the data is lost, replace the \
                  host: run `invite NAME --replaces NAME` on another host, then `join` here. In a \
                  Byzantine cluster, run `init --byzantine` here, then `configure --replace`",
                 data.display()
