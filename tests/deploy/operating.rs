@@ -115,7 +115,7 @@ fn a_backup_replaces_the_data_and_a_removal_keeps_it() {
 #[ignore = "needs root, debootstrap and systemd-nspawn"]
 fn the_cluster_may_use_names_that_ssh_does_not() {
     let machines = Machines::new(3);
-    let [program, _] = versions(machines.folder.path());
+    let program = build(&machines, "former", include_str!("ledger.cmsl"));
     // Each name also has a loopback address, at which every machine finds its own host.
     let addresses = machines.network.addresses(3);
     let line = |host: usize| format!("::1 c{host}\n{} c{host}\n", addresses[host].ip());
@@ -126,8 +126,11 @@ fn the_cluster_may_use_names_that_ssh_does_not() {
     let refusal = "m1 cannot reach c1:7000 (the name does not resolve)";
     expect(&deploy(), 125, refusal);
     (0..3).for_each(|host| drop(machines.ask(host, "chmod a+r /etc/hosts")));
+    machines.network.cut(&[(1, 2)]);
+    expect(&deploy(), 125, "m2 cannot reach c2:7000");
+    machines.network.heal();
     expect(&deploy(), 0, "CMSL_CLUSTER=c0:7000,c1:7000,c2:7000");
-    let book = "CMSL_CLUSTER=c0:7000,c1:7000,c2:7000 /opt/cmsl/ledger/current/ledger book";
+    let book = "CMSL_CLUSTER=c0:7000,c1:7000,c2:7000 /opt/cmsl/program/current/program book";
     for host in 0..3 {
         assert_eq!(machines.ask(host, book), format!("{}\n", host + 1));
     }

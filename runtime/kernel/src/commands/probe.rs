@@ -51,7 +51,12 @@ pub fn connect(addresses: &[String]) -> Result<(), String> {
 
 fn failure(at: &str) -> Option<String> {
     let mut why = "the name does not resolve".to_owned();
-    for address in Endpoint::parse(at).resolve(LOOKUP_TIMEOUT) {
+    let mut addresses = Endpoint::parse(at).resolve(LOOKUP_TIMEOUT);
+    // At a loopback address, this machine would answer in place of the other.
+    if addresses.iter().any(|it| !it.ip().is_loopback()) {
+        addresses.retain(|it| !it.ip().is_loopback());
+    }
+    for address in addresses {
         why = TcpStream::connect_timeout(&address, CONNECT_TIMEOUT)
             .err()?
             .to_string();
