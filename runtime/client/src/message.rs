@@ -116,6 +116,8 @@ pub enum ToKernel {
         /// Byte offset of the piece.
         offset: u64,
     },
+    /// An encoded step of a backup of one instant. Needs cluster version 4.
+    Capture(Vec<u8>),
     /// Asks the host to replace the log of each of its replicas with a snapshot.
     Compact,
     /// Abandons the method of a request, if it is running or queued on this host. The response is
@@ -150,7 +152,7 @@ impl ToKernel {
     pub fn has_large_response(message: &[u8]) -> bool {
         message
             .first()
-            .is_some_and(|tag| INSPECTION_TAGS.contains(tag))
+            .is_some_and(|tag| INSPECTION_TAGS.contains(tag) || *tag == CAPTURE_TAG)
     }
 
     /// Whether an encoded message is a `Fragment`.
@@ -161,6 +163,7 @@ impl ToKernel {
 }
 
 const FRAGMENT_TAG: u8 = 10;
+const CAPTURE_TAG: u8 = 11;
 /// The tags of the inspection and administration messages.
 const INSPECTION_TAGS: std::ops::RangeInclusive<u8> = 2..=7;
 
@@ -247,6 +250,8 @@ pub enum ToClient {
         /// `None` if this host is not the server's leader.
         piece: Option<BackupPiece>,
     },
+    /// The encoded response to [`ToKernel::Capture`].
+    Capture(Vec<u8>),
     /// [`Refusal::TooLarge`] with an explanation.
     TooLarge {
         request: ServerRequest,
@@ -284,6 +289,7 @@ impl ToClient {
             | Self::Status(_)
             | Self::ReplicaState { .. }
             | Self::Backup { .. }
+            | Self::Capture(_)
             | Self::Compacted { .. } => None,
         }
     }

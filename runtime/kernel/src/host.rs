@@ -7,6 +7,7 @@
 //! "The directory" is the replicated list of servers and their hosts, and its state is the
 //! *catalogue*. The core acts only on the committed catalogue.
 
+mod backup;
 mod balance;
 mod balancing;
 mod blob_stores;
@@ -122,6 +123,7 @@ pub struct Host {
     record: Record,
     stopping: Stopping,
     space: Space,
+    backups: backup::Backups,
     disks: Disks,
     memory: Memory,
     /// `None` unless the program uses blobs.
@@ -190,6 +192,7 @@ impl Host {
             time: time::ClockState::new(clocks),
             stopping: Stopping::default(),
             space: Space::default(),
+            backups: backup::Backups::default(),
             disks: Disks::default(),
             memory: Memory::default(),
         };
@@ -409,6 +412,7 @@ impl Host {
         now: Time,
         effects: &mut Vec<Effect>,
     ) -> Result<(), Fatal> {
+        self.expire_backups(now, effects)?;
         if changed {
             self.hosts_changed(now, effects)?;
         }

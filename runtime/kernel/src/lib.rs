@@ -15,6 +15,7 @@
 pub mod admin;
 pub mod backup;
 pub mod blobs;
+pub mod capture;
 pub mod commands;
 pub mod directory;
 pub mod driver;

@@ -13,11 +13,13 @@ mod blank;
 mod class;
 mod execution;
 mod hash;
+mod image;
 mod local_reads;
 mod machine;
 mod monitor;
 mod outputs;
 mod oversized;
+mod pause;
 mod questions;
 mod quiescence;
 mod quiet;
@@ -40,10 +42,12 @@ use cmsl_base::sorted::SortedMap;
 use execution::Executions;
 use hash::Hashes;
 pub use hash::{HashJob, Hashed};
+pub(crate) use image::Image;
 use local_reads::LocalReads;
 pub use local_reads::ReadCounts;
 use monitor::Watched;
 pub(crate) use outputs::ForHost;
+pub(crate) use pause::Pause;
 use questions::Questions;
 pub use questions::TurnCounts;
 use requests::Requests;
@@ -106,6 +110,7 @@ pub(crate) struct HostContext<'a> {
     pub has_run: bool,
     /// Whether a write on this host is waiting for free disk space.
     pub is_disk_full: bool,
+    pub pause: Pause,
 }
 
 /// A protocol input that the replica generated itself while performing work.
@@ -144,6 +149,7 @@ pub struct Replica {
     executions: Executions,
     inspections: Inspections,
     backups: Backups,
+    paused: pause::Paused,
     hashes: Hashes,
     versions: Versions,
     watched: Watched,
@@ -181,6 +187,7 @@ impl Replica {
             executions: Executions::new(connector),
             inspections: Inspections::default(),
             backups: Backups::default(),
+            paused: pause::Paused::default(),
             hashes: Hashes::default(),
             versions: Versions::default(),
             watched: Watched::default(),
@@ -289,6 +296,9 @@ impl Replica {
     }
 
     fn step_machine(&mut self, input: Input<'_>, cx: &HostContext<'_>) {
+        let Some(input) = self.unless_paused(input, cx.pause) else {
+            return;
+        };
         // Under `reads any`, a change can take its time from a read at a host whose clock is ahead.
         let waits = 1 + u32::from(self.reads_any());
         let now = self.advance_clock(cx);

@@ -28,7 +28,8 @@ use cmsl_client::call::directory::{DirectoryCall, DirectoryReply, Model, ServerS
 use cmsl_net::status::{DiskSpace, ReplicaStatus, ServerView};
 use cmsl_object::{Arrival, ServerClass, Service};
 use cmsl_protocol::{
-    Authority, Output, Protocol, REPLICAS_MAX, Recovered, ReplicaId, Request, Settings, Status,
+    Authority, EndedSessions, Output, Protocol, REPLICAS_MAX, Recovered, ReplicaId, Request,
+    Settings, Status,
 };
 use cmsl_storage::Kept;
 use std::collections::BTreeSet;
@@ -238,6 +239,12 @@ pub(crate) trait Policy {
     /// whenever this text changes.
     fn describe(&self, replica: &ReplicaStatus, members: &[&str]) -> Option<String>;
 
+    /// Prepares a server's part of a backup for `state_in` and `restore`. Only a part with commands after
+    /// its snapshot changes. `build` is as in [`Start`].
+    fn complete(&self, backup: Part, _class: &ServerClass, _build: u64) -> Result<Part, String> {
+        Ok(backup)
+    }
+
     /// Extracts the service's state from a server's part of a backup.
     fn state_in(&self, backup: &Part) -> Result<Part, WireError>;
 
@@ -245,9 +252,12 @@ pub(crate) trait Policy {
     fn alone(&self, host: HostId) -> ProtocolRecord;
 
     /// Converts a server's part of a backup into the first snapshot of its only replica.
-    /// `generation` is the next session generation in the backup of the directory.
-    fn restore(&self, backup: &Part, host: HostId, generation: u64)
-    -> Result<Vec<Part>, WireError>;
+    fn restore(
+        &self,
+        backup: &Part,
+        host: HostId,
+        ended: EndedSessions,
+    ) -> Result<Vec<Part>, WireError>;
 }
 
 /// The properties of a protocol that affect how the kernel runs a replica.

@@ -142,8 +142,8 @@ use super::journal::Journal;
 use super::sessions::Sessions;
 use super::stable::Stable;
 use crate::{
-    BackupPoint, Bytes, CommitPoint, Footprint, Input, Leadership, LogIndex, MayServe, Output,
-    Protocol, ReplicaId, Status,
+    BackupPoint, Bytes, Capture, CommitPoint, Footprint, Input, Leadership, LogCapture, LogIndex,
+    MayServe, Output, Position, Protocol, ReplicaId, Status,
 };
 use cmsl_base::clock::Time;
 use cmsl_base::identity::Caller;
@@ -516,6 +516,18 @@ impl Protocol for Executive {
 
     fn backup_point(&mut self, _: LogIndex) -> Option<BackupPoint> {
         self.read_for_backup()
+    }
+
+    fn position(&self) -> Option<Position> {
+        self.own_position()
+    }
+
+    fn capture(&self) -> Capture {
+        self.capture_committed()
+    }
+
+    fn capture_log(&self) -> Option<LogCapture> {
+        self.capture_commands()
     }
 
     fn settled_round(&self) -> Option<u64> {

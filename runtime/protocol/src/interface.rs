@@ -2,6 +2,7 @@
 
 mod authority;
 mod backup_point;
+mod capture;
 mod commit_point;
 mod execution;
 mod input;
@@ -23,6 +24,7 @@ pub use super::sessions::SessionLimits;
 pub(crate) use authority::request_text;
 pub use authority::{Authority, Endorsement, Privilege, SESSION_EXPIRY_DELAY};
 pub use backup_point::BackupPoint;
+pub use capture::{Capture, EndedSessions, LogCapture, Position};
 pub use cmsl_base::identity::RequestId;
 pub use commit_point::CommitPoint;
 pub use execution::{Execute, Execution, Journaled, Mode, Request, Stamped, Step, Ticket, Verdict};
@@ -76,6 +78,22 @@ pub trait Protocol: Any + Send {
             log_index: committed,
             is_confirmed: true,
         })
+    }
+
+    /// Returns `None` unless the replica votes, and the protocol supports backups of one instant. Such a
+    /// protocol commits a command only after a quorum has received [`Input::Durable`] for it.
+    fn position(&self) -> Option<Position> {
+        None
+    }
+
+    /// Captures the state at the commit index of [`Protocol::position`].
+    fn capture(&self) -> Capture {
+        Capture::default()
+    }
+
+    /// Like [`Protocol::capture`], for a service that a method keeps busy.
+    fn capture_log(&self) -> Option<LogCapture> {
+        None
     }
 
     /// Returns a committed command that covers every reply so far. Only a protocol that answers

@@ -33,6 +33,7 @@
 
 mod abandon;
 mod ageing;
+mod backup;
 mod batch;
 mod config;
 mod epoch;
@@ -59,6 +60,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 pub use super::offered::Piece;
+pub use backup::Backup;
 pub use batch::{Batch, RecordedValue, Rules, Stamp};
 pub use config::{Config, Storage};
 pub use epoch::Heartbeat;
@@ -85,8 +87,8 @@ use super::offered::Offered;
 use super::recovered::{Damaged, Recovered};
 use super::stable::Stable;
 use super::{
-    BackupPoint, CommitPoint, Footprint, Input, LogIndex, MayServe, Output, PACKET_BYTES_MAX,
-    Protocol, ReplicaId, Status,
+    BackupPoint, Capture, CommitPoint, Footprint, Input, LogCapture, LogIndex, MayServe, Output,
+    PACKET_BYTES_MAX, Position, Protocol, ReplicaId, Status,
 };
 use cmsl_base::clock::Time;
 use cmsl_base::identity::Caller;
@@ -508,6 +510,18 @@ impl Protocol for Logical {
             log_index,
             is_confirmed: round <= order.confirmed(),
         })
+    }
+
+    fn position(&self) -> Option<Position> {
+        self.own_position()
+    }
+
+    fn capture(&self) -> Capture {
+        self.capture_committed()
+    }
+
+    fn capture_log(&self) -> Option<LogCapture> {
+        self.capture_commands()
     }
 
     fn snapshot(&self) -> Option<(LogIndex, Vec<Part>)> {

@@ -65,10 +65,14 @@ impl Offered {
         latest.map_or(LogIndex(0), |latest| latest.log_index)
     }
 
+    /// Returns the replicated object's state in the latest snapshot.
+    pub(crate) fn state(&self) -> Option<&Part> {
+        self.latest.as_ref()?.parts.get(1)
+    }
+
     /// Returns the size of the replicated object's state in the latest snapshot, in bytes.
     pub(crate) fn state_bytes(&self) -> usize {
-        let state = self.latest.as_ref().and_then(|latest| latest.parts.get(1));
-        state.map_or(0, |state| state.len())
+        self.state().map_or(0, |state| state.len())
     }
 
     /// Stores a new latest snapshot. Only its first two parts are kept: the protocol's replicated

@@ -20,7 +20,7 @@ use cmsl_base::sorted::{Sort, SortedMap};
 use cmsl_base::wire_struct;
 use std::collections::VecDeque;
 
-use crate::{Bytes, LogIndex, RequestId};
+use crate::{Bytes, EndedSessions, LogIndex, RequestId};
 use cmsl_base::identity::{Caller, generation_of, is_own_session};
 use cmsl_base::wire::{Reader, Wire, WireError, Writer};
 
@@ -245,16 +245,21 @@ impl Sessions {
         }
     }
 
-    /// Terminates all sessions for a restore, because their callers may have made further calls
-    /// since the backup. New sessions of client programs are admitted only in generations far above
-    /// `generation`. Pass the next session generation recorded in the directory's backup.
-    pub fn end_all(&mut self, generation: u64) {
+    /// Terminates sessions for a restore, because their callers may have made further calls since the
+    /// backup. New sessions of client programs are admitted only in much higher generations.
+    pub fn end(&mut self, which: EndedSessions) {
+        let (EndedSessions::All(generation) | EndedSessions::OfPrograms(generation)) = which;
         // Keep the sessions with 64-bit ids: a server's constructor call uses the server's id as
         // its session id. The sessions of calling servers are handled below.
         let is_kept = |id: u128| id <= u128::from(u64::MAX) || is_server(id);
         let ended: Vec<u128> = self.sessions.keys().copied().collect();
         let ended = ended.into_iter().filter(|id| !is_kept(*id));
         ended.for_each(|id| self.forget(id));
+        let skipped = generation.saturating_add(GENERATIONS_SKIPPED);
+        self.raise_watermark(Caller::Program.session(skipped, u64::MAX));
+        if let EndedSessions::OfPrograms(_) = which {
+            return;
+        }
         // The generation of a server's session does not indicate when the session started, so these
         // sessions are retired individually instead of by a watermark.
         for (_, session) in self.sessions.iter_mut_from(&Caller::Server.session(0, 0)) {
@@ -262,8 +267,6 @@ impl Sessions {
             session.replies.clear();
             session.acknowledged = RETIRED;
         }
-        let skipped = generation.saturating_add(GENERATIONS_SKIPPED);
-        self.raise_watermark(Caller::Program.session(skipped, u64::MAX));
     }
 
     /// Returns the number of sessions that count against the same limit as session `id`.

@@ -6,6 +6,9 @@
 /// The version whose stored data and results confine the faults of a server to that server.
 pub const CONTAINMENT_VERSION: u16 = 4;
 
+/// The version whose hosts can capture all servers at one instant, for a backup.
+pub const CAPTURE_VERSION: u16 = 4;
+
 /// The earliest version that this release works with. Older data folders are converted to it.
 pub const VERSION_MIN: u16 = 3;
 /// The latest version that this release supports.

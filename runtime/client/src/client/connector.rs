@@ -16,7 +16,7 @@ use cmsl_base::wire::Wire;
 use cmsl_net::transport::Access;
 use std::any::Any;
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
@@ -31,6 +31,8 @@ pub struct Connector {
     stopped: Arc<AtomicBool>,
     /// Whether the client should disconnect as soon as all its calls are answered.
     is_idle: Arc<AtomicBool>,
+    /// Advances whenever finished methods begin or cease to have unanswered calls. Odd while they have any.
+    invocation_period: Arc<AtomicU64>,
     /// The journaled method execution that uses this connector, if any.
     nested: Option<Arc<Mutex<Option<Nested>>>>,
 }
@@ -125,6 +127,7 @@ impl Connector {
             chain: Arc::new([]),
             stopped: Arc::default(),
             is_idle: Arc::default(),
+            invocation_period: Arc::default(),
             nested: None,
         }
     }
@@ -138,6 +141,7 @@ impl Connector {
             chain: chain.into(),
             stopped: Arc::clone(&self.stopped),
             is_idle: Arc::clone(&self.is_idle),
+            invocation_period: Arc::clone(&self.invocation_period),
             nested: self.nested.clone(),
         }
     }
@@ -243,6 +247,7 @@ impl Connector {
         let _ = self.with(Client::end_execution);
         let mut shared = self.lock();
         let waits = shared.client.as_ref().is_some_and(Client::has_unanswered);
+        self.note_invocations(&shared);
         if waits && !std::mem::replace(&mut shared.has_retry_thread, true) {
             let after = Self {
                 nested: None,
@@ -254,6 +259,19 @@ impl Connector {
         }
     }
 
+    fn note_invocations(&self, shared: &Shared) {
+        let has_unanswered = shared.client.as_ref().is_some_and(Client::has_unanswered);
+        if has_unanswered == self.answered_period().is_some() {
+            self.invocation_period.fetch_add(1, Ordering::SeqCst);
+        }
+    }
+
+    /// Returns `None` while calls of finished methods are unanswered. If it returns the same number twice,
+    /// there were no such calls in between. It does not block.
+    pub fn answered_period(&self) -> Option<u64> {
+        Some(self.invocation_period.load(Ordering::SeqCst)).filter(|it| it.is_multiple_of(2))
+    }
+
     fn retry_in_background(&self) {
         loop {
             let mut shared = self.lock();
@@ -261,6 +279,7 @@ impl Connector {
             let client = shared.client.as_mut().filter(|_| !stopped);
             if !client.is_some_and(Client::retry_in_background) {
                 shared.has_retry_thread = false;
+                self.note_invocations(&shared);
                 drop(shared);
                 if self.is_idle.load(Ordering::SeqCst) {
                     self.disconnect_unless_locked();

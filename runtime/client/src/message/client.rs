@@ -1,6 +1,6 @@
 //! The encoding of the messages between a client and a kernel.
 
-use super::{FRAGMENT_TAG, Question, Refusal, ToClient, ToKernel};
+use super::{CAPTURE_TAG, FRAGMENT_TAG, Question, Refusal, ToClient, ToKernel};
 use cmsl_base::wire_enum;
 use cmsl_net::status::HostStatus;
 
@@ -38,6 +38,7 @@ wire_enum!(ToKernel, 1, "client message" {
     7 => Configure { configuration, is_trial },
     8 => Signed { request, acknowledged, call, endorsement },
     6 => Abandon { request },
+    CAPTURE_TAG => Capture(step),
 });
 
 wire_enum!(ToClient, 1, "kernel message" {
@@ -57,4 +58,5 @@ wire_enum!(ToClient, 1, "kernel message" {
     12 => Configuration(signed),
     13 => Configured(refusal),
     14 => Answer { request, answer },
+    16 => Capture(answer),
 });

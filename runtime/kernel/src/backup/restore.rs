@@ -16,7 +16,7 @@ use crate::replication::DirectoryBackup;
 use cmsl_base::identity::{HostId, ServerId};
 use cmsl_base::wire::{Part, Wire, WireError};
 use cmsl_object::Program;
-use cmsl_protocol::ReplicaId;
+use cmsl_protocol::{EndedSessions, ReplicaId};
 use cmsl_storage::disk::RealDisk;
 use cmsl_storage::{FRAGMENTS, Folder, FragmentFiles, StorageError, Store, log_name, private};
 use std::path::Path;
@@ -162,7 +162,15 @@ impl Restoration {
                     "{server} is missing from the directory in the backup"
                 ))
             })?;
-            let state = read(whole, *server, |backup| entry.policy().state_in(backup))?;
+            let mut part = whole.read(*server)?;
+            if let Some(class) = program.class(&entry.class) {
+                let build = crate::host::code_of(program.fingerprint, [class]);
+                part = entry
+                    .policy()
+                    .complete(part, class, build)
+                    .map_err(Failed::new)?;
+            }
+            let state = entry.policy().state_in(&part).map_err(Failed::new)?;
             check(program, entry, &state)?;
             if entry.layout().is_some() {
                 blobs::check(whole, *server)?;
@@ -186,7 +194,10 @@ impl Restoration {
         mut fragments: FragmentFiles,
         mut save: impl FnMut(ServerId, Vec<Part>) -> Result<(), StorageError>,
     ) -> Result<(), Failed> {
-        let (host, generation) = (self.host, self.directory.next_generation());
+        let (host, generation) = (
+            self.host,
+            EndedSessions::All(self.directory.next_generation()),
+        );
         let parts = self.directory.bootstraps(ReplicaId(host.0), generation);
         save(ServerId::DIRECTORY, parts).map_err(Failed::new)?;
         for entry in self.catalogue.entries() {

@@ -69,6 +69,7 @@ impl Host {
 
     pub(super) fn client_left(&mut self, client: ClientId, effects: &mut Vec<Effect>) {
         self.clients.remove(client);
+        self.backups.forget(client);
         if let Some(byzantine) = &mut self.byzantine {
             byzantine.keys.remove(&client);
         }
@@ -167,6 +168,7 @@ impl Host {
                 number,
                 offset,
             } => self.back_up(client, server, number, offset, now, effects),
+            ToKernel::Capture(step) => self.step_backup(client, &step, now, effects),
             ToKernel::Fragment { .. } => {
                 effects.push(Effect::DropClient(client));
                 Ok(())

@@ -48,7 +48,10 @@ impl Host {
                 (*question != Question::Locate).then_some(*request)?
             }
             (
-                ToKernel::Status | ToKernel::ReplicaState { .. } | ToKernel::Backup { .. },
+                ToKernel::Status
+                | ToKernel::ReplicaState { .. }
+                | ToKernel::Backup { .. }
+                | ToKernel::Capture(_),
                 Rights::Reads,
             ) => return None,
             _ => return Some(Effect::DropClient(client)),

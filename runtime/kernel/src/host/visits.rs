@@ -70,6 +70,7 @@ impl Host {
             is_behind: self.replicas.schedule().is_behind(now),
             has_run: self.record.has_run(),
             is_disk_full: self.disks.is_full(),
+            pause: self.backups.pause(),
         };
         let result = self
             .replicas

@@ -39,6 +39,8 @@ pub struct BackgroundTask {
 enum TaskKind {
     Write(LogIndex, Frozen),
     Measure(Frozen),
+    /// Encodes a backup's image, and delivers the result itself.
+    Encode(Box<dyn FnOnce() + Send>),
     Show(ClientId, SerializeState),
     Read(Reading),
     Apply(Box<dyn Service>, Bytes),
@@ -79,8 +81,17 @@ enum TaskResult {
 
 impl BackgroundTask {
     /// Returns an effect that drops a potentially large value in the background.
-    pub(super) fn drop(server: ServerId, what: impl Any + Send) -> Effect {
-        let (what, incarnation) = (TaskKind::Drop(Box::new(what)), Incarnation::default());
+    pub(crate) fn drop(server: ServerId, what: impl Any + Send) -> Effect {
+        Self::detached(server, TaskKind::Drop(Box::new(what)))
+    }
+
+    pub(super) fn encode(server: ServerId, encode: Box<dyn FnOnce() + Send>) -> Effect {
+        Self::detached(server, TaskKind::Encode(encode))
+    }
+
+    /// Returns an effect for a task whose result concerns no replica.
+    fn detached(server: ServerId, what: TaskKind) -> Effect {
+        let incarnation = Incarnation::default();
         Effect::BackgroundTask(Box::new(BackgroundTask {
             server,
             incarnation,
@@ -101,7 +112,7 @@ impl BackgroundTask {
     pub(crate) fn encodes(&self) -> bool {
         matches!(
             self.what,
-            TaskKind::Write(..) | TaskKind::Measure(_) | TaskKind::Show(..)
+            TaskKind::Write(..) | TaskKind::Measure(_) | TaskKind::Encode(_) | TaskKind::Show(..)
         )
     }
 
@@ -139,6 +150,10 @@ impl TaskKind {
                     false => TaskResult::Found(garbage),
                 }
             }
+            TaskKind::Encode(encode) => {
+                encode();
+                TaskResult::Dropped
+            }
             TaskKind::Drop(what) => {
                 drop(what);
                 TaskResult::Dropped
@@ -172,7 +187,7 @@ impl Reading {
                 Work::Undo => self.service.undo(),
                 Work::DiscardUndo => self.service.discard_undo(),
                 Work::Committed(_) => {}
-                Work::Execute { .. } | Work::TakeSnapshot(_) | Work::Sweep(_) => {
+                Work::Execute { .. } | Work::Freeze(_) | Work::TakeSnapshot(_) | Work::Sweep(_) => {
                     unreachable!("only loading work is passed to the background")
                 }
             }
@@ -188,7 +203,7 @@ fn reads(work: &Work) -> Option<(usize, Option<LogIndex>)> {
         Work::Apply(delta) => Some((delta.len(), None)),
         Work::Committed(log_index) => Some((0, Some(*log_index))),
         Work::Undo | Work::DiscardUndo => Some((0, None)),
-        Work::Execute { .. } | Work::TakeSnapshot(_) | Work::Sweep(_) => None,
+        Work::Execute { .. } | Work::Freeze(_) | Work::TakeSnapshot(_) | Work::Sweep(_) => None,
     }
 }
 

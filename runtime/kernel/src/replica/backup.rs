@@ -1,5 +1,5 @@
-//! Serving backups: sends a client, in chunks, a snapshot that covers everything committed at the
-//! time of its request.
+//! Serving the copy of a single server: sends a client, in chunks, a snapshot that covers everything
+//! committed at the time of its request.
 
 use super::{ClientId, HostContext, Replica};
 use crate::fatal::Fatal;
@@ -44,7 +44,7 @@ impl Backups {
 
 /// A snapshot that a client is downloading. It is kept until the client has received the last chunk
 /// or disconnects.
-struct BackupDownload {
+pub(super) struct BackupDownload {
     number: u64,
     parts: Vec<Part>,
     /// Time of the client's last request.
@@ -52,7 +52,15 @@ struct BackupDownload {
 }
 
 impl BackupDownload {
-    fn piece(&mut self, offset: u64, now: Time) -> BackupPiece {
+    pub fn new(number: u64, parts: Vec<Part>, asked: Time) -> Self {
+        Self {
+            number,
+            parts,
+            asked,
+        }
+    }
+
+    pub fn piece(&mut self, offset: u64, now: Time) -> BackupPiece {
         let pause = now.since(std::mem::replace(&mut self.asked, now));
         let total: usize = self.parts.iter().map(|part| part.len()).sum();
         let begin = usize::try_from(offset).unwrap_or(total).min(total);
@@ -113,12 +121,7 @@ impl Replica {
             None => Input::WantSnapshot,
         };
         if let Some((taken, parts)) = taken.filter(|_| wanted.is_confirmed) {
-            let (number, asked) = (taken.0, cx.now);
-            let copied = BackupDownload {
-                number,
-                parts,
-                asked,
-            };
+            let copied = BackupDownload::new(taken.0, parts, cx.now);
             return Ok(Some(self.backups.send(client, copied, 0, cx.now)));
         }
         self.step(input, cx)?;

@@ -26,7 +26,7 @@ const SNAPSHOT_BYTES_A_SECOND: u64 = 8 << 20;
 pub(super) struct Executions {
     /// Connector for calls to other servers. Each replica has its own, because a method may block
     /// on it for a long time.
-    connector: Connector,
+    pub connector: Connector,
     quickness: Quickness,
     /// Total execution time of methods since `bound_replay` last requested a snapshot.
     replay: Duration,

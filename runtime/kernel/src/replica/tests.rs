@@ -217,6 +217,7 @@ impl Bench {
             is_behind: false,
             has_run: true,
             is_disk_full: false,
+            pause: super::Pause::None,
         };
         operation(&mut self.replica, &mut cx)
     }

@@ -7,9 +7,10 @@ use crate::fatal::Fatal;
 use crate::job::not_run;
 use cmsl_base::wire::Part;
 use cmsl_client::blob::Census;
-use cmsl_object::{Garbage, Service};
+use cmsl_object::{Frozen, Garbage, Service};
 use cmsl_protocol::{Bytes, Execute, LogIndex, Output};
 use std::collections::VecDeque;
+use std::sync::mpsc::SyncSender;
 
 /// The service of a replica, and the operations that wait for it.
 pub(super) struct State {
@@ -61,6 +62,8 @@ pub(super) enum Work {
         state: Part,
     },
     TakeSnapshot(LogIndex),
+    /// Freezes the committed state for a backup's image.
+    Freeze(SyncSender<Frozen>),
     /// One step of removing garbage.
     Sweep(Garbage),
 }
@@ -162,6 +165,7 @@ impl Replica {
                 Work::TakeSnapshot(log_index) => {
                     self.write_in_background(log_index, service.as_ref(), cx)
                 }
+                Work::Freeze(image) => self.freeze_for(&image, service.as_ref()),
                 Work::Sweep(garbage) => self.sweep(garbage, service.as_mut(), cx),
             }
             self.put_back(service, cx, inner);

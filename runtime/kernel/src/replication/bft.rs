@@ -15,7 +15,7 @@ use cmsl_base::wire::{Part, WireError, Writer};
 use cmsl_client::call::directory::{DirectoryCall, DirectoryReply, ServerSpec};
 use cmsl_object::ServerClass;
 use cmsl_protocol::bft::{Bft, Config};
-use cmsl_protocol::{Output, Protocol};
+use cmsl_protocol::{EndedSessions, Output, Protocol};
 use cmsl_storage::Kept;
 
 /// A server's part of a backup of a Byzantine cluster.
@@ -182,7 +182,7 @@ impl Policy for Record {
         ProtocolRecord::Bft(Self { epoch: 0, ..*self })
     }
 
-    fn restore(&self, _backup: &Part, _: HostId, _generation: u64) -> Result<Vec<Part>, WireError> {
+    fn restore(&self, _backup: &Part, _: HostId, _: EndedSessions) -> Result<Vec<Part>, WireError> {
         Err(WireError::BadValue(
             "a Byzantine server in an ordinary cluster",
         ))

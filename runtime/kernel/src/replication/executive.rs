@@ -15,8 +15,9 @@ use cmsl_base::sorted::Sort;
 use cmsl_base::wire::{Part, Reader, Wire, WireError, Writer};
 use cmsl_client::call::directory::{DirectoryCall, ServerSpec};
 use cmsl_net::status::ReplicaStatus;
+use cmsl_object::ServerClass;
 use cmsl_protocol::executive::{Announce, Backup, Config, Configuration, Executive};
-use cmsl_protocol::{Output, Protocol, REPLICAS_MAX, ReplicaId, Status};
+use cmsl_protocol::{EndedSessions, Output, Protocol, REPLICAS_MAX, ReplicaId, Status};
 use cmsl_storage::Kept;
 use std::time::Duration;
 
@@ -247,6 +248,33 @@ impl Policy for Record {
         None
     }
 
+    fn complete(&self, part: Part, class: &ServerClass, _: u64) -> Result<Part, String> {
+        let read = Backup::read_with_deltas(&part).map_err(|why| why.to_string())?;
+        let (backup, Some(deltas)) = read else {
+            return Ok(part);
+        };
+        let mut service = (class.blank)();
+        // The log may hold attributes that a later command has rolled back.
+        service.skip_surplus();
+        if !backup.state().is_empty() {
+            service
+                .restore(backup.state())
+                .map_err(|why| why.to_string())?;
+        }
+        for delta in deltas {
+            service.apply(&delta).map_err(|why| why.to_string())?;
+            service.discard_undo();
+        }
+        if service.surplus().is_some() {
+            return Err("the stored data has attributes that this program lacks".to_owned());
+        }
+        service.review().map_err(|why| why.to_string())?;
+        Ok(backup
+            .with_state(service.snapshot().into())
+            .to_bytes()
+            .into())
+    }
+
     fn state_in(&self, backup: &Part) -> Result<Part, WireError> {
         Ok(Backup::read(backup)?.state().clone())
     }
@@ -259,9 +287,9 @@ impl Policy for Record {
         &self,
         backup: &Part,
         host: HostId,
-        generation: u64,
+        ended: EndedSessions,
     ) -> Result<Vec<Part>, WireError> {
-        Ok(Backup::read(backup)?.bootstraps(ReplicaId(host.0), generation))
+        Ok(Backup::read(backup)?.bootstraps(ReplicaId(host.0), ended))
     }
 }
 

@@ -17,8 +17,8 @@ use cmsl_base::wire::{Part, Reader, Wire, WireError, Writer};
 use cmsl_client::call::directory::{DirectoryCall, DirectoryReply, ServerSpec};
 use cmsl_net::status::{ReplicaStatus, Unreadable};
 use cmsl_object::ServerClass;
-use cmsl_protocol::logical::{Config, Group, Logical, Member, Proposal, Snapshot, Storage};
-use cmsl_protocol::{Output, Protocol, REPLICAS_MAX, ReplicaId, Status};
+use cmsl_protocol::logical::{Backup, Config, Group, Logical, Member, Proposal, Storage};
+use cmsl_protocol::{EndedSessions, Output, Protocol, REPLICAS_MAX, ReplicaId, Status};
 use cmsl_storage::Kept;
 use std::time::Duration;
 
@@ -239,15 +239,34 @@ impl Policy for Record {
         ))
     }
 
+    fn complete(&self, part: Part, class: &ServerClass, build: u64) -> Result<Part, String> {
+        let mut backup = Backup::read(&part).map_err(|why| why.to_string())?;
+        if !backup.suits(build) {
+            let why = "it was in the middle of a method, and the code has changed since; restore with the \
+                       program that the hosts ran, and then upgrade";
+            return Err(why.to_owned());
+        }
+        if !backup.snapshot.state.is_empty() {
+            return Ok(part);
+        }
+        backup.snapshot.state = (class.blank)().snapshot().into();
+        Ok(backup.to_bytes().into())
+    }
+
     fn state_in(&self, backup: &Part) -> Result<Part, WireError> {
-        Ok(Snapshot::read(backup)?.state)
+        Ok(Backup::read(backup)?.snapshot.state)
     }
 
     fn alone(&self, host: HostId) -> ProtocolRecord {
         ProtocolRecord::Logical(Self::first(&[(host, 0)], self.is_timed))
     }
 
-    fn restore(&self, backup: &Part, _: HostId, generation: u64) -> Result<Vec<Part>, WireError> {
-        Ok(Snapshot::read(backup)?.bootstraps(generation))
+    fn restore(
+        &self,
+        backup: &Part,
+        _: HostId,
+        ended: EndedSessions,
+    ) -> Result<Vec<Part>, WireError> {
+        Ok(Backup::read(backup)?.bootstraps(ended))
     }
 }

@@ -16,7 +16,7 @@ use cmsl_client::call::directory::{DirectoryCall, DirectoryReply, ServerSpec};
 use cmsl_net::status::ReplicaStatus;
 use cmsl_object::{Cells, ServerClass};
 use cmsl_protocol::register::{self, Config, Group, Member, Origin, Proposal, Register, Store};
-use cmsl_protocol::{Output, Protocol, ReplicaId};
+use cmsl_protocol::{EndedSessions, Output, Protocol, ReplicaId};
 use cmsl_storage::Kept;
 use std::time::Duration;
 
@@ -198,7 +198,7 @@ impl Policy for Record {
         }))
     }
 
-    fn restore(&self, backup: &Part, _: HostId, _: u64) -> Result<Vec<Part>, WireError> {
+    fn restore(&self, backup: &Part, _: HostId, _: EndedSessions) -> Result<Vec<Part>, WireError> {
         Ok(register::first_snapshot(backup))
     }
 }

@@ -208,7 +208,9 @@ impl Snapshot {
         generation: u64,
     ) -> Vec<Part> {
         let index = self.log_index();
-        self.executed.sessions.end_all(generation);
+        self.executed
+            .sessions
+            .end(crate::EndedSessions::All(generation));
         self.executed.journal.begin_session();
         self.executed.term = self.executed.term.map(Term::restored);
         self.executed.position = origin(index, configuration.cluster, server);

@@ -4,12 +4,15 @@
 //! (the replicated object), the session table and the journal as of some command. The restored
 //! server has its own ballots and votes. It has no record of the replies that clients have received
 //! since the backup, so it refuses their sessions.
+//!
+//! The backup of a server that was blocked by a method has an earlier state of the service, and is
+//! followed by the deltas since then.
 
 use super::snapshot::{Saved, Shared};
-use super::{Ballot, Configuration, Executive};
-use crate::{LogIndex, Output, ReplicaId};
+use super::{Ballot, Configuration, Executive, RoleState};
+use crate::{Bytes, Capture, EndedSessions, LogCapture, LogIndex, Output, Position, ReplicaId};
 use cmsl_base::identity::Caller;
-use cmsl_base::wire::{Part, WireError};
+use cmsl_base::wire::{Part, Reader, Wire, WireError};
 
 /// The replicated state of a server as of one of its commands.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -22,6 +25,17 @@ impl Backup {
     /// Fails if the bytes are not a valid snapshot.
     pub fn read(bytes: &Part) -> Result<Backup, WireError> {
         Shared::from_part(bytes).map(Backup)
+    }
+
+    /// Like [`Backup::read`], but also accepts a [`LogCapture`], and returns its deltas.
+    ///
+    /// # Errors
+    /// Fails if the bytes are neither.
+    pub fn read_with_deltas(bytes: &Part) -> Result<(Backup, Option<Vec<Bytes>>), WireError> {
+        let mut from = Reader::new(bytes);
+        let backup = Backup(Shared::read(bytes, &mut from)?);
+        let deltas = (from.remaining() > 0).then(|| from.value()).transpose()?;
+        from.finish().map(|()| (backup, deltas))
     }
 
     /// The inverse of [`Backup::read`].
@@ -56,14 +70,11 @@ impl Backup {
     }
 
     /// Returns the initial stable storage for the first replica of a server restored from this
-    /// backup. The restored server refuses the old sessions. To exclude those opened after the
-    /// backup too, it admits a client program's session only if the session's generation exceeds
-    /// `generation` by more than `GENERATIONS_SKIPPED`. Pass the `next_generation()` of the
-    /// directory's backup, because new sessions get their generation from the directory.
+    /// backup.
     #[must_use]
-    pub fn bootstraps(mut self, replica_id: ReplicaId, generation: u64) -> Vec<Part> {
+    pub fn bootstraps(mut self, replica_id: ReplicaId, ended: EndedSessions) -> Vec<Part> {
         let shared = &mut self.0;
-        shared.sessions.end_all(generation);
+        shared.sessions.end(ended);
         shared.journal.begin_session();
         shared.configuration = Configuration::new(vec![replica_id]);
         let ballot: Ballot = shared.last.ballot.above(replica_id);
@@ -80,6 +91,62 @@ impl Backup {
 }
 
 impl Executive {
+    pub(super) fn own_position(&self) -> Option<Position> {
+        let (configuration, committed) = (self.configuration(), self.last_committed());
+        self.votes().then(|| Position {
+            replica_id: self.config.replica_id,
+            epoch: configuration.last_move().number,
+            members: configuration.replica_ids().to_vec(),
+            quorum: configuration.quorum(),
+            committed,
+            bound: self
+                .prev_vote
+                .keys()
+                .copied()
+                .fold(committed, LogIndex::max),
+            promise: (self.next_ballot.round, self.next_ballot.replica_id),
+            leads: matches!(&self.role, RoleState::Leading(it) if !it.has_inherited_proposals()),
+        })
+    }
+
+    fn committed_with(&self, state: Part) -> Shared {
+        Shared {
+            last: self.log.last(),
+            time: self.log.last_time(),
+            sessions: self.sessions.clone(),
+            journal: self.journal.clone(),
+            configuration: Some(self.configuration().clone()),
+            state,
+        }
+    }
+
+    pub(super) fn capture_committed(&self) -> Capture {
+        let shared = self.committed_with(Part::default());
+        Capture {
+            encode: Some(Box::new(move |state| {
+                Shared { state, ..shared }.parts().into()
+            })),
+            open_call: self.journal.open().map(|it| Bytes::clone(&it.call)),
+        }
+    }
+
+    pub(super) fn capture_commands(&self) -> Option<LogCapture> {
+        let offered = &self.snapshots.offered;
+        let base = Some(offered.log_index()).filter(|it| *it >= self.log.base())?;
+        let commands = self.log.from(base.next(), usize::MAX);
+        self.check(
+            base.0 + commands.len() as u64 == self.last_committed().0,
+            "the captured commands lead from the snapshot to the commit index",
+        );
+        let shared = self.committed_with(offered.state().cloned().unwrap_or_default());
+        Some(Box::new(move || {
+            let done = commands.iter().flat_map(|it| it.done());
+            let deltas = Vec::from_iter(done.map(|(.., delta)| Bytes::clone(delta)));
+            let [head, state] = shared.parts();
+            vec![head, state, deltas.to_bytes().into()]
+        }))
+    }
+
     /// Takes a snapshot of everything committed so far, unless one is already being taken.
     pub(super) fn handle_want_snapshot(&mut self, out: &mut Vec<Output>) {
         if !self.snapshots.is_being_taken() {
@@ -127,7 +194,12 @@ mod tests {
         let now = Time::from_nanos(1 << 60);
         let backup = backup.with_state(b"another".to_vec().into());
         let recovered = Recovered {
-            snapshot: Some(backup.bootstraps(ReplicaId(0), 1).concat().into()),
+            snapshot: Some(
+                backup
+                    .bootstraps(ReplicaId(0), EndedSessions::All(1))
+                    .concat()
+                    .into(),
+            ),
             records: Vec::new(),
         };
         let alone = Configuration::new(vec![ReplicaId(0)]).unwrap();

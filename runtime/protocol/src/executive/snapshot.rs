@@ -121,7 +121,7 @@ impl Shared {
 
     /// Decodes a snapshot with `from`, which must be a reader over `bytes`. The service's state is
     /// sliced from `bytes` without copying.
-    fn read(bytes: &Part, from: &mut Reader<'_>) -> Result<Self, WireError> {
+    pub(super) fn read(bytes: &Part, from: &mut Reader<'_>) -> Result<Self, WireError> {
         let first = CommandId::read(from)?;
         let (last, configuration) = if first == WITH_CONFIGURATION {
             let configuration = Configuration::read(from)?;

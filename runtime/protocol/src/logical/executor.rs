@@ -23,8 +23,8 @@ use super::snapshot::Executed;
 
 use crate::sessions::{Answer, Eviction, Known};
 use crate::{
-    Bytes, Execute, Execution, LogIndex, Mode, Output, Refusal, Request, RequestId, Settings,
-    Stamped, Step, Ticket, Verdict,
+    Bytes, EndedSessions, Execute, Execution, LogIndex, Mode, Output, Refusal, Request, RequestId,
+    Settings, Stamped, Step, Ticket, Verdict,
 };
 use cmsl_base::random::Random;
 use cmsl_base::wire::checksum_from;
@@ -371,6 +371,9 @@ impl Executor {
             "stamps must increase along the history"
         );
         let log_index = self.log_index().next();
+        if let Some(generation) = batch.restored_generation() {
+            self.executed.restore(EndedSessions::OfPrograms(generation));
+        }
         self.commands.pop_front();
         self.place = 0;
         self.bytes += batch.size();

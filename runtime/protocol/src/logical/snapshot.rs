@@ -1,4 +1,4 @@
-//! Snapshots, backups, and recovery from stable storage.
+//! Snapshots, and recovery from stable storage.
 //!
 //! A snapshot is the state between two commands. When a replica saves one, it appends records for
 //! everything else in its store, so that all earlier writes can be dropped. After a restart, the
@@ -76,17 +76,6 @@ impl Snapshot {
         Reader::new(rest).finish().map(|()| snapshot)
     }
 
-    /// Returns the initial stable storage for the only member of a server that is restored from
-    /// this snapshot. The restored server refuses the old sessions, and admits client programs only
-    /// in generations far above `generation`. Pass the next session generation recorded in the
-    /// directory's backup.
-    #[must_use]
-    pub fn bootstraps(mut self, generation: u64) -> Vec<Part> {
-        self.executed.sessions.end_all(generation);
-        self.executed.journal.begin_session();
-        self.parts(&(vec![Record::Adopted(1)], LogIndex(0)))
-    }
-
     /// Splits the bytes into the leading snapshot and the remainder, without copying the state.
     pub(super) fn split(bytes: &Part) -> Result<(Self, &[u8]), WireError> {
         let mut from = Reader::new(bytes);
@@ -95,14 +84,17 @@ impl Snapshot {
     }
 
     pub(super) fn parts(&self, rest: &Trailer) -> Vec<Part> {
+        let mut parts = self.shared_parts();
+        parts.push(rest.to_bytes().into());
+        parts
+    }
+
+    /// The inverse of [`Snapshot::read`].
+    pub(super) fn shared_parts(&self) -> Vec<Part> {
         let mut head = Writer::new();
         self.executed.write(&mut head);
         head.length(self.state.len());
-        vec![
-            head.into_bytes().into(),
-            self.state.clone(),
-            rest.to_bytes().into(),
-        ]
+        vec![head.into_bytes().into(), self.state.clone()]
     }
 }
 

@@ -221,7 +221,7 @@ fn ticks_share_one_session_until_a_restore() {
         Eviction::Replies,
     );
     assert_eq!(own(&table), first);
-    table.end_all(0);
+    table.end(EndedSessions::All(0));
     assert!(is_admitted(&table, own(&table)));
 }
 
@@ -251,7 +251,7 @@ fn callers_of_one_kind_do_not_lock_out_those_of_another() {
 fn a_restore_ends_old_sessions_and_admits_new_ones() {
     let server = Caller::Server.session(4, 5);
     let mut table = table_of(&[server, program(7)], at_most(10));
-    table.end_all(8);
+    table.end(EndedSessions::All(8));
     for old in [server, program(7), program(1_000_000)] {
         assert!(!is_admitted(&table, old));
     }

@@ -204,6 +204,7 @@ pub(crate) fn of_client(message: &ToKernel, names: &Names) -> Option<Content> {
         ToKernel::Status
         | ToKernel::ReplicaState { .. }
         | ToKernel::Backup { .. }
+        | ToKernel::Capture(_)
         | ToKernel::Compact
         | ToKernel::Configure { .. }
         | ToKernel::Abandon { .. } => None,
@@ -254,6 +255,7 @@ fn of_kernel(message: &ToClient, names: &Names) -> Option<Content> {
         | ToClient::Configured(_)
         | ToClient::ReplicaState { .. }
         | ToClient::Backup { .. }
+        | ToClient::Capture(_)
         | ToClient::Compacted { .. } => None,
     }
 }

@@ -66,9 +66,11 @@ pub fn backups_during_faults(operator: &mut Operator) -> Step {
 fn last_command(backup: &MemoryBackup, server: ServerId, protocol: Replication) -> Option<u64> {
     let part = backup.part(server)?;
     let log_index = match protocol {
-        Replication::Executive => executive::Backup::read(&part).map(|it| it.log_index()),
+        Replication::Executive => {
+            executive::Backup::read_with_deltas(&part).map(|(it, _)| it.log_index())
+        }
         Replication::Logical | Replication::Timed => {
-            logical::Snapshot::read(&part).map(|it| it.log_index())
+            logical::Backup::read(&part).map(|it| it.log_index())
         }
         _ => return None,
     };

@@ -97,6 +97,7 @@ impl Session {
             | ToClient::Status(_)
             | ToClient::ReplicaState { .. }
             | ToClient::Backup { .. }
+            | ToClient::Capture(_)
             | ToClient::Compacted { .. } => {}
         }
     }

@@ -91,7 +91,9 @@ impl Byzantine {
             ToKernel::Ask { request, .. } => (role == Role::Host).then_some(request)?,
             ToKernel::Abandon { request } => (role != Role::Operator).then_some(request)?,
             ToKernel::Probe { .. } | ToKernel::Status | ToKernel::Configure { .. } => return None,
-            ToKernel::Fragment { .. } => return Some(Effect::DropClient(to)),
+            ToKernel::Fragment { .. } | ToKernel::Capture(_) => {
+                return Some(Effect::DropClient(to));
+            }
             ToKernel::ReplicaState { .. } | ToKernel::Backup { .. } | ToKernel::Compact => {
                 return (role == Role::Host).then_some(Effect::DropClient(to));
             }
