@@ -13,6 +13,7 @@ use cmsl_client::blob::Request;
 use cmsl_client::{LinkEvent, LinkId};
 use cmsl_kernel::job::{Finished, Job};
 use cmsl_kernel::replica::{ClientId, Done, Hashed};
+use cmsl_net::status::DiskSpace;
 use cmsl_protocol::{Step, Ticket};
 use std::time::Duration;
 
@@ -110,6 +111,8 @@ pub(crate) enum ForKernel {
     Tick,
     /// A disk write for this server may have completed.
     Disk(ServerId),
+    /// The host has measured its free disk space.
+    Space(DiskSpace),
     /// Opens a replica's store.
     Open(ServerId),
     /// Runs a method.

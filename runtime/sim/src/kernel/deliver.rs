@@ -42,6 +42,7 @@ impl SimulatedHost {
                 let message = &message;
                 core.handle(KernelEvent::FromPeer { from, message }, clock, effects);
             }
+            ForKernel::Space(space) => tell(core, KernelEvent::Disk(space)),
             ForKernel::Tick => {
                 // A tick that an earlier one has superseded must not schedule a successor of its own.
                 if self.scheduled <= now {
@@ -182,6 +183,7 @@ impl SimulatedHost {
             }
             ForKernel::Tick
             | ForKernel::Disk(_)
+            | ForKernel::Space(_)
             | ForKernel::Open(_)
             | ForKernel::Run(_)
             | ForKernel::Fragment { .. }

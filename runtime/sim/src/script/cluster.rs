@@ -1,6 +1,7 @@
 //! A script's operations on the processes, folders and clocks of the simulated machines.
 
 use super::super::clocks::Skew;
+use super::super::events::ForKernel;
 use super::super::faults::{Fault, ScheduledFault};
 use super::super::folder::{Folder, name};
 use super::super::kernel::{Command, SimulatedHost};
@@ -11,7 +12,7 @@ use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, ServerId};
 use cmsl_client::world;
 use cmsl_kernel::replication::Starter;
-use cmsl_net::status::ClusterStatus;
+use cmsl_net::status::{ClusterStatus, DiskSpace};
 use cmsl_object::Program;
 use cmsl_storage::disk::Disk;
 use std::net::SocketAddr;
@@ -92,6 +93,15 @@ impl Cluster {
         let mut inner = self.shared.inner();
         let skew = Skew::at(inner.now, ahead, drift);
         inner.clocks.set(machine, skew);
+    }
+
+    /// Makes a running host measure this disk space, which it assumes until it restarts. Writes still
+    /// succeed.
+    pub fn report_space(&self, machine: HostId, space: DiskSpace) {
+        self.on(machine, move |host, shared| {
+            let (place, event) = ((machine, host.incarnation), ForKernel::Space(space));
+            shared.inner().for_kernel(Time::ZERO, place, event);
+        });
     }
 
     /// Injects a fault regardless of the servers' tolerances, unless its machine already has one.
