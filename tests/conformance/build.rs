@@ -1,26 +1,46 @@
-//! Compiles two versions of the suite's program: `first` as it is written, and `second` with the
-//! lines that begin with `//+`. `recorders` is the program for the simulation of blobs.
+//! Compiles the suite's programs. A first version is the source as it is written. A second version
+//! gains the lines that begin with `//+`, and loses those that end with `//-`.
 
 use std::path::{Path, PathBuf};
 
-/// The source, the name of the module, and the replacement for `//+`.
-const PROGRAMS: [(&str, &str, &str); 3] = [
-    ("src/servers.cmsl", "first", "//"),
-    ("src/servers.cmsl", "second", ""),
-    ("src/blobs.cmsl", "recorders", ""),
+type Edit = fn(&str) -> String;
+
+/// The source, the name of the module, and the edit that yields its version.
+const PROGRAMS: [(&str, &str, Edit); 5] = [
+    ("src/servers.cmsl", "first", first),
+    ("src/servers.cmsl", "second", second),
+    ("src/blobs.cmsl", "recorders", first),
+    ("src/bank.cmsl", "first_bank", first),
+    ("src/bank.cmsl", "second_bank", second),
 ];
+
+fn first(text: &str) -> String {
+    text.replace("//+", "//")
+}
+
+fn second(text: &str) -> String {
+    let kept = text.lines().filter(|line| !line.ends_with("//-"));
+    kept.map(|line| line.replace("//+", "") + "\n").collect()
+}
+
+/// Appends a copy of the class `ledger`, if there is one. `bank.cmsl` gives the reason.
+fn with_till(text: &str) -> String {
+    let start = text.find("server class ledger");
+    let class = start.and_then(|at| text[at..].split_inclusive("\n}\n").next());
+    text.to_owned() + &class.unwrap_or_default().replace("ledger", "till")
+}
 
 fn main() {
     let folder = PathBuf::from(std::env::var_os("OUT_DIR").expect("cargo sets OUT_DIR"));
-    for (source, name, marker) in PROGRAMS {
+    for (source, name, edit) in PROGRAMS {
         let mut read = |path: &Path| {
             println!("cargo::rerun-if-changed={}", path.display());
-            let text = std::fs::read_to_string(path)?;
-            Ok(text.replace("//+", marker).into_bytes())
+            Ok(edit(&with_till(&std::fs::read_to_string(path)?)).into_bytes())
         };
         let module = cmsl_codegen::build::Options::new().module(Path::new(source), name, &mut read);
         let module = module.unwrap_or_else(|why| panic!("{why}"));
-        for warning in module.warnings {
+        // The servers of the bank call each other in cycles on purpose.
+        for warning in module.warnings.iter().filter(|it| !it.contains("W0505")) {
             println!("cargo::warning={warning}");
         }
         let file = folder.join(format!("{name}.rs"));

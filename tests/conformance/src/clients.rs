@@ -136,7 +136,7 @@ impl Clients {
         let mut random = Random::new(cmsl_runtime::world::random_bits());
         let start = Start {
             arguments: Vec::new(),
-            connector: self.connector(cluster, &mut random),
+            connector: connector(cluster, &mut random),
             seed: random.bits(),
         };
         let process = Process::new(number, habit, random, self.clone(), cluster.clone());
@@ -151,17 +151,17 @@ impl Clients {
         number
     }
 
-    /// Returns a connector that tries a random host first.
-    fn connector(&self, cluster: &Cluster, random: &mut Random) -> Connector {
-        let mut addresses: Vec<_> = (0..MACHINES).map(HostId).map(Cluster::address).collect();
-        addresses.rotate_left(random.below(MACHINES.into()) as usize);
-        let contact = cluster.client_contact();
-        contact.map_or_else(|| Connector::new(addresses), |it| it.connector())
-    }
-
     /// Whether a client is running and has requests left.
     pub(crate) fn is_busy(&self, client: u64) -> bool {
         let board = self.board();
         board.requests.get(&client).is_some_and(|it| !it.is_empty())
     }
+}
+
+/// Returns a connector that tries a random host first.
+pub(crate) fn connector(cluster: &Cluster, random: &mut Random) -> Connector {
+    let mut addresses: Vec<_> = (0..MACHINES).map(HostId).map(Cluster::address).collect();
+    addresses.rotate_left(random.below(MACHINES.into()) as usize);
+    let contact = cluster.client_contact();
+    contact.map_or_else(|| Connector::new(addresses), |it| it.connector())
 }

@@ -3,15 +3,15 @@
 
 mod backups;
 mod blocked;
-mod byzantine;
-mod clocks;
+pub(crate) mod byzantine;
+pub(crate) mod clocks;
 mod damage;
-mod folders;
-mod hosts;
+pub(crate) mod folders;
+pub(crate) mod hosts;
 mod idle;
-mod load;
+pub(crate) mod load;
 mod overlaps;
-mod upgrades;
+pub(crate) mod upgrades;
 
 use crate::clients::{GATE, Habit};
 use crate::operator::{KIOSK, MACHINES, OFFICE, Operator, SECOND, Step, Storage};

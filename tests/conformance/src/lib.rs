@@ -7,7 +7,8 @@
 //!
 //! Only `protocols` names a protocol. A run is determined by its protocol and its seed.
 //!
-//! `blobs` is a separate suite of the same kind for blob stores.
+//! `blobs` is a separate suite of the same kind for blob stores, and `mix` is one for features
+//! that are used together.
 
 mod blobs;
 mod check;
@@ -16,6 +17,7 @@ mod coverage;
 mod episodes;
 mod externs;
 mod history;
+mod mix;
 mod operator;
 mod protocols;
 mod run;
@@ -28,6 +30,7 @@ pub use check::Violation;
 pub use clients::{JOURNAL, Workload};
 pub use coverage::Coverage;
 pub use episodes::{backups_during_faults, commands_behind_long_methods, timer_on_a_fast_clock};
+pub use mix::{Ingredients, run_mix};
 pub use operator::{OFFICE, Operator, Step, Storage};
 pub use protocols::{PROTOCOLS, Protocol};
 pub use run::{Run, run, run_episode, run_with};
@@ -37,3 +40,5 @@ pub use versions::Version;
 include!(concat!(env!("OUT_DIR"), "/first.rs"));
 include!(concat!(env!("OUT_DIR"), "/second.rs"));
 include!(concat!(env!("OUT_DIR"), "/recorders.rs"));
+include!(concat!(env!("OUT_DIR"), "/first_bank.rs"));
+include!(concat!(env!("OUT_DIR"), "/second_bank.rs"));

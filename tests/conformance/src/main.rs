@@ -1,5 +1,7 @@
 //! Runs the conformance suite for a range of seeds, and prints what the runs exercised.
 
+mod mix_search;
+
 use cmsl_conformance::{Coverage, PROTOCOLS, Protocol, run, run_blobs, run_episode};
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -7,15 +9,27 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 const USAGE: &str = "usage: conformance SEEDS [PROTOCOL [EPISODE] | blobs]
+       conformance SEEDS mix [with NAME,… | without NAME,…]
 
 Runs the suite for one protocol, or for all, and stops at the first failure.
 With the name of an episode, such as \"idle servers\", plays only that one.
 With `blobs`, runs the suite for blob stores.
 SEEDS is a count such as 100, which starts at seed 0, or a range such as 100..200.
-The range of a single seed, such as 17..18, also prints the logs of all hosts.";
+The range of a single seed, such as 17..18, also prints the logs of all hosts.
+
+With `mix`, runs the mixed workload, and lists every seed that fails. Each seed chooses
+its ingredients, unless `with` names them. SEEDS can also be a time such as 60m, for new seeds.";
 
 fn main() -> ExitCode {
     let mut words: Vec<String> = std::env::args().skip(1).collect();
+    if let [seeds, mode, choice @ ..] = &words[..]
+        && mode == "mix"
+    {
+        return mix_search::search(seeds, choice).unwrap_or_else(|why| {
+            eprintln!("{why}");
+            ExitCode::from(2)
+        });
+    }
     let episode = (words.len() > 2).then(|| &*words.split_off(2).join(" ").leak());
     let Some((seeds, protocols)) = parse(&words) else {
         eprintln!("{USAGE}");
@@ -44,9 +58,13 @@ fn parse(words: &[String]) -> Option<(Range<u64>, Vec<Protocol>)> {
         [seeds, name] => (seeds, vec![*PROTOCOLS.iter().find(|it| it.name == name)?]),
         _ => return None,
     };
+    Some((parse_seeds(seeds)?, protocols))
+}
+
+fn parse_seeds(seeds: &str) -> Option<Range<u64>> {
     let (first, end) = seeds.split_once("..").unwrap_or(("0", seeds));
     let seeds = first.parse().ok()?..end.parse().ok()?;
-    (!seeds.is_empty()).then_some((seeds, protocols))
+    (!seeds.is_empty()).then_some(seeds)
 }
 
 fn search(

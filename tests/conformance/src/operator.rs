@@ -9,7 +9,7 @@ mod servers;
 use crate::check::Violation;
 use crate::clients::{Clients, Habit, Request};
 use crate::protocols::Protocol;
-use crate::versions::Version;
+use crate::versions::{Source, Version};
 use cmsl_runtime::identity::HostId;
 use cmsl_runtime::random::Random;
 use cmsl_runtime::sim::{Cluster, Invitation, Settings};
@@ -54,11 +54,13 @@ impl SharedDiary {
 }
 
 /// The operator of one run.
+#[derive(Clone)]
 pub struct Operator {
     /// The machines.
     pub cluster: Cluster,
     pub(crate) clients: Clients,
     pub(crate) protocol: Protocol,
+    pub(crate) source: Source,
     pub(crate) settings: Settings,
     /// The source of the operator's choices.
     pub random: Random,
@@ -85,6 +87,7 @@ pub struct Operator {
 impl Operator {
     pub(crate) fn new(
         cluster: Cluster,
+        source: Source,
         (protocol, settings): (Protocol, Settings),
         clients: Clients,
         diary: SharedDiary,
@@ -93,6 +96,7 @@ impl Operator {
             cluster,
             clients,
             protocol,
+            source,
             settings,
             random: Random::new(world::random_bits()),
             members: BTreeSet::new(),
@@ -105,6 +109,14 @@ impl Operator {
             noise: Noise::default(),
             exits: 0,
             named: 0,
+        }
+    }
+
+    /// Returns an operator for another thread. It does not learn of later changes to the members.
+    pub(crate) fn assistant(&mut self) -> Self {
+        Self {
+            random: Random::new(self.random.bits()),
+            ..self.clone()
         }
     }
 
@@ -174,7 +186,7 @@ impl Operator {
     pub fn start(&mut self, machine: HostId, version: Version) {
         let name = Cluster::name(machine);
         self.note(format!("{name} starts, with version {version:?}"));
-        self.cluster.install(machine, version.program());
+        self.cluster.install(machine, self.source.program(version));
         match version == Version::First && self.newcomers.remove(&machine) {
             true => self.cluster.start_as_previous(machine),
             false => self.cluster.start(machine),
@@ -183,7 +195,8 @@ impl Operator {
 
     /// Invites a host, and starts it with an empty data folder.
     pub(crate) fn invite(&mut self, machine: HostId, invitation: Invitation) -> Step {
-        self.cluster.install(machine, self.version.program());
+        self.cluster
+            .install(machine, self.source.program(self.version));
         self.insist("kernel invite", || self.cluster.invite(machine, invitation))?;
         self.note(format!("{} joins: {invitation:?}", Cluster::name(machine)));
         self.add_member(machine);

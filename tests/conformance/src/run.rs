@@ -6,7 +6,7 @@ use crate::coverage::Coverage;
 use crate::episodes::play;
 use crate::operator::{Operator, SECOND, SharedDiary, Step};
 use crate::protocols::Protocol;
-use crate::versions::Version;
+use crate::versions::{Source, Version};
 use cmsl_runtime::kernel::options::REPLACE_AFTER;
 use cmsl_runtime::random::Random;
 use cmsl_runtime::sim::{Cluster, ScriptReport, Settings, run_script};
@@ -26,6 +26,8 @@ pub struct Run {
     pub log: String,
     /// The events that took effect.
     pub coverage: Coverage,
+    /// The names of the operator's completed episodes and procedures, in order.
+    pub events: Vec<&'static str>,
     /// Duration of the run, in virtual time.
     pub lasted: Duration,
     /// A hash of the times of all events. Identical runs have the same trace.
@@ -57,15 +59,30 @@ pub fn run_with(
     seed: u64,
     script: impl FnOnce(&mut Operator) -> Step + Send + 'static,
 ) -> Result<Run, String> {
+    run_source(Source::Servers, protocol, seed, script)
+}
+
+pub(crate) fn run_source(
+    source: Source,
+    protocol: Protocol,
+    seed: u64,
+    script: impl FnOnce(&mut Operator) -> Step + Send + 'static,
+) -> Result<Run, String> {
     let settings = settings(seed, protocol.machines());
     let (clients, diary) = (Clients::default(), SharedDiary::default());
     clients.board().reads = protocol.reads;
     clients.board().has_cells = protocol.has_cells();
     clients.board().has_relays = protocol.has_relays();
     let shared = (clients.clone(), diary.clone());
-    let report = run_script(Version::First.program(), settings, move |cluster| {
+    let report = run_script(source.program(Version::First), settings, move |cluster| {
         let (clients, diary) = shared;
-        let mut operator = Operator::new(cluster, (protocol, settings), clients, diary.clone());
+        let mut operator = Operator::new(
+            cluster,
+            source,
+            (protocol, settings),
+            clients,
+            diary.clone(),
+        );
         if let Err(violation) = script(&mut operator) {
             operator.note(operator.cluster.status().to_text());
             diary.lock().violation = Some(violation);
@@ -95,6 +112,7 @@ pub fn run_with(
         failure,
         log: in_order(story),
         coverage: Coverage::of(&protocol, &diary.events, &history, &report),
+        events: diary.events,
         lasted: report.lasted,
         trace: report.trace,
     })

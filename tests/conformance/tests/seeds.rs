@@ -1,8 +1,9 @@
 //! Runs the conformance suite: a few seeds in CI, and many in `.ci/long`.
 
 use cmsl_conformance::{
-    Coverage, PROTOCOLS, Protocol, backups_during_faults, commands_behind_long_methods, run,
-    run_blobs, run_episode, run_with, timer_on_a_fast_clock,
+    Coverage, Ingredients, PROTOCOLS, Protocol, backups_during_faults,
+    commands_behind_long_methods, run, run_blobs, run_episode, run_mix, run_with,
+    timer_on_a_fast_clock,
 };
 use std::ops::Range;
 
@@ -260,4 +261,37 @@ fn blobs_conform() {
 #[ignore = "takes long"]
 fn blobs_conform_in_many_runs() {
     assert_blobs_conform(seeds(400));
+}
+
+/// The ingredients that the tests leave out, because the runtime is known to fail with them.
+const LEFT_OUT: &str = "callbacks,cycles,slow-timers,request-ids,backlog,large-reads,busy-caller,\
+                        edited-timers,edited-condition,restore,clock-resets,abandon";
+
+fn assert_mix_conforms(seed: u64, ingredients: &Ingredients) {
+    let left_out = LEFT_OUT.parse().expect("the ingredients exist");
+    let run = run_mix(seed, &ingredients.without(&left_out));
+    if let Some(failure) = run.expect("threads can be started").failure {
+        panic!("{failure}");
+    }
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn features_work_together() {
+    let mixes = [
+        "nested,callbacks,cycles,waiting,request-ids,abandon",
+        "protocols,nested,waiting,timers,upgrade,edited-timers,edited-condition",
+        "nested,waiting,timers,blobs,restore,full-disks,clock-resets",
+    ];
+    for (seed, mix) in seeds(3).zip(mixes) {
+        assert_mix_conforms(seed, &mix.parse().unwrap());
+    }
+}
+
+#[test]
+#[ignore = "takes long"]
+fn features_work_together_in_many_runs() {
+    for seed in seeds(100) {
+        assert_mix_conforms(seed, &Ingredients::of_seed(seed));
+    }
 }

@@ -24,7 +24,7 @@ impl Clients {
             cluster.spawn(OFFICE, move || {
                 let mut random = Random::new(world::random_bits());
                 while !clients.board().is_over {
-                    let connector = clients.connector(&own, &mut random);
+                    let connector = super::connector(&own, &mut random);
                     // The next program tries again.
                     let _ = connector.with(|client| clients.take_turns(client, &own));
                     world::sleep(random.between(Duration::ZERO, SECOND / 4));

@@ -12,11 +12,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Starts a cluster that tolerates one host, with the fewest hosts possible or one more.
-pub(super) fn bootstrap(operator: &mut Operator, backup: Option<MemoryBackup>) -> Step {
+pub(crate) fn bootstrap(operator: &mut Operator, backup: Option<MemoryBackup>) -> Step {
     let hosts = operator.protocol.byzantine_hosts_min() + u16::from(operator.random.one_in(4));
     operator.members.clear();
     for machine in (0..hosts).map(HostId) {
-        let program = operator.version.program();
+        let program = operator.source.program(operator.version);
         operator.cluster.install(machine, program);
         operator.add_member(machine);
     }
@@ -105,13 +105,15 @@ fn cancel_upgrade(operator: &mut Operator) -> Step {
     operator.expect_recovery()
 }
 
-fn switch_to(operator: &mut Operator, version: Version) -> Step {
+pub(crate) fn switch_to(operator: &mut Operator, version: Version) -> Step {
     operator.maybe_start_noise();
     operator.note(format!(
         "kernel configure --program, with version {version:?}"
     ));
     operator.insist("kernel configure --program", || {
-        operator.cluster.configure(None, Some(version.program()))
+        operator
+            .cluster
+            .configure(None, Some(operator.source.program(version)))
     })?;
     operator.calm()?;
     for machine in operator.shuffled() {

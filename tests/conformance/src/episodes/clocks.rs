@@ -10,7 +10,7 @@ use cmsl_runtime::sim::Cluster;
 use cmsl_runtime::world;
 
 const MILLISECOND: i64 = 1_000_000;
-pub(super) const HOUR: i64 = 3_600_000 * MILLISECOND;
+pub(crate) const HOUR: i64 = 3_600_000 * MILLISECOND;
 /// Maximum error of a clock that has just been set.
 const OFFSET_MAX: i64 = 100 * MILLISECOND;
 /// Maximum drift, in parts per million.
@@ -35,7 +35,7 @@ pub(super) fn set_any(cluster: &Cluster, machine: HostId, random: &mut Random) {
 }
 
 /// Sets the clocks of all hosts.
-pub(super) fn set_all(operator: &mut Operator, ahead: i64) {
+pub(crate) fn set_all(operator: &mut Operator, ahead: i64) {
     for machine in (0..operator.settings.machines).map(HostId) {
         set(&operator.cluster, machine, ahead, &mut operator.random);
     }

@@ -54,7 +54,7 @@ pub(super) fn lost_replica(operator: &mut Operator) -> Step {
 }
 
 /// All hosts lose their data some time after a backup, from which a new cluster is restored.
-pub(super) fn restore(operator: &mut Operator) -> Step {
+pub(crate) fn restore(operator: &mut Operator) -> Step {
     let backup = back_up_and_destroy(operator)?;
     let members = operator.shuffled();
     operator.note(format!(
@@ -102,7 +102,7 @@ fn forget(operator: &mut Operator, victim: HostId, server: &str, damage: impl Fn
 }
 
 /// Takes a backup, and some time later destroys all hosts.
-pub(super) fn back_up_and_destroy(operator: &mut Operator) -> Step<MemoryBackup> {
+pub(crate) fn back_up_and_destroy(operator: &mut Operator) -> Step<MemoryBackup> {
     operator.maybe_start_noise();
     let (begun, backup) = super::backups::back_up(operator)?;
     operator.note("the backup is complete");

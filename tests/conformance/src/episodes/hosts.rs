@@ -11,7 +11,7 @@ use cmsl_runtime::status::Availability;
 pub(super) const HOSTS_MIN: usize = 3;
 
 /// Starts a cluster of three to five hosts from empty folders, in one of the manual's two ways.
-pub(super) fn bootstrap(operator: &mut Operator) -> Step {
+pub(crate) fn bootstrap(operator: &mut Operator) -> Step {
     let hosts = (HOSTS_MIN as u64 + operator.random.below(3)) as u16;
     operator.members = (0..hosts).map(HostId).collect();
     operator.maybe_start_noise();
@@ -37,7 +37,7 @@ pub(super) fn free_machine(operator: &Operator) -> Option<HostId> {
     machines.find(|machine| !operator.members.contains(machine))
 }
 
-pub(super) fn add(operator: &mut Operator) -> Step {
+pub(crate) fn add(operator: &mut Operator) -> Step {
     operator.maybe_start_noise();
     let free = free_machine(operator);
     free.map_or(Ok(()), |machine| operator.invite(machine, Invitation::Add))?;
@@ -115,14 +115,14 @@ fn is_balanced(operator: &Operator, names: &[String]) -> Result<(), String> {
 
 /// Runs `kernel finalize`. A cluster waits an hour for that if hosts joined or
 /// restarted right after its bootstrap.
-pub(super) fn finalize_version(operator: &Operator) -> Step {
+pub(crate) fn finalize_version(operator: &Operator) -> Step {
     operator.insist("kernel finalize", || {
         let finalized = finalize(&operator.cluster.contact()?);
         finalized.map(drop).map_err(|why| why.to_string())
     })
 }
 
-pub(super) fn remove(operator: &mut Operator) -> Step {
+pub(crate) fn remove(operator: &mut Operator) -> Step {
     finalize_version(operator)?;
     let machine = operator.shuffled()[0];
     operator.maybe_start_noise();

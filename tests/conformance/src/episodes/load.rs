@@ -12,14 +12,14 @@ use std::time::Duration;
 /// Time within which a call between servers is usually executed.
 const CALL: Duration = Duration::from_millis(20);
 
-pub(super) fn transient_faults(operator: &mut Operator) -> Step {
+pub(crate) fn transient_faults(operator: &mut Operator) -> Step {
     operator.start_noise();
     world::sleep(SECOND * 6);
     Ok(())
 }
 
 /// All hosts lose power at the same moment, and return one by one.
-pub(super) fn blackout(operator: &mut Operator) -> Step {
+pub(crate) fn blackout(operator: &mut Operator) -> Step {
     operator.maybe_start_noise();
     operator.pause(SECOND * 2);
     let members = operator.shuffled();

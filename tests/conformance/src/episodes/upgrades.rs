@@ -10,7 +10,7 @@ use cmsl_runtime::kernel::commands::rollback::{Confirmation, rollback as roll_ba
 use cmsl_runtime::sim::Kind;
 use cmsl_runtime::world;
 
-fn restart(operator: &mut Operator, machine: HostId, version: Version) {
+pub(crate) fn restart(operator: &mut Operator, machine: HostId, version: Version) {
     operator.stop(machine);
     operator.start(machine, version);
 }

@@ -17,22 +17,23 @@ const QUIET: Duration = Duration::from_millis(1200);
 /// Maximum duration of a fault.
 const LASTS: Duration = Duration::from_millis(2500);
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Noise {
     /// Set to stop the thread that injects the faults.
     is_over: Arc<AtomicBool>,
     /// Whether there have been faults since the volatile server was created.
     pub was_heard: bool,
+    is_muted: bool,
 }
 
 impl Operator {
     /// Starts injecting faults into the current members, until `calm` is called.
     pub(crate) fn start_noise(&mut self) {
         self.noise.is_over.store(true, Ordering::Relaxed);
-        self.noise = Noise {
-            is_over: Arc::default(),
-            was_heard: true,
-        };
+        (self.noise.is_over, self.noise.was_heard) = (Arc::default(), true);
+        if self.noise.is_muted {
+            return;
+        }
         let is_over = Arc::clone(&self.noise.is_over);
         let (cluster, members) = (self.cluster.clone(), self.shuffled());
         let mut random = Random::new(self.random.bits());
@@ -42,6 +43,11 @@ impl Operator {
                 world::sleep(random.between(Duration::ZERO, QUIET));
             }
         });
+    }
+
+    /// Keeps `start_noise` from injecting faults for the rest of the run. Assistants may still do so.
+    pub(crate) fn mute_noise(&mut self) {
+        (self.noise.is_muted, self.noise.was_heard) = (true, true);
     }
 
     /// Calls `start_noise` in two of three cases.

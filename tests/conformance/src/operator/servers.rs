@@ -2,6 +2,7 @@
 
 use super::{Operator, Step};
 use crate::clients::{GATE, JOURNAL, RELAY, TURN};
+use crate::versions::Source;
 use cmsl_runtime::client::{CallError, Client, Model, ServerSpec};
 use cmsl_runtime::identity::{HostId, ServerId};
 use cmsl_runtime::status::{ClusterStatus, ServerView};
@@ -73,14 +74,14 @@ impl Operator {
         self.create_from(name, &spec)
     }
 
-    fn spec(
+    pub(crate) fn spec(
         &self,
         machines: Vec<HostId>,
         (class, name): (&str, &str),
         storage: Storage,
     ) -> Step<ServerSpec> {
         let (class, protocol) = self.protocol.casting(class);
-        let known = self.version.program().class(class);
+        let known = self.source.program(self.version).class(class);
         let constructor = known.and_then(|it| it.calls.iter().find(|(name, _)| *name == class));
         let (_, constructor) = constructor.ok_or_else(|| format!("{class} has no constructor"))?;
         let is_byzantine = self.protocol.is_byzantine();
@@ -112,7 +113,7 @@ impl Operator {
         })
     }
 
-    fn create_from(&self, name: &str, spec: &ServerSpec) -> Step<ServerId> {
+    pub(crate) fn create_from(&self, name: &str, spec: &ServerSpec) -> Step<ServerId> {
         let server = self.insist(&format!("creating {name}"), || {
             self.command(|client| match client.find(&[spec.class.as_str()], name)? {
                 Some((_, server)) => Ok(server),
@@ -150,7 +151,7 @@ impl Operator {
 
     /// Replaces the volatile server with a new one, because it may have lost its state.
     pub(crate) fn renew_volatile(&mut self) -> Step {
-        if self.protocol.is_byzantine() {
+        if self.protocol.is_byzantine() || self.source == Source::Bank {
             return Ok(());
         }
         let name = self.new_name("volatile");
