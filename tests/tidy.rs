@@ -74,7 +74,8 @@ const LAYERS: [(&str, &str); 5] = [
 ];
 
 /// The top-level modules of the compiler, lowest first. A module may use only those before it.
-const PHASES: [&str; 20] = [
+const PHASES: [&str; 21] = [
+    "components",
     "ir",
     "codes",
     "predefined",

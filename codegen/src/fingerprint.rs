@@ -8,7 +8,6 @@
 //! representation or the emitted Rust. `tests/compiler/fingerprint.rs` pins their values.
 
 mod code;
-mod components;
 mod graph;
 mod hash;
 mod invariants;

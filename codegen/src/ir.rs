@@ -23,6 +23,7 @@ mod items;
 mod program;
 mod stmt;
 mod stored;
+mod targets;
 mod types;
 mod visit;
 
@@ -43,6 +44,7 @@ pub use items::{
 };
 pub use program::{Obstacle, Program, ServerLoop};
 pub use stmt::{AssignOp, Block, Catch, Label, Mutation, Stmt, StmtKind, SwitchCase};
+pub use targets::StoredTarget;
 pub use types::{
     ClassId, ConstructorId, EnumId, FieldId, FunctionId, GlobalId, LocalId, MethodId, ModuleId,
     Type, TypeId, Types,

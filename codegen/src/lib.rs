@@ -10,6 +10,7 @@ pub mod build;
 pub mod check;
 mod checker;
 mod codes;
+mod components;
 mod embedding;
 #[doc(hidden)]
 pub mod emit;

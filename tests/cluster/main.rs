@@ -43,6 +43,7 @@ mod sessions;
 mod shortages;
 mod slow;
 mod space;
+mod together;
 mod tolerance;
 mod unknown;
 mod upgrades;

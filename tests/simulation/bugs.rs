@@ -6,7 +6,7 @@ use serde_json::Value;
 use std::path::{Path, PathBuf};
 
 /// Each scenario of the program, with the start of the failure that its bug causes.
-const BUGS: [(&str, &str); 13] = [
+const BUGS: [(&str, &str); 14] = [
     ("transfer", "assertion_failed: a->get () + b->get () == 200"),
     ("retry", "assertion_failed: a->get () == 5"),
     ("nested_retry", "assertion_failed: a->get () == 5"),
@@ -21,7 +21,8 @@ const BUGS: [(&str, &str); 13] = [
         "invariant_failed: class account: balance >= 0",
     ),
     ("forgotten_lock", "main has not exited"),
-    ("deadlock", "main has not exited"),
+    ("deadlock", "reentrant_call: deadlock: ask of teller"),
+    ("lasting_deadlock", "main has not exited"),
     (
         "volatile_state",
         "assertion_failed: !seen.contains (ticket)",
@@ -34,7 +35,7 @@ const BUGS: [(&str, &str); 13] = [
 /// The scenarios whose reports need a remark, with the texts of which one must appear.
 const REMARKS: [(&str, &[&str]); 3] = [
     (
-        "deadlock",
+        "lasting_deadlock",
         &["deadlock: teller 1 waits for teller 2, which waits for teller 1;"],
     ),
     (
@@ -279,8 +280,12 @@ fn every_bug_is_found_and_its_example_can_be_replayed() {
         for (_, texts) in REMARKS.iter().filter(|(name, _)| *name == scenario) {
             assert!(texts.iter().any(|text| shown.contains(text)), "{shown}");
         }
-        for text in ["deadlock: ", "help: remove one of these calls"] {
-            assert_eq!(shown.contains(text), scenario == "deadlock", "{shown}");
+        for text in ["deadlock: teller", "help: remove one of these calls"] {
+            assert_eq!(
+                shown.contains(text),
+                scenario == "lasting_deadlock",
+                "{shown}"
+            );
         }
     }
 }

@@ -14,6 +14,7 @@ mod classes;
 mod deployed;
 mod gateway;
 mod incomplete;
+mod timers;
 
 use cmsl_codegen::ir::{Body, ClassId, ClassKind, ConstructorId, FieldId, MethodId, Program, Type};
 use cmsl_parser::Diagnostic;
@@ -43,6 +44,7 @@ pub fn schema(program: &Program) -> Schema {
             attributes: fields.map(|id| attribute(program, id)).collect(),
             invariants: invariants.collect(),
             constructors: calls(constructors(program, id)),
+            timers: timers::of(program, id),
             methods: match class.may_be_server {
                 true => calls(methods(program, id)),
                 false => Vec::new(),
@@ -73,6 +75,7 @@ pub fn misfits(program: &Program, deployed: &Schema) -> Vec<Diagnostic> {
         found.extend(compared.class(old, id));
         found.extend(compared.attributes(old, id));
         found.extend(compared.calls(old, id));
+        found.extend(timers::unfit(program, id, &old.class.timers));
     }
     found.extend(compared.enumerations());
     found.extend(compared.missing_facts());

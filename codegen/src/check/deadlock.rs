@@ -5,6 +5,10 @@
 //! *remote* (sent to a server). From each remote call that a server class may wait for, a
 //! breadth-first search finds the shortest path that ends in a remote call to that class. A
 //! method's call to its own server is an ordinary local call.
+//!
+//! `mutual` finds the remaining cycles, which need several chains that run at the same time.
+
+mod mutual;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
@@ -64,6 +68,9 @@ pub(super) fn check(checker: &mut Checker<'_>) {
             }
         }
     }
+    let reported = found.keys().flatten().copied().collect();
+    search.steps_left = STEPS_MAX;
+    let mutual = search.mutual_waits(&reported);
     let program = &checker.program;
     let diagnostics: Vec<Diagnostic> = found
         .values()
@@ -76,6 +83,7 @@ pub(super) fn check(checker: &mut Checker<'_>) {
         })
         .collect();
     checker.diagnostics.extend(diagnostics);
+    checker.diagnostics.extend(mutual);
 }
 
 /// The state of the search, with its remaining budget of steps.
@@ -86,14 +94,13 @@ struct Search<'s, 'a> {
 }
 
 impl Search<'_, '_> {
-    /// For each remote call that a server of `class` may wait for, returns the shortest path
-    /// through that call back to `class`, if there is one.
-    fn paths_back(&mut self, class: ClassId) -> Vec<Vec<Step>> {
+    /// Returns the shortest path to each remote call that a server of `class` may wait for.
+    fn remote_calls(&mut self, class: ClassId) -> Vec<Vec<Step>> {
         let program = &self.checker.program;
         let entries = program
             .ancestry(class)
             .flat_map(|id| program.class(id).methods.iter().copied())
-            .filter(|&id| program.method(id).is_public)
+            .filter(|&id| program.method(id).is_public || program.method(id).is_timer_target)
             .map(CallTarget::Method);
         let mut steps: Vec<Step> = Vec::new();
         let mut seen: BTreeSet<CallTarget> = entries.collect();
@@ -114,9 +121,16 @@ impl Search<'_, '_> {
                 }
             }
         }
+        begun.into_values().collect()
+    }
+
+    /// For each remote call that a server of `class` may wait for, returns the shortest path
+    /// through that call back to `class`, if there is one.
+    fn paths_back(&mut self, class: ClassId) -> Vec<Vec<Step>> {
+        let begun = self.remote_calls(class);
         // Most classes have no path back. A single search that starts from all remote calls at once
         // detects that case, and saves a separate search for each call.
-        let ends = begun.values().filter_map(|path| path.last().copied());
+        let ends = begun.iter().filter_map(|path| path.last().copied());
         let any = ends
             .map(|step| Step {
                 before: None,
@@ -128,7 +142,7 @@ impl Search<'_, '_> {
             return Vec::new();
         }
         let mut found = Vec::new();
-        for mut path in begun.into_values() {
+        for mut path in begun {
             for (place, step) in path.iter_mut().enumerate() {
                 step.before = place.checked_sub(1);
             }

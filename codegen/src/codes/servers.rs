@@ -281,6 +281,23 @@ rules! {
     ///   from disk or moved. Make it an attribute of the server class itself, which keeps the server
     ///   on one host.
     NOT_STORABLE = "W0516" Warning "the state of a server may hold a value that cannot be stored";
+
+    /// A server handles no other call while its method waits for another server. Two methods that start at
+    /// the same time can therefore wait for each other, such as two transfers in opposite directions:
+    ///
+    /// ```text
+    /// void transfer (account to, int n) { balance -= n; to->deposit (n); }
+    /// ```
+    ///
+    /// The hosts detect the deadlock, and refuse one of its calls. That call never runs, and raises
+    /// `reentrant_call`. Unless the method catches the exception, it is rolled back, and its caller can try
+    /// again. Only a server with `protocol executive`, the default, can refuse a call that changes it. Other
+    /// deadlocks last until an operator abandons a method.
+    ///
+    /// To rule deadlocks out, let calls go in one direction only. For example, a `teller` can call both
+    /// accounts, which call nobody. The check considers classes, not individual servers, so it also reports
+    /// servers of one class that form a tree.
+    MUTUAL_WAIT = "W0517" Warning "servers may wait for each other";
 }
 
 /// Returns the error for two expressions in one `hosts` list that refer to the same host.

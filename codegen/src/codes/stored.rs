@@ -162,4 +162,12 @@ rules! {
     ///
     /// Keep the old name, or change the callers together with the hosts.
     HTTP_NAME_CHANGED = "W0807" Warning "a name that HTTP callers use has changed";
+
+    /// The deployed program sets timers for a method that has been removed or renamed, or whose
+    /// parameters no longer fit the stored arguments. A server keeps such a timer, but cannot run it.
+    ///
+    /// A stored timer still runs if the method gets another result type, further parameters with default
+    /// values, or wider parameter types, such as `long` for `int`. For any other change, keep the old
+    /// method until its timers have run or are cancelled.
+    TIMER_UNFIT = "W0808" Warning "stored timers can no longer run";
 }

@@ -1,7 +1,5 @@
 //! Generates the code for timers and waiting methods.
 
-use std::collections::BTreeSet;
-
 use proc_macro2::TokenStream;
 use quote::quote;
 
@@ -14,7 +12,7 @@ use super::literal::string;
 use super::name::ident;
 use super::print::marker;
 use super::ty::is_copy;
-use crate::ir::{ClassId, MethodId, Timer, Type};
+use crate::ir::{ClassId, ClassKind, MethodId, StoredTarget, Timer, Type};
 
 impl BodyEmitter<'_> {
     pub(super) fn timer(&mut self, timer: &Timer) -> Code {
@@ -33,44 +31,82 @@ impl BodyEmitter<'_> {
 }
 
 impl Emitter<'_> {
-    /// Generates the dispatch of timers to the private methods of a server class. It covers every method
-    /// that a timer could call, because an earlier version of the program may have set the timer.
+    /// Returns the table of the methods that stored calls can run.
+    pub(super) fn call_targets(&self, id: ClassId) -> Vec<TokenStream> {
+        let class = self.program.class(id);
+        if class.kind != ClassKind::Server || class.is_blob_store || class.is_turns {
+            return Vec::new();
+        }
+        let entry = |target: StoredTarget| {
+            let access = ident(if target.is_public {
+                "public"
+            } else {
+                "private"
+            });
+            let names = self
+                .program
+                .parameters(target.method)
+                .map(|(name, _)| string(name));
+            let signature = string(&target.signature);
+            quote!(cmsl_runtime::object::CallTarget::#access(#signature, &[#(#names),*]))
+        };
+        self.program
+            .stored_targets(id)
+            .into_iter()
+            .map(entry)
+            .collect()
+    }
+
+    /// Generates the dispatch of stored calls to the targets that clients cannot call.
     pub(super) fn timer_dispatch(&self, id: ClassId) -> Option<TokenStream> {
-        let (program, class) = (self.program, self.program.class(id));
-        let public = program.public_methods(id).into_iter();
-        let mut signatures: BTreeSet<String> =
-            public.map(|it| self.method_signature(it).0).collect();
-        let methods = program
-            .ancestry(id)
-            .flat_map(|id| &program.class(id).methods);
-        let arms = methods.filter_map(|&method| {
-            let (declared, (signature, _)) =
-                (program.method(method), self.method_signature(method));
-            let mut parameters = declared.body.locals.iter().take(declared.body.parameters);
-            let is_callable = parameters.all(|local| program.is_timer_argument(local.ty));
-            if !is_callable || !signatures.insert(signature.clone()) {
-                return None;
-            }
-            let (signature, (take, run)) = (string(&signature), self.served_call(method, id));
-            Some(quote!(number if number == const { method(#signature) } => { #take #run?; }))
-        });
-        let arms: TokenStream = arms.collect();
-        let name = self.names.class(id);
-        let invariants = self
-            .has_invariants(class)
-            .then(|| quote!(#name::check_invariants(this, cx)?;));
+        let targets = self.program.stored_targets(id).into_iter();
+        let is_served = |it: &StoredTarget| {
+            it.is_public && it.arguments == self.program.method(it.method).body.parameters
+        };
+        let arms: TokenStream = targets
+            .filter(|it| !is_served(it))
+            .map(|it| self.stored_arm(&it, id))
+            .collect();
         (!arms.is_empty()).then(|| {
             quote! {
                 fn serve_timer(this: &Ref<Self>, call: &Call<'_>, cx: &mut Context) -> Outcome<Answer> {
                     match call.number {
                         #arms
-                        _ => return Self::serve(this, call, cx),
+                        _ => Self::serve(this, call, cx),
                     }
-                    #invariants
-                    answer(&(), cx)
                 }
             }
         })
+    }
+
+    fn stored_arm(&self, target: &StoredTarget, id: ClassId) -> TokenStream {
+        let (class, method) = (self.program.class(id), self.program.method(target.method));
+        let take = self
+            .take_first(target.arguments, &method.body, class.module)
+            .0;
+        let mut body = BodyEmitter::new(self, class.module, &method.body, Type::Void);
+        let omitted = (target.arguments..method.body.parameters).rev();
+        let defaults = omitted.zip(self.program.default_values(target.method).iter().rev());
+        let defaults = defaults.rev().map(|(place, value)| {
+            let name = ident(&format!("argument_{}", place + 1));
+            let (ty, value) = (
+                self.ty(method.body.locals[place].ty, class.module),
+                body.owned(value).value(),
+            );
+            quote!(let #name: #ty = #value;)
+        });
+        let defaults: TokenStream = defaults.collect();
+        let run = if target.is_public {
+            self.served_answer(target.method, id)
+        } else {
+            let (name, run) = (self.names.class(id), self.served_call(target.method, id));
+            let invariants = self
+                .has_invariants(class)
+                .then(|| quote!(#name::check_invariants(this, cx)?;));
+            quote!(#run?; #invariants answer(&(), cx))
+        };
+        let signature = string(&target.signature);
+        quote!(number if number == const { method(#signature) } => { #take #defaults #run })
     }
 
     /// Generates the function that tests the conditions of a waiting method.

@@ -205,9 +205,7 @@ impl Emitter<'_> {
         if self.program.class(first.class).is_turns && first.name == "contend" {
             return ("void turns::contend()".to_owned(), false);
         }
-        let result = self.program.called_type(first.result);
-        let parameters = self.parameter_types(&first.body);
-        let signature = format!("{result} {}({parameters})", first.name);
+        let signature = self.program.called_signature(id, first.body.parameters);
         match self.program.class(first.class).is_blob_store {
             true => (signature, first.is_const),
             false => (signature, first.reads_only()),

@@ -31,9 +31,7 @@ fn operations<'a>(program: &'a Program, gateway: &Gateway) -> Vec<Operation<'a>>
     let raises = Raises::of(program);
     let operation = |&exposed: &Exposed| {
         let own = program.implementation(exposed.method, exposed.class);
-        let mut declarations = std::iter::successors(Some(own), |&id| program.method(id).overrides);
-        let with_defaults = declarations.find(|&id| !program.method(id).defaults.is_empty());
-        let defaults = with_defaults.map_or(&[][..], |id| &program.method(id).defaults);
+        let defaults = program.default_values(own);
         let required = program
             .method(own)
             .body

@@ -35,7 +35,7 @@ impl Emitter<'_> {
             let (hash, text) = (number(hash), string(&condition.text));
             quote!((#hash, #text))
         });
-        let lists: [(&str, Vec<TokenStream>); 9] = [
+        let lists: [(&str, Vec<TokenStream>); 10] = [
             ("with", attributes.collect()),
             ("formerly", former.collect()),
             ("renamed", self.former_names(id)),
@@ -45,6 +45,7 @@ impl Emitter<'_> {
             ("with_parameters", self.parameter_names(id)),
             ("with_calls", self.call_names(id)),
             ("with_waiting", self.waiting_calls(id)),
+            ("with_targets", self.call_targets(id)),
         ];
         let lists = lists.into_iter().filter(|(_, items)| !items.is_empty());
         let lists = lists.map(|(method, items)| {

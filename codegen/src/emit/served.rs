@@ -37,14 +37,10 @@ impl Emitter<'_> {
                 let path = self.class_path(declared.class, class.module);
                 let call = self.method_call(method);
                 let own = self.program.implementation(method, id);
-                let ((take, run), wait) = (self.served_call(own, id), self.wait(own, id));
-                let answer = if declared.result == Type::Void {
-                    quote!(#run?; answer(&(), cx))
-                } else {
-                    quote!(let result = #run?; answer(&result, cx))
-                };
+                let (take, _) = self.take(&self.program.method(own).body, class.module);
+                let answer = self.served_answer(own, id);
                 quote! {
-                    #path::#call => { #take #wait #answer }
+                    #path::#call => { #take #answer }
                 }
             })
             .collect();
@@ -69,19 +65,27 @@ impl Emitter<'_> {
         }
     }
 
-    /// Returns the statement that decodes the arguments of a method, and the call that runs it on a
-    /// server of class `id`.
-    pub(super) fn served_call(&self, method: MethodId, id: ClassId) -> (TokenStream, TokenStream) {
+    /// Returns the statements that run a public method with the decoded arguments, or make the call wait.
+    pub(super) fn served_answer(&self, method: MethodId, id: ClassId) -> TokenStream {
+        let (run, wait) = (self.served_call(method, id), self.wait(method, id));
+        match self.program.method(method).result {
+            Type::Void => quote!(#wait #run?; answer(&(), cx)),
+            _ => quote!(#wait let result = #run?; answer(&result, cx)),
+        }
+    }
+
+    /// Returns the call that runs a method with the decoded arguments, on a server of class `id`.
+    pub(super) fn served_call(&self, method: MethodId, id: ClassId) -> TokenStream {
         let run = match self.has_entry(method) {
             true => self.names.exact(method),
             false => self.names.method(method).clone(),
         };
         let (path, this) = self.served_receiver(method, id);
-        let (take, arguments) = self.take(
+        let (_, arguments) = self.take(
             &self.program.method(method).body,
             self.program.class(id).module,
         );
-        (take, quote!(#path::#run(#this, #(#arguments,)* cx)))
+        quote!(#path::#run(#this, #(#arguments,)* cx))
     }
 
     /// Returns the path of the class that declares a method, and `this` as a reference to that class.
@@ -102,7 +106,17 @@ impl Emitter<'_> {
 
     /// Returns the statement that decodes the arguments of a call, and the variables that it binds.
     pub(super) fn take(&self, body: &Body, here: ModuleId) -> (TokenStream, Vec<Ident>) {
-        let names: Vec<Ident> = (1..=body.parameters)
+        self.take_first(body.parameters, body, here)
+    }
+
+    /// Like `take`, for a call that has only the first `count` arguments.
+    pub(super) fn take_first(
+        &self,
+        count: usize,
+        body: &Body,
+        here: ModuleId,
+    ) -> (TokenStream, Vec<Ident>) {
+        let names: Vec<Ident> = (1..=count)
             .map(|number| super::name::ident(&format!("argument_{number}")))
             .collect();
         if names.is_empty() {
@@ -110,6 +124,7 @@ impl Emitter<'_> {
         }
         let declared = body
             .parameter_ids()
+            .take(count)
             .map(|id| self.ty(body.locals[id.index()].ty, here));
         let (pattern, types) = (values(&names), types(declared));
         (quote!(let #pattern: #types = call.arguments(cx)?;), names)

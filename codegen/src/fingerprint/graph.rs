@@ -1,7 +1,7 @@
 //! Computes transitive hashes over a graph of declarations, which may have cycles, in linear time.
 
 use super::Hash;
-use super::components::components;
+use crate::components::components;
 
 /// A declaration.
 #[derive(Clone, Debug, Default)]

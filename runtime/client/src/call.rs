@@ -54,7 +54,11 @@ pub const REFRESH: u64 = read_only(READ_ONLY - 7);
 /// Reserved method number: sets the server's budget for request ids. The number of MiB follows.
 pub const SET_REQUEST_IDS: u64 = READ_ONLY - 12;
 
-/// The largest such budget. Every snapshot of the server contains its request ids.
+/// Reserved method number: like `SETTLE`, but it overtakes the queue of a server that is running a method.
+/// Needs cluster version 4.
+pub const CANCEL: u64 = READ_ONLY - 25;
+
+/// The largest budget for request ids. Every snapshot of the server contains its request ids.
 pub const REQUEST_ID_MIB_MAX: u64 = 1024;
 
 /// The number of `turns::contend`, which the client runs itself. No method of a program has this
@@ -76,7 +80,14 @@ pub const RESULT: u8 = 2;
 /// queued call, or sets the budget for request ids.
 pub fn is_reserved_method(number: u64) -> bool {
     (REFUSE..=SETTLE).contains(&number)
-        || [queued::WITHDRAW, queued::AWAIT, SET_REQUEST_IDS].contains(&number)
+        || [
+            queued::WITHDRAW,
+            queued::AWAIT,
+            queued::DROP_TIMERS,
+            CANCEL,
+            SET_REQUEST_IDS,
+        ]
+        .contains(&number)
 }
 
 /// Returns the number that identifies a method or constructor in calls. It depends only on the name

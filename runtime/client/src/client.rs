@@ -15,12 +15,14 @@
 mod blob;
 mod bookmarks;
 mod calls;
+mod cancel;
 mod connector;
 mod inspect;
 mod link;
 mod methods;
 mod nested;
 mod offline;
+mod progress;
 mod route;
 mod session;
 mod task;
@@ -52,6 +54,7 @@ pub use bookmarks::Bookmarks;
 pub use connector::{Connector, Reached};
 pub use methods::{Batch, Executed, Methods, offer_methods};
 pub use nested::{Gate, Nested};
+pub use progress::{MethodProgress, Wait};
 pub use session::Place;
 pub use task::Progress;
 pub use unknown::{Settled, UnknownCall};
@@ -177,6 +180,8 @@ pub struct Client {
     /// The journal state of the method on whose behalf the client is calling. `None` if the caller
     /// has no journal, such as `main`.
     nested: Option<Nested>,
+    /// `None` unless the client belongs to a replica.
+    progress: Option<MethodProgress>,
     /// `None` unless the cluster is Byzantine.
     voting: Option<voting::Voting>,
     keepers: blob::Keepers,
@@ -263,6 +268,7 @@ impl Client {
             sent_since_poll: 0,
             owned: Vec::new(),
             nested: None,
+            progress: None,
             voting,
             keepers: blob::Keepers::default(),
             epochs: SortedMap::new(),

@@ -5,12 +5,14 @@
 //! fetched in *pieces*, one per request. Bytes from a peer are untrusted: decoding malformed input
 //! returns an error, and the receiver closes the connection.
 
+mod blocked;
 mod bookmark;
 mod client;
 mod clock;
 mod digest;
 mod piece;
 
+pub use blocked::{Awaited, Blocked};
 pub use bookmark::{Bookmark, Receipt};
 pub use clock::ClockReport;
 pub use digest::{Digest, StateMark};
@@ -121,7 +123,7 @@ pub enum ToKernel {
     /// Asks the host to replace the log of each of its replicas with a snapshot.
     Compact,
     /// Abandons the method of a request, if it is running or queued on this host. The response is
-    /// [`ToClient::Working`].
+    /// [`ToClient::Working`]. If that has cancelled calls, a [`ToClient::Answer`] with a report precedes it.
     Abandon {
         request: ServerRequest,
     },
@@ -375,6 +377,13 @@ pub enum ToPeer<'a> {
     },
     /// The sender's memory, after each measurement. Needs cluster version 4.
     Memory(MemorySpace, Capacity),
+    /// The waiting calls whose callers are connected to the sender. Needs cluster version 4.
+    Callers {
+        server: ServerId,
+        numbers: Vec<u64>,
+    },
+    /// All of the sender's methods that may be part of a deadlock. Needs cluster version 4.
+    Blocked(Vec<Blocked>),
 }
 
 /// The periodic message in which a host reports its own state to all other hosts.
@@ -451,6 +460,8 @@ impl<'a> ToPeer<'a> {
             }
             Self::Quiet { server, token } => tagged!(to, 8, &server, &token),
             Self::Memory(space, capacity) => tagged!(to, 9, &space, &capacity),
+            Self::Callers { server, numbers } => tagged!(to, 10, &server, &numbers),
+            Self::Blocked(methods) => tagged!(to, 11, &methods),
         }
     }
 
@@ -490,6 +501,11 @@ impl<'a> ToPeer<'a> {
                 token: from.value()?,
             },
             9 => Self::Memory(from.value()?, from.value()?),
+            10 => Self::Callers {
+                server: from.value()?,
+                numbers: from.value()?,
+            },
+            11 => Self::Blocked(from.value()?),
             _ => return Err(WireError::BadTag("peer message")),
         };
         from.finish()?;

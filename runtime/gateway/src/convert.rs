@@ -12,7 +12,7 @@ mod message;
 mod results;
 mod scalar;
 
-pub use arguments::{Arguments, Source, encode};
+pub use arguments::{Arguments, Source, encode, fingerprint_of};
 pub use json::shown;
 pub use results::{Outcome, decode};
 

@@ -190,6 +190,21 @@ impl Model {
         })
     }
 
+    /// Returns the type that a signature names, if this program knows the classes and enumerations in it.
+    pub fn result_type(&self, text: &str) -> Option<Type> {
+        // A signature omits the values of enumerations, which the results of this program's methods list.
+        let bare =
+            |ty: &str| String::from_iter(ty.split('}').filter_map(|it| it.split(" {").next()));
+        let mut results = self
+            .methods
+            .values()
+            .flat_map(BTreeMap::values)
+            .map(|it| it.about.result);
+        let ty = schema::Type::parse(results.find(|it| bare(it) == text).unwrap_or(text))?;
+        self.convert(&ty)
+            .filter(|_| ty.classes().iter().all(|it| self.index(it).is_some()))
+    }
+
     fn parse_type(&self, text: &str) -> Option<Type> {
         self.convert(&schema::Type::parse(text)?)
     }

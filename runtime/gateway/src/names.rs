@@ -22,8 +22,6 @@ pub struct Names<'a> {
     /// Whether the host has caught up with the directory since the conversion started.
     is_current: bool,
     wants_directory: bool,
-    /// Whether an argument names a server or a blob that does not exist.
-    pub lacks_a_name: bool,
     /// The blobs so far. A value is `None` until it is resolved, and `Some(None)` if there is no such blob.
     numbers: BTreeMap<(ServerId, String), Option<Option<u64>>>,
     names: BTreeMap<BlobId, Option<Option<String>>>,
@@ -36,7 +34,6 @@ impl<'a> Names<'a> {
             caller,
             is_current: false,
             wants_directory: false,
-            lacks_a_name: false,
             numbers: BTreeMap::new(),
             names: BTreeMap::new(),
         }
@@ -122,7 +119,6 @@ impl<'a> Names<'a> {
         match (self.gateway.upstream.host).catalogue(|it| self.gateway.named(it, class, name)) {
             Some((entry, class)) => Ok((entry.id, class)),
             None if self.is_current => {
-                self.lacks_a_name = true;
                 let class = self.gateway.model.classes[class].about.name;
                 Err(Problem::new(
                     problem::BAD_ARGUMENTS,
@@ -158,7 +154,6 @@ impl<'a> Names<'a> {
                 format!("a call can pass {BLOBS_MAX} blobs"),
             ));
         }
-        self.lacks_a_name |= number == Some(None);
         let number = number.unwrap_or(Some(1)).ok_or_else(missing)?;
         Ok(BlobId { store, number })
     }

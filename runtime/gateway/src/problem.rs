@@ -64,6 +64,11 @@ pub fn data_headers(media: &'static str) -> [(HeaderName, HeaderValue); 3] {
 }
 
 impl Problem {
+    /// Turns a final problem into one after which the request may be repeated.
+    pub fn for_now(self, why: &str) -> Self {
+        Self::new(UNAVAILABLE, format!("{}; {why}", self.0.detail))
+    }
+
     pub fn new((status, title): Kind, detail: impl Into<String>) -> Self {
         Self(Box::new(Parts {
             status,

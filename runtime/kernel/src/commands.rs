@@ -33,7 +33,7 @@ use super::backup::{Rescue, Selection};
 use super::options::KernelOptions;
 use crate::commands::rollback::Confirmation;
 use crate::options::arguments::{self, NotRun, is_set, required, value, values};
-pub use abandon::abandon;
+pub use abandon::{abandon, abandon_timers};
 pub use blob::{BlobAction, BlobCommand, blob};
 use clap::ArgMatches;
 use cmsl_base::identity::{JoinState, Secret};
@@ -172,6 +172,8 @@ pub enum Command {
         /// The cluster of the server.
         cluster: Box<Contact>,
     },
+    /// Remove the timers that the program cannot run, from the server with this name, class or id.
+    AbandonTimers(String, Box<Contact>),
     /// Set the time of servers back to the system clock. A server's `now ()` never goes backwards,
     /// so it stands still after clocks that were ahead have been corrected.
     ResetClock(Box<Contact>),
@@ -277,6 +279,9 @@ fn convert(program: &str, matches: &ArgMatches) -> Result<Command, String> {
             host: Box::new(first_host(matches)?),
         },
         "compact" => Command::Compact(cluster(matches)?),
+        "abandon" if is_set(matches, "timers") => {
+            Command::AbandonTimers(positional(matches, "SERVER")?.to_owned(), cluster(matches)?)
+        }
         "abandon" => Command::Abandon {
             server: positional(matches, "SERVER")?.to_owned(),
             cluster: cluster(matches)?,

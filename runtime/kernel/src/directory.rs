@@ -52,6 +52,8 @@ pub struct Shared {
     pub hosts: Vec<HostIncarnation>,
     /// Written by the kernel: the number of new replicas that fit into the memory of each host, if known.
     pub room: SortedMap<HostId, u64>,
+    /// Written by the kernel: whether a reachable host runs a program with other classes or methods.
+    pub has_other_program: bool,
     /// Written by the kernel: the operator key, if the cluster is Byzantine.
     pub operator: Option<PublicKey>,
     /// Written by the kernel: the id of this host's build, if the cluster is Byzantine.

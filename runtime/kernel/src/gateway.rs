@@ -141,6 +141,14 @@ impl LocalHost {
         }
     }
 
+    /// Whether a reachable host runs a program with other classes or methods.
+    #[must_use]
+    pub fn has_other_program(&self) -> bool {
+        self.kernel
+            .get()
+            .is_some_and(|it| it.directory.lock().has_other_program)
+    }
+
     /// Writes a line to the host's log.
     pub fn log(&self, level: Level, line: &str) {
         match self.kernel.get() {

@@ -18,6 +18,7 @@ mod clients;
 pub(crate) mod clocks;
 mod constructors;
 mod damage;
+mod deadlocks;
 mod disks;
 mod divergence;
 mod events;
@@ -39,7 +40,7 @@ mod replicas;
 mod rights;
 mod schedule;
 mod space;
-mod stopping;
+pub(crate) mod stopping;
 mod stranded;
 #[cfg(test)]
 mod testing;
@@ -394,6 +395,7 @@ impl Host {
             self.note_waiting(now, effects);
             self.tend_damage(now, effects)?;
             self.notice(&attended, now, effects);
+            self.tend_deadlocks(now, effects)?;
             self.tend_clocks(&attended, now, effects)?;
             self.tend_space(&attended, now, effects)?;
             self.tend_leaders(&attended, now, effects)?;
@@ -480,7 +482,11 @@ impl Host {
                 key: self.peers.get(&id).and_then(|peer| peer.key),
             })
             .collect();
-        self.shared().hosts = hosts;
+        let alive = self.host_ids().filter(|id| self.detector.is_alive(*id));
+        let mut programs = alive.map(|id| self.detector.program(id));
+        let has_other_program = programs.any(|it| !it.is_empty() && it != self.options.fingerprint);
+        let mut shared = self.shared();
+        (shared.hosts, shared.has_other_program) = (hosts, has_other_program);
     }
 
     /// Returns the state that the directory shares with the host.

@@ -5,6 +5,7 @@
 //! keeps handling messages. The method's past running times decide whether the job runs on the
 //! thread that received the request or on a separate thread.
 
+mod abandon;
 mod caller;
 mod gate;
 mod offline;
@@ -19,8 +20,9 @@ use super::replica::ClientId;
 use cmsl_base::sorted::SortedMap;
 use cmsl_client::call::{Call, NEVER, REFRESH, REFUSE, SETTLE};
 
-use cmsl_base::identity::ServerId;
-use cmsl_object::limits::{ABANDONED, CallLimits, Interrupt, Shortage};
+use crate::directory::Entry;
+use cmsl_base::identity::{ServerId, VERSION_MIN};
+use cmsl_object::limits::{CallLimits, Interrupt, Shortage};
 use cmsl_object::{EFFECT_BYTES_MAX, Environment, Execution, Service, Verdict};
 use cmsl_protocol::{Bytes, Journaled, Step, Ticket};
 use std::sync::Arc;
@@ -55,8 +57,6 @@ pub struct Job {
     /// The journal that makes the execution repeatable. `None` if the method calls no servers, or
     /// if no state would survive a crash.
     pub(crate) journal: Option<Journal>,
-    /// Hash of the code of the server's class.
-    pub(crate) code: u64,
     /// The outcome as far as it is known before the method runs.
     pub(crate) outcome: Outcome,
     /// Whether the operator has declared the source code unchanged since release 0.2.0 ran it.
@@ -66,6 +66,10 @@ pub struct Job {
     pub(crate) shortage: Option<Shortage>,
     /// The most memory that the host can spare for the call.
     pub(crate) spare_bytes: u64,
+    /// Whether other servers can cancel the calls of the method if it is abandoned.
+    pub(crate) may_cancel: bool,
+    /// A line about each of those calls.
+    pub(crate) cancellations: Vec<String>,
 }
 
 /// Whether this program can complete a call that an earlier leader or process may already have
@@ -112,6 +116,7 @@ pub struct Finished {
     pub(crate) method: u64,
     pub(crate) service: Box<dyn Service>,
     pub(crate) execution: cmsl_protocol::Execution,
+    pub(crate) cancellations: Vec<String>,
     pub(crate) outcome: Outcome,
 }
 
@@ -171,6 +176,7 @@ impl Job {
             execution: not_run(why.as_bytes()),
             service: Box::new(cmsl_object::UnknownClassService(why)),
             outcome: Outcome::Panicked,
+            cancellations: Vec::new(),
         })
     }
 
@@ -181,7 +187,7 @@ impl Job {
         let (method, execution) = match Call::decode(&call) {
             _ if self.interrupt.is_raised() => {
                 self.outcome = Outcome::Executed;
-                (0, self.instead(cmsl_object::raised(ABANDONED)))
+                (0, self.abandoned())
             }
             _ if self.outcome == Outcome::LeftOpen => (0, self.instead(Vec::new())),
             Ok(call) if call.method() == SETTLE => return self.skip(),
@@ -204,6 +210,7 @@ impl Job {
             service: self.service,
             execution: convert(execution),
             outcome: self.outcome,
+            cancellations: self.cancellations,
         }
     }
 
@@ -220,6 +227,7 @@ impl Job {
             method: SETTLE,
             service: self.service,
             execution: not_run(&[NEVER]),
+            cancellations: Vec::new(),
             outcome: Outcome::Executed,
         }
     }
@@ -233,13 +241,11 @@ impl Job {
             Some(shortage) => shortage.during(|| self.execute(call)),
             None => self.execute(call),
         });
-        // Where all replicas execute, each is interrupted at another point, so nothing can be kept.
-        let is_alone = !self.is_deterministic();
-        if !self.interrupt.is_raised() || (is_alone && self.service.has_survived_interrupt()) {
-            return execution;
+        if self.interrupt.is_raised() {
+            self.interrupted(execution)
+        } else {
+            execution
         }
-        self.service.undo();
-        self.instead(cmsl_object::raised(ABANDONED))
     }
 
     fn execute(&mut self, call: &Call<'_>) -> Execution {
@@ -285,6 +291,16 @@ impl Job {
         // fail.
         let _ = self.service.apply(&[]);
         Execution::raised(reply)
+    }
+}
+
+/// Returns the version whose formats a method may write. The log of a Byzantine server does not record the
+/// cluster version.
+pub(crate) fn format_version(entry: &Entry, version: u16) -> u16 {
+    if entry.is_voted() {
+        VERSION_MIN
+    } else {
+        version
     }
 }
 

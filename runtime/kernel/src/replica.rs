@@ -11,8 +11,10 @@ mod background;
 mod backup;
 mod blank;
 mod class;
+mod deadlocks;
 mod execution;
 mod hash;
+mod health;
 mod image;
 mod local_reads;
 mod machine;
@@ -65,6 +67,7 @@ use super::memory::Memory;
 use crate::effect::Effect;
 use crate::host::clocks::Clocks;
 use crate::host::failure_detector::FailureDetector;
+use crate::host::stopping::Stopping;
 use crate::monitoring::counters::Counters;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{Caller, HostId, ServerId};
@@ -110,6 +113,9 @@ pub(crate) struct HostContext<'a> {
     pub has_run: bool,
     /// Whether a write on this host is waiting for free disk space.
     pub is_disk_full: bool,
+    /// Whether the server refuses changes, because it depends on a disk that is below its reserve.
+    pub lacks_disk_space: bool,
+    pub stopping: &'a Stopping,
     pub pause: Pause,
 }
 
@@ -153,6 +159,7 @@ pub struct Replica {
     hashes: Hashes,
     versions: Versions,
     watched: Watched,
+    alarms: health::Alarms,
     space: Space,
     size: size::Size,
     time: time::Bound,
@@ -191,6 +198,7 @@ impl Replica {
             hashes: Hashes::default(),
             versions: Versions::default(),
             watched: Watched::default(),
+            alarms: health::Alarms::default(),
             space: Space::default(),
             size: size::Size::default(),
             time: time::Bound::default(),

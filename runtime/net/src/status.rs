@@ -15,6 +15,7 @@
 
 mod ask;
 mod gather;
+mod health;
 mod json;
 mod memory;
 mod merge;
@@ -39,6 +40,7 @@ use std::time::Duration;
 pub use ask::ask_rounds;
 pub use ask::{NoAnswer, ask, ask_with};
 pub use cmsl_base::wire::hex;
+pub use health::{BLOCKED_AFTER, Health};
 #[cfg(feature = "host")]
 #[doc(hidden)]
 pub use memory::MEMORY_VERSION;
@@ -305,6 +307,8 @@ pub struct HostStatus {
     pub versions: Versions,
     /// The blob stores. Empty if the host's program uses no blobs.
     pub stores: Vec<StoreReport>,
+    /// The replicas that know of failures, ordered by server id. `None` if the host runs release 0.3.0.
+    pub health: Option<Vec<(ServerId, Health)>>,
 }
 
 /// A host's progress in an upgrade to a later release.
@@ -375,6 +379,8 @@ pub struct HostView {
     pub versions: Versions,
     /// The host's progress with its fragments of each blob store.
     pub stores: Vec<(ServerId, Care)>,
+    /// The replicas that know of failures, ordered by server id.
+    pub health: Vec<(ServerId, Health)>,
 }
 
 /// The state of a host's cluster clock, which supplies the time for methods.

@@ -6,13 +6,22 @@
 //! One command can run several methods: a call, and then the waiting calls that it enables. Each
 //! of them is a transaction with its own undo record in the heap.
 
+mod activity;
 mod encoding;
+mod notes;
+pub(crate) mod targets;
 mod timers;
 
+pub use activity::Activity;
 pub(crate) use encoding::{prefix_changes, split_changes};
+pub(crate) use notes::Notes;
 pub(crate) use timers::Pending;
+
+pub use targets::CallTarget;
 pub use timers::{after, cancel, every};
 
+use crate::Refused;
+use cmsl_base::identity::ServerId;
 use cmsl_base::wire::Writer;
 use cmsl_client::call::queued::Standing;
 use imbl::OrdMap;
@@ -37,10 +46,25 @@ pub(crate) struct Entry {
     pub due: i64,
     /// The period of a timer in nanoseconds, or 0 if it runs once.
     pub period: i64,
-    /// The signature of a timer's method, for the log.
+    /// The delay with which a timer was set, or 0 if that is unknown.
+    pub delay: i64,
+    pub state: TimerState,
+    /// The servers that wait for a call, outermost first.
+    pub chain: Box<[ServerId]>,
+    /// The signature of the method. It is empty in a call that was queued under cluster version 3.
     pub name: Box<str>,
     /// The encoded call. For an outcome, 1 if the method raised and 0 if not, followed by the reply.
     pub bytes: Arc<[u8]>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum TimerState {
+    #[default]
+    Set,
+    /// The latest run of a periodic timer has raised an exception.
+    Failing,
+    /// The program cannot run the timer, which waits for another version of the program.
+    Suspended,
 }
 
 /// Entries in the order of a time or position, and then of their numbers.
@@ -59,6 +83,13 @@ pub(crate) enum Change {
     Tick,
     /// The changes that an earlier transaction of the command made to the objects.
     Objects(Vec<u8>),
+    // The remaining changes need cluster version 4.
+    Notes(Arc<Notes>),
+    Mark(u64, TimerState),
+    ResumeSuspended,
+    DropSuspended,
+    /// Brings each timer forward that is further from this time than its delay or period.
+    Rewind(i64),
 }
 
 /// One version of an agenda. Cloning takes constant time.
@@ -70,7 +101,11 @@ pub struct Agenda {
     ticks: u64,
     has_backlog: bool,
     timers: Entries,
+    /// The timers that are not suspended.
     timers_by_due: Entries,
+    failing: Entries,
+    suspended: Entries,
+    pub(crate) notes: Arc<Notes>,
     waiting: Entries,
     outcomes: Entries,
     /// The outcomes by the value of `calls_finished` before each.
@@ -94,14 +129,26 @@ impl Agenda {
         self.ticks
     }
 
-    /// Returns the time from which a tick has work to do.
-    pub fn due(&self) -> Option<i64> {
-        let first = self.first_timer().map(|timer| timer.due);
-        self.has_backlog.then_some(i64::MIN).or(first)
+    /// Returns the time from which a tick has work to do, and the number of the timer, if it is one.
+    pub fn due(&self) -> Option<(i64, u64)> {
+        let first = self.first_timer().map(|timer| (timer.due, timer.number));
+        self.has_backlog.then_some((i64::MIN, 0)).or(first)
+    }
+
+    /// Whether no call has had this number, as far as this version knows.
+    pub fn is_unknown(&self, number: u64) -> bool {
+        number > self.calls_queued && !self.outcomes.contains_key(&(0, number))
     }
 
     pub fn waiting_numbers(&self) -> impl Iterator<Item = u64> {
         self.waiting.keys().map(|(_, number)| *number)
+    }
+
+    /// Returns the numbers of the waiting calls that other servers have made.
+    pub fn nested_numbers(&self) -> impl Iterator<Item = u64> {
+        self.waiting()
+            .filter(|call| !call.chain.is_empty())
+            .map(|call| call.number)
     }
 
     /// Returns the number of calls that have left the queue.
@@ -119,7 +166,7 @@ impl Agenda {
     /// Returns the reply to a queued call, preceded by whether it raised. Returns `None` if the call is
     /// waiting, or is not queued yet in this version.
     pub fn outcome(&self, number: u64) -> Option<Vec<u8>> {
-        if number > self.calls_queued || self.is_waiting(number) {
+        if self.is_unknown(number) || self.is_waiting(number) {
             return None;
         }
         let stored = self
@@ -129,7 +176,7 @@ impl Agenda {
         Some(stored.unwrap_or_else(|| [vec![1], Standing::Forgotten.to_reply()].concat()))
     }
 
-    pub(crate) fn is_waiting(&self, number: u64) -> bool {
+    pub fn is_waiting(&self, number: u64) -> bool {
         self.waiting.contains_key(&(0, number))
     }
 
@@ -139,7 +186,9 @@ impl Agenda {
             return false;
         };
         let outcome = self.outcomes.get(&(0, number));
-        outcome.is_some_and(|outcome| outcome.bytes.get(1..).and_then(Standing::of).is_some())
+        let is_refusal = |reply| self.program().is_some() && Refused::in_reply(reply).is_some();
+        let reply = outcome.and_then(|outcome| outcome.bytes.get(1..));
+        reply.is_some_and(|reply| Standing::of(reply).is_some() || is_refusal(reply))
     }
 
     pub(crate) fn has_backlog(&self) -> bool {
@@ -173,13 +222,25 @@ impl Agenda {
                 self.timers_set = self.timers_set.max(timer.number);
                 self.timer_bytes += timer.bytes.len();
                 self.timers.insert((0, timer.number), Arc::clone(timer));
-                self.timers_by_due
-                    .insert((timer.due, timer.number), Arc::clone(timer));
+                let (key, timer) = ((timer.due, timer.number), Arc::clone(timer));
+                if timer.state == TimerState::Failing {
+                    self.failing.insert(key, Arc::clone(&timer));
+                }
+                match timer.state {
+                    TimerState::Set | TimerState::Failing => self.timers_by_due.insert(key, timer),
+                    TimerState::Suspended => self.suspended.insert(key, timer),
+                };
             }
             Change::Cancel(number) => {
                 if let Some(timer) = self.timers.remove(&(0, *number)) {
                     self.timer_bytes -= timer.bytes.len();
-                    self.timers_by_due.remove(&(timer.due, timer.number));
+                    for index in [
+                        &mut self.timers_by_due,
+                        &mut self.failing,
+                        &mut self.suspended,
+                    ] {
+                        index.remove(&(timer.due, timer.number));
+                    }
                 }
             }
             Change::Queue(call) => {
@@ -191,7 +252,41 @@ impl Agenda {
             Change::Backlog(has_backlog) => self.has_backlog = *has_backlog,
             Change::Tick => self.ticks = self.ticks.saturating_add(1),
             Change::Objects(_) => {}
+            Change::Notes(notes) => self.notes = Arc::clone(notes),
+            &Change::Mark(number, state) => {
+                if let Some(timer) = self.timer(number) {
+                    self.apply(&Change::Set(Arc::new(Entry {
+                        state,
+                        ..Entry::clone(timer)
+                    })));
+                }
+            }
+            Change::ResumeSuspended => {
+                for timer in self.suspended.clone().values() {
+                    self.apply(&Change::Mark(timer.number, TimerState::Set));
+                }
+            }
+            Change::DropSuspended => {
+                for timer in self.suspended.clone().values() {
+                    self.apply(&Change::Cancel(timer.number));
+                }
+            }
+            Change::Rewind(now) => self.rewind(*now),
         }
+    }
+
+    fn rewind(&mut self, now: i64) {
+        for timer in self.timers.clone().values() {
+            let wait = timer.delay.max(timer.period);
+            let due = now.saturating_add(wait);
+            if wait > 0 && due < timer.due {
+                self.apply(&Change::Set(Arc::new(Entry {
+                    due,
+                    ..Entry::clone(timer)
+                })));
+            }
+        }
+        Arc::make_mut(&mut self.notes).rewind(now);
     }
 
     fn finish(&mut self, outcome: &Arc<Entry>) {
@@ -259,6 +354,19 @@ impl Agendas {
     pub fn change(&mut self, change: Change) {
         Arc::make_mut(self.live.get_or_insert_default()).apply(&change);
         self.changes.push(change);
+    }
+
+    pub fn change_notes(&mut self, change: impl FnOnce(&mut Notes)) {
+        let before = self
+            .live
+            .as_ref()
+            .map(|it| Arc::clone(&it.notes))
+            .unwrap_or_default();
+        let mut notes = Notes::clone(&before);
+        change(&mut notes);
+        if notes != *before {
+            self.change(Change::Notes(Arc::new(notes)));
+        }
     }
 
     pub fn changes(&self) -> &[Change] {

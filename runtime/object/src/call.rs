@@ -11,6 +11,7 @@ use super::exception::{Cause, Outcome, Position, Predefined, Raised};
 use super::graph::{Decoder, Encoder};
 use super::value::Value;
 use crate::EncodeError;
+use cmsl_base::schema::Type;
 use cmsl_base::wire::{Reader, WireError};
 use cmsl_client::call::queued::Standing;
 use cmsl_client::call::{RESULT, read_only, with_names};
@@ -31,8 +32,12 @@ pub trait Parameters: Sized {
     ///
     /// # Errors
     /// [`Damaged`] if the bytes do not match the parameter types.
-    fn read_all(from: &mut Decoder<'_>) -> Result<Self, Damaged>;
+    fn read_all(from: &mut Decoder<'_>, conversions: &mut Conversions<'_>)
+    -> Result<Self, Damaged>;
 }
+
+/// For each remaining argument, its stored and its declared type if they differ.
+type Conversions<'a> = std::slice::Iter<'a, Option<(Type, Type)>>;
 
 macro_rules! tuples {
     ($(($($name:ident . $position:tt),*);)*) => {$(
@@ -49,9 +54,12 @@ macro_rules! tuples {
         }
 
         impl<$($name: Value),*> Parameters for ($($name,)*) {
-            fn read_all(from: &mut Decoder<'_>) -> Result<Self, Damaged> {
-                let _ = &from;
-                Ok(($($name::read(from)?,)*))
+            fn read_all(
+                from: &mut Decoder<'_>,
+                conversions: &mut Conversions<'_>,
+            ) -> Result<Self, Damaged> {
+                let _ = (&from, &conversions);
+                Ok(($(from.argument::<$name>(conversions.next().and_then(Option::as_ref))?,)*))
             }
         }
     )*};
@@ -89,8 +97,14 @@ impl<First: Arguments, Others: Arguments> Arguments for Many<First, Others> {
 }
 
 impl<First: Parameters, Others: Parameters> Parameters for Many<First, Others> {
-    fn read_all(from: &mut Decoder<'_>) -> Result<Self, Damaged> {
-        Ok(Many(First::read_all(from)?, Others::read_all(from)?))
+    fn read_all(
+        from: &mut Decoder<'_>,
+        conversions: &mut Conversions<'_>,
+    ) -> Result<Self, Damaged> {
+        Ok(Many(
+            First::read_all(from, conversions)?,
+            Others::read_all(from, conversions)?,
+        ))
     }
 }
 
@@ -104,6 +118,7 @@ pub struct Call<'a> {
     is_unreadable: Cell<bool>,
     /// Whether a call of a waiting method must wait even if its condition holds.
     pub(crate) is_behind: bool,
+    pub(crate) conversions: &'a [Option<(Type, Type)>],
 }
 
 impl<'a> Call<'a> {
@@ -117,6 +132,7 @@ impl<'a> Call<'a> {
             is_unknown: Cell::new(false),
             is_unreadable: Cell::new(false),
             is_behind: false,
+            conversions: &[],
         })
     }
 
@@ -145,8 +161,8 @@ impl<'a> Call<'a> {
     /// `server_failed` if the bytes do not match the parameter types.
     pub fn arguments<P: Parameters>(&self, cx: &mut Context) -> Outcome<P> {
         let mut decoder = Decoder::copy(self.arguments, self.has_names, cx.heap_mut());
-        let arguments =
-            P::read_all(&mut decoder).and_then(|arguments| decoder.finish().map(|()| arguments));
+        let arguments = P::read_all(&mut decoder, &mut self.conversions.iter())
+            .and_then(|arguments| decoder.finish().map(|()| arguments));
         self.is_unreadable.set(arguments.is_err());
         match arguments {
             Ok(arguments) => Ok(arguments),
@@ -261,6 +277,11 @@ pub fn raised(why: &str) -> Vec<u8> {
 /// Encodes a reply that raises `resource_exhausted`.
 pub fn exhausted(why: &str) -> Vec<u8> {
     described(Predefined::ResourceExhausted, why)
+}
+
+/// Encodes a reply that raises `reentrant_call`.
+pub fn reentrant(why: &str) -> Vec<u8> {
+    described(Predefined::ReentrantCall, why)
 }
 
 /// Encodes a reply that raises a predefined exception.

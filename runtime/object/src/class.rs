@@ -4,10 +4,10 @@
 //! is in declaration order with the base's attributes first. Invariant: an attribute's number is
 //! its index in that list, so a [`Field`] has the same number in every subclass.
 
-use super::Damaged;
 use super::graph::{Decoder, Encoder};
 use super::tracer::Tracer;
 use super::value::Value;
+use super::{CallTarget, Damaged};
 use std::any::{Any, TypeId};
 use std::fmt;
 
@@ -160,6 +160,8 @@ pub struct ClassInfo {
     pub calls: &'static [(&'static str, u64)],
     /// The numbers of the methods that have `when`.
     pub waiting: &'static [u64],
+    /// For a server class, the methods that stored timers and waiting calls can run.
+    pub targets: &'static [CallTarget],
 }
 
 impl ClassInfo {
@@ -179,6 +181,7 @@ impl ClassInfo {
             parameters: &[],
             calls: &[],
             waiting: &[],
+            targets: &[],
         }
     }
 
@@ -243,6 +246,11 @@ impl ClassInfo {
     #[must_use]
     pub const fn with_waiting(self, waiting: &'static [u64]) -> ClassInfo {
         ClassInfo { waiting, ..self }
+    }
+
+    #[must_use]
+    pub const fn with_targets(self, targets: &'static [CallTarget]) -> ClassInfo {
+        ClassInfo { targets, ..self }
     }
 }
 

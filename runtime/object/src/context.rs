@@ -64,6 +64,8 @@ pub struct Context<S: ?Sized = dyn Store> {
     /// [parameter names](super::parameters) with a call. Such a call must behave exactly as it did
     /// then.
     pub(crate) is_legacy_call: bool,
+    /// Whether the running command follows the rules of cluster version 4 for timers and waiting calls.
+    pub(crate) has_current_agenda: bool,
     pub(crate) timers: super::agenda::Pending,
     pub(crate) heap: Heap<S>,
 }
@@ -84,6 +86,7 @@ impl<S: Store + Default> Context<S> {
             stack: Stack::begin(),
             arguments: List::new(),
             is_legacy_call: false,
+            has_current_agenda: false,
             timers: super::agenda::Pending::default(),
         }
     }
@@ -140,6 +143,11 @@ impl Context {
         self.heap.set_server(served);
         self.random = environment.seed;
         self.stack = Stack::begin();
+    }
+
+    /// Sets the connector for a further method of the command.
+    pub(crate) fn set_connector(&mut self, connector: Connector) {
+        self.connector = Some(connector);
     }
 
     pub(crate) fn classes(&self) -> &'static [ClassInfo] {
@@ -315,7 +323,7 @@ impl<S: AnyStore + ?Sized> Context<S> {
 }
 
 /// Returns the nanoseconds on a clock that ignores steps of the system clock.
-fn monotonic_time() -> i64 {
+pub(crate) fn monotonic_time() -> i64 {
     static CLOCK: LazyLock<WallClock> = LazyLock::new(WallClock::new);
     world::here()
         .map_or_else(|| CLOCK.now(), |world| world.now())

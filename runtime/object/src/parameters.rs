@@ -63,6 +63,16 @@ pub fn append_trailer(
     fingerprint: Option<u64>,
 ) {
     let names = class.map_or(&[][..], |class| declared(class, number));
+    write_trailer(arguments, names, fingerprint);
+}
+
+/// Gives a call a trailer with these names.
+pub(crate) fn replace_names(call: &mut Vec<u8>, names: &[&str]) {
+    call.truncate(split(call).0.len());
+    write_trailer(call, names, None);
+}
+
+fn write_trailer(arguments: &mut Vec<u8>, names: &[&str], fingerprint: Option<u64>) {
     let count = names.len().min((HAS_FINGERPRINT - 1).into()) as u16;
     let names = names.iter().take(count.into());
     arguments.extend(fingerprint.into_iter().flat_map(u64::to_le_bytes));
@@ -94,10 +104,17 @@ pub(crate) fn fingerprint(call: &[u8]) -> u64 {
 }
 
 impl Names<'_> {
+    pub(crate) fn has_fingerprint(self) -> bool {
+        self.1.is_some()
+    }
+
     /// Returns a parameter whose position in this program differs from that in the caller's
     /// program.
     pub(crate) fn moved(self, class: &ClassInfo, number: u64) -> Option<&'static str> {
-        let names = declared(class, number);
+        self.moved_among(declared(class, number))
+    }
+
+    pub(crate) fn moved_among(self, names: &[&'static str]) -> Option<&'static str> {
         let own: Vec<[u8; 4]> = names.iter().map(|name| hashed(name)).collect();
         let (sent, _) = self.0.as_chunks();
         names.get(moved_parameter(sent, &own)?).copied()

@@ -97,6 +97,37 @@ pub(crate) fn identify(call: &[u8]) -> u64 {
     u64::from_le_bytes(bytes)
 }
 
+/// A reply together with the result type of its method.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct Typed<'a> {
+    /// The type as in a signature, where an enumeration has only its name.
+    pub ty: &'a str,
+    pub reply: &'a [u8],
+}
+
+impl<'a> Typed<'a> {
+    /// No other reply starts with this byte.
+    const TAG: u8 = 0x74;
+
+    #[must_use]
+    pub fn of(reply: &'a [u8]) -> Option<Self> {
+        let mut from = Reader::new(reply.strip_prefix(&[Self::TAG])?);
+        Some(Self {
+            ty: from.str().ok()?,
+            reply: from.rest(),
+        })
+    }
+
+    pub(crate) fn to_reply(self) -> Vec<u8> {
+        let mut to = Writer::new();
+        to.u8(Self::TAG);
+        to.str(self.ty);
+        to.raw(self.reply);
+        to.into_bytes()
+    }
+}
+
 /// The request id and the fingerprint of a call.
 type Identified = (u128, u64);
 
@@ -107,6 +138,15 @@ impl Reply {
     /// Builds the entry for `execution`, and prefixes it to the execution's delta.
     pub(crate) fn add_to(execution: &mut Execution, call: Identified) -> Self {
         Self::with_flags(BUDGETED, execution, call)
+    }
+
+    /// Like `add_to`, but stores a [`Typed`] reply.
+    pub(crate) fn add_typed(execution: &mut Execution, call: Identified, ty: &str) -> Self {
+        let reply = std::mem::take(&mut execution.reply);
+        execution.reply = Typed { ty, reply: &reply }.to_reply();
+        let stored = Self::add_to(execution, call);
+        execution.reply = reply;
+        stored
     }
 
     /// Like `add_to`, for a call that is replayed from a log of release 0.2.0.
@@ -180,12 +220,21 @@ pub const REUSED: &str = "a call with this request id was executed, with another
                        arguments: give each request an id of its own";
 
 impl Replies {
-    /// Returns the stored reply for a request id, if any. `call` is the fingerprint of the call.
-    pub(crate) fn repeated(&self, id: u128, call: u64) -> Option<Execution> {
+    fn find(&self, id: u128) -> Option<Entry<'_>> {
         let command = self.commands.get(&id);
         let reply = command.and_then(|it| self.uncommitted.get((it - self.first_command) as usize));
         let known = reply.and_then(Option::as_ref).map(Reply::entry);
-        let known = known.or_else(|| self.committed.find(id))?;
+        known.or_else(|| self.committed.find(id))
+    }
+
+    /// Returns the reply to the call that has used a request id.
+    pub(crate) fn first_reply(&self, id: u128) -> Option<&[u8]> {
+        self.find(id).map(|entry| entry.body)
+    }
+
+    /// Returns the stored reply for a request id, if any. `call` is the fingerprint of the call.
+    pub(crate) fn repeated(&self, id: u128, call: u64) -> Option<Execution> {
+        let known = self.find(id)?;
         let (reply, raised) = if known.call == call {
             (known.body.to_vec(), known.flags & RAISED != 0)
         } else {

@@ -29,7 +29,8 @@ pub trait Served: Class {
     /// The exception that the method raises.
     fn serve(this: &Ref<Self>, call: &Call<'_>, cx: &mut Context<Self::Store>) -> Outcome<Answer>;
 
-    /// Like `serve`, for a timer, which can also call a private method.
+    /// Like `serve`, for a stored call, which can also omit arguments with default values. A timer can
+    /// call a private method.
     ///
     /// # Errors
     /// The exception that the method raises.
@@ -99,7 +100,7 @@ impl<T: Served> Dispatch for ServerObject<T> {
         };
         match caller {
             Caller::Client | Caller::Behind => T::serve(&this, call, &mut self.0),
-            Caller::Timer => T::serve_timer(&this, call, &mut self.0),
+            Caller::Timer | Caller::Woken => T::serve_timer(&this, call, &mut self.0),
         }
     }
 

@@ -6,33 +6,32 @@
 //! exception and changes nothing. A call may carry a *request id*, an idempotency key under which
 //! its reply is stored for retries.
 
+mod repetitions;
 mod second_copy;
+mod transaction;
 mod waiting;
 
 pub use second_copy::keep_second_copies;
 
-use super::agenda::{self, Agenda, Agendas, Change, Pending, split_changes};
-use super::call::{Answer, Call, encode_raised, misread};
+use super::agenda::{self, Agenda, Agendas, Change, split_changes};
+use super::call::{Call, encode_raised};
 use super::cells::{CellAccess, CellAttributes};
 use super::class::ClassInfo;
 use super::context::Code;
 use super::definition::{Classes, Definitions};
-use super::exception::{Cause, Outcome, Predefined, Raised};
-use super::graph::MESSAGE_BYTES_MAX;
+use super::exception::Raised;
 use super::header::{Header, Headers};
-use super::heap::{Garbage, Heap, Marking, NoDelta, Retention, Writes};
+use super::heap::{Garbage, Heap, Marking, NoDelta, Writes};
 use super::observe::{self, Executions};
-use super::parameters::{self, Names};
-use super::refusal::{exhausted_without_position, named, stopped, too_large};
+use super::parameters;
+use super::refusal::{named, stopped, too_large};
 use super::replies::{Replies, Reply, ReplyUsage};
 use super::served::{Dispatch, NewDispatch};
-use super::unknown::convert_escaping;
 use super::{
-    Damaged, EFFECT_BYTES_MAX, Environment, Execution, Executors, Frozen, Service, Summary,
-    Surplus, Verdict, rules,
+    Damaged, EFFECT_BYTES_MAX, Environment, Execution, Frozen, Service, Summary, Surplus, Verdict,
+    rules,
 };
-use crate::limits::{self, Exceeded};
-use cmsl_base::identity::CONTAINMENT_VERSION;
+use crate::limits::{self, ABANDONED};
 use cmsl_base::wire::Wire;
 use cmsl_client::call::{RESET_CLOCK, ROLL_BACK, SET_REQUEST_IDS, is_read_only, read_only};
 use second_copy::SecondCopy;
@@ -44,6 +43,8 @@ pub(crate) enum Caller {
     Client,
     /// A client whose call must not overtake the waiting calls.
     Behind,
+    /// A call that has waited.
+    Woken,
     Timer,
 }
 
@@ -61,6 +62,11 @@ pub(crate) struct Replica {
     /// Whether the latest call was refused before its method started.
     has_refused: bool,
     has_survived_interrupt: bool,
+    /// While an abandoned call is executed: the timers and waiting calls that fail with it.
+    abandoned: Option<Vec<u64>>,
+    timer_warnings: Vec<String>,
+    /// Whether the stored timers have been compared with the program.
+    has_reviewed_timers: bool,
     /// The invariants and inverse relations of the classes that the state can hold.
     rules: String,
     /// Whether no delta or snapshot has changed the state since the last `review`.
@@ -99,6 +105,9 @@ impl Replica {
             executions: Executions::default(),
             has_refused: false,
             has_survived_interrupt: false,
+            abandoned: None,
+            timer_warnings: Vec::new(),
+            has_reviewed_timers: false,
             rules: rules::of(class, code.classes),
             is_reviewed: true,
             ignores_surplus: false,
@@ -148,13 +157,9 @@ impl Replica {
         let method = call
             .first_chunk()
             .map_or(0, |bytes| u64::from_le_bytes(*bytes));
+        self.dispatch.context_mut().has_current_agenda = self.has_current_agenda(call, environment);
         if method == RESET_CLOCK {
-            self.heap_mut().push_empty_record();
-            self.replies.push(None);
-            let reset = self.headers.reset_time(environment);
-            let reset = reset.map(|(bound, delta)| (bound.to_le_bytes().to_vec(), delta));
-            let (reply, delta) = reset.unwrap_or_default();
-            return Execution::completed(delta, reply);
+            return self.reset_clock(environment);
         }
         if method == SET_REQUEST_IDS {
             self.heap_mut().push_empty_record();
@@ -176,6 +181,21 @@ impl Replica {
             environment,
         );
         execution
+    }
+
+    /// Executes a `RESET_CLOCK` call. Timers that were set by the wrong clock move back with it.
+    fn reset_clock(&mut self, environment: &Environment) -> Execution {
+        self.heap_mut().push_empty_record();
+        self.replies.push(None);
+        let Some((bound, header)) = self.headers.reset_time(environment) else {
+            return Execution::completed(Vec::new(), Vec::new());
+        };
+        let mut changes = Vec::new();
+        if self.is_current() && self.agendas.live().is_some() {
+            self.agendas.change(Change::Rewind(environment.now));
+            agenda::prefix_changes(self.agendas.changes(), &mut changes);
+        }
+        Execution::completed([header, changes].concat(), bound.to_le_bytes().to_vec())
     }
 
     /// Executes a `ROLL_BACK` call. It drops the surplus attributes, which a newer version of the
@@ -212,13 +232,17 @@ impl Replica {
     /// Runs a call, unless its request id already has a stored reply.
     fn execute_once(&mut self, call: &[u8], environment: &Environment) -> Execution {
         let (whole, (call, names)) = (call, parameters::split(call));
-        let add_reply = if names.is_some() {
-            Reply::add_to
-        } else {
-            Reply::add_legacy
+        let is_typed = self.is_current() && names.is_some_and(|it| it.has_fingerprint());
+        let ty = is_typed.then(|| self.result_type(call)).flatten();
+        let add_reply = |execution: &mut Execution, id| match (names, ty) {
+            (None, _) => Reply::add_legacy(execution, id),
+            (_, Some(ty)) if execution.verdict == Verdict::Completed => {
+                Reply::add_typed(execution, id, ty)
+            }
+            _ => Reply::add_to(execution, id),
         };
         let id = (environment.request_id).map(|id| (id, parameters::fingerprint(whole)));
-        if let Some(repeated) = id.and_then(|(id, hash)| self.stored_reply(id, hash)) {
+        if let Some(repeated) = id.and_then(|(id, hash)| self.stored_reply(id, hash, call)) {
             self.heap_mut().push_empty_record();
             self.replies.push(None);
             return repeated;
@@ -245,151 +269,6 @@ impl Replica {
         }
         self.replies.push(reply);
         execution
-    }
-
-    /// Returns the reply stored under a request id. A waiting call that was withdrawn does not use up its id.
-    fn stored_reply(&self, id: u128, call: u64) -> Option<Execution> {
-        let is_revoked = |reply: &[u8]| self.agendas.live().is_some_and(|it| it.is_revoked(reply));
-        self.replies
-            .repeated(id, call)
-            .filter(|stored| !is_revoked(&stored.reply))
-    }
-
-    /// Runs a call as one transaction, which pushes an undo record in the heap. Returns `None`, and pushes
-    /// none, if the call must wait.
-    fn attempt(
-        &mut self,
-        call: &[u8],
-        caller: Caller,
-        environment: &Environment,
-    ) -> Option<Execution> {
-        let (call, names) = parameters::split(call);
-        let cx = self.dispatch.context_mut();
-        cx.timers = self
-            .agendas
-            .live()
-            .map_or_else(Pending::default, |it| Pending::after(it));
-        cx.is_legacy_call = names.is_none();
-        let writes = names.map_or(Writes::Logged, |_| self.writes);
-        cx.heap_mut().retention = retention(environment);
-        cx.heap_mut().start(names.map(|_| &*self.rules), writes);
-        let outcome = limits::within(environment.limits, || {
-            if names.is_none() {
-                limits::count_as_legacy();
-            }
-            self.run(call, names, caller, environment)
-        });
-        if matches!(&outcome, Ok(Ok(Answer(reply))) if reply.is_empty()) {
-            self.heap_mut().abandon();
-            self.heap_mut().undo_newest();
-            return None;
-        }
-        let outcome = outcome
-            .unwrap_or_else(|exceeded| Err(stopped(self.class.name, exceeded, call, environment)))
-            .and_then(|answer| {
-                let delta = self.heap_mut().complete();
-                // On failure, `complete` has rolled back. The empty record is pushed below.
-                delta.map(|delta| (answer, delta)).map_err(|why| match why {
-                    NoDelta::TooLarge => {
-                        let exceeded = Exceeded::Changes(MESSAGE_BYTES_MAX);
-                        stopped(self.class.name, exceeded, call, environment)
-                    }
-                    NoDelta::Other(why) => exhausted_without_position(why),
-                })
-            });
-        if let Ok((_, delta)) = &outcome {
-            self.check_transaction(delta);
-        }
-        Some(match outcome {
-            Ok((Answer(reply), delta)) => Execution::completed(delta, reply),
-            Err(raised) => {
-                let raised = named(self.class.name, raised, call, environment);
-                let raised = convert_escaping(raised, self.dispatch.context());
-                observe::raised(&raised, self.dispatch.context());
-                let reply = encode_raised(&raised, self.dispatch.context());
-                self.heap_mut().abandon();
-                let verdict = match raised.cause() {
-                    Cause::Predefined(Predefined::PreconditionFailed, _) => {
-                        Verdict::PreconditionFailed
-                    }
-                    _ => Verdict::Raised,
-                };
-                Execution {
-                    delta: Vec::new(),
-                    reply,
-                    verdict,
-                }
-            }
-        })
-    }
-
-    fn run(
-        &mut self,
-        call: &[u8],
-        names: Option<Names<'_>>,
-        caller: Caller,
-        environment: &Environment,
-    ) -> Outcome<Answer> {
-        self.has_refused = false;
-        let Some(mut call) = Call::parse(call) else {
-            return Err(Raised::server_failed("an empty call"));
-        };
-        call.is_behind = caller == Caller::Behind;
-        if let Some(parameter) = names.and_then(|names| names.moved(self.class, call.number)) {
-            let why = format!(
-                "parameter `{parameter}` of `{}` has another position in the caller's program",
-                self.name_of(&call, environment)
-            );
-            self.refuse(&why);
-            return Err(misread(&why));
-        }
-        let (answer, call) = match self.heap().root() {
-            Some(root) => {
-                let answer = self.dispatch.serve(root, &call, caller);
-                match call.with_read_only_flipped() {
-                    Some(call) => (self.dispatch.serve(root, &call, caller), call),
-                    None => (answer, call),
-                }
-            }
-            None => (self.construct(&call), call),
-        };
-        if let Some(why) = call.refusal() {
-            self.refuse(&format!("`{}`: {why}", self.name_of(&call, environment)));
-        }
-        answer
-    }
-
-    fn construct(&mut self, call: &Call<'_>) -> Outcome<Answer> {
-        let class = self.class.name;
-        self.heap_mut().expect_root(class);
-        let root = self.dispatch.construct(call)?;
-        self.heap_mut().set_root(root);
-        super::call::answer(&(), self.dispatch.context())
-    }
-
-    /// Records that the running call was refused before its method started, and logs a warning.
-    fn refuse(&mut self, why: &str) {
-        self.has_refused = true;
-        let warnings = &mut self.heap_mut().warnings;
-        warnings.add(&format!("a call was refused: {why}"));
-    }
-}
-
-fn retention(environment: &Environment) -> Retention {
-    // If all replicas execute, the outcome must not depend on their number, which they learn at
-    // different times.
-    let all_execute = matches!(environment.timing.executors, Executors::All { .. });
-    match &environment.connector {
-        // Earlier releases kept the results, and may have acknowledged calls that used them.
-        _ if environment
-            .logged_version
-            .is_some_and(|it| it < CONTAINMENT_VERSION) =>
-        {
-            Retention::Results
-        }
-        _ if environment.is_replicated || all_execute => Retention::Nothing,
-        Some(connector) if connector.is_journaled() => Retention::Results,
-        Some(_) | None => Retention::Everything,
     }
 }
 
@@ -426,8 +305,33 @@ impl Service for Replica {
         execution
     }
 
+    fn abandon(&mut self, call: &[u8], begun: &[u64], environment: &Environment) -> Execution {
+        let is_ordinary = |it: Call<'_>| {
+            !is_read_only(it.number)
+                && ![RESET_CLOCK, SET_REQUEST_IDS, ROLL_BACK].contains(&it.number)
+        };
+        if !self.has_current_agenda(call, environment)
+            || !Call::parse(call).is_some_and(is_ordinary)
+        {
+            let _ = self.apply(&[]);
+            return Execution::raised(super::raised(ABANDONED));
+        }
+        self.abandoned = Some(begun.to_vec());
+        let execution = self.execute(call, environment);
+        self.abandoned = None;
+        execution
+    }
+
+    fn has_waiting_methods(&self) -> bool {
+        !self.class.waiting.is_empty()
+    }
+
+    fn take_timer_warnings(&mut self) -> Vec<String> {
+        std::mem::take(&mut self.timer_warnings)
+    }
+
     fn repeated(&self, request_id: u128, call: u64) -> Option<Execution> {
-        self.stored_reply(request_id, call)
+        self.stored_reply(request_id, call, &[])
     }
 
     fn reply_usage(&self) -> ReplyUsage {
@@ -508,6 +412,11 @@ impl Service for Replica {
         if !self.is_reviewed {
             self.dispatch.context_mut().heap_mut().review(&self.rules)?;
             self.is_reviewed = true;
+        }
+        if let Some(agenda) = self.agendas.live()
+            && !std::mem::replace(&mut self.has_reviewed_timers, true)
+        {
+            self.timer_warnings.extend(agenda.misfits(self.class));
         }
         Ok(())
     }
@@ -612,7 +521,7 @@ impl Service for Replica {
         self.agendas = Agendas::restored(agenda);
         self.headers = Headers::restored(header.unwrap_or_default());
         self.executions = Executions::default();
-        self.is_reviewed = false;
+        (self.is_reviewed, self.has_reviewed_timers) = (false, false);
         Ok(())
     }
 

@@ -1,12 +1,13 @@
 //! The interface through which the kernel executes, undoes and replicates calls.
 
-use crate::agenda::Agenda;
+use crate::agenda::{Activity, Agenda};
 use crate::call::decode_reply;
 use crate::cells;
 use crate::cells::{CellAccess, CellAttributes};
 use crate::context::{Code, Context};
 use crate::header::Timing;
 use crate::heap::{Garbage, Marking};
+use crate::limits::ABANDONED;
 use crate::limits::CallLimits;
 use crate::program::ServerClass;
 use crate::replies::ReplyUsage;
@@ -78,6 +79,12 @@ pub struct Environment {
     pub is_replicated: bool,
     /// If all replicas execute the call, the cluster version under which it entered the log.
     pub logged_version: Option<u16>,
+    /// The cluster version whose formats the execution may write. It is the same in every replay.
+    pub format_version: u16,
+    /// The fingerprint of the code of the server's class.
+    pub code: u64,
+    /// Receives the timer or the waiting call that is running.
+    pub activity: Option<Activity>,
     /// The connector for calls to other servers. It already holds the call chain: the servers that
     /// are waiting for this call to return. `None` if the method may not call other servers.
     pub connector: Option<Connector>,
@@ -216,6 +223,25 @@ pub trait Service: Send {
     /// by the encoded arguments. The first call to a server without state is a constructor. If the
     /// method raises an exception, the state is unchanged and the undo record is empty.
     fn execute(&mut self, call: &[u8], environment: &Environment) -> Execution;
+
+    /// Like `execute`, for a call that an operator has abandoned. No method runs. `begun` has the
+    /// [marks](Connector::begin_method) of the timers and waiting calls that it had started, and that
+    /// had called other servers.
+    fn abandon(&mut self, _call: &[u8], _begun: &[u64], _: &Environment) -> Execution {
+        // Applying an empty delta always succeeds, and pushes the undo record.
+        let _ = self.apply(&[]);
+        Execution::raised(crate::raised(ABANDONED))
+    }
+
+    /// Whether the class has a method with `when`.
+    fn has_waiting_methods(&self) -> bool {
+        false
+    }
+
+    /// Returns a line for each timer that has failed or was suspended since the last call.
+    fn take_timer_warnings(&mut self) -> Vec<String> {
+        Vec::new()
+    }
 
     /// Returns the reply stored under this request id, if any. `call` is the hash of the method and
     /// its arguments. Pushes no undo record.

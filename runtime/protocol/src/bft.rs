@@ -459,7 +459,7 @@ impl Protocol for Bft {
                 self.save_snapshot(Save::Concurrently, out);
             }
             Input::WantSnapshot => self.want_checkpoint(out),
-            Input::ClusterVersion(_) => {}
+            Input::Decline { .. } | Input::ClusterVersion(_) => {}
             Input::Repair => self.repair(out),
             Input::TrimHistory => self.chain.compact(self.checkpoints.stable_index(), 0),
             Input::Tick => {

@@ -256,6 +256,7 @@ impl Protocol for Register {
             | Input::Clock { .. }
             | Input::ClusterVersion(_)
             | Input::Abandon(_)
+            | Input::Decline { .. }
             | Input::HandOverTo(_)
             | Input::Move { .. }
             | Input::Contacts { .. }

@@ -4,7 +4,8 @@
 //! Only committed commands update the table, in log order, so it is identical on all replicas at
 //! the same log index. The requests of a session are executed in order of their sequence numbers,
 //! without gaps (a number that the client gave up on counts as acknowledged). The highest executed
-//! number therefore identifies all executed requests.
+//! number therefore identifies all executed requests. A reply above that number belongs to a request
+//! that was *declined*: answered out of turn, and never executed.
 //!
 //! Replies are kept until the client acknowledges them. If they exceed the size limit, the replies
 //! of the least recently used sessions are dropped, but those sessions stay usable. If there are
@@ -111,6 +112,26 @@ impl Session {
         self.replies.iter().map(|(_, reply)| reply.len()).sum()
     }
 
+    fn reply(&self, sequence: u64) -> Option<&Bytes> {
+        let at = self
+            .replies
+            .binary_search_by_key(&sequence, |(it, _)| *it)
+            .ok()?;
+        self.replies.get(at).map(|(_, reply)| reply)
+    }
+
+    fn add_reply(&mut self, sequence: u64, reply: &Bytes) {
+        let at = self.replies.partition_point(|(it, _)| *it < sequence);
+        self.replies.insert(at, (sequence, Bytes::clone(reply)));
+    }
+
+    /// Whether a reply may be dropped. That of a declined request is all that keeps it from running.
+    fn has_spare_reply(&self) -> bool {
+        self.replies
+            .front()
+            .is_some_and(|(it, _)| *it <= self.executed)
+    }
+
     /// Drops the oldest reply and returns its size.
     fn pop_reply(&mut self) -> usize {
         let oldest = self.replies.pop_front();
@@ -140,21 +161,22 @@ impl Sessions {
         if id.sequence <= session.acknowledged {
             return Known::Trimmed;
         }
-        if id.sequence > session.executed {
-            return Known::New {
+        match session.reply(id.sequence) {
+            Some(reply) => Known::Answered(Bytes::clone(reply)),
+            None if id.sequence > session.executed => Known::New {
                 executed: session.executed,
-            };
-        }
-        match session
-            .replies
-            .binary_search_by_key(&id.sequence, |(sequence, _)| *sequence)
-        {
-            Ok(at) => match session.replies.get(at) {
-                Some((_, reply)) => Known::Answered(Bytes::clone(reply)),
-                None => Known::Trimmed,
             },
-            Err(_) => Known::Trimmed,
+            None => Known::Trimmed,
         }
+    }
+
+    /// Returns the first sequence number above `sequence` that has not been declined.
+    pub fn next_after(&self, session: u128, sequence: u64) -> u64 {
+        let (session, mut next) = (self.sessions.get(&session), sequence + 1);
+        while session.is_some_and(|it| it.reply(next).is_some()) {
+            next += 1;
+        }
+        next
     }
 
     /// Returns the highest sequence number executed in a session, or 0 if there is none.
@@ -203,6 +225,35 @@ impl Sessions {
         }
     }
 
+    /// Prepares to add a session, unless it is in the table.
+    fn make_room_for(&mut self, id: u128, limits: SessionLimits) {
+        if !self.sessions.contains_key(&id) {
+            if self.count_under_same_limit(id) >= limits.count {
+                self.evict_idle(id);
+            }
+            self.servers += usize::from(is_server(id));
+        }
+    }
+
+    /// Records a committed refusal that belongs to the command at log index `number`.
+    pub fn decline(
+        &mut self,
+        number: LogIndex,
+        id: RequestId,
+        reply: &Bytes,
+        limits: SessionLimits,
+    ) {
+        // An evicted session must stay closed, or its earlier requests could run again.
+        if !matches!(self.lookup(id, 0), Known::New { .. }) {
+            return;
+        }
+        self.make_room_for(id.session, limits);
+        let session = self.sessions.entry(id.session).or_default();
+        session.add_reply(id.sequence, reply);
+        session.last_used = session.last_used.max(number);
+        self.bytes += reply.len();
+    }
+
     /// Records a committed execution that belongs to the command at log index `number`.
     pub fn enter(
         &mut self,
@@ -212,12 +263,7 @@ impl Sessions {
         eviction: Eviction,
     ) {
         let (reply, id) = (&entry.reply, entry.id.session);
-        if !self.sessions.contains_key(&id) {
-            if self.count_under_same_limit(id) >= limits.count {
-                self.evict_idle(id);
-            }
-            self.servers += usize::from(is_server(id));
-        }
+        self.make_room_for(id, limits);
         let session = self.sessions.entry(entry.id.session).or_default();
         session.acknowledged = session.acknowledged.max(entry.acknowledged);
         while let Some((sequence, _)) = session.replies.front() {
@@ -229,9 +275,7 @@ impl Sessions {
         if entry.id.sequence > session.executed {
             session.executed = entry.id.sequence;
             self.bytes += reply.len();
-            session
-                .replies
-                .push_back((entry.id.sequence, Bytes::clone(reply)));
+            session.add_reply(entry.id.sequence, reply);
         }
         session.last_used = session.last_used.max(number);
         while self.bytes > limits.bytes {
@@ -312,11 +356,13 @@ impl Sessions {
     /// there were any.
     fn drop_idle_replies(&mut self, latest: u128) -> bool {
         let idle =
-            self.least_recently_used(|id, session| id != latest && !session.replies.is_empty());
+            self.least_recently_used(|id, session| id != latest && session.has_spare_reply());
         for id in &idle {
             if let Some(session) = self.sessions.get_mut(id) {
-                self.bytes -= session.bytes();
-                session.replies = VecDeque::new();
+                while session.has_spare_reply() {
+                    self.bytes -= session.pop_reply();
+                }
+                session.replies.shrink_to_fit();
             }
         }
         !idle.is_empty()

@@ -289,6 +289,7 @@ mod tests {
             ..Record::default()
         };
         let replica = |leads, ballot, committed| ListedReplica {
+            health: cmsl_net::status::Health::default(),
             protocol: Replication::Executive,
             class: "counter".to_owned(),
             name: None,

@@ -8,14 +8,14 @@ use super::pipelines;
 use super::sessions::Request;
 use cmsl_base::identity::ServerId;
 use cmsl_base::wire::Wire as _;
+use cmsl_client::call::REFUSE;
 use cmsl_client::call::directory::STAMP;
-use cmsl_client::call::queued::{QUEUE_IS_FULL, Standing};
-use cmsl_client::call::{NO_SPACE, REFUSE};
+use cmsl_client::call::queued::Standing;
 use cmsl_client::{BlobError, CallError, Client, Reply, UnknownCall};
 use cmsl_kernel::gateway::LocalHost;
 use cmsl_net::status::{self, ClusterStatus};
-use cmsl_object::replies::REUSED;
-use cmsl_object::{Code, Context, Predefined, is_refusal};
+pub use cmsl_object::Refused;
+use cmsl_object::{Code, Context};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -152,33 +152,4 @@ pub fn inquiry(fingerprint: u64) -> (u64, Vec<u8>) {
 #[must_use]
 pub fn is_withdrawn(reply: &Reply) -> bool {
     Standing::of(&reply.body) == Some(Standing::Withdrawn)
-}
-
-/// The reason why a server has raised an exception without starting the method.
-pub enum Refused {
-    KeyReused,
-    /// The server runs another version of the program, or a host lacks space. The request id is still unused.
-    ForNow,
-    /// Too many calls are waiting. The request id is still unused.
-    QueueIsFull,
-    /// The call was an [inquiry], and its request id is unused.
-    NotFound,
-}
-
-impl Refused {
-    /// Classifies an exception that the runtime has raised.
-    #[must_use]
-    pub fn of(kind: Predefined, message: &str, position: &str) -> Option<Self> {
-        match kind {
-            _ if !position.is_empty() => None,
-            Predefined::PreconditionFailed if message == REUSED => Some(Self::KeyReused),
-            Predefined::ServerFailed if is_refusal(message) => Some(Self::ForNow),
-            Predefined::ResourceExhausted if message.contains(NO_SPACE) => Some(Self::ForNow),
-            Predefined::ResourceExhausted if message.ends_with(QUEUE_IS_FULL) => {
-                Some(Self::QueueIsFull)
-            }
-            Predefined::ResourceExhausted if message.is_empty() => Some(Self::NotFound),
-            _ => None,
-        }
-    }
 }

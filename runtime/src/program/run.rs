@@ -220,6 +220,10 @@ fn kernel(program: &'static Program, arguments: &[String]) -> i32 {
         Command::ProbeConnect(addresses) => {
             finish("kernel probe", probe::connect(&addresses).map(|()| 0))
         }
+        Command::AbandonTimers(server, cluster) => finish(
+            "kernel abandon",
+            commands::abandon_timers(&cluster, &server).map(line),
+        ),
         Command::Abandon { server, cluster } => {
             let summary = commands::abandon(&cluster, &server);
             finish("kernel abandon", summary.map(line))

@@ -27,6 +27,7 @@ pub(super) fn status() -> HostStatus {
         versions: Default::default(),
         byzantine: None,
         memory: None,
+        health: None,
         cluster: 7,
         initial_hosts: vec!["a".to_owned()],
         main: Some(cmsl_runtime::status::MainStatus {

@@ -68,6 +68,17 @@ pub fn own_session(generation: u64, number: u64) -> u128 {
     Caller::Server.session(generation, OWN_SESSION | (number % (1 << NUMBER_BITS)))
 }
 
+/// Returns the id of a request in [`own_session`]. Calls whose numbers share a session get different
+/// sequence numbers, and none gets the session of the ticks.
+#[must_use]
+pub fn own_request(generation: u64, number: u64, sequence: u64) -> super::RequestId {
+    let (high, low) = (number >> NUMBER_BITS, number % (1 << NUMBER_BITS));
+    super::RequestId {
+        session: own_session(generation, low.max(high.min(1))),
+        sequence: sequence + high,
+    }
+}
+
 /// Whether a server uses this session for requests to itself.
 #[must_use]
 pub fn is_own_session(session: u128) -> bool {

@@ -9,6 +9,9 @@ pub const CONTAINMENT_VERSION: u16 = 4;
 /// The version whose hosts can capture all servers at one instant, for a backup.
 pub const CAPTURE_VERSION: u16 = 4;
 
+/// The version from which timers and waiting calls are treated like other calls, and deadlocks are broken.
+pub const WAITING_VERSION: u16 = 4;
+
 /// The earliest version that this release works with. Older data folders are converted to it.
 pub const VERSION_MIN: u16 = 3;
 /// The latest version that this release supports.

@@ -70,6 +70,8 @@ pub struct Class {
     pub constructors: Vec<Method>,
     /// The public methods of a server class.
     pub methods: Vec<Method>,
+    /// The methods of a server class for which the program sets timers. Release 0.3.0 did not list them.
+    pub timers: Vec<Method>,
 }
 
 /// An attribute of a class.
@@ -274,6 +276,7 @@ impl Class {
             attributes: attributes.collect::<Option<_>>()?,
             invariants: items(value, "invariants", invariant)?,
             constructors: items(value, "constructors", Method::read)?,
+            timers: items(value, "timers", Method::read)?,
             methods: methods.map(Method::read).collect::<Option<_>>()?,
             name,
             was,
@@ -314,6 +317,7 @@ impl Class {
                 calls(&self.constructors),
             ),
             ("methods", true, calls(&self.methods)),
+            ("timers", !self.timers.is_empty(), calls(&self.timers)),
         ];
         let written = fields.into_iter().filter(|(_, is_written, _)| *is_written);
         Json::Object(written.map(|(key, _, value)| (key, value)).collect())
@@ -382,6 +386,7 @@ mod tests {
                 attribute("shop", "met", "level {low}"),
             ],
             methods: vec![method],
+            timers: Vec::new(),
         };
         Schema {
             classes: vec![note, store],

@@ -11,7 +11,8 @@ use super::{Call, READ_ONLY};
 pub const QUEUE_IS_FULL: &str = "can wait, not more";
 
 /// Reserved method number: runs the timers that are due, and the waiting calls that may run. It does
-/// nothing if there are none, so it does not matter who sends it or how often.
+/// nothing if there are none, so it does not matter who sends it or how often. A Byzantine replica appends
+/// the cluster version, from version 4 on.
 pub const TICK: u64 = READ_ONLY - 8;
 
 /// Reserved method number: removes a call from the queue unless it has run. Its number follows.
@@ -22,6 +23,9 @@ pub const ORPHAN: u64 = READ_ONLY - 10;
 
 /// Reserved method number: asks for the outcome of the queued call whose number follows.
 pub const AWAIT: u64 = READ_ONLY - 11;
+
+/// Reserved method number: removes the timers that the program cannot run.
+pub const DROP_TIMERS: u64 = READ_ONLY - 24;
 
 /// Encodes a call of a reserved method that takes the number of a queued call.
 pub fn about(method: u64, number: u64) -> Vec<u8> {

@@ -141,7 +141,11 @@ impl Client {
         } else {
             Kind::Read
         };
-        self.submit(server, kind, call)
+        let ticket = self.submit(server, kind, call)?;
+        if let Some(progress) = self.progress.as_ref().filter(|_| !is_read_only(method)) {
+            progress.note_change(server, ticket);
+        }
+        Ok(ticket)
     }
 
     /// Starts to contend for a turn.
@@ -201,6 +205,9 @@ impl Client {
         if self.nested.is_some() {
             return self.nested_call(server.0, kind, call);
         }
+        if self.is_stopped() {
+            return Err(CallError::Stopped);
+        }
         let mut out = Vec::new();
         let now = self.clock.now();
         let ticket = self.session.invoke(server, kind, call, now, &mut out);
@@ -241,7 +248,7 @@ impl Client {
         timeout: Option<Duration>,
     ) -> Result<Option<usize>, CallError> {
         let deadline = timeout.map(|timeout| self.clock.now() + timeout);
-        self.drive_until(deadline, |client| {
+        self.drive_for(tickets, deadline, |client| {
             let mut first = None;
             for (index, ticket) in tickets.iter().enumerate() {
                 if let Some((arrival, _)) = client.session.outcome(*ticket)? {
@@ -267,7 +274,7 @@ impl Client {
     /// Like [`Client::reply`], for a ticket that `Session` returned. The reply is not recorded in a
     /// journal.
     pub(super) fn session_reply(&mut self, ticket: Ticket) -> Result<Reply, CallError> {
-        let outcome = self.drive_until(None, |client| {
+        let outcome = self.drive_for(&[ticket], None, |client| {
             Ok(client
                 .session
                 .outcome(ticket)?

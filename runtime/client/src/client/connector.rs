@@ -5,7 +5,8 @@
 //! journal, so that a new leader can replay it. Its execution is *cancelled* if the server is
 //! stopped or the leader changes.
 
-use super::{Bookmarks, CallError, Client, Nested, Remains};
+use super::{Bookmarks, CallError, Client, MethodProgress, Nested, Remains};
+use crate::message::ServerRequest;
 use crate::world;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::ServerId;
@@ -35,6 +36,7 @@ pub struct Connector {
     invocation_period: Arc<AtomicU64>,
     /// The journaled method execution that uses this connector, if any.
     nested: Option<Arc<Mutex<Option<Nested>>>>,
+    progress: Option<MethodProgress>,
 }
 
 /// A cluster that was discovered or started.
@@ -127,6 +129,7 @@ impl Connector {
             chain: Arc::new([]),
             stopped: Arc::default(),
             is_idle: Arc::default(),
+            progress: None,
             invocation_period: Arc::default(),
             nested: None,
         }
@@ -143,7 +146,46 @@ impl Connector {
             is_idle: Arc::clone(&self.is_idle),
             invocation_period: Arc::clone(&self.invocation_period),
             nested: self.nested.clone(),
+            progress: self.progress.clone(),
         }
+    }
+
+    /// Makes the methods that use this connector show their waits.
+    #[must_use]
+    pub fn showing(self, progress: MethodProgress) -> Self {
+        Self {
+            progress: Some(progress),
+            ..self
+        }
+    }
+
+    pub fn progress(&self) -> Option<&MethodProgress> {
+        self.progress.as_ref()
+    }
+
+    /// See [`Nested::unanswered`]. Without a journal, only the calls of the latest method are known.
+    pub fn unanswered(&self, is_whole: bool) -> Vec<ServerRequest> {
+        if let Some(nested) = &self.nested {
+            return nested
+                .lock()
+                .as_ref()
+                .map_or_else(Vec::new, |it| it.unanswered(is_whole));
+        }
+        let (first, shared) = (
+            self.progress
+                .as_ref()
+                .and_then(MethodProgress::first_ticket),
+            self.lock(),
+        );
+        let Some((first, client)) = first.zip(shared.client.as_ref()) else {
+            return Vec::new();
+        };
+        let pending = client.session.pending_calls(&|ticket| ticket >= first);
+        pending
+            .iter()
+            .filter(|it| it.is_change)
+            .map(|it| it.request)
+            .collect()
     }
 
     /// Attaches the connector to a journaled method execution.
@@ -201,9 +243,43 @@ impl Connector {
         self.chain.len() > 1
     }
 
+    /// Returns the other servers that are waiting for the call, outermost first.
+    pub fn calling_servers(&self) -> &[ServerId] {
+        self.chain.split_last().map_or(&[], |(_, others)| others)
+    }
+
+    /// Starts a timer or a waiting call as a further method of the command. If it changes another server,
+    /// the journal records `mark`.
+    pub fn begin_method(&self, mark: u64) {
+        self.progress.iter().for_each(MethodProgress::begin_method);
+        if let Some(nested) = &self.nested
+            && let Some(nested) = nested.lock().as_mut()
+        {
+            nested.begin_method(mark);
+        }
+    }
+
+    /// Whether the execution has passed a mark.
+    pub fn has_marked_method(&self) -> bool {
+        self.is_nested_and(Nested::has_marked_method)
+    }
+
+    /// See [`Nested::marks`].
+    pub fn marks(&self) -> Vec<u64> {
+        self.of_nested(Nested::marks).unwrap_or_default()
+    }
+
+    /// Returns the size of the values that the execution has recorded or replayed.
+    pub fn journal_bytes(&self) -> usize {
+        self.of_nested(Nested::journal_bytes).unwrap_or(0)
+    }
+
+    fn of_nested<T>(&self, read: fn(&Nested) -> T) -> Option<T> {
+        self.nested.as_deref()?.lock().as_ref().map(read)
+    }
+
     fn is_nested_and(&self, test: fn(&Nested) -> bool) -> bool {
-        let nested = self.nested.as_deref().map(Mutex::lock);
-        nested.is_some_and(|nested| nested.as_ref().is_some_and(test))
+        self.of_nested(test) == Some(true)
     }
 
     /// Whether the method runs on the replicas of a Byzantine server.
@@ -334,6 +410,7 @@ impl Connector {
             }
         };
         client.set_chain(&self.chain);
+        client.progress.clone_from(&self.progress);
         let Some(nested) = &self.nested else {
             let result = operation(&mut client);
             shared.client = Some(client);

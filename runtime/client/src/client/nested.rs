@@ -14,6 +14,7 @@
 //! Errors that are created here are not recorded, and a method can catch them. Changing their
 //! messages can therefore make a replay diverge.
 
+mod methods;
 mod numbers;
 mod ordered;
 mod reads;
@@ -66,6 +67,11 @@ pub trait Gate: Send + Sync {
         None
     }
 
+    /// Returns all values that have been ordered.
+    fn all_drawn(&self) -> Vec<Step> {
+        Vec::new()
+    }
+
     /// Proposes this replica's value for `index`. Blocks until the replicas have agreed on a value
     /// or the execution is cancelled.
     fn order(&self, _step: Step, _index: usize) {}
@@ -111,6 +117,7 @@ pub struct Nested {
     unsent: usize,
     unsent_bytes: usize,
     reads: Reads,
+    methods: methods::Methods,
     gate: Arc<dyn Gate>,
     /// Whether release 0.1.0 began this method. That release encoded calls differently, so a replay
     /// does not compare their digests with those in the journal.
@@ -181,6 +188,7 @@ impl Nested {
             unsent: 0,
             unsent_bytes: 0,
             reads: Reads::default(),
+            methods: methods::Methods::default(),
             gate,
             is_of_first_release: false,
             ordered: None,
@@ -237,6 +245,7 @@ impl Nested {
     fn record_value(&mut self, recorded_value: RecordedValue) {
         let size = recorded_value.size();
         self.recorded_bytes += size;
+        self.methods.consumed_bytes += size;
         self.fresh_bytes += size;
         self.fresh.push(recorded_value);
     }
@@ -247,6 +256,9 @@ impl Nested {
             // When all replicas execute the method, no step is committed before a call is sent, so
             // the size limit of the recorded values must be checked here.
             self.check_size()?;
+        }
+        if kind != Kind::LatestRead {
+            self.record_mark()?;
         }
         let number = if kind == Kind::Construction {
             None
@@ -275,7 +287,7 @@ impl Nested {
 
     fn number(&mut self, server: u64, bytes: &[u8]) -> Result<CallNumber, CallError> {
         let digest = checksum(&[bytes]);
-        let number = match self.replay.pop_front() {
+        let number = match self.next_replayed() {
             Some(RecordedValue::Called {
                 server: known,
                 number: sequence,
@@ -317,12 +329,15 @@ impl Nested {
     }
 
     fn check_size(&self) -> Result<(), CallError> {
-        if self.recorded_bytes > RECORDED_BYTES_MAX {
+        let bytes = self
+            .recorded_bytes
+            .saturating_sub(self.methods.earlier_bytes);
+        if bytes > RECORDED_BYTES_MAX {
             let why = format!(
                 "a method that calls servers may learn {} MiB from them, not more",
                 RECORDED_BYTES_MAX >> 20
             );
-            return Err(self.exhausted(why, self.recorded_bytes));
+            return Err(self.exhausted(why, bytes));
         }
         Ok(())
     }
@@ -344,6 +359,7 @@ impl Nested {
                 RecordedValue::Called { server, number, .. } => Some((*server, *number)),
                 RecordedValue::Value(_)
                 | RecordedValue::Replied { .. }
+                | RecordedValue::Mark(_)
                 | RecordedValue::Ready(_) => None,
             });
         called.collect()
@@ -608,9 +624,13 @@ impl Client {
     /// Whether to stop waiting, because the execution was cancelled or because another replica's
     /// value for this wait has already been ordered.
     pub(super) fn is_stopped(&self) -> bool {
-        self.nested
-            .as_ref()
-            .is_some_and(|nested| nested.is_closed() || nested.is_overtaken())
+        match &self.nested {
+            Some(nested) => nested.is_closed() || nested.is_overtaken(),
+            None => self
+                .progress
+                .as_ref()
+                .is_some_and(super::MethodProgress::is_interrupted),
+        }
     }
 
     /// Returns the current time as a recorded value.

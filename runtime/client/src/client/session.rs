@@ -23,6 +23,7 @@ mod direct;
 mod failure;
 mod local_reads;
 mod patience;
+mod pending;
 mod register;
 mod stream;
 #[cfg(test)]

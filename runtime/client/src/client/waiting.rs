@@ -73,7 +73,7 @@ impl Client {
             Some(nested) if is_nested(ticket) => nested.sent(ticket),
             _ => Some(ticket),
         };
-        let number = self.drive_until(None, |client| {
+        let number = self.drive_for(sent.as_slice(), None, |client| {
             let Some(sent) = sent else {
                 return Ok(Some(NOT_QUEUED));
             };

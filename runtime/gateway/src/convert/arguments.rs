@@ -116,19 +116,33 @@ pub fn encode(
     source: Source<'_>,
     names: &mut Names<'_>,
 ) -> Result<Arguments, Problem> {
+    let root = parse(source)?;
+    Ok(Arguments {
+        fingerprint: fingerprint(method.about.name, &root),
+        encoded: encode_parsed(model, method, &root, source, names),
+    })
+}
+
+/// Returns [`Arguments::fingerprint`] for a method that this program need not have.
+pub fn fingerprint_of(method: &str, source: Source<'_>) -> Result<u64, Problem> {
+    Ok(fingerprint(method, &parse(source)?))
+}
+
+fn parse(source: Source<'_>) -> Result<Json<'_>, Problem> {
     let root = match source {
         Source::Body(bytes) if bytes.trim_ascii().is_empty() => Ok(Json::Object(Vec::new())),
         Source::Body(bytes) => Json::parse(bytes),
         Source::Query(query) => parse_query(query),
     };
-    let (root, mut hasher, mut hash) = (root.map_err(invalid)?, blake3::Hasher::new(), [0; 8]);
-    Json::Text(method.about.name.into()).hash(&mut hasher);
+    root.map_err(invalid)
+}
+
+fn fingerprint(method: &str, root: &Json<'_>) -> u64 {
+    let (mut hasher, mut hash) = (blake3::Hasher::new(), [0; 8]);
+    Json::Text(method.into()).hash(&mut hasher);
     root.hash(&mut hasher);
     hasher.finalize_xof().fill(&mut hash);
-    Ok(Arguments {
-        fingerprint: u64::from_le_bytes(hash),
-        encoded: encode_parsed(model, method, &root, source, names),
-    })
+    u64::from_le_bytes(hash)
 }
 
 fn encode_parsed(

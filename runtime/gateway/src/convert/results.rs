@@ -30,6 +30,7 @@ pub struct NoForm(pub &'static str);
 const MALFORMED: NoForm = NoForm("it cannot be decoded");
 const UNKNOWN_CLASS: NoForm =
     NoForm("it has a class that this host's version of the program lacks");
+const UNKNOWN_TYPE: NoForm = NoForm("this host's version of the program lacks its type");
 const TOO_LARGE: NoForm = NoForm("it has more than 16 MiB");
 
 impl From<WireError> for NoForm {
@@ -59,7 +60,7 @@ struct Printer<'a, 'n> {
 /// Decodes a reply. The JSON is incomplete if `names` wants anything afterwards.
 pub fn decode<'a>(
     model: &Model,
-    result: &Type,
+    result: Option<&Type>,
     reply: &'a [u8],
     names: &mut Names<'_>,
 ) -> Result<Outcome<'a>, NoForm> {
@@ -69,7 +70,7 @@ pub fn decode<'a>(
             message,
             position,
         } => return Ok(Outcome::Predefined(kind, message, position)),
-        ReplyHead::Result(bytes) => (result, bytes, false),
+        ReplyHead::Result(bytes) => (result.ok_or(UNKNOWN_TYPE)?, bytes, false),
         ReplyHead::Thrown(bytes) => (&Type::Reference(None), bytes, true),
     };
     let message = &Message::new(model, ty, bytes).ok_or(MALFORMED)?;

@@ -37,6 +37,8 @@ import { byId, element, load } from "./page.js";
  * @property {string[]} hosts
  * @property {string[]} missing
  * @property {Replica[]} replicas
+ * @property {string | null} blocked
+ * @property {string[]} timer_problems
  *
  * @typedef {{program: string, host: string, cluster: {hosts: Host[], servers: Server[]}}} Status
  * @typedef {Node | string | false | null | undefined} Content
@@ -88,20 +90,24 @@ function freeSpace({ disk }) {
 }
 
 /** @type {(server: Server) => "good" | "weak" | "bad"} */
-function health(server) {
+function tolerance(server) {
   if (server.state !== "available") return "bad";
   return server.effective_tolerance < server.tolerance ? "weak" : "good";
 }
 
+/** @type {(server: Server) => "good" | "weak" | "bad"} */
+const health = (server) => (server.blocked || server.timer_problems.length > 0 ? "bad" : tolerance(server));
+
 /** @type {(server: Server) => Content[]} */
 function serverState(server) {
   const notes = server.replicas.flatMap(({ host, running, interrupted, unreadable }) => [
-    running && running.seconds >= 1 && `${running.method} has run for ${Math.round(running.seconds)} s on ${host}`,
+    !server.blocked && running && running.seconds >= 1 && `${running.method} has run for ${Math.round(running.seconds)} s on ${host}`,
     interrupted && `${host} cannot finish ${interrupted.method}`,
     unreadable && `${host}: ${unreadable}`,
   ]);
-  const state = span(server.state === "available" ? "good" : "bad", server.state.replace("_", " "));
-  return [state, ...notes.map((note) => note && small("weak", note))];
+  const word = server.blocked && server.state === "available" ? "blocked" : server.state.replace("_", " ");
+  const problems = [server.blocked, ...server.timer_problems, ...notes];
+  return [span(word === "available" ? "good" : "bad", word), ...problems.map((note) => note && small("weak", note))];
 }
 
 /** @type {(server: Server) => Content[]} */
@@ -141,7 +147,7 @@ function showServers({ cluster: { servers } }) {
       ["Server", "wrap", (it) => [element("bdi", {}, it.name ?? (it.id === 0 ? it.class : `server ${it.id}`)), small("faint", `${it.class}, ${it.protocol}`)]],
       ["State", "", serverState],
       ["Leader", "", (it) => [it.leader ?? "–"]],
-      ["Tolerance left", "", (it) => [span(health(it), `${it.effective_tolerance} of ${it.tolerance}`)]],
+      ["Tolerance left", "", (it) => [span(tolerance(it), `${it.effective_tolerance} of ${it.tolerance}`)]],
       ["Replicas", "wrap", replicas],
       ["Lag", "number", lag],
       ["Commands", "number", (it) => [count(it.issued)]],
@@ -160,8 +166,10 @@ function show(status) {
     number > 0 ? [span(`chip ${className}`, `${number} ${number === 1 ? what.replace("s ", " ") : what}`)] : [];
   const findings = [
     ...finding(hosts.filter((it) => !it.alive).length, "bad", "hosts down"),
-    ...finding(servers.filter((it) => health(it) === "bad").length, "bad", "servers unavailable"),
-    ...finding(servers.filter((it) => health(it) === "weak").length, "weak", "servers with less tolerance"),
+    ...finding(servers.filter((it) => tolerance(it) === "bad").length, "bad", "servers unavailable"),
+    ...finding(servers.filter((it) => it.blocked).length, "bad", "servers blocked"),
+    ...finding(servers.filter((it) => it.timer_problems.length > 0).length, "bad", "servers with failing timers"),
+    ...finding(servers.filter((it) => tolerance(it) === "weak").length, "weak", "servers with less tolerance"),
   ];
   document.title = `${status.program}: status`;
   byId("title").textContent = status.program;

@@ -1,23 +1,27 @@
 //! `/CLASS/NAME/METHOD`: calls a method of a named server.
 
+mod repetitions;
+
 use super::{Answer, headers, not_allowed};
 use crate::access::Caller;
 use crate::body::read_json;
 use crate::capacity::Memory;
 use crate::convert::{self, Arguments, Outcome, Source, shown};
 use crate::gateway::Gateway;
-use crate::model::Method;
+use crate::model::{Method, Type};
 use crate::names::Names;
 use crate::problem::{self, Problem, data_headers};
 use axum::extract::Request;
 use axum::http::{self, HeaderMap};
 use axum::response::IntoResponse as _;
+use cmsl_runtime::call::queued::Standing;
 use cmsl_runtime::call::{REFRESH, is_read_only};
 use cmsl_runtime::client::{CallError, Reply};
-use cmsl_runtime::embed::upstream::{EncodedCall, MethodName, Refused, inquiry, is_withdrawn};
+use cmsl_runtime::embed::upstream::{EncodedCall, MethodName, Refused, is_withdrawn};
 use cmsl_runtime::embed::{Reads, Replication};
 use cmsl_runtime::kernel::directory::Entry;
 use cmsl_runtime::kernel::monitoring::log::Level;
+use cmsl_runtime::object::replies::Typed;
 use cmsl_runtime::object::{Predefined, append_trailer};
 use futures_util::future::{Either, select};
 use std::pin::pin;
@@ -35,7 +39,20 @@ pub async fn answer(
 ) -> Answer {
     let (request, body) = request.into_parts();
     let caller = Caller::of(gateway, &request.headers).await?;
-    let method = permitted(gateway, &caller, [class, name, method])?;
+    let path = [class, name, method].map(String::as_str);
+    let method = match permitted(gateway, &caller, path) {
+        Ok(method) => method,
+        Err(problem) => {
+            return Box::pin(repetitions::of_unknown_method(
+                gateway,
+                &caller,
+                path,
+                (&request, body),
+                problem,
+            ))
+            .await;
+        }
+    };
     let is_get = match request.method {
         http::Method::POST => false,
         http::Method::GET | http::Method::HEAD if method.about.allows_get => true,
@@ -85,23 +102,28 @@ pub async fn answer(
         let encode = |names: &mut Names<'_>| convert::encode(&gateway.model, method, source, names);
         names.convert(encode).await??
     };
-    let ((number, arguments), unless_stored) = match encoded {
-        Ok(mut arguments) => {
-            let (class, number) = (gateway.model.classes[own_class].info, method.about.number);
-            append_trailer(
-                &mut arguments,
-                Some(class),
-                number,
-                request_id.map(|_| fingerprint),
-            );
-            ((number, arguments), None)
+    let mut arguments = match (encoded, request_id) {
+        (Ok(arguments), _) => arguments,
+        (Err(problem), Some(request_id)) => {
+            let rejected = repetitions::Rejected {
+                path,
+                server: server.id,
+                request_id,
+                fingerprint,
+                result: Some(&method.result),
+                problem,
+            };
+            return Box::pin(rejected.answer(gateway, &caller)).await;
         }
-        // The call may be a repetition, and the server or blob may have existed the first time.
-        Err(problem) if names.lacks_a_name && request_id.is_some() => {
-            (inquiry(fingerprint), Some(problem))
-        }
-        Err(problem) => return Err(problem),
+        (Err(problem), None) => return Err(problem),
     };
+    let (class, number) = (gateway.model.classes[own_class].info, method.about.number);
+    append_trailer(
+        &mut arguments,
+        Some(class),
+        number,
+        request_id.map(|_| fingerprint),
+    );
     gateway
         .capacity
         .reserve(&mut memory, arguments.capacity())?;
@@ -118,7 +140,7 @@ pub async fn answer(
         request_id,
     )
     .await?;
-    respond(gateway, &caller, method, &reply, unless_stored).await
+    respond(gateway, &caller, path, Some(&method.result), &reply).await
 }
 
 /// Returns the method if the caller may call it. A caller without a token does not learn which methods exist.
@@ -235,14 +257,24 @@ async fn send(
     }
 }
 
-/// `unless_stored` is the answer to an inquiry that finds no reply.
+/// `result` is the result type in this program, if it has the method.
 async fn respond(
     gateway: &Gateway,
     caller: &Caller,
-    method: &Method,
+    [class, _, name]: [&str; 3],
+    result: Option<&Type>,
     reply: &Reply,
-    unless_stored: Option<Problem>,
 ) -> Answer {
+    let typed = Typed::of(&reply.body).map(|it| (gateway.model.result_type(it.ty), it.reply));
+    let (result, reply) = typed
+        .as_ref()
+        .map_or((result, &*reply.body), |(ty, reply)| (ty.as_ref(), reply));
+    if Standing::of(reply).is_some() {
+        return Err(Problem::new(
+            problem::OUTCOME_UNKNOWN,
+            "the earlier call with this `Idempotency-Key` has no result at present",
+        ));
+    }
     // These problems must not claim that the method was not executed.
     let unsent = |_| {
         Problem::new(
@@ -250,13 +282,12 @@ async fn respond(
             "this host cannot send the result now",
         )
     };
-    let decode =
-        |names: &mut Names<'_>| convert::decode(&gateway.model, &method.result, &reply.body, names);
+    let decode = |names: &mut Names<'_>| convert::decode(&gateway.model, result, reply, names);
     let outcome = Names::new(gateway, caller)
         .convert(decode)
         .await
         .map_err(unsent)?;
-    let (class, name) = (method.about.class, method.about.name);
+
     let log = |line: String| {
         gateway
             .upstream
@@ -276,9 +307,9 @@ async fn respond(
         }
         Ok(Outcome::Predefined(kind, message, position)) => {
             Err(match Refused::of(kind, message, position) {
-                Some(Refused::NotFound) => unless_stored.unwrap_or_else(|| {
+                Some(Refused::NotFound) => {
                     Problem::new(problem::UNAVAILABLE, "the server has refused the call")
-                }),
+                }
                 Some(Refused::QueueIsFull) => Problem::new(problem::BUSY, message),
                 Some(Refused::KeyReused) => Problem::new(
                     problem::KEY_REUSED,

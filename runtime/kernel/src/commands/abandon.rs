@@ -3,14 +3,17 @@
 use crate::admin::link::Link;
 use crate::admin::wait::{UNNAMED, methods};
 use crate::commands::CommandError;
-use cmsl_base::identity::ServerId;
+use cmsl_base::identity::{ServerId, is_own_session};
+use cmsl_client::call::queued::DROP_TIMERS;
 use cmsl_client::contact::Contact;
 use cmsl_client::message::{ServerRequest, ToClient, ToKernel};
 use cmsl_client::world::{self, Clock};
 use cmsl_net::status::{Availability, ClusterStatus};
 use cmsl_net::transport::Access;
 
-use crate::commands::polling::{ANSWER, POLL_INTERVAL, TIMEOUT, liars, named, status_of};
+use crate::commands::polling::{
+    ANSWER, POLL_INTERVAL, TIMEOUT, call_server, liars, named, status_of,
+};
 
 /// Abandons the method that has blocked a server the longest, and waits until the server resumes.
 ///
@@ -24,13 +27,15 @@ pub fn abandon(cluster: &Contact, name: &str) -> Result<String, CommandError> {
     let Some(method) = methods(view).max_by_key(|method| method.age) else {
         return Err(CommandError::NothingToAbandon { server: title });
     };
-    let (name, sequel) = match (&*method.method, view.about.protocol.all_execute()) {
-        (UNNAMED, true) => (
-            "a timer",
-            " It runs again within 5 minutes; deploy a corrected program before then.",
-        ),
-        (UNNAMED, false) => ("a timer", ""),
-        (name, _) => (name, ""),
+    let name = match &*method.method {
+        UNNAMED => "a timer",
+        name => name,
+    };
+    let sequel = match is_own_session(method.request.session) && view.about.protocol.all_execute() {
+        true => {
+            " Unless it has made such changes, it runs again within 5 minutes; deploy a corrected program before then."
+        }
+        false => "",
     };
     let request = ServerRequest {
         server,
@@ -54,9 +59,11 @@ pub fn abandon(cluster: &Contact, name: &str) -> Result<String, CommandError> {
         };
         let has_gone_on = latest.issued > view.issued || request.id.is_read();
         if has_gone_on && methods(latest).all(|other| other.request != request.id) {
+            let calls = tell_hosts(&access, &status, request)?;
+            let calls = String::from_iter(calls.lines().flat_map(|line| ["\n  ", line]));
             return Ok(format!(
                 "{name} of {title} was abandoned, unless it had just finished. Its changes to other \
-                 servers are not undone.{sequel}"
+                 servers are not undone.{sequel}{calls}"
             ));
         }
     }
@@ -71,13 +78,40 @@ pub fn abandon(cluster: &Contact, name: &str) -> Result<String, CommandError> {
     })
 }
 
-/// Asks every reachable host to abandon a request.
+/// Removes the due timers of a server that no method of the program fits.
+///
+/// # Errors
+/// Fails if there are none, or if the server is unavailable.
+pub fn abandon_timers(cluster: &Contact, name: &str) -> Result<String, CommandError> {
+    let status = status_of(cluster, &cluster.access())?;
+    let view = named(&status, name)?;
+    let (server, title) = (view.about.server, view.title());
+    let mut reports = view
+        .replicas
+        .iter()
+        .filter_map(|(host, _)| status.health(*host, server));
+    if !reports.any(|it| it.suspended_timers > 0) {
+        return Err(CommandError::Refused(format!(
+            "{title} has no due timers that the program cannot run"
+        )));
+    }
+    if !call_server(cluster, &cluster.connector(), server, DROP_TIMERS, &[])? {
+        return Err(CommandError::Refused(format!(
+            "{title} executes no calls; check `kernel status`"
+        )));
+    }
+    Ok(format!(
+        "removed the due timers of {title} that the program cannot run"
+    ))
+}
+
+/// Asks every reachable host to abandon a request. Returns the report about its calls, once there is one.
 fn tell_hosts(
     access: &Access,
     status: &ClusterStatus,
     request: ServerRequest,
-) -> Result<(), CommandError> {
-    let mut refusals = 0;
+) -> Result<String, CommandError> {
+    let (mut refusals, report) = (0, std::cell::Cell::new(String::new()));
     for host in status.hosts.iter().filter(|host| host.alive) {
         let answer = Link::to_host(host, access, "abandon").and_then(|mut link| {
             link.ask(
@@ -85,6 +119,10 @@ fn tell_hosts(
                 ANSWER,
                 |message| match message {
                     ToClient::Working { .. } => Some(true),
+                    ToClient::Answer { answer, .. } if status.byzantine.is_none() => {
+                        report.set(String::from_utf8_lossy(&answer).into_owned());
+                        None
+                    }
                     ToClient::Refused { .. } => Some(false),
                     _ => None,
                 },
@@ -95,5 +133,5 @@ fn tell_hosts(
     if refusals > liars(status) {
         return Err(CommandError::NotAllowed);
     }
-    Ok(())
+    Ok(report.take())
 }

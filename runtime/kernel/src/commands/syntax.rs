@@ -488,9 +488,13 @@ fn maintenance() -> [Command; 4] {
     let abandon = cluster_command(
         "abandon",
         "Abort the method that blocks a server",
-        "BIN kernel abandon SERVER (--data FOLDER | --cluster CLUSTER | --key FILE)",
+        "BIN kernel abandon SERVER (--data FOLDER | --cluster CLUSTER | --key FILE) [--timers]",
     )
     .arg(server())
+    .arg(switch(
+        "timers",
+        "Instead remove the due timers that this program cannot run",
+    ))
     .after_help(
         "Use it for a method that never returns, or for an interrupted method that this program\n\
          cannot finish.",

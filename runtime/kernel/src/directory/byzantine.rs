@@ -16,6 +16,7 @@ use cmsl_base::wire::Wire;
 use cmsl_client::call::directory::{
     DirectoryCall, DirectoryReply, Holder, ListedKey, Model, ServerSpec,
 };
+use cmsl_client::call::queued::DROP_TIMERS;
 use cmsl_client::call::{Call, REFUSE, RESET_CLOCK, ROLL_BACK, SET_REQUEST_IDS, SETTLE};
 use cmsl_protocol::Privilege;
 
@@ -55,7 +56,7 @@ pub(crate) fn privilege(server: ServerId, call: &[u8]) -> Privilege {
     let Ok(call) = Call::decode(call) else {
         return Privilege::Ordinary;
     };
-    if [RESET_CLOCK, ROLL_BACK, REFUSE, SET_REQUEST_IDS].contains(&call.method()) {
+    if [RESET_CLOCK, ROLL_BACK, REFUSE, SET_REQUEST_IDS, DROP_TIMERS].contains(&call.method()) {
         return Privilege::Operator;
     }
     if server != ServerId::DIRECTORY || call.method() == SETTLE {

@@ -91,9 +91,9 @@ impl Driver {
                 core.clients.get(&to).cloned()
             };
             if let Some(client) = client {
-                status
-                    .memory
-                    .take_if(|_| client.peer().version < MEMORY_VERSION);
+                if client.peer().version < MEMORY_VERSION {
+                    (status.memory, status.health) = (None, None);
+                }
                 send_client(&client, &ToClient::Status(status));
             }
         });

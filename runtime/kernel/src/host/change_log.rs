@@ -2,6 +2,7 @@
 //! of hosts, lagging replicas and a slow disk. Each change is logged once.
 
 use super::Host;
+use super::deadlocks::Deadlocks;
 use super::divergence::Agreement;
 use super::refused::Refusals;
 use crate::effect::Effect;
@@ -34,6 +35,7 @@ pub(super) struct Observations {
     pub counters: Counters,
     pub refusals: Refusals,
     pub agreement: Agreement,
+    pub deadlocks: Deadlocks,
     noticed: Noticed,
 }
 

@@ -18,7 +18,7 @@ use cmsl_base::sorted::Sort;
 use cmsl_base::wire::Wire;
 use cmsl_client::call::Call;
 use cmsl_client::message::{Refusal, ServerRequest, ToClient, ToKernel};
-use cmsl_net::status::{HostStatus, ReplicaStatus, ServerStatus, StoreStatus, WriteTimes};
+use cmsl_net::status::{Health, HostStatus, ReplicaStatus, ServerStatus, StoreStatus, WriteTimes};
 use cmsl_net::transport::Rights;
 use cmsl_protocol::Request;
 
@@ -149,6 +149,11 @@ impl Host {
                 })
             }
             ToKernel::Abandon { request } => {
+                let replica = self.replicas.get(&request.server);
+                if let Some(report) = replica.and_then(|it| it.cancellations(request.id)) {
+                    let answer = report.as_bytes().to_vec();
+                    effects.push(to_client(client, ToClient::Answer { request, answer }));
+                }
                 effects.push(to_client(client, ToClient::Working { request }));
                 self.with_replica(request.server, now, effects, |replica, cx| {
                     replica.abandon(request.id, cx)
@@ -331,6 +336,7 @@ impl Host {
             versions: self.versions(),
             stores: self.store_reports(),
             memory: Some(self.memory_status()),
+            health: Some(self.health()),
             // The driver fills in these four fields.
             initial_hosts: Vec::new(),
             main: None,
@@ -355,6 +361,17 @@ impl Host {
             status: Box::new(self.status()),
             jobs,
         }
+    }
+
+    /// Returns the health of the replicas that have something to report.
+    fn health(&self) -> Vec<(ServerId, Health)> {
+        let clock = self.time.clocks.time(self.seen.now);
+        let all = self
+            .replicas
+            .values()
+            .map(|it| (it.entry.id, it.health(clock)));
+        all.filter(|(_, health)| *health != Health::default())
+            .collect()
     }
 
     fn write_times(&self) -> WriteTimes {
@@ -405,6 +422,7 @@ impl Host {
             turns: replica.turn_counts(),
             store: self.store_status(replica),
             hosts: replica.entry.hosts.len(),
+            health: replica.health(self.time.clocks.time(self.seen.now)),
             behind: replica.protocol_status().behind,
             replica: replica.cheap_status(self.seen.now),
         };
@@ -432,4 +450,5 @@ pub struct ListedReplica {
     /// Number of commands that are known to be committed but are missing at this replica.
     pub behind: u64,
     pub replica: ReplicaStatus,
+    pub health: Health,
 }

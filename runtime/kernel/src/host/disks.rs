@@ -130,6 +130,16 @@ impl Host {
         Some(encode_refusal(&call, &why))
     }
 
+    /// Whether a server cannot commit without a host that is short of space.
+    pub(super) fn lacks_disk_space(&self, server: ServerId) -> bool {
+        (self.disks.own.is_some() || !self.disks.others.is_empty())
+            && server != ServerId::DIRECTORY
+            && self
+                .replicas
+                .get(&server)
+                .is_some_and(|it| self.indispensable_short_disk(it).is_some())
+    }
+
     /// Returns a host that is short of space and that a durable server cannot do without, with its
     /// disk space.
     fn indispensable_short_disk(&self, replica: &Replica) -> Option<(HostId, DiskSpace)> {

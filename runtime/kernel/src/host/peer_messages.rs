@@ -42,7 +42,12 @@ impl Host {
         match message {
             ToPeer::Configuration(signed) => self.heard_configuration(signed, now, effects)?,
             // In a Byzantine cluster, one host's word removes nobody and proves no divergence.
-            ToPeer::NameTaken | ToPeer::Removed | ToPeer::State(_) if is_byzantine => {}
+            ToPeer::NameTaken
+            | ToPeer::Removed
+            | ToPeer::Callers { .. }
+            | ToPeer::Blocked(_)
+            | ToPeer::State(_)
+                if is_byzantine => {}
             ToPeer::Directory(signed) if is_byzantine => {
                 self.take_proposal(&signed, now, effects)?
             }
@@ -53,12 +58,20 @@ impl Host {
             | ToPeer::Quiet { .. }
             | ToPeer::Directory(_)
             | ToPeer::Memory(..)
+            | ToPeer::Callers { .. }
+            | ToPeer::Blocked(_)
             | ToPeer::State(_)
                 if !belongs => {}
             ToPeer::Group { .. } if self.space.is_disk_behind() => {}
             ToPeer::Directory(call) => self.ask_directory(call, now, effects)?,
             ToPeer::State(mark) => self.compare(from, *mark, effects)?,
             ToPeer::Memory(space, capacity) => self.heard_memory(from, space, capacity),
+            ToPeer::Blocked(methods) => self.seen.deadlocks.heard(from, methods, now),
+            ToPeer::Callers { server, numbers } => {
+                if let Some(replica) = self.replicas.get_mut(&server) {
+                    replica.heard_of_callers(&numbers);
+                }
+            }
             ToPeer::Heartbeat(beat) => {
                 let (incarnation, fingerprint, code) = (beat.incarnation, beat.program, beat.code);
                 self.balancing.heard(from, beat.leads);

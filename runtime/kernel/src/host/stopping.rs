@@ -24,7 +24,7 @@ const GRACE: Duration = HEARTBEAT.saturating_mul(3);
 
 /// The shutdown progress of all hosts.
 #[derive(Debug, Default)]
-pub(super) struct Stopping {
+pub(crate) struct Stopping {
     pub own: Stop,
     since: Option<Time>,
     /// Whether draining is complete. No method needs this host any more, so no new one may start.
@@ -33,6 +33,11 @@ pub(super) struct Stopping {
 }
 
 impl Stopping {
+    /// Whether servers that call other servers reject a new call.
+    pub(crate) fn refuses(&self, is_nested: bool) -> bool {
+        self.since.is_some() && (!is_nested || self.is_over)
+    }
+
     pub(super) fn heard(&mut self, host: HostId, stop: Stop) {
         self.others.insert(host, stop);
     }
@@ -106,8 +111,7 @@ impl Host {
 
     /// Whether a call to `server` is rejected because the host is stopping.
     pub(super) fn drains(&self, server: ServerId, is_nested: bool) -> bool {
-        self.stopping.since.is_some()
-            && (!is_nested || self.stopping.is_over)
+        self.stopping.refuses(is_nested)
             && self
                 .replicas
                 .get(&server)

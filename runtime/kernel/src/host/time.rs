@@ -94,6 +94,7 @@ impl Host {
             self.visit(*server, now, effects, |replica, cx| {
                 replica.follow_clock(cx);
                 replica.watch_time(cx);
+                replica.watch_method(cx);
                 Ok(())
             })
         })

@@ -50,7 +50,7 @@ impl Host {
         effects: &mut Vec<Effect>,
         operation: &mut Operation<'_>,
     ) -> Result<(), Fatal> {
-        let sender = self.sender();
+        let (sender, lacks_disk_space) = (self.sender(), self.lacks_disk_space(server));
         let mut cx = HostContext {
             me: self.options.me,
             sender,
@@ -70,6 +70,8 @@ impl Host {
             is_behind: self.replicas.schedule().is_behind(now),
             has_run: self.record.has_run(),
             is_disk_full: self.disks.is_full(),
+            lacks_disk_space,
+            stopping: &self.stopping,
             pause: self.backups.pause(),
         };
         let result = self

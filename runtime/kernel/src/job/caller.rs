@@ -5,7 +5,7 @@ use crate::host::build_of;
 use cmsl_base::mutex::Mutex;
 use cmsl_base::random::Random;
 use cmsl_base::thread;
-use cmsl_client::call::{Call, NEVER, ROLL_BACK, SETTLE};
+use cmsl_client::call::{Call, NEVER, REFUSE, ROLL_BACK, SETTLE};
 use cmsl_client::world::Clock;
 use cmsl_client::{Batch, Executed, Methods, world};
 use cmsl_object::limits::CallLimits;
@@ -109,6 +109,9 @@ fn run(
     // A snapshot would lose the attributes that a later version of the program has stored.
     if let Some(surplus) = service.surplus().filter(|_| call.method() != ROLL_BACK) {
         return Execution::raised(raised(&surplus.reason));
+    }
+    if call.method() == REFUSE {
+        return cmsl_object::refused(service, call);
     }
     let environment = Environment {
         timing: Timing {

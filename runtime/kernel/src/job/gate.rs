@@ -133,6 +133,10 @@ impl Gate for StepGate {
         state.drawn.get(index).cloned()
     }
 
+    fn all_drawn(&self) -> Vec<Step> {
+        self.state.lock().drawn.clone()
+    }
+
     fn is_closed(&self) -> bool {
         self.state.lock().closed
     }

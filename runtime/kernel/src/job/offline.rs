@@ -3,7 +3,7 @@
 //! The method must see the environment that `replica/execution.rs` and `replica/time.rs` give to a replica
 //! which did not stamp the call.
 
-use super::{Incarnation, Job, Journal, Outcome, StepGate};
+use super::{Incarnation, Job, Journal, Outcome, StepGate, format_version};
 use crate::directory::Entry;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, Reads};
@@ -88,7 +88,6 @@ impl Offline {
                 gate: Arc::clone(&gate),
                 is_stamped: true,
             }),
-            code: class.map_or(0, |it| it.code),
             outcome: if mode == Mode::Legacy {
                 Outcome::AssumedUnchanged
             } else {
@@ -98,6 +97,8 @@ impl Offline {
             interrupt: interrupt.clone(),
             shortage: None,
             spare_bytes: u64::MAX,
+            may_cancel: false,
+            cancellations: Vec::new(),
         };
         let mut finished = job.run();
         connector.iter().for_each(Connector::stop);
@@ -148,6 +149,8 @@ fn environment(entry: &Entry, class: Option<&ServerClass>, stored: &StoredCall) 
         host: HostId(stamped.replica_id.0),
         server: entry.id,
         logged_version: Some(stamped.version),
+        format_version: format_version(entry, stamped.version),
+        code: class.map_or(0, |it| it.code),
         is_replicated: entry.hosts.len() > 1,
         limits: CallLimits::DETERMINISTIC,
         calls: class.map_or(&[], |it| it.calls),

@@ -8,7 +8,7 @@
 //! recorded values match the journal.
 
 use super::{Job, Journal, Outcome};
-use cmsl_base::identity::{Caller, HostId};
+use cmsl_base::identity::{Caller, HostId, WAITING_VERSION};
 use cmsl_base::wire::{Reader, Wire, WireError, Writer};
 use cmsl_client::call::{Call, read_only, with_names};
 use cmsl_client::{CallError, Connector, Nested};
@@ -17,8 +17,8 @@ use cmsl_object::{Environment, Execution};
 /// The first recorded value of a method under `protocol executive`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Fingerprint {
-    /// A hash of the source code. It is encoded with a trailing zero byte.
-    Source(u64),
+    /// A hash of the source code, and the cluster version under which the method began. Version 3 is 0.
+    Source(u64, u8),
     /// A hash of the Rust that release 0.2.0 generated.
     Legacy(u64),
 }
@@ -28,9 +28,9 @@ impl Wire for Fingerprint {
 
     fn write(&self, to: &mut Writer) {
         match *self {
-            Self::Source(code) => {
+            Self::Source(code, version) => {
                 to.u64(code);
-                to.u8(0);
+                to.u8(version);
             }
             Self::Legacy(code) => to.u64(code),
         }
@@ -41,7 +41,7 @@ impl Wire for Fingerprint {
         if from.remaining() == 0 {
             return Ok(Self::Legacy(code));
         }
-        from.u8().map(|_| Self::Source(code))
+        from.u8().map(|version| Self::Source(code, version))
     }
 }
 
@@ -110,14 +110,24 @@ impl Job {
         }
         let (_, has_names) = with_names(call.method());
         let connector = connector.for_execution(nested.of_first_release(!has_names));
+        // An interrupt needs the journal, even if this program cannot continue it.
+        self.environment.connector = Some(connector.clone());
         let text = |error: CallError| error.to_string();
-        let own = Fingerprint::Source(self.code);
+        let code = self.environment.code;
+        let version = Some(self.environment.format_version).filter(|it| *it >= WAITING_VERSION);
+        let own = Fingerprint::Source(code, version.map_or(0, |it| it as u8));
         if has_names {
             self.outcome = match connector.drawn(|| own).map_err(text)? {
                 Fingerprint::Legacy(_) if self.fits_legacy_call(call) => Outcome::AssumedUnchanged,
-                stored if stored == own => Outcome::Executed,
-                Fingerprint::Source(_) | Fingerprint::Legacy(_) => Outcome::LeftOpen,
+                Fingerprint::Source(stored, version) if stored == code => {
+                    self.environment.format_version = version.into();
+                    Outcome::Executed
+                }
+                Fingerprint::Source(..) | Fingerprint::Legacy(_) => Outcome::LeftOpen,
             };
+        }
+        if !has_names || self.outcome == Outcome::AssumedUnchanged {
+            self.environment.format_version = 0;
         }
         if self.outcome == Outcome::LeftOpen {
             return Err("another program has begun this method".to_owned());

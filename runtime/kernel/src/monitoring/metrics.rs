@@ -99,7 +99,7 @@ type Gauge = (
     fn(&ListedReplica) -> Option<u64>,
 );
 
-const GAUGES: [Gauge; 15] = [
+const GAUGES: [Gauge; 20] = [
     (
         "cmsl_commands_total",
         "counter",
@@ -160,6 +160,43 @@ const GAUGES: [Gauge; 15] = [
     ("cmsl_timers", "gauge", "Timers that are set.", |listed| {
         Some(listed.replica.timers)
     }),
+    (
+        "cmsl_timer_failures_total",
+        "counter",
+        "Runs of the server's timers that have raised an exception.",
+        |listed| Some(listed.health.timer_failures),
+    ),
+    (
+        "cmsl_timers_suspended",
+        "gauge",
+        "Due timers that no method of the program fits.",
+        |listed| Some(listed.health.suspended_timers),
+    ),
+    (
+        "cmsl_timers_unhealthy",
+        "gauge",
+        "1 if a timer is failing, suspended or overdue, otherwise 0.",
+        |listed| Some(u64::from(!listed.health.timer_problems.is_empty())),
+    ),
+    (
+        "cmsl_blocked",
+        "gauge",
+        "1 if a method has run for 10 s, or waits for the program that started it, otherwise 0.",
+        |listed| {
+            let is_long = listed
+                .replica
+                .running
+                .as_ref()
+                .is_some_and(|it| it.age >= cmsl_net::status::BLOCKED_AFTER);
+            Some(u64::from(is_long || listed.replica.interrupted.is_some()))
+        },
+    ),
+    (
+        "cmsl_deadlocks_total",
+        "counter",
+        "Calls that this replica has refused to break deadlocks.",
+        |listed| Some(listed.health.deadlocks),
+    ),
     (
         "cmsl_request_id_bytes",
         "gauge",
@@ -516,6 +553,7 @@ mod tests {
         counters.calls.note(Duration::from_micros(250), Time::ZERO);
         counters.calls.note(Duration::from_secs(20), Time::ZERO);
         let listed = |server, leads| ListedReplica {
+            health: cmsl_net::status::Health::default(),
             protocol: Replication::Executive,
             class: "store".to_owned(),
             name: Some("a \"b\"".to_owned()),

@@ -18,6 +18,8 @@ pub(super) struct Interrupts {
     /// The last request that an operator abandoned. Not set for a modifying call that all replicas
     /// execute, because they must agree on abandoning it.
     abandoned: Option<RequestId>,
+    /// The last abandoned request that had unanswered calls, and a line about each.
+    report: Option<(RequestId, String)>,
 }
 
 impl Interrupts {
@@ -31,6 +33,10 @@ impl Interrupts {
         }
         self.cancelled.retain(|later| *later > ticket);
         self.interrupt.clone()
+    }
+
+    pub(super) fn is_abandoned(&self, id: RequestId) -> bool {
+        self.abandoned == Some(id)
     }
 
     pub(super) fn running_request(&self) -> Option<RequestId> {
@@ -60,6 +66,7 @@ impl Replica {
             .is_some_and(|(running, _)| running == ticket)
         {
             self.executions.interrupts.raise();
+            self.executions.progress.interrupt();
             self.executions
                 .gates
                 .of(ticket)
@@ -68,6 +75,31 @@ impl Replica {
         } else {
             self.executions.interrupts.cancelled.insert(ticket);
         }
+    }
+
+    /// Logs what has become of the calls of an abandoned method, and keeps it for the operator's command.
+    pub(super) fn note_cancellations(
+        &mut self,
+        id: RequestId,
+        lines: Vec<String>,
+        cx: &mut HostContext<'_>,
+    ) {
+        if lines.is_empty() {
+            return;
+        }
+        let (server, class) = (self.entry.id, &self.entry.class);
+        let note = |line| {
+            Effect::Note(format!(
+                "{server} ({class}): call {id} is abandoned; {line}"
+            ))
+        };
+        cx.effects.extend(lines.iter().map(note));
+        self.executions.interrupts.report = Some((id, lines.join("\n")));
+    }
+
+    pub(crate) fn cancellations(&self, id: RequestId) -> Option<&str> {
+        let (abandoned, report) = self.executions.interrupts.report.as_ref()?;
+        (*abandoned == id).then_some(report)
     }
 
     /// Abandons the running or interrupted method of request `id` for an operator.
@@ -90,6 +122,7 @@ impl Replica {
         }
         self.executions.interrupts.abandoned = Some(id);
         if let Some((ticket, _)) = running {
+            self.executions.progress.abandon();
             self.cancel(ticket);
         }
         self.retry_interrupted(cx)

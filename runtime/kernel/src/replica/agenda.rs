@@ -4,16 +4,18 @@
 //! The id and the content of a tick follow from the committed state, so every replica that may send
 //! it sends the same request. It is therefore executed once, and t + 1 Byzantine replicas agree on it.
 
+mod ticks;
+
 use super::work::Work;
 use super::{ClientId, HostContext, Replica};
 use crate::effect::Effect;
 use crate::fatal::Fatal;
 use cmsl_base::clock::Time;
-use cmsl_base::identity::{Caller, HostId, is_own_session, own_session};
+use cmsl_base::identity::{Caller, HostId, WAITING_VERSION, own_request};
 use cmsl_base::sorted::SortedMap;
 use cmsl_client::call::Call;
-use cmsl_client::call::queued::{AWAIT, ORPHAN, Standing, TICK, about, number_in};
-use cmsl_client::message::ToClient;
+use cmsl_client::call::queued::{AWAIT, ORPHAN, Standing, about, number_in};
+use cmsl_client::message::{ToClient, ToPeer};
 use cmsl_object::{Agenda, Service, WAITING_MAX};
 use cmsl_protocol::{Input, Request, RequestId};
 use std::collections::BTreeSet;
@@ -22,12 +24,6 @@ use std::time::Duration;
 
 /// Interval at which an unanswered tick is sent again, and at which orphans are looked for.
 const REPEAT: Duration = Duration::from_secs(1);
-/// Interval at which a replica that does not serve checks whether it must send an overdue tick.
-const STANDBY: Duration = Duration::from_millis(50);
-/// First pause after a tick that found nothing due, because clocks differ. It doubles each time.
-const EARLY_PAUSE: Duration = Duration::from_millis(2);
-/// Time without ticks after an operator has abandoned one that all replicas execute.
-const ABANDONED_PAUSE: Duration = Duration::from_secs(300);
 /// Time without a connection to its caller after which a waiting call is removed.
 const ORPHANED_AFTER: Duration = Duration::from_secs(10);
 /// Maximum number of calls that are removed in one interval.
@@ -37,23 +33,13 @@ const HELD_MAX: usize = 8 * WAITING_MAX;
 
 #[derive(Default)]
 pub(super) struct Attendant {
-    agenda: Option<Arc<Agenda>>,
+    pub agenda: Option<Arc<Agenda>>,
     /// While a method runs: the agenda after each command that was uncommitted when it started.
     pub uncommitted: Vec<Option<Arc<Agenda>>>,
     /// The held requests, each with the number of the call that it asks for.
     held: SortedMap<(ClientId, RequestId), u64>,
     callers: SortedMap<u64, Callers>,
-    /// The highest sequence number of a tick that is known to be answered.
-    answered: u64,
-    /// The unanswered tick: its sequence number, the due time that it is for, and when it was sent.
-    sent: Option<(u64, i64, Time)>,
-    /// The due time for which a tick came too early, and the pause before the next.
-    early: Option<(i64, Duration)>,
-    next_tick: Option<Time>,
-    /// The end of the pause after an abandoned tick. Another tick or due time ends it earlier.
-    paused_until: Option<Time>,
-    /// Whether a timer was due at the last check.
-    is_due: bool,
+    pub ticks: ticks::Ticks,
     next_sweep: Option<Time>,
 }
 
@@ -67,7 +53,8 @@ struct Callers {
 
 impl Attendant {
     pub fn wake(&self) -> Time {
-        self.next_tick
+        self.ticks
+            .next
             .into_iter()
             .chain(self.next_sweep)
             .min()
@@ -76,13 +63,15 @@ impl Attendant {
 
     /// Whether no call is waiting and no timer is due.
     pub fn is_idle(&self) -> bool {
-        self.next_sweep.is_none() && self.callers.is_empty() && !self.is_due
+        self.next_sweep.is_none() && self.callers.is_empty() && !self.ticks.is_due
     }
 
     /// Returns the time of the first timer, if it was due at the last check.
     pub fn due_since(&self) -> Option<Time> {
-        let agenda = self.agenda.as_ref().filter(|_| self.is_due)?;
-        agenda.due().map(Time::from_nanos)
+        let agenda = self.agenda.as_ref().filter(|_| self.ticks.is_due)?;
+        Some(Time::from_nanos(
+            agenda.due().map_or(i64::MIN, |(due, _)| due),
+        ))
     }
 
     /// Returns the numbers of waiting calls and of timers.
@@ -115,15 +104,12 @@ impl Attendant {
         }
     }
 
-    /// Handles the final answer to a request, if it is a tick.
-    pub fn note_answer(&mut self, id: RequestId, now: Time) {
-        if is_own_session(id.session)
-            && self
-                .sent
-                .is_some_and(|(sequence, ..)| sequence == id.sequence)
-        {
-            self.answered = id.sequence;
-            self.next_tick = Some(now);
+    /// Notes that the callers of these calls are connected to another replica.
+    pub fn note_callers(&mut self, numbers: &[u64]) {
+        for number in numbers {
+            if let Some(callers) = self.callers.get_mut(number) {
+                callers.absent_since = None;
+            }
         }
     }
 }
@@ -132,7 +118,15 @@ impl Replica {
     /// Follows the committed agenda and replies of a service that is not in use.
     pub(super) fn note_service(&mut self, service: &dyn Service, cx: &mut HostContext<'_>) {
         self.attendant.uncommitted.clear();
-        self.note_agenda(service.agenda(), cx);
+        // A Byzantine server must learn the cluster version before its first call waits.
+        let needs_one = self.entry.is_voted()
+            && self.state.committed > 0
+            && self.attendant.agenda.is_none()
+            && service.has_waiting_methods();
+        self.note_agenda(
+            service.agenda().or_else(|| needs_one.then(Arc::default)),
+            cx,
+        );
         self.note_replies(service.reply_usage(), cx);
     }
 
@@ -153,12 +147,10 @@ impl Replica {
         if old.as_ref().is_some_and(|old| Arc::ptr_eq(old, &new)) {
             return;
         }
-        if old
-            .as_ref()
-            .is_none_or(|old| (old.due(), old.ticks()) != (new.due(), new.ticks()))
-        {
-            (attendant.next_tick, attendant.is_due) = (new.due().map(|_| cx.now), false);
-            attendant.paused_until = None;
+        if old.as_ref().is_none_or(|old| {
+            (old.due(), old.ticks(), old.program()) != (new.due(), new.ticks(), new.program())
+        }) {
+            attendant.ticks.reconsider(new.is_paused(), cx.now);
         }
         if new.waiting_count() > 0 {
             attendant.next_sweep.get_or_insert(cx.now + REPEAT);
@@ -270,85 +262,36 @@ impl Replica {
             .is_some()
         {
             self.ping_callers(cx);
+            self.vouch_for_callers(cx);
             for number in self.orphans(cx) {
                 self.send_to_self(number, 1, about(ORPHAN, number), cx)?;
             }
         }
-        if self
+        self.tick_if_due(cx)
+    }
+
+    /// Tells the replica that attends which callers are connected to this one. A caller that is busy does
+    /// not follow a redirect or a new leader until it needs the result.
+    fn vouch_for_callers(&self, cx: &mut HostContext<'_>) {
+        let connected = self
             .attendant
-            .next_tick
-            .take_if(|at| *at <= cx.now)
-            .is_some()
-        {
-            let sequence = self.due_tick(cx);
-            if self.attendant.is_due && self.is_quiet() && (cx.is_behind || self.is_disturbed()) {
-                // The timers of thousands of servers can be due at once, as after a restart.
-                (self.attendant.sent, self.attendant.next_tick) = (None, Some(cx.now));
-                self.disturb();
-                return Ok(());
-            }
-            if self.attendant.is_due {
-                // A replica that does not serve wakes too, in case it has to take over.
-                self.wake_up(cx);
-            }
-            if let Some(sequence) = sequence {
-                self.send_to_self(0, sequence, Call::encode(&[], &[&TICK.to_le_bytes()]), cx)?;
-            }
+            .callers
+            .iter()
+            .filter(|(_, it)| !it.connected.is_empty());
+        let numbers = Vec::from_iter(connected.map(|(number, _)| *number).take(WAITING_MAX));
+        if numbers.is_empty() || self.attends() || cx.cluster_version < WAITING_VERSION {
+            return;
         }
-        Ok(())
-    }
-
-    /// Brings the next check for a due timer forward, if the cluster clock has been corrected.
-    pub(crate) fn follow_clock(&mut self, cx: &HostContext<'_>) {
-        let attendant = &mut self.attendant;
-        let due = attendant.agenda.as_ref().and_then(|agenda| agenda.due());
-        if let Some((next, due)) = attendant.next_tick.as_mut().zip(due)
-            && !attendant.is_due
-        {
-            *next = (*next).min(cx.now + Time::from_nanos(due).since(cx.clocks.time(cx.now)));
+        let server = self.entry.id;
+        let message = ToPeer::Callers { server, numbers }.sent_by(cx.sender);
+        for to in self.entry.all_hosts().into_iter().filter(|to| *to != cx.me) {
+            let message = message.clone();
+            cx.effects.push(Effect::Tell { to, message });
         }
     }
 
-    /// Delays the next tick. An abandoned tick leaves its timers due, and an endless one would block the
-    /// snapshot that the upgrade to a corrected program needs.
-    pub(super) fn pause_timers(&mut self, cx: &HostContext<'_>) {
-        self.attendant.paused_until = Some(cx.now + ABANDONED_PAUSE);
-    }
-
-    /// Returns the sequence number of a tick that must be sent now, and schedules the next check.
-    fn due_tick(&mut self, cx: &HostContext<'_>) -> Option<u64> {
-        let attends = self.attends() && cx.clocks.are_known() && !self.postpones_timers(cx);
-        let attendant = &mut self.attendant;
-        let agenda = attendant.agenda.as_ref()?;
-        let (due, sequence) = (
-            agenda.due()?,
-            attendant.answered.max(agenda.ticks()).saturating_add(1),
-        );
-        let remaining =
-            u64::try_from(due.saturating_sub(cx.clocks.time(cx.now).nanos())).unwrap_or(0);
-        attendant.is_due = remaining == 0;
-        let pause = match attendant.sent {
-            _ if remaining > 0 => Duration::from_nanos(remaining),
-            _ if !attends || attendant.paused_until > Some(cx.now) => {
-                attendant.sent = None;
-                STANDBY
-            }
-            Some((same, _, at)) if same == sequence => (at + REPEAT).since(cx.now),
-            Some((_, same, _)) if same == due && due != i64::MIN => {
-                let before = attendant.early.filter(|(same, _)| *same == due);
-                let pause = before.map_or(EARLY_PAUSE, |(_, pause)| (pause * 2).min(REPEAT));
-                (attendant.early, attendant.sent) = (Some((due, pause)), None);
-                pause
-            }
-            _ => Duration::ZERO,
-        };
-        if !pause.is_zero() {
-            attendant.next_tick = Some(cx.now + pause);
-            return None;
-        }
-        (attendant.sent, attendant.next_tick) =
-            (Some((sequence, due, cx.now)), Some(cx.now + REPEAT));
-        Some(sequence)
+    pub(crate) fn heard_of_callers(&mut self, numbers: &[u64]) {
+        self.attendant.note_callers(numbers);
     }
 
     /// Sends each caller a message that it ignores. TCP notices that a machine has vanished only if
@@ -366,7 +309,8 @@ impl Replica {
         }
     }
 
-    /// Returns the waiting calls whose callers have been absent for too long.
+    /// Returns the waiting calls whose callers have been absent for too long, and the numbers that
+    /// callers ask for in vain. A command finds out whether a restore has lost those, or this replica lags.
     fn orphans(&mut self, cx: &mut HostContext<'_>) -> Vec<u64> {
         // A snapshot may have skipped outcomes.
         for number in self.attendant.callers.keys().copied().collect::<Vec<u64>>() {
@@ -398,6 +342,15 @@ impl Replica {
                 orphans.push(number);
             }
         }
+        if attends && cx.cluster_version >= WAITING_VERSION {
+            let is_unknown = |number: &&u64| {
+                attendant
+                    .agenda
+                    .as_ref()
+                    .is_none_or(|it| it.is_unknown(**number))
+            };
+            orphans.extend(attendant.callers.keys().filter(is_unknown));
+        }
         let has_work = !waiting.is_empty() || !attendant.callers.is_empty();
         attendant.next_sweep = has_work.then(|| cx.now + REPEAT);
         orphans.truncate(ORPHANS_MAX);
@@ -411,10 +364,14 @@ impl Replica {
         call: Vec<u8>,
         cx: &mut HostContext<'_>,
     ) -> Result<(), Fatal> {
-        let session = own_session(self.machine.next_generation(Caller::Server), number);
+        let id = own_request(
+            self.machine.next_generation(Caller::Server),
+            number,
+            sequence,
+        );
         let request = Request {
-            id: RequestId { session, sequence },
-            acknowledged: sequence - 1,
+            id,
+            acknowledged: id.sequence - 1,
             call: call.into(),
         };
         self.step(Input::Request(request), cx)

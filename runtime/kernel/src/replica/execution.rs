@@ -5,11 +5,11 @@ use super::oversized::Oversized;
 use super::{BackgroundTask, HostContext, InternalInput, Replica};
 use crate::effect::Effect;
 use crate::fatal::Fatal;
-use crate::job::{Finished, Job, Journal, Outcome, Quickness, StepGate, not_run};
-use cmsl_base::identity::{HostId, ServerId};
+use crate::job::{Finished, Job, Journal, Outcome, Quickness, StepGate, format_version, not_run};
+use cmsl_base::identity::{HostId, ServerId, WAITING_VERSION};
 use cmsl_base::sorted::SortedMap;
-use cmsl_client::Connector;
 use cmsl_client::call::{Call, queued::TICK};
+use cmsl_client::{Connector, MethodProgress};
 use cmsl_object::limits::CallLimits;
 use cmsl_object::{Environment, Service};
 use cmsl_protocol::{Bytes, Execute, Input, Journaled, Mode, Stamped, Step, Ticket};
@@ -31,13 +31,16 @@ pub(super) struct Executions {
     /// Total execution time of methods since `bound_replay` last requested a snapshot.
     replay: Duration,
     pub gates: Gates,
+    pub progress: MethodProgress,
     pub interrupts: Interrupts,
 }
 
 impl Executions {
     pub fn new(connector: Connector) -> Self {
+        let progress = MethodProgress::default();
         Self {
-            connector,
+            connector: connector.showing(progress.clone()),
+            progress,
             quickness: Quickness::default(),
             replay: Duration::ZERO,
             gates: Gates::default(),
@@ -54,6 +57,7 @@ impl Executions {
     pub fn stop(&self) {
         self.connector.stop();
         self.interrupts.raise();
+        self.progress.interrupt();
         if let Some((_, gate)) = &self.gates.running {
             gate.close();
         }
@@ -152,6 +156,12 @@ impl Replica {
         let method = Call::decode(&call).map_or(0, |call| call.method());
         let (now, timing) = self.timing(execute, cx);
         let interrupt = self.executions.interrupts.begin(ticket, id);
+        if self.class.may_block {
+            self.executions.progress.begin(id);
+        }
+        if mode == Some(Mode::Abandoned) || self.executions.interrupts.is_abandoned(id) {
+            self.executions.progress.abandon();
+        }
         if mode == Some(Mode::Abandoned) {
             interrupt.raise();
             if method == TICK {
@@ -173,6 +183,12 @@ impl Replica {
                 host: cx.me,
                 server: self.entry.id,
                 logged_version: stamped.map(|it| it.version),
+                format_version: format_version(
+                    &self.entry,
+                    stamped.map_or(cx.cluster_version, |it| it.version),
+                ),
+                code: self.class.code,
+                activity: Some(self.watched.activity.clone()),
                 is_replicated: self.entry.hosts.len() > 1,
                 connector: self
                     .class
@@ -185,10 +201,12 @@ impl Replica {
             inline: !self.class.may_block && self.executions.quickness.proved(method),
             caller: self.requests.caller(id),
             journal: None,
+            may_cancel: cx.cluster_version >= WAITING_VERSION && !self.entry.is_voted(),
+            cancellations: Vec::new(),
             calls_rust: self.class.calls_rust,
             is_voted: self.entry.is_voted(),
             is_small: self.entry.protocol.kind().callers_execute(),
-            code: self.class.code,
+
             outcome,
             assumes_unchanged: cx.assumes_unchanged,
             interrupt,
@@ -268,9 +286,17 @@ impl Replica {
         self.executions.gates.running = None;
         let method = self.running(cx.now);
         self.watched.ends();
+        self.note_unblocked(method.as_ref(), cx);
         if let Some(id) = self.executions.interrupts.running_request() {
             self.local_reads
                 .note_time(id, finished.service.time_of_read());
+            self.note_cancellations(id, finished.cancellations, cx);
+            // The protocol may try a call again whose precondition has failed.
+            if self.class.may_block
+                && finished.execution.verdict != cmsl_protocol::Verdict::PreconditionFailed
+            {
+                self.requests.note_executed(id);
+            }
         }
         self.executions.interrupts.end();
         self.requests.oversized = Oversized::effects(finished.method, &finished.execution);
@@ -291,6 +317,7 @@ impl Replica {
             Outcome::LeftOpen => self.wait_for_former_program(method, cx)?,
         }
         self.note_executed(&execution.delta, cx);
+        self.log_timer_warnings(cx);
         self.bound_replay(took, cx)?;
         self.step(Input::Executed { ticket, execution }, cx)
     }

@@ -6,8 +6,9 @@ use crate::effect::Effect;
 use crate::monitoring::log::{Level, Rfc3339};
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, RequestId, ServerId};
-use cmsl_client::call::Call;
+use cmsl_client::call::{Call, queued::TICK};
 use cmsl_net::status::{AuditStatus, ReplicaStatus, Running};
+use cmsl_object::Activity;
 use cmsl_protocol::{Bytes, Step, WriteSequence};
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -19,6 +20,7 @@ pub(super) struct Watched {
     running: Option<(u64, RequestId, Time)>,
     /// The servers that the running method called most recently.
     calls: Vec<ServerId>,
+    pub activity: Activity,
     /// Writes that are not durable yet, with their start times and sizes.
     writes: VecDeque<(WriteSequence, Time, usize)>,
     /// Total size of `writes`, in bytes.
@@ -32,6 +34,7 @@ impl Watched {
     pub(super) fn ends(&mut self) {
         self.running = None;
         self.calls.clear();
+        self.activity.clear();
     }
 
     /// Records the servers that the running method is about to call.
@@ -147,16 +150,31 @@ impl Replica {
 
     pub(super) fn name_of(&self, method: u64) -> &'static str {
         let known = self.class.calls.iter().find(|(_, known)| *known == method);
-        known.map_or("?", |(name, _)| name)
+        known.map_or(if method == TICK { "a timer" } else { "?" }, |(name, _)| {
+            name
+        })
     }
 
     pub(super) fn running(&self, now: Time) -> Option<Running> {
         let (method, request, since) = self.watched.running?;
+        let stored = self.watched.activity.method(self.class.calls);
+        let mut calls = Vec::from_iter(
+            self.executions
+                .progress
+                .wait()
+                .calls
+                .iter()
+                .map(|(server, _)| *server),
+        );
+        calls.dedup();
+        if calls.is_empty() {
+            calls.clone_from(&self.watched.calls);
+        }
         Some(Running {
-            method: self.name_of(method).to_owned(),
+            method: stored.unwrap_or_else(|| self.name_of(method).to_owned()),
             request,
             age: now.since(since),
-            calls: self.watched.calls.clone(),
+            calls,
         })
     }
 }

@@ -104,7 +104,7 @@ impl Replica {
                 Output::Cancel { ticket } => self.cancel(ticket),
                 Output::Reply { id, reply } if self.answer_question(id, &reply, cx) => {}
                 Output::Reply { id, reply } => {
-                    self.attendant.note_answer(id, cx.now);
+                    self.attendant.ticks.note_answer(id, cx.now);
                     let request = ServerRequest { server, id };
                     let message = ToClient::Reply {
                         request,
@@ -115,7 +115,7 @@ impl Replica {
                 }
                 Output::Refused { id, why } => {
                     if why == cmsl_protocol::Refusal::Trimmed {
-                        self.attendant.note_answer(id, cx.now);
+                        self.attendant.ticks.note_answer(id, cx.now);
                     }
                     let message = self.refusal(id, why);
                     self.answer(id, message, cx);

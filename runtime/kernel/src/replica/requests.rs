@@ -8,7 +8,7 @@ use crate::fatal::Fatal;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{Caller, HostId, ServerId};
 use cmsl_base::sorted::SortedMap;
-use cmsl_client::call::{Call, is_read_only};
+use cmsl_client::call::{Call, SETTLE, is_read_only, queued::WITHDRAW};
 use cmsl_client::message::{Bookmark, Refusal, ServerRequest, ToClient};
 use cmsl_protocol::{Endorsement, Input, Request, RequestId};
 use std::collections::BTreeSet;
@@ -20,6 +20,9 @@ pub(super) struct Requests {
     waiting: SortedMap<RequestId, (ClientId, Time)>,
     /// Clients that sent the same request earlier, such as other replicas of a calling server.
     also_waiting: SortedMap<RequestId, BTreeSet<ClientId>>,
+    /// The requests of other servers, each with whether its method has finished. Empty unless this server
+    /// calls others.
+    nested: SortedMap<RequestId, bool>,
     /// The request that is currently being passed to the state machine. If the state machine
     /// redirects it at once, the client is told that it was not accepted.
     pub arriving: Option<RequestId>,
@@ -42,7 +45,21 @@ impl Requests {
         self.waiting.get(&id).map(|(client, _)| *client)
     }
 
-    fn add(&mut self, id: RequestId, client: ClientId, now: Time) {
+    /// Returns the requests of other servers whose methods have not finished.
+    pub fn unexecuted(&self) -> impl Iterator<Item = RequestId> {
+        self.nested
+            .iter()
+            .filter(|(_, is_executed)| !**is_executed)
+            .map(|(id, _)| *id)
+    }
+
+    pub fn note_executed(&mut self, id: RequestId) {
+        if let Some(is_executed) = self.nested.get_mut(&id) {
+            *is_executed = true;
+        }
+    }
+
+    pub fn add(&mut self, id: RequestId, client: ClientId, now: Time) {
         if let Some((other, _)) = self.waiting.insert(id, (client, now))
             && other != client
         {
@@ -67,6 +84,8 @@ impl Requests {
             others.remove(&client);
             !others.is_empty()
         });
+        self.nested
+            .retain(|id, _| self.waiting.contains_key(id) || self.also_waiting.contains_key(id));
     }
 
     /// Removes all requests, and returns each with every client that waits for it.
@@ -78,6 +97,12 @@ impl Requests {
             earlier.flat_map(|(id, clients)| clients.into_iter().map(move |client| (id, client)));
         last.chain(earlier).collect()
     }
+}
+
+/// Whether a method may be waiting for this request. Withdrawals and settlements have no chain.
+fn may_be_nested(request: &Request) -> bool {
+    Call::decode(&request.call)
+        .is_ok_and(|call| !call.chain.is_empty() || [WITHDRAW, SETTLE].contains(&call.method()))
 }
 
 /// Returns the constructor call of a server.
@@ -118,6 +143,9 @@ impl Replica {
         cx: &mut HostContext<'_>,
     ) -> Result<(), Fatal> {
         let id = request.id;
+        if self.take_cancellation(client, &request, cx)? {
+            return Ok(());
+        }
         let has_log = self.entry.protocol.policy().properties().has_log;
         if id.is_read() && has_log && !self.only_reads(&request) {
             let message = self.refusal(id, cmsl_protocol::Refusal::NeedsCommand);
@@ -149,6 +177,9 @@ impl Replica {
         self.log_call(id, cx, |server| format!("received for {server}"));
         self.requests.oversized = Oversized::arguments(&request.call);
         self.requests.arriving = Some(id);
+        if self.class.may_block && may_be_nested(&request) {
+            self.requests.nested.entry(id).or_default();
+        }
         let input = self.input_for(request, bookmark, cx);
         self.step(input, cx)
     }
@@ -287,7 +318,9 @@ impl Replica {
                 return;
             }
         }
+        self.requests.nested.remove(&id);
         for to in self.requests.also_waiting.remove(&id).into_iter().flatten() {
+            self.attendant.note_reply(to, &message, cx.now);
             let message = message.clone();
             cx.effects.push(Effect::ToClient { to, message });
         }

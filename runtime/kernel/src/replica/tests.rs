@@ -218,6 +218,8 @@ impl Bench {
             has_run: true,
             is_disk_full: false,
             pause: super::Pause::None,
+            lacks_disk_space: false,
+            stopping: &crate::host::stopping::Stopping::default(),
         };
         operation(&mut self.replica, &mut cx)
     }

@@ -213,6 +213,7 @@ impl Replica {
     }
 
     fn log_warnings(&mut self, cx: &mut HostContext<'_>) {
+        self.log_timer_warnings(cx);
         let (id, class) = (self.entry.id, &self.entry.class);
         let warnings = self
             .state

@@ -128,6 +128,8 @@ impl ClusterStatus {
                     .map(super::StoreStatus::to_json)
                     .into(),
             ),
+            ("blocked", self.blockage(server).into()),
+            ("timer_problems", Json::array(self.timer_problems(server))),
         ])
     }
 
@@ -136,6 +138,10 @@ impl ClusterStatus {
         let state_hash = replica.state_hash.map(|hash| hex(&hash));
         let interrupted = replica.interrupted.as_ref().map(running_json);
         let ids = replica.request_ids;
+        let health = self
+            .health(host, replica.server)
+            .cloned()
+            .unwrap_or_default();
         let frozen_until = replica.stands_still_until.as_deref();
         let unreadable = replica.unreadable.as_ref().map(|it| &it.reason);
         Json::object([
@@ -167,6 +173,9 @@ impl ClusterStatus {
                 ]),
             ),
             ("state_bytes", self.state_bytes(host, replica.server).into()),
+            ("timer_failures", health.timer_failures.into()),
+            ("suspended_timers", health.suspended_timers.into()),
+            ("deadlocks", health.deadlocks.into()),
         ])
     }
 

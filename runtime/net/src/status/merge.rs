@@ -55,6 +55,7 @@ impl ClusterStatus {
                 clock: report.clock,
                 disk: report.disk,
                 memory: report.memory.clone(),
+                health: report.health.clone().unwrap_or_default(),
                 unheard_by: unheard_by(*id, reports),
                 carriers: report.carriers.clone(),
                 cluster: report.cluster,

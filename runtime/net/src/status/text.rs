@@ -221,6 +221,7 @@ fn render_server(status: &ClusterStatus, view: &ServerView, width: usize, text: 
         view.issued,
         availability(status, view),
     );
+    text.push_str(&problems(status, view));
     let mut replicas = view.replicas.iter().map(|(_, replica)| replica);
     if let Some(latest) = replicas.clone().max_by_key(|replica| replica.issued)
         && latest.waiting_calls + latest.timers > 0
@@ -310,6 +311,15 @@ fn render_server(status: &ClusterStatus, view: &ServerView, width: usize, text: 
             work(view, replica),
         );
     }
+}
+
+/// Returns the lines about a blocked method and about timers that do not work.
+fn problems(status: &ClusterStatus, view: &ServerView) -> String {
+    let blocked = status
+        .blockage(view)
+        .map(|why| format!("blocked: {why}; see `kernel abandon`"));
+    let lines = blocked.iter().chain(status.timer_problems(view));
+    lines.flat_map(|line| ["    ", line, "\n"]).collect()
 }
 
 /// Returns the line that says whether the times of a server are in order with those of other servers.
@@ -430,6 +440,7 @@ mod tests {
             initial_hosts: Vec::new(),
             main: None,
             memory: None,
+            health: None,
             byzantine: None,
             stores: Vec::new(),
             me,

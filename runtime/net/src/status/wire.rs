@@ -64,6 +64,6 @@ wire_struct!(HostStatus, 32, {
     me, absence, program, version, writes, clock, disk, hosts, servers, replicas, carriers,
     byzantine, cluster, initial_hosts, main, versions, stores,
     // The report of cluster version 3 ends here.
-    memory as Trailing,
+    memory as Trailing, health as Trailing,
 });
 wire_struct!(ClockStatus, 10, { difference, skew, is_synchronised });

@@ -1,10 +1,11 @@
 //! The encoding of an agenda in a snapshot, and of its changes in a delta. Both follow the replies to
 //! request ids, and precede the objects.
 
-use super::{Agenda, Change, Entry};
+use super::{Agenda, Change, Entry, Notes, TimerState};
 use crate::Damaged;
 use crate::heap::DEFINED;
 use cmsl_base::wire::{Reader, Wire, WireError, Writer};
+use cmsl_base::{tagged, wire_enum};
 use std::sync::Arc;
 
 /// Marks a delta or snapshot that has an agenda. The marker is unambiguous, because its last two bytes
@@ -28,25 +29,38 @@ impl Entry {
     }
 }
 
+wire_enum!(TimerState, 1, "state of a timer" { 0 => Set, 1 => Failing, 2 => Suspended, });
+
+/// Tags from 8 on need cluster version 4.
 impl Wire for Change {
     const BYTES_MIN: usize = 1;
 
     fn write(&self, to: &mut Writer) {
         match self {
             Self::Set(timer) => {
-                to.u8(0);
+                let is_extended = timer.delay != 0 || timer.state != TimerState::Set;
+                to.u8(if is_extended { 8 } else { 0 });
                 timer.write(to);
                 to.i64(timer.due);
                 to.i64(timer.period);
                 to.str(&timer.name);
+                if is_extended {
+                    to.i64(timer.delay);
+                    timer.state.write(to);
+                }
             }
             Self::Cancel(number) => {
                 to.u8(1);
                 to.varint(*number);
             }
             Self::Queue(call) => {
-                to.u8(2);
+                let is_extended = !call.name.is_empty() || !call.chain.is_empty();
+                to.u8(if is_extended { 9 } else { 2 });
                 call.write(to);
+                if is_extended {
+                    to.str(&call.name);
+                    call.chain.to_vec().write(to);
+                }
             }
             Self::Finish(outcome) => {
                 to.u8(3);
@@ -58,15 +72,23 @@ impl Wire for Change {
                 to.u8(7);
                 to.bytes(delta);
             }
+            Self::Notes(notes) => tagged!(to, 10, &**notes),
+            Self::Mark(number, state) => tagged!(to, 11, number, state),
+            Self::ResumeSuspended => to.u8(12),
+            Self::DropSuspended => to.u8(13),
+            Self::Rewind(now) => tagged!(to, 14, now),
         }
     }
 
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
         Ok(match from.u8()? {
-            0 => {
+            tag @ (0 | 8) => {
                 let mut timer = Entry::read(from)?;
                 (timer.due, timer.period, timer.name) =
                     (from.i64()?, from.i64()?, from.str()?.into());
+                if tag == 8 {
+                    (timer.delay, timer.state) = (from.i64()?, from.value()?);
+                }
                 Self::Set(Arc::new(timer))
             }
             1 => Self::Cancel(from.varint()?),
@@ -75,6 +97,16 @@ impl Wire for Change {
             tag @ (4 | 5) => Self::Backlog(tag == 5),
             6 => Self::Tick,
             7 => Self::Objects(from.bytes()?.to_vec()),
+            9 => {
+                let mut call = Entry::read(from)?;
+                (call.name, call.chain) = (from.str()?.into(), Vec::read(from)?.into());
+                Self::Queue(Arc::new(call))
+            }
+            10 => Self::Notes(Arc::new(from.value()?)),
+            11 => Self::Mark(from.value()?, from.value()?),
+            12 => Self::ResumeSuspended,
+            13 => Self::DropSuspended,
+            14 => Self::Rewind(from.value()?),
             _ => return Err(WireError::BadValue("an unknown change of an agenda")),
         })
     }
@@ -111,13 +143,17 @@ impl Agenda {
         to.i64(self.calls_finished - self.outcomes_by_age.len() as i64);
         to.varint(self.ticks);
         to.bool(self.has_backlog);
-        to.length(self.timers.len() + self.waiting.len() + self.outcomes_by_age.len());
+        let notes =
+            (*self.notes != Notes::default()).then(|| Change::Notes(Arc::clone(&self.notes)));
+        let entries = self.timers.len() + self.waiting.len() + self.outcomes_by_age.len();
+        to.length(entries + usize::from(notes.is_some()));
         let timers = self.timers.values().cloned().map(Change::Set);
         let waiting = self.waiting.values().cloned().map(Change::Queue);
         let outcomes = self.outcomes_by_age.values().cloned().map(Change::Finish);
         timers
             .chain(waiting)
             .chain(outcomes)
+            .chain(notes)
             .for_each(|change| change.write(to));
     }
 

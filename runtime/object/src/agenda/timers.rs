@@ -1,11 +1,11 @@
 //! `after`, `every` and `cancel`.
 
-use super::{Agenda, Change, Entry};
+use super::{Agenda, Change, Entry, targets};
 use crate::call::Arguments;
 use crate::exception::{Outcome, Predefined, Raised};
 use crate::remote::encode_call;
 use crate::value::{Interval, Timer};
-use crate::{Context, Item, Ref, limits};
+use crate::{Context, Item, Ref, limits, parameters};
 use cmsl_client::call::method;
 use std::sync::Arc;
 
@@ -111,11 +111,16 @@ fn encode(
         .served()
         .and_then(|(_, server)| cx.heap().class_at(server.class));
     let number = method(signature);
-    Ok([
+    let mut call = [
         &number.to_le_bytes()[..],
         &encode_call(class, number, arguments, cx)?,
     ]
-    .concat())
+    .concat();
+    let target = class.and_then(|class| targets::with_number(class, number));
+    if let Some(target) = target.filter(|_| cx.has_current_agenda) {
+        parameters::replace_names(&mut call, target.parameters);
+    }
+    Ok(call)
 }
 
 #[track_caller]
@@ -151,8 +156,14 @@ fn set(
         number,
         due,
         period,
+        delay: if cx.has_current_agenda {
+            delay.max(1)
+        } else {
+            0
+        },
         name,
         bytes,
+        ..Entry::default()
     })));
     Ok(Timer(number))
 }

@@ -25,6 +25,7 @@ use crate::reference::{Handle, Item, Ref, Server, Target};
 use crate::surplus::UnknownObject;
 use crate::value::Value;
 use cmsl_base::identity::ServerId;
+use cmsl_base::schema::Type;
 use cmsl_base::wire::{Reader, WireError, Writer};
 use std::any::TypeId;
 use std::collections::BTreeSet;
@@ -495,6 +496,18 @@ impl<'h> Decoder<'h> {
         (self.copies, self.pending_objects) = (inner.copies, inner.pending_objects);
         (self.expected, self.unplaced) = (inner.expected, inner.unplaced);
         result
+    }
+
+    /// Decodes an argument. `types` are its stored and its declared type, if they differ.
+    pub(crate) fn argument<T: Value>(
+        &mut self,
+        types: Option<&(Type, Type)>,
+    ) -> Result<T, Damaged> {
+        let Some(types) = types else {
+            return T::read(self);
+        };
+        let bytes = converted(types, false, self)?;
+        self.with_input(&bytes, T::read)
     }
 
     /// Decodes one attribute, or an edit of it, that was written with a different class definition.

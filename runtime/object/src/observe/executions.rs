@@ -99,7 +99,7 @@ impl Executions {
         let Some(observer) = world::observer() else {
             return (call, None);
         };
-        let is_tick = call == TICK.to_le_bytes();
+        let is_tick = call.starts_with(&TICK.to_le_bytes());
         let (bytes, id) = untag(call, size_of::<u64>());
         let Some(id) = id.or(is_tick.then_some(!(server.0 << 40 ^ ticks))) else {
             return (call, None);

@@ -5,15 +5,19 @@
 //! undone, the agenda says so, and the host sends a tick.
 
 mod growth;
+mod ticks;
 
 use super::{Caller, Replica};
-use crate::agenda::{Change, Entry, WAITING_BYTES_MAX, WAITING_MAX, prefix_changes};
+use crate::agenda::{Change, Entry, WAITING_BYTES_MAX, WAITING_MAX, prefix_changes, targets};
 use crate::call::{Call, exhausted};
 use crate::limits::{ABANDONED, is_interrupted};
 use crate::refusal::too_large;
 use crate::{EFFECT_BYTES_MAX, Environment, Execution, Verdict, observe, parameters, raised};
-use cmsl_client::call::RESULT;
-use cmsl_client::call::queued::{ORPHAN, QUEUE_IS_FULL, Standing, TICK, WITHDRAW, number_in};
+use cmsl_base::identity::WAITING_VERSION;
+use cmsl_client::call::queued::{
+    DROP_TIMERS, ORPHAN, QUEUE_IS_FULL, Standing, TICK, WITHDRAW, number_in,
+};
+use cmsl_client::call::{RESULT, is_read_only};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -23,6 +27,9 @@ const STARTED_BYTES_MAX: usize = EFFECT_BYTES_MAX / 4;
 /// Maximum size of the effects of a timer or of a call that has waited.
 const LATER_BYTES_MAX: usize = EFFECT_BYTES_MAX / 2;
 
+/// The bit that distinguishes a timer from a waiting call in the journal.
+const TIMER_MARK: u64 = 1 << 63;
+
 /// A command that is being executed.
 struct Command<'a> {
     environment: &'a Environment,
@@ -30,13 +37,16 @@ struct Command<'a> {
     delta: Vec<u8>,
     methods: usize,
     bytes: usize,
+    /// Whether no further method may start, whatever the counts.
+    is_closed: bool,
 }
 
 impl Command<'_> {
     fn is_full(&self) -> bool {
         // A method that calls servers must be free to call the one that is waiting for this command.
         let connector = self.environment.connector.as_ref();
-        self.methods >= METHODS_MAX
+        self.is_closed
+            || self.methods >= METHODS_MAX
             || self.bytes >= STARTED_BYTES_MAX
             || connector.is_some_and(|it| it.has_calling_server())
             || is_interrupted()
@@ -44,27 +54,76 @@ impl Command<'_> {
 }
 
 impl Replica {
+    /// Whether a call follows the rules of cluster version 4. Byzantine replicas learn the version at
+    /// different times, so they agree on it through a tick.
+    pub(super) fn has_current_agenda(&self, call: &[u8], environment: &Environment) -> bool {
+        environment.format_version >= WAITING_VERSION
+            || self.agendas.live().is_some_and(|it| it.program().is_some())
+            || (call.starts_with(&TICK.to_le_bytes())
+                && number_in(call) >= Some(WAITING_VERSION.into()))
+    }
+
+    /// Returns `has_current_agenda` for the running command.
+    pub(super) fn is_current(&self) -> bool {
+        self.dispatch.context().has_current_agenda
+    }
+
+    fn is_journal_large(&self, environment: &Environment) -> bool {
+        let connector = environment.connector.as_ref().filter(|_| self.is_current());
+        connector.is_some_and(|it| it.journal_bytes() >= STARTED_BYTES_MAX)
+    }
+
+    /// After an upgrade, has the conditions tested and the suspended timers tried again.
+    fn follow_program(&mut self, environment: &Environment) {
+        let code = Some(environment.code);
+        let Some(agenda) = self.agendas.live().filter(|it| it.program() != code) else {
+            return;
+        };
+        if agenda.waiting_count() > 0 {
+            self.agendas.change(Change::Backlog(true));
+        }
+        self.agendas.change(Change::ResumeSuspended);
+        self.agendas
+            .change_notes(|notes| (notes.program, notes.is_paused) = (code, false));
+    }
+
     /// Executes a call and what follows from it. Leaves the changes of the agenda open.
     pub(super) fn command(&mut self, call: &[u8], environment: &Environment) -> Execution {
         let floor = self.headers.floor(environment.timing);
         self.dispatch.context_mut().enter(environment, floor);
         let number = call.first_chunk().map(|bytes| u64::from_le_bytes(*bytes));
+        let may_follow = self.is_current() && !number.is_none_or(is_read_only);
+        if may_follow {
+            self.follow_program(environment);
+        }
+        let abandoned = self.abandoned.take();
+        let is_tick = number == Some(TICK);
         let mut execution = match number {
+            _ if let Some(begun) = &abandoned => self.give_up(is_tick, begun, environment),
             Some(TICK) => self.nothing(Vec::new()),
             Some(method @ (WITHDRAW | ORPHAN)) => self.withdraw(method, call),
+            Some(DROP_TIMERS) if self.is_current() => self.drop_suspended(),
             _ => self.call_or_queue(call, environment),
         };
+        if may_follow
+            && (is_tick || self.agendas.live().is_some())
+            && self.agendas.live().is_none_or(|it| it.program().is_none())
+        {
+            self.agendas
+                .change_notes(|notes| notes.program = Some(environment.code));
+        }
         if self.agendas.live().is_none() {
             return execution;
         }
         let mut command = Command {
             environment,
             methods: 0,
+            is_closed: self.is_journal_large(environment),
             bytes: execution.delta.len() + execution.reply.len() + bytes_of(self.agendas.changes()),
             delta: std::mem::take(&mut execution.delta),
         };
         let has_refused = self.has_refused;
-        if number == Some(TICK) {
+        if is_tick && abandoned.is_none() {
             self.tick(&mut command);
         } else if !command.delta.is_empty() {
             self.wake(&mut command);
@@ -82,6 +141,26 @@ impl Replica {
         self.has_refused = false;
         self.heap_mut().push_empty_record();
         Execution::completed(Vec::new(), reply)
+    }
+
+    /// Ends an abandoned command. The timers and waiting calls in `begun` fail too, because a second run
+    /// would repeat their calls to other servers.
+    fn give_up(&mut self, is_tick: bool, begun: &[u64], environment: &Environment) -> Execution {
+        let reply = raised(ABANDONED);
+        for &mark in begun {
+            if mark & TIMER_MARK != 0 {
+                self.abandon_timer(mark & !TIMER_MARK, environment);
+            } else if self.agendas.live().is_some_and(|it| it.is_waiting(mark)) {
+                self.finish(mark, Verdict::Raised, &reply);
+            }
+        }
+        if is_tick {
+            self.abandon_tick(begun.is_empty(), environment);
+        }
+        Execution {
+            verdict: Verdict::Raised,
+            ..self.nothing(reply)
+        }
     }
 
     fn call_or_queue(&mut self, call: &[u8], environment: &Environment) -> Execution {
@@ -111,11 +190,18 @@ impl Replica {
             self.has_refused = true;
             return Execution { verdict, ..nothing };
         };
-        let entry = Entry {
+        let mut entry = Entry {
             number,
             bytes: call.into(),
             ..Entry::default()
         };
+        if self.is_current() {
+            entry.number = unique_number(number, environment);
+            entry.name = targets::signature_of(self.class, entry.method()).into();
+            let connector = environment.connector.as_ref();
+            entry.chain = connector.map_or(&[][..], |it| it.calling_servers()).into();
+        }
+        let number = entry.number;
         self.agendas.change(Change::Queue(Arc::new(entry)));
         observe::queued();
         self.nothing(Standing::Queued(number).to_reply())
@@ -131,6 +217,12 @@ impl Replica {
                 Standing::Orphaned
             };
             self.finish(number, Verdict::Raised, &standing.to_reply());
+        } else if let Some(number) = number_in(call)
+            && self.is_current()
+            && self.agendas.live().is_none_or(|it| it.is_unknown(number))
+        {
+            // The call was queued after the backup from which the server has been restored.
+            self.finish(number, Verdict::Raised, &Standing::Forgotten.to_reply());
         }
         self.nothing(vec![RESULT])
     }
@@ -178,12 +270,14 @@ impl Replica {
             if refused.contains(&call.bytes) {
                 continue;
             }
-            let Some((execution, has_changed)) = self.run_later(call, Caller::Client, command)
+            let Some((execution, has_changed)) = self.run_later(call, Caller::Woken, command)
             else {
                 refused.insert(&call.bytes);
                 continue;
             };
             self.finish(call.number, execution.verdict, &execution.reply);
+            // The calling server stays blocked until this command is committed.
+            command.is_closed |= !call.chain.is_empty();
             if has_changed || command.is_full() {
                 return false;
             }
@@ -191,69 +285,47 @@ impl Replica {
         true
     }
 
-    fn tick(&mut self, command: &mut Command<'_>) {
-        self.agendas.change(Change::Tick);
-        if self
-            .agendas
-            .live()
-            .is_some_and(|agenda| agenda.has_backlog())
-        {
-            self.wake(command);
+    /// Like `attempt`, for a timer or a waiting call, which gets its own chain and limits.
+    fn attempt_stored(
+        &mut self,
+        entry: &Arc<Entry>,
+        caller: Caller,
+        environment: &Environment,
+    ) -> Option<Execution> {
+        let is_timer = caller == Caller::Timer;
+        if let Some(activity) = &environment.activity {
+            activity.set(entry, is_timer);
         }
-        let now = self.dispatch.context().now().0;
-        while !command.is_full()
-            && let Some(timer) = self.agendas.live().and_then(|it| it.first_timer()).cloned()
-            && timer.due <= now
-            && !self.postpones(&timer, command)
-        {
-            self.agendas.change(
-                match now.saturating_sub(timer.due).checked_div(timer.period) {
-                    Some(missed) => {
-                        let due = timer
-                            .due
-                            .saturating_add(timer.period.saturating_mul(missed + 1));
-                        Change::Set(Arc::new(Entry {
-                            due,
-                            ..Entry::clone(&timer)
-                        }))
-                    }
-                    None => Change::Cancel(timer.number),
-                },
-            );
-            command.bytes += timer.bytes.len();
-            match self.run_later(&timer, Caller::Timer, command) {
-                Some((_, true)) => self.wake(command),
-                Some((execution, _)) if execution.verdict == Verdict::Completed => {}
-                failed => self.log_failure(&timer, failed.map(|(execution, _)| execution.reply)),
+        let mut resolved = None;
+        if self.is_current() {
+            resolved = entry.resolve(self.class, is_timer);
+            if let Some(connector) = &environment.connector {
+                connector.begin_method(entry.number | if is_timer { TIMER_MARK } else { 0 });
+                let chain = [&*entry.chain, &[environment.server]].concat();
+                self.dispatch
+                    .context_mut()
+                    .set_connector(connector.for_chain(&chain));
             }
         }
-    }
-
-    fn log_failure(&mut self, timer: &Entry, reply: Option<Vec<u8>>) {
-        let why = reply.map_or(
-            "its method has `when`, and the condition is false".to_owned(),
-            |reply| {
-                // Decoding creates the exception's objects, which must not stay in the heap.
-                let cx = &mut *crate::Context::of_replica(self.code);
-                let raised = crate::decode_reply::<()>(&reply, cx).err();
-                let (class, message) = raised.map(|raised| raised.describe(cx)).unwrap_or_default();
-                format!("{class}: {message}")
-            },
-        );
-        let warning = format!("the timer for `{}` failed: {why}", timer.name);
-        self.heap_mut().warnings.add(&warning);
+        // A waiting call must not reach a method that has become private.
+        let caller = if is_timer || resolved.is_some() {
+            caller
+        } else {
+            Caller::Client
+        };
+        self.attempt(&entry.bytes, caller, resolved.as_ref(), environment)
     }
 
     /// Runs a timer or a waiting call as a further transaction of the command. Returns its execution
     /// without the delta, and whether it changed the objects. Returns `None` if it must wait.
     fn run_later(
         &mut self,
-        entry: &Entry,
+        entry: &Arc<Entry>,
         caller: Caller,
         command: &mut Command<'_>,
     ) -> Option<(Execution, bool)> {
         let (call, suspended) = (&*entry.bytes, observe::suspend());
-        let execution = self.attempt(call, caller, command.environment);
+        let execution = self.attempt_stored(entry, caller, command.environment);
         observe::resume(suspended, || {
             execution.as_ref()?;
             Some(match caller {
@@ -268,11 +340,12 @@ impl Replica {
             if execution.is_some() {
                 self.heap_mut().undo_newest();
             }
-            self.has_survived_interrupt = true;
+            (self.has_survived_interrupt, self.has_refused) = (true, false);
             return Some((Execution::raised(raised(ABANDONED)), false));
         }
         let mut execution = self.admit_later(execution?, entry, caller, command);
         command.methods += 1;
+        command.is_closed |= self.is_journal_large(command.environment);
         let timers = &self.dispatch.context().timers.changes;
         let bytes = execution.delta.len() + execution.reply.len() + bytes_of(timers);
         if bytes > LATER_BYTES_MAX {
@@ -300,7 +373,7 @@ impl Replica {
         caller: Caller,
         environment: &Environment,
     ) -> Option<Execution> {
-        let attempted = self.attempt(call, caller, environment);
+        let attempted = self.attempt(call, caller, None, environment);
         let execution = self.admit(attempted, call, environment)?;
         self.keep_timers(&execution);
         Some(execution)
@@ -314,6 +387,14 @@ impl Replica {
                 .for_each(|change| self.agendas.change(change));
         }
     }
+}
+
+/// Returns a number of at least `next` for a waiting call. A server that is restored from a backup must not
+/// repeat a number that a caller still holds, so numbers follow the clock, and have random gaps in case
+/// the clock is behind.
+fn unique_number(next: u64, environment: &Environment) -> u64 {
+    let clock = u64::try_from(environment.now / 4).unwrap_or(0);
+    next.max(clock) + environment.seed % (1 << 16)
 }
 
 /// Returns the size of changes in a delta.

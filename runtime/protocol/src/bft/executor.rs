@@ -231,7 +231,9 @@ impl Executor {
             Content::Value(execution, step) => {
                 let known = self.values.get(execution).map_or(0, Vec::len);
                 let index = Reader::new(&step.recorded_values).varint();
-                *execution >= self.execution() && index == Ok(known as u64)
+                *execution >= self.execution()
+                    && index == Ok(known as u64)
+                    && !self.abandoned.contains(execution)
             }
             Content::Abandon(attempt @ (execution, _))
             | Content::Resume(attempt @ (execution, _)) => {

@@ -104,12 +104,17 @@ pub enum EntryKind {
     },
     /// A membership change instead of an execution. It takes effect from the next command.
     Members(Configuration),
+    /// The request is never executed, and has this reply. Needs cluster version 4.
+    Declined { reply: Bytes },
 }
 
 impl Sessions {
     /// Records an entry of the committed command at `log_index`, if the entry is a finished
-    /// execution.
+    /// execution or a refusal.
     pub(super) fn committed(&mut self, log_index: LogIndex, entry: &Entry, limits: SessionLimits) {
+        if let Some(reply) = entry.declined() {
+            self.decline(log_index, entry.id, reply, limits);
+        }
         if let Some((reply, _)) = entry.done() {
             let answer = Answer {
                 id: entry.id,
@@ -143,6 +148,7 @@ impl Entry {
             EntryKind::Journal { call, step } => {
                 call.len() + step.recorded_values.len() + 16 * step.calls.len()
             }
+            EntryKind::Declined { reply } => reply.len(),
             EntryKind::Members(configuration) => 2 * configuration.replica_ids().len(),
         }
     }
@@ -152,7 +158,16 @@ impl Entry {
     pub fn done(&self) -> Option<(&Bytes, &Bytes)> {
         match &self.what {
             EntryKind::Done { reply, delta } => Some((reply, delta)),
-            EntryKind::Journal { .. } | EntryKind::Members(_) => None,
+            EntryKind::Journal { .. } | EntryKind::Members(_) | EntryKind::Declined { .. } => None,
+        }
+    }
+
+    /// Returns the reply, if the entry is a refusal.
+    #[must_use]
+    pub fn declined(&self) -> Option<&Bytes> {
+        match &self.what {
+            EntryKind::Declined { reply } => Some(reply),
+            EntryKind::Done { .. } | EntryKind::Journal { .. } | EntryKind::Members(_) => None,
         }
     }
 }
@@ -162,6 +177,7 @@ wire_enum!(EntryKind, 3, "entry" {
     0 => Done { reply, delta },
     1 => Journal { call, step },
     2 => Members(configuration),
+    3 => Declined { reply },
 });
 
 /// The unit that replicas vote on and apply: the results of a batch of executions.
@@ -194,7 +210,7 @@ impl Command {
     pub fn members(&self) -> Option<&Configuration> {
         let mut changes = self.entries.iter().filter_map(|entry| match &entry.what {
             EntryKind::Members(configuration) => Some(configuration),
-            EntryKind::Done { .. } | EntryKind::Journal { .. } => None,
+            EntryKind::Declined { .. } | EntryKind::Done { .. } | EntryKind::Journal { .. } => None,
         });
         changes.next_back()
     }

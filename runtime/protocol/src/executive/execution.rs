@@ -45,6 +45,8 @@ pub(super) struct Executor {
     batch_time: Time,
     /// The highest uncommitted sequence number of each session that has one.
     live: SortedMap<u128, u64>,
+    /// The requests whose refusals are not committed yet.
+    declining: Vec<RequestId>,
     /// Number of executions by which the service is ahead of the committed log.
     ahead: usize,
 }
@@ -64,7 +66,7 @@ pub(super) struct Executing {
 }
 
 /// The decision on how to handle a request.
-enum Decision {
+pub(super) enum Decision {
     Answer(Bytes),
     Refuse(Refusal),
     /// The request is executing or has been executed, and is answered once it is committed.
@@ -136,13 +138,25 @@ impl Executor {
         }
     }
 
+    /// Records that the refusal of a request is part of the leader state.
+    pub(super) fn note_declining(&mut self, id: RequestId) {
+        self.declining.push(id);
+    }
+
+    /// Records that such a refusal is committed, which may let the session's next request run.
+    pub(super) fn note_declined(&mut self, id: RequestId) {
+        self.declining.retain(|other| *other != id);
+        self.request_queue.wake(id.session);
+    }
+
     /// Discards all uncommitted executions. Returns the ids of those that were not part of a
-    /// command yet.
+    /// command yet, and of the uncommitted refusals.
     pub(super) fn stop(&mut self) -> Vec<RequestId> {
         let mut ids: Vec<RequestId> = self.batch.drain(..).map(|entry| entry.id).collect();
         ids.extend(self.executing.take().map(|executing| executing.request.id));
         self.batch_bytes = 0;
         self.live.clear();
+        ids.append(&mut self.declining);
         self.ahead = 0;
         self.request_queue.abandon_group();
         ids
@@ -280,7 +294,7 @@ impl Executive {
     }
 
     /// Decides how to handle a request, based on the session table and the uncommitted executions.
-    fn turn(&self, id: RequestId, acknowledged: u64) -> Decision {
+    pub(super) fn turn(&self, id: RequestId, acknowledged: u64) -> Decision {
         let executed = match self.sessions.lookup(id, acknowledged) {
             Known::Answered(reply) => return Decision::Answer(reply),
             Known::Trimmed => return Decision::Refuse(Refusal::Trimmed),
@@ -295,12 +309,12 @@ impl Executive {
             RoleState::Leading(leader) => leader.journal.open().is_some_and(|open| open.id == id),
             RoleState::Following | RoleState::Trying(_) => false,
         };
-        if id.sequence <= live || running || open {
+        if id.sequence <= live || running || open || executor.declining.contains(&id) {
             return Decision::Pending;
         }
         // Do not wait for sequence numbers that the client has given up on.
         let before = executed.max(live).max(acknowledged);
-        if id.sequence == before + 1 {
+        if id.sequence == self.sessions.next_after(id.session, before) {
             Decision::Run
         } else {
             Decision::Early
@@ -382,11 +396,14 @@ impl Executive {
         let (id, acknowledged) = (request.id, request.acknowledged);
         match self.turn(id, acknowledged) {
             Decision::Early => self.executor.request_queue.skip(),
+            // A declined request may have used up the slot of its successor.
             Decision::Pending => {
                 self.executor.request_queue.take();
+                self.executor.request_queue.wake(id.session);
             }
             Decision::Answer(reply) => {
                 self.executor.request_queue.take();
+                self.executor.request_queue.wake(id.session);
                 out.push(Output::Reply { id, reply });
             }
             Decision::Refuse(why) => {

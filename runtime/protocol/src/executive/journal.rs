@@ -29,7 +29,10 @@ impl Journal {
     /// Whether `entry` may come next. While a request is open, no other request's execution may.
     pub(super) fn accepts(&self, entry: &Entry) -> bool {
         let open = self.open.as_ref();
-        let is_execution = !matches!(entry.what, EntryKind::Members(_));
+        let is_execution = !matches!(
+            entry.what,
+            EntryKind::Members(_) | EntryKind::Declined { .. }
+        );
         !is_execution || open.is_none_or(|open| open.request.id == entry.id)
     }
 

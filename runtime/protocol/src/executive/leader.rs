@@ -208,6 +208,9 @@ impl Executive {
         };
         for entry in &command.entries {
             leader.journal.enter(entry);
+            if entry.declined().is_some() {
+                self.executor.note_declining(entry.id);
+            }
         }
         leader.tail = command.id;
         leader.uncommitted_bytes += command.size();
@@ -383,6 +386,14 @@ impl Executive {
             "a command is committed only after its precedent",
         );
         for entry in &command.entries {
+            if let Some(reply) = entry.declined().cloned() {
+                self.executor.note_declined(entry.id);
+                out.push(Output::Reply {
+                    id: entry.id,
+                    reply,
+                });
+                continue;
+            }
             let Some((reply, _)) = entry.done() else {
                 // This is a journal entry, for which a method may be waiting, or a membership
                 // change. The id of a membership change matches no request, so `step_is_committed`

@@ -97,6 +97,9 @@ pub enum Input<'a> {
     /// An operator abandons the method that is running for this request. Applies only when all
     /// replicas execute.
     Abandon(RequestId),
+    /// Gives a request this reply in place of its execution, unless that has begun. Protocols in which all
+    /// replicas execute ignore it.
+    Decline { id: RequestId, reply: crate::Bytes },
     /// Replaces [`Input::Executed`] when the execution did not reproduce what release 0.2.0 stored
     /// for it, which means that the program's source code has changed. Nothing further is executed.
     Contradicted(Ticket),

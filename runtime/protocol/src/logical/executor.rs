@@ -214,6 +214,10 @@ impl Executor {
             }
             return;
         }
+        // The result of an abandoned execution depends on its values, so all replicas must have the same.
+        if self.abandoned.contains(&recorded_value.execution) {
+            return;
+        }
         let steps = self
             .recorded_values
             .entry(recorded_value.execution)

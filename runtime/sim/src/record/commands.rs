@@ -84,6 +84,7 @@ impl Commands {
                 format!("{method}, {from}, changed nothing")
             }
             EntryKind::Done { .. } => format!("{method}, {from}"),
+            EntryKind::Declined { .. } => format!("{method}, {from}, is refused"),
             EntryKind::Journal { step, .. } => {
                 let calls = step.calls.iter();
                 let calls: Vec<String> = calls

@@ -256,6 +256,20 @@ fn gateway_of_a_later_version_converts_to_its_own_classes() {
     zoo.at(2, "GET /shelf/main/added")
         .send()
         .says(503, "unavailable", "no such method");
+    // The later version has changed the result, has added a parameter, and lacks the third method.
+    for (method, arguments, first) in [
+        ("price", json!({}), json!(7)),
+        ("pay", json!({"amount": 5}), json!(5)),
+        ("clear", json!({}), json!(["done"])),
+    ] {
+        let path = format!("POST /shelf/main/{method}");
+        let request = |host, key| zoo.at(host, &path).json(arguments.clone()).key(key);
+        assert_eq!(request(0, method).repeat().result(), first);
+        assert_eq!(request(2, method).send().result(), first);
+        request(2, "unused")
+            .send()
+            .says(503, "unavailable", "program");
+    }
 }
 
 #[test]

@@ -37,7 +37,7 @@ impl Nested {
     /// it.
     pub(super) fn known(&mut self) -> Result<Option<RecordedValue>, CallError> {
         let Some(ordered) = &mut self.ordered else {
-            return Ok(self.replay.pop_front());
+            return Ok(self.next_replayed());
         };
         ordered.waits = false;
         let index = ordered.taken;
@@ -58,6 +58,7 @@ impl Nested {
         self.fresh.clear();
         self.fresh_bytes = 0;
         self.recorded_bytes += bytes.len();
+        self.methods.consumed_bytes += bytes.len();
         let mut from = Reader::new(&bytes);
         from.varint()
             .and_then(|_| from.value())

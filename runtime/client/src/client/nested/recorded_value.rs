@@ -25,6 +25,8 @@ pub(super) enum RecordedValue {
     },
     /// The index of the awaited call that completed first, or `None` on timeout.
     Ready(Option<u32>),
+    /// The timer or waiting call with this mark is about to change another server.
+    Mark(u64),
 }
 
 impl RecordedValue {
@@ -36,7 +38,7 @@ impl RecordedValue {
             RecordedValue::Replied { outcome, .. } => {
                 16 + outcome.as_ref().map_or(64, |reply| reply.body.len())
             }
-            RecordedValue::Ready(_) => 8,
+            RecordedValue::Ready(_) | RecordedValue::Mark(_) => 8,
         }
     }
 }
@@ -69,6 +71,10 @@ impl Wire for RecordedValue {
                 to.u32(*call);
                 write_outcome(outcome, to);
             }
+            RecordedValue::Mark(mark) => {
+                to.u8(5);
+                to.u64(*mark);
+            }
             RecordedValue::Ready(place) => {
                 to.u8(3);
                 to.option(*place, |to, place| to.u32(place));
@@ -90,6 +96,7 @@ impl Wire for RecordedValue {
                 outcome: read_outcome(from)?,
             },
             3 => RecordedValue::Ready(from.option(Reader::u32)?),
+            5 => RecordedValue::Mark(from.u64()?),
             _ => return Err(WireError::BadTag("draw")),
         })
     }

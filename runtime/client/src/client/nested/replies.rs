@@ -101,7 +101,8 @@ impl Client {
         };
         let nested = unknown(self.nested.as_mut())?;
         nested.replied(ticket, &outcome);
-        if outcome.is_ok() {
+        let request = unknown(nested.call_of(ticket))?.1.identity.request;
+        if outcome.is_ok() && !self.session.has_call_before(request) {
             nested.note_completed(ticket, &mut self.session.completed);
         }
         if nested.fresh_bytes >= STEP_BYTES {

@@ -193,6 +193,14 @@ impl Stream {
             .map(|it| it.ticket)
     }
 
+    /// Returns the number, the ticket and the call of each unanswered request, in program order.
+    pub(super) fn requests(&self) -> impl Iterator<Item = (u64, Ticket, &[u8])> {
+        self.reads
+            .iter()
+            .chain(&self.pending)
+            .map(|(number, it)| (*number, it.ticket, it.call.as_slice()))
+    }
+
     /// Whether sequenced requests are unanswered.
     pub(super) fn has_changes(&self) -> bool {
         !self.pending.is_empty()

@@ -25,6 +25,7 @@ pub(in crate::status) fn report(me: u16, hears: &[u16], leads: bool) -> HostStat
         initial_hosts: Vec::new(),
         main: None,
         memory: None,
+        health: None,
         byzantine: None,
         stores: Vec::new(),
         me: HostId(me),

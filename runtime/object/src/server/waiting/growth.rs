@@ -3,7 +3,7 @@
 //! The method has already run, and is rolled back as if it had raised `resource_exhausted`. Other
 //! replicas see an ordinary command.
 
-use super::{Caller, Command, METHODS_MAX, Replica};
+use super::{Caller, Command, Replica};
 use crate::agenda::{Change, Entry};
 use crate::call::{Call, exhausted};
 use crate::limits::Shortage;
@@ -104,7 +104,7 @@ impl Replica {
         let environment = command.environment;
         if environment.connector.is_some() {
             // A new leader would replay the journal without this refusal, so no method may follow it.
-            command.methods = METHODS_MAX;
+            command.is_closed = true;
         } else if is_spent_timer {
             let due = self.dispatch.context().now().0.saturating_add(TIMER_DELAY);
             let timer = Entry {

@@ -11,7 +11,7 @@ struct Visited {
 
 /// Returns the strongly connected components of a graph given as adjacency lists. Each component
 /// comes after all components that it can reach.
-pub(super) fn components(edges: &[Vec<usize>]) -> Vec<Vec<usize>> {
+pub(crate) fn components(edges: &[Vec<usize>]) -> Vec<Vec<usize>> {
     let mut numbers: Vec<usize> = vec![usize::MAX; edges.len()];
     let mut visited: Vec<Visited> = Vec::new();
     let mut open: Vec<usize> = Vec::new();

@@ -1,0 +1,73 @@
+//! Cancels the calls of an abandoned method, so that they do not run after its rollback.
+
+use super::session::{Kind, Place};
+use super::{CallError, Client, Settled, Ticket, UnknownCall};
+use crate::call::queued::{Standing, WITHDRAW, about};
+use crate::call::{CANCEL, Call};
+use crate::message::ServerRequest;
+use cmsl_base::clock::Time;
+use std::time::Duration;
+
+/// Time for which each of the two rounds waits for the called servers.
+const PATIENCE: Duration = Duration::from_secs(2);
+
+impl Client {
+    /// Refuses the calls that have not begun, and withdraws those that wait for a condition. Returns the
+    /// fate of each. The calls must be in ascending order, and the client must have no other work.
+    pub fn cancel(&mut self, calls: &[ServerRequest]) -> Vec<Settled> {
+        let mut tickets = Vec::from_iter(calls.iter().map(|call| self.send_cancellation(*call)));
+        self.await_all(&tickets, self.clock.now() + PATIENCE);
+        let mut withdrawn = Vec::new();
+        for (ticket, call) in tickets.iter_mut().zip(calls) {
+            if let Ok(Some((_, Ok(reply)))) = self.session.outcome(*ticket)
+                && let Some(Standing::Queued(number)) = Standing::of(&reply.body)
+            {
+                *ticket = self.withdraw_queued((call.server, number));
+                withdrawn.push(*ticket);
+            }
+        }
+        self.await_all(&withdrawn, self.clock.now() + PATIENCE);
+        let fate = |ticket| match self.session.outcome(ticket) {
+            Ok(Some((_, Err(CallError::Never)))) => Settled::Never,
+            Ok(Some((_, Ok(reply)))) => match Standing::of(&reply.body) {
+                None => Settled::Executed(reply.clone()),
+                Some(Standing::Withdrawn) => Settled::Never,
+                Some(_) => Settled::UnderWay,
+            },
+            _ => Settled::UnderWay,
+        };
+        tickets.into_iter().map(fate).collect()
+    }
+
+    fn send_cancellation(&mut self, request: ServerRequest) -> Ticket {
+        let place = (request.server, request.id.sequence);
+        if UnknownCall::queued(place).request == request {
+            return self.withdraw_queued(place);
+        }
+        let (call, mut out) = (
+            Call::encode(&self.chain, &[&CANCEL.to_le_bytes()]),
+            Vec::new(),
+        );
+        let ticket = self
+            .session
+            .settle(request, 0, call, self.clock.now(), &mut out);
+        self.send(&out);
+        ticket
+    }
+
+    /// Returns the ticket for the outcome of the waiting call.
+    fn withdraw_queued(&mut self, place @ (server, number): Place) -> Ticket {
+        let (call, mut out) = (about(WITHDRAW, number), Vec::new());
+        self.session
+            .invoke(server, Kind::Change, call, self.clock.now(), &mut out);
+        self.send(&out);
+        self.await_queued(place)
+    }
+
+    fn await_all(&mut self, tickets: &[Ticket], deadline: Time) {
+        let _ = self.drive_until(Some(deadline), |client| {
+            let is_open = |ticket: &Ticket| matches!(client.session.outcome(*ticket), Ok(None));
+            Ok((!tickets.iter().any(is_open)).then_some(()))
+        });
+    }
+}

@@ -1,0 +1,121 @@
+//! The several methods of one command: a call, and the timers and waiting calls that run after it.
+//!
+//! They share a journal, but each has its own limit. Before a timer or a waiting call first changes
+//! another server, its *mark* is recorded. If the command is abandoned, the marks show which of them must
+//! not run again, even to a version of the program that cannot replay the journal.
+
+use super::{CallNumber, Nested, RecordedValue, diverged};
+use crate::client::CallError;
+use crate::message::ServerRequest;
+use cmsl_base::wire::Reader;
+
+#[derive(Default)]
+pub(super) struct Methods {
+    /// The size of the values up to this point. A replay arrives at the same figure.
+    pub consumed_bytes: usize,
+    /// The part of that size which belongs to finished methods.
+    pub earlier_bytes: usize,
+    /// The number of calls that finished methods have made.
+    earlier_calls: usize,
+    unrecorded: Option<u64>,
+    recorded: Vec<u64>,
+}
+
+impl Nested {
+    pub(in crate::client) fn begin_method(&mut self, mark: u64) {
+        self.methods.earlier_bytes = self.methods.consumed_bytes;
+        self.methods.unrecorded = Some(mark);
+        self.methods.earlier_calls = self.calls.len();
+    }
+
+    pub(in crate::client) fn journal_bytes(&self) -> usize {
+        self.methods.consumed_bytes
+    }
+
+    pub(in crate::client) fn has_marked_method(&self) -> bool {
+        !self.methods.recorded.is_empty()
+    }
+
+    pub(super) fn next_replayed(&mut self) -> Option<RecordedValue> {
+        let value = self.replay.pop_front()?;
+        self.methods.consumed_bytes += value.size();
+        Some(value)
+    }
+
+    pub(super) fn record_mark(&mut self) -> Result<(), CallError> {
+        let Some(mark) = self.methods.unrecorded.take() else {
+            return Ok(());
+        };
+        self.methods.recorded.push(mark);
+        let own = RecordedValue::Mark(mark);
+        let agreed = match self.known()? {
+            Some(known) => Some(known),
+            None => self.agree(own.clone())?,
+        };
+        agreed
+            .is_none_or(|it| it == own)
+            .then_some(())
+            .ok_or_else(diverged)
+    }
+
+    /// Returns the calls that may have been sent and have no known outcome, of the whole command or of
+    /// its latest method.
+    pub fn unanswered(&self, is_whole: bool) -> Vec<ServerRequest> {
+        let made = self.calls.iter().skip(if is_whole {
+            0
+        } else {
+            self.methods.earlier_calls
+        });
+        let is_open = |call: &&super::Call| {
+            call.number.is_some()
+                && !call.is_direct
+                && matches!(
+                    call.outcome,
+                    None | Some(Err(CallError::OutcomeUnknown { .. }))
+                )
+        };
+        let unreached = self.replay.iter().filter_map(|value| match *value {
+            RecordedValue::Called {
+                server,
+                number: sequence,
+                generation,
+                ..
+            } => {
+                let number = CallNumber {
+                    sequence,
+                    generation,
+                    is_shared: true,
+                };
+                Some(self.numbers.identity(server, Some(number)))
+            }
+            _ => None,
+        });
+        made.filter(is_open)
+            .map(|call| call.identity)
+            .chain(unreached)
+            .map(|call| call.request)
+            .collect()
+    }
+
+    /// Returns all marks in the journal, including those that this execution has not reached.
+    pub fn marks(&self) -> Vec<u64> {
+        let mark = |value: &RecordedValue| match value {
+            RecordedValue::Mark(mark) => Some(*mark),
+            _ => None,
+        };
+        let ordered = self
+            .gate
+            .all_drawn()
+            .into_iter()
+            .skip(self.taken())
+            .filter_map(|step| {
+                let mut from = Reader::new(&step.recorded_values);
+                mark(&from.varint().and_then(|_| from.value()).ok()?)
+            });
+        let recorded = self.methods.recorded.iter().copied();
+        recorded
+            .chain(self.replay.iter().filter_map(mark))
+            .chain(ordered)
+            .collect()
+    }
+}

@@ -1,0 +1,151 @@
+//! Shows a host which calls the running method of a replica is waiting for, and lets it end the wait.
+
+use super::{CallError, Client, Ticket};
+use crate::message::{Awaited, ServerRequest};
+use cmsl_base::clock::Time;
+use cmsl_base::identity::{RequestId, ServerId};
+use cmsl_base::mutex::Mutex;
+use cmsl_base::sorted::SortedMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// A shorter wait is not shown, so that it costs nothing.
+const SHOWN_AFTER: Duration = Duration::from_millis(20);
+/// Interval at which the calls of a wait are looked up again. A read that is resent gets another id.
+const SHOWN_AGAIN: Duration = Duration::from_millis(100);
+/// Maximum number of changed servers that are remembered.
+const CHANGED_MAX: usize = 16;
+
+/// Shared by a replica and the thread that runs its method.
+#[derive(Clone, Default)]
+pub struct MethodProgress(Arc<Mutex<State>>);
+
+#[derive(Default)]
+struct State {
+    request: Option<RequestId>,
+    wait: Wait,
+    /// The number of the method's calls that may change each server.
+    changes: SortedMap<ServerId, usize>,
+    /// The ticket of the first such call.
+    first_ticket: Option<Ticket>,
+    is_interrupted: bool,
+    is_abandoned: bool,
+    unanswered: Vec<ServerRequest>,
+}
+
+/// The current wait of a method.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Wait {
+    /// Empty if the method is not waiting.
+    pub calls: Vec<(ServerId, Awaited)>,
+    /// Whether only an answer to one of `calls` ends the wait.
+    pub is_unlimited: bool,
+    /// The servers that the method may have changed through other calls.
+    pub changed: Vec<ServerId>,
+}
+
+impl MethodProgress {
+    /// Starts an execution. It inherits the unanswered calls of an interrupted one for the same request.
+    pub fn begin(&self, request: RequestId) {
+        let (mut state, request) = (self.0.lock(), Some(request));
+        let earlier = std::mem::take(&mut *state);
+        state.request = request;
+        if earlier.request == request {
+            state.unanswered = earlier.unanswered;
+        }
+    }
+
+    pub(super) fn begin_method(&self) {
+        let mut state = self.0.lock();
+        (state.changes, state.first_ticket) = (SortedMap::new(), None);
+    }
+
+    pub fn wait(&self) -> Wait {
+        self.0.lock().wait.clone()
+    }
+
+    /// Makes the waits of the execution fail.
+    pub fn interrupt(&self) {
+        self.0.lock().is_interrupted = true;
+    }
+
+    pub(super) fn is_interrupted(&self) -> bool {
+        self.0.lock().is_interrupted
+    }
+
+    /// Notes that an operator has abandoned the execution, whose calls must therefore be cancelled.
+    pub fn abandon(&self) {
+        self.0.lock().is_abandoned = true;
+    }
+
+    /// Adds the unanswered calls of an interrupted execution. Returns all of them if it was abandoned.
+    pub fn to_cancel(&self, unanswered: Vec<ServerRequest>) -> Vec<ServerRequest> {
+        let mut state = self.0.lock();
+        state.unanswered.extend(unanswered);
+        state.unanswered.sort_unstable();
+        state.unanswered.dedup();
+        match state.is_abandoned {
+            true => std::mem::take(&mut state.unanswered),
+            false => Vec::new(),
+        }
+    }
+
+    pub(super) fn first_ticket(&self) -> Option<Ticket> {
+        self.0.lock().first_ticket
+    }
+
+    pub(super) fn note_change(&self, server: ServerId, ticket: Ticket) {
+        let mut state = self.0.lock();
+        state.first_ticket.get_or_insert(ticket);
+        if state.changes.len() < CHANGED_MAX || state.changes.contains_key(&server) {
+            *state.changes.entry(server).or_default() += 1;
+        }
+    }
+}
+
+impl Client {
+    /// Like `drive_until`, for a wait that ends when one of these tickets of the session is answered.
+    pub(super) fn drive_for<T>(
+        &mut self,
+        tickets: &[Ticket],
+        deadline: Option<Time>,
+        mut done: impl FnMut(&mut Self) -> Result<Option<T>, CallError>,
+    ) -> Result<Option<T>, CallError> {
+        let Some(progress) = self.progress.clone() else {
+            return self.drive_until(deadline, done);
+        };
+        let mut pause = SHOWN_AFTER;
+        loop {
+            let until = (self.clock.now() + pause).min(deadline.unwrap_or(Time::NEVER));
+            let result = self.drive_until(Some(until), &mut done);
+            if !matches!(result, Ok(None)) || Some(until) == deadline {
+                progress.0.lock().wait = Wait::default();
+                return result;
+            }
+            self.show_wait(&progress, tickets, deadline.is_none());
+            pause = SHOWN_AGAIN;
+        }
+    }
+
+    fn show_wait(&self, progress: &MethodProgress, tickets: &[Ticket], has_no_timeout: bool) {
+        let tickets = std::collections::BTreeSet::from_iter(tickets.iter().copied());
+        let pending = self
+            .session
+            .pending_calls(&|ticket| tickets.contains(&ticket));
+        let mut state = progress.0.lock();
+        let awaited_changes = |server| {
+            usize::from(matches!(&*pending, [only] if only.server == server && only.is_change))
+        };
+        let changed = state
+            .changes
+            .iter()
+            .filter(|(server, count)| **count > awaited_changes(**server));
+        state.wait = Wait {
+            changed: changed.map(|(server, _)| *server).collect(),
+            // The other tickets are those of registers and the like, which never run a method for long.
+            is_unlimited: has_no_timeout && pending.len() == tickets.len(),
+            calls: pending.iter().map(|it| (it.server, it.obstacle)).collect(),
+        };
+    }
+}

@@ -1,0 +1,30 @@
+//! The reports from which hosts detect deadlocks.
+
+use cmsl_base::identity::{RequestId, ServerId};
+use cmsl_base::{wire_enum, wire_struct};
+
+/// A call for which a method waits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum Awaited {
+    Request(RequestId),
+    /// A call with this number that waits for its `when` condition.
+    Queued(u64),
+}
+
+/// A method that waits for other servers without a timeout, while other servers wait for its own.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Blocked {
+    pub server: ServerId,
+    pub method: String,
+    /// The method continues once any of these calls is answered.
+    pub awaits: Vec<(ServerId, Awaited)>,
+    /// The calls of other servers that cannot be answered before the method ends, in ascending order.
+    /// Each comes with whether it can still be refused.
+    pub holds: Vec<(Awaited, bool)>,
+    /// The servers that the method may have changed, apart from the call that it awaits.
+    pub changed: Vec<ServerId>,
+}
+
+wire_enum!(Awaited, 9, "awaited call" { 0 => Request(id), 1 => Queued(number), });
+wire_struct!(Blocked, 12, { server, method, awaits, holds, changed });

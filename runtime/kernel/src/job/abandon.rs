@@ -1,0 +1,98 @@
+//! Ends a job that was interrupted. Its result counts only if an operator has abandoned the method.
+//!
+//! The calls of an abandoned method are cancelled before the job ends, because the rollback frees the
+//! servers that they are queued at. If the leader fails in between, its successor replays the method, for
+//! which those calls raise `server_failed`.
+
+use super::Job;
+use cmsl_base::identity::{RequestId, ServerId};
+use cmsl_client::call::Call;
+use cmsl_client::message::ServerRequest;
+use cmsl_client::{Nested, Settled};
+use cmsl_object::Execution;
+use std::sync::Arc;
+
+/// Maximum number of calls that a report names.
+const REPORTED_MAX: usize = 100;
+
+impl Job {
+    /// Returns the execution that takes the place of the method, which has not started or has been undone.
+    pub(super) fn abandoned(&mut self) -> Execution {
+        let (begun, unanswered) = match self.journal.take() {
+            Some(journal) => {
+                let nested = Nested::begin(journal.told.map(|told| *told), 0, journal.gate);
+                nested.ok().map(|it| (it.marks(), it.unanswered(true)))
+            }
+            None => self
+                .environment
+                .connector
+                .as_ref()
+                .map(|it| (it.marks(), it.unanswered(true))),
+        }
+        .unwrap_or_default();
+        self.cancel(unanswered);
+        let bytes = Arc::clone(&self.call);
+        let call = Call::decode(&bytes).ok();
+        self.environment.request_id = call.as_ref().and_then(|call| call.request_id);
+        let body = call.map_or(&[][..], |call| call.body);
+        self.service.abandon(body, &begun, &self.environment)
+    }
+
+    /// Returns the result of an interrupted execution. If a timer or a waiting call was running, the methods
+    /// before it keep their effects where possible.
+    pub(super) fn interrupted(&mut self, execution: Execution) -> Execution {
+        // Where all replicas execute, each is interrupted at another point. A replay may not have reached
+        // all the methods that the command had begun.
+        let connector = self.environment.connector.as_ref();
+        if self.is_deterministic()
+            || !self.service.has_survived_interrupt()
+            || connector.is_some_and(|it| it.has_unused_values())
+        {
+            self.service.undo();
+            return self.abandoned();
+        }
+        self.cancel(connector.map_or_else(Vec::new, |it| it.unanswered(false)));
+        execution
+    }
+
+    fn cancel(&mut self, mut unanswered: Vec<ServerRequest>) {
+        let Some(connector) = &self.environment.connector else {
+            return;
+        };
+        unanswered.retain(|call| {
+            call.server != ServerId::DIRECTORY && call.id != RequestId::construction(call.server)
+        });
+        let calls = connector
+            .progress()
+            .map_or_else(Vec::new, |it| it.to_cancel(unanswered));
+        let mut fates = Vec::new();
+        if !calls.is_empty() && self.may_cancel {
+            let connector = connector.separate().for_chain(&[self.server]);
+            fates = connector
+                .with(|client| Ok(client.cancel(&calls)))
+                .unwrap_or_default();
+        }
+        let line = |(index, ServerRequest { server, id }): (usize, &ServerRequest)| {
+            let fate = match fates.get(index) {
+                Some(Settled::Never) => "was cancelled, and will never run",
+                Some(Settled::Executed(reply)) if reply.raised => "had raised an exception",
+                Some(Settled::Executed(_)) => "was executed",
+                _ => "has an unknown outcome, and may still run",
+            };
+            format!("its call {id} to {server} {fate}")
+        };
+        self.cancellations = calls
+            .iter()
+            .enumerate()
+            .take(REPORTED_MAX)
+            .map(line)
+            .collect();
+        if calls.len() > REPORTED_MAX {
+            let cancelled = fates.iter().filter(|it| **it == Settled::Never).count();
+            self.cancellations.push(format!(
+                "in all, {cancelled} of its {} unanswered calls were cancelled",
+                calls.len()
+            ));
+        }
+    }
+}

@@ -1,0 +1,173 @@
+//! Decides when a replica sends a tick to its own server.
+
+use super::REPEAT;
+use crate::fatal::Fatal;
+use crate::replica::{HostContext, Replica};
+use cmsl_base::clock::Time;
+use cmsl_base::identity::{RequestId, WAITING_VERSION, generation_of, own_session};
+use cmsl_client::call::Call;
+use cmsl_client::call::queued::{TICK, about};
+use std::time::Duration;
+
+/// Interval at which a replica that does not serve checks whether it must send an overdue tick.
+const STANDBY: Duration = Duration::from_millis(50);
+/// First pause after a tick that found nothing due, because clocks differ. It doubles each time.
+const EARLY_PAUSE: Duration = Duration::from_millis(2);
+/// Time without ticks after an operator has abandoned one that all replicas execute.
+const ABANDONED_PAUSE: Duration = Duration::from_secs(300);
+
+/// The time and the number of a timer.
+type Due = (i64, u64);
+/// In place of a timer: waiting calls may run.
+const BACKLOG: Due = (i64::MIN, 0);
+/// In place of a timer: the program has changed.
+const UPGRADE: Due = (i64::MIN, 1);
+
+#[derive(Default)]
+pub(in crate::replica) struct Ticks {
+    /// The highest sequence number of a tick that is known to be answered.
+    answered: u64,
+    /// The unanswered tick: its sequence number, the timer that it is for, and when it was sent.
+    sent: Option<(u64, Due, Time)>,
+    /// The timer for which a tick came too early, and the pause before the next.
+    early: Option<(Due, Duration)>,
+    /// The time of the next check.
+    pub(super) next: Option<Time>,
+    /// The end of the pause after an abandoned tick.
+    paused_until: Option<Time>,
+    /// Whether a timer was due at the last check.
+    pub(super) is_due: bool,
+}
+
+impl Ticks {
+    /// Schedules a check, because the agenda has changed.
+    pub(super) fn reconsider(&mut self, is_paused: bool, now: Time) {
+        (self.next, self.is_due) = (Some(now), false);
+        self.paused_until = is_paused.then(|| self.paused_until.unwrap_or(now + ABANDONED_PAUSE));
+    }
+
+    /// Handles the final answer to a request, if it is a tick.
+    pub fn note_answer(&mut self, id: RequestId, now: Time) {
+        if self
+            .sent
+            .is_some_and(|(sequence, ..)| sequence == id.sequence)
+            && id.session == own_session(generation_of(id.session), 0)
+        {
+            (self.answered, self.next) = (id.sequence, Some(now));
+        }
+    }
+}
+
+impl Replica {
+    pub(super) fn tick_if_due(&mut self, cx: &mut HostContext<'_>) -> Result<(), Fatal> {
+        if self
+            .attendant
+            .ticks
+            .next
+            .take_if(|at| *at <= cx.now)
+            .is_none()
+        {
+            return Ok(());
+        }
+        let sequence = self.due_tick(cx);
+        if !self.attendant.ticks.is_due {
+            return Ok(());
+        }
+        if self.is_quiet() && (cx.is_behind || self.is_disturbed()) {
+            // The timers of thousands of servers can be due at once, as after a restart.
+            (self.attendant.ticks.sent, self.attendant.ticks.next) = (None, Some(cx.now));
+            self.disturb();
+            return Ok(());
+        }
+        // A replica that does not serve wakes too, in case it has to take over.
+        self.wake_up(cx);
+        let Some(sequence) = sequence else {
+            return Ok(());
+        };
+        let call = match self.entry.is_voted() && cx.cluster_version >= WAITING_VERSION {
+            true => about(TICK, WAITING_VERSION.into()),
+            false => Call::encode(&[], &[&TICK.to_le_bytes()]),
+        };
+        self.send_to_self(0, sequence, call, cx)
+    }
+
+    /// Brings the next check forward, if the cluster clock has been corrected or the cluster version raised.
+    pub(crate) fn follow_clock(&mut self, cx: &HostContext<'_>) {
+        if !self.attendant.ticks.is_due
+            && let Some((due, _)) = self.due(cx)
+        {
+            let at = cx.now + remaining(due, cx);
+            let next = self.attendant.ticks.next.get_or_insert(at);
+            *next = at.min(*next);
+        }
+    }
+
+    /// Delays the next tick. An abandoned tick leaves its timers due, and an endless one would block the
+    /// snapshot that the upgrade to a corrected program needs.
+    pub(in crate::replica) fn pause_timers(&mut self, cx: &HostContext<'_>) {
+        self.attendant.ticks.paused_until = Some(cx.now + ABANDONED_PAUSE);
+    }
+
+    /// Returns the work for the next tick.
+    fn due(&self, cx: &HostContext<'_>) -> Option<Due> {
+        let agenda = self.attendant.agenda.as_ref()?;
+        let lacks_version = self.entry.is_voted() && agenda.program().is_none();
+        let is_upgraded = cx.cluster_version >= WAITING_VERSION
+            && agenda.program() != Some(self.class.code)
+            && (agenda.depends_on_program() || lacks_version);
+        is_upgraded.then_some(UPGRADE).or_else(|| agenda.due())
+    }
+
+    /// Whether the host lets a tick start. Timers are held back like calls of clients. Calls that have been
+    /// woken are work under way, like nested calls.
+    fn admits(&self, due: Due, cx: &HostContext<'_>) -> bool {
+        let is_under_way = due == BACKLOG;
+        let is_drained = self.may_call_servers() && cx.stopping.refuses(is_under_way);
+        cx.clocks.are_known()
+            && !is_drained
+            && !self.postpones_timers(cx)
+            && (is_under_way || !cx.lacks_disk_space)
+    }
+
+    /// Returns the sequence number of a tick that must be sent now, and schedules the next check.
+    fn due_tick(&mut self, cx: &HostContext<'_>) -> Option<u64> {
+        self.attendant.ticks.is_due = false;
+        let due = self.due(cx)?;
+        let may_send = self.attends() && self.admits(due, cx);
+        let executed = self.attendant.agenda.as_ref()?.ticks();
+        let ticks = &mut self.attendant.ticks;
+        let (sequence, remaining) = (
+            ticks.answered.max(executed).saturating_add(1),
+            remaining(due.0, cx),
+        );
+        ticks.is_due = remaining.is_zero();
+        let pause = match ticks.sent {
+            _ if !ticks.is_due => remaining,
+            _ if !may_send || (due != UPGRADE && ticks.paused_until > Some(cx.now)) => {
+                ticks.sent = None;
+                STANDBY
+            }
+            Some((same, _, at)) if same == sequence => (at + REPEAT).since(cx.now),
+            Some((_, same, _)) if same == due && due != BACKLOG => {
+                let before = ticks.early.filter(|(same, _)| *same == due);
+                let pause = before.map_or(EARLY_PAUSE, |(_, pause)| (pause * 2).min(REPEAT));
+                (ticks.early, ticks.sent) = (Some((due, pause)), None);
+                pause
+            }
+            _ => Duration::ZERO,
+        };
+        if !pause.is_zero() {
+            ticks.next = Some(cx.now + pause);
+            return None;
+        }
+        (ticks.sent, ticks.next) = (Some((sequence, due, cx.now)), Some(cx.now + REPEAT));
+        Some(sequence)
+    }
+}
+
+/// Returns the time until the cluster clock reaches `due`.
+fn remaining(due: i64, cx: &HostContext<'_>) -> Duration {
+    Duration::from_nanos(
+        u64::try_from(due.saturating_sub(cx.clocks.time(cx.now).nanos())).unwrap_or(0),
+    )
+}

@@ -1,0 +1,118 @@
+//! A replica's part in breaking deadlocks: it describes its waiting method, and refuses calls that are
+//! queued behind that method.
+
+use super::{ClientId, HostContext, Replica};
+use crate::effect::to_client;
+use crate::fatal::Fatal;
+use cmsl_base::clock::Time;
+use cmsl_base::identity::{RequestId, WAITING_VERSION};
+use cmsl_client::call::{CANCEL, Call, NEVER};
+use cmsl_client::message::{Awaited, Blocked, Refusal, ToClient};
+use cmsl_protocol::{Input, Request};
+
+impl Replica {
+    /// Whether the protocol can refuse a request without running a method, which needs a single executor.
+    fn can_decline(&self) -> bool {
+        !self.entry.all_execute() && self.entry.properties().has_log
+    }
+
+    /// Describes the running method if it may be part of a deadlock.
+    pub(crate) fn blocked(&self, now: Time) -> Option<Blocked> {
+        if !self.class.may_block {
+            return None;
+        }
+        let (running, wait) = (self.running(now)?, self.executions.progress.wait());
+        let status = self.machine.status();
+        // An uncommitted command may hold the answer to a call that seems to be held.
+        let is_settled = self.entry.all_execute() || status.committed >= status.voted;
+        if !(wait.is_unlimited && is_settled && status.serves && status.quorum_connected) {
+            return None;
+        }
+        let can_refuse =
+            |id: RequestId| id != running.request && (id.is_read() || self.can_decline());
+        let requests = self
+            .requests
+            .unexecuted()
+            .map(|id| (Awaited::Request(id), can_refuse(id)));
+        let queued = self
+            .attendant
+            .agenda
+            .iter()
+            .flat_map(|it| it.nested_numbers());
+        let holds = Vec::from_iter(requests.chain(queued.map(|it| (Awaited::Queued(it), false))));
+        (!holds.is_empty()).then_some(Blocked {
+            server: self.entry.id,
+            method: running.method,
+            awaits: wait.calls,
+            holds,
+            changed: wait.changed,
+        })
+    }
+
+    /// Makes a queued call raise `reentrant_call`. A read changes nothing, so its refusal needs no command.
+    pub(crate) fn break_deadlock(
+        &mut self,
+        id: RequestId,
+        why: &str,
+        cx: &mut HostContext<'_>,
+    ) -> Result<(), Fatal> {
+        self.alarms.deadlocks += 1;
+        self.warn(why.to_owned(), cx);
+        let reply = [vec![1], cmsl_object::reentrant(why)].concat();
+        if !id.is_read() {
+            return self.step(
+                Input::Decline {
+                    id,
+                    reply: reply.into(),
+                },
+                cx,
+            );
+        }
+        let (request, receipt) = (self.named(id), None);
+        self.answer(
+            id,
+            ToClient::Reply {
+                request,
+                reply,
+                receipt,
+            },
+            cx,
+        );
+        Ok(())
+    }
+
+    /// Takes a request if it is a `CANCEL`.
+    pub(super) fn take_cancellation(
+        &mut self,
+        client: ClientId,
+        request: &Request,
+        cx: &mut HostContext<'_>,
+    ) -> Result<bool, Fatal> {
+        let is_cancellation = request.call.ends_with(&CANCEL.to_le_bytes())
+            && Call::decode(&request.call).is_ok_and(|call| call.method() == CANCEL);
+        if !is_cancellation {
+            return Ok(false);
+        }
+        let id = request.id;
+        // A command before the constructor's would make the server seem constructed.
+        if self.can_decline()
+            && cx.cluster_version >= WAITING_VERSION
+            && !id.is_read()
+            && self.state.committed > 0
+        {
+            self.requests.add(id, client, cx.now);
+            self.step(
+                Input::Decline {
+                    id,
+                    reply: [NEVER].as_slice().into(),
+                },
+                cx,
+            )?;
+        } else {
+            let (request, why) = (self.named(id), Refusal::Forgotten);
+            cx.effects
+                .push(to_client(client, ToClient::Refused { request, why }));
+        }
+        Ok(true)
+    }
+}

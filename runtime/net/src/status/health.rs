@@ -1,0 +1,88 @@
+//! Whether a server that has a quorum also does its work: blocked methods and failing timers.
+
+use super::{ClusterStatus, Running, ServerView};
+use cmsl_base::identity::{HostId, ServerId};
+use cmsl_base::wire_struct;
+use std::time::Duration;
+
+/// The running time from which a method counts as blocking its server.
+pub const BLOCKED_AFTER: Duration = Duration::from_secs(10);
+/// The same for methods that wait for each other.
+const CYCLE_AFTER: Duration = Duration::from_secs(2);
+
+/// The failures that one replica knows of.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Health {
+    /// The number of runs of the server's timers that have raised an exception.
+    pub timer_failures: u64,
+    /// The number of due timers that no method of the program fits.
+    pub suspended_timers: u64,
+    /// Messages about timers that are failing, suspended or overdue.
+    pub timer_problems: Vec<String>,
+    /// The number of calls that the replica has refused to break deadlocks, since it started.
+    pub deadlocks: u64,
+}
+
+wire_struct!(Health, 4, { timer_failures as Varint, suspended_timers as Varint, timer_problems, deadlocks as Varint });
+
+impl ClusterStatus {
+    /// Returns the number of hosts whose word alone does not count.
+    fn liars(&self) -> usize {
+        self.byzantine.as_ref().map_or(0, |it| it.tolerance.into())
+    }
+
+    /// Returns the health of a replica, or `None` if it has nothing to report.
+    #[must_use]
+    pub fn health(&self, host: HostId, server: ServerId) -> Option<&Health> {
+        let all = &self.answer(host)?.health;
+        let at = all.binary_search_by_key(&server, |(id, _)| *id).ok()?;
+        all.get(at).map(|(_, health)| health)
+    }
+
+    /// Returns messages about the timers of a server that are failing, suspended or overdue.
+    #[must_use]
+    pub fn timer_problems(&self, view: &ServerView) -> &[String] {
+        let is_current = |issued| self.liars() > 0 || issued >= view.issued;
+        let current = view.replicas.iter().filter(|(_, it)| is_current(it.issued));
+        let reports = current.filter_map(|(host, _)| self.health(*host, view.about.server));
+        let mut problems = reports
+            .map(|it| it.timer_problems.as_slice())
+            .filter(|it| !it.is_empty());
+        problems.nth(self.liars()).unwrap_or_default()
+    }
+
+    fn running_for<'a>(&self, view: &'a ServerView, age: Duration) -> Option<&'a Running> {
+        let running = view
+            .replicas
+            .iter()
+            .filter_map(|(_, it)| it.running.as_ref());
+        running.filter(|it| it.age >= age).nth(self.liars())
+    }
+
+    /// Describes the method that keeps a server from answering calls, if there is one.
+    #[must_use]
+    pub fn blockage(&self, view: &ServerView) -> Option<String> {
+        let running = self.running_for(view, CYCLE_AFTER)?;
+        let (mut path, mut next) = (vec![view], running.calls.first());
+        let mut is_cycle = false;
+        while !is_cycle && let Some(callee) = next.and_then(|id| self.server(*id)) {
+            is_cycle = path.iter().any(|it| it.about.server == callee.about.server);
+            path.push(callee);
+            next = self
+                .running_for(callee, CYCLE_AFTER)
+                .and_then(|it| it.calls.first());
+        }
+        let mut text = format!("{} has run for {} s", running.method, running.age.as_secs());
+        for (index, callee) in path.iter().enumerate().skip(1) {
+            text.push_str(if index == 1 {
+                ", and calls "
+            } else {
+                ", which calls "
+            });
+            text.push_str(&callee.title());
+        }
+        text.extend(is_cycle.then_some(": a cycle"));
+        (is_cycle || running.age >= BLOCKED_AFTER).then_some(text)
+    }
+}

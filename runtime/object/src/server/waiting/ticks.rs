@@ -1,0 +1,195 @@
+//! Runs the timers that are due, and records those that fail or cannot run.
+//!
+//! A tick is short, so that other calls get their turn during a backlog of timers. A leader ends it by
+//! its own clock. If all replicas execute it, they estimate how many timers fit from the time between
+//! the latest two ticks, on which they agree.
+
+use super::{Caller, Command, Replica};
+use crate::agenda::{Change, Entry, TimerState};
+use crate::context::monotonic_time;
+use crate::limits::ABANDONED;
+use crate::{Environment, Execution, Executors, Verdict};
+use std::sync::Arc;
+
+/// Time after which a leader starts no further timer. All times are in nanoseconds.
+const LEADER_SLICE: i64 = 20_000_000;
+/// Intended time between two ticks that all replicas execute. It includes a commit.
+const AGREED_SLICE: u64 = 500_000_000;
+/// Maximum factor between the numbers of timers in two such ticks.
+const GROWTH_MAX: u64 = 16;
+/// Maximum number of warnings that wait for the host, which takes them after each command.
+const WARNINGS_MAX: usize = 4096;
+
+/// Returns the number of timers for a tick, given the time and the number of timers of the previous one.
+fn allowance(pace: Option<(i64, u64)>, now: i64) -> u64 {
+    let (before, count) = pace.unwrap_or((now, 0));
+    let fitting = count.saturating_mul(AGREED_SLICE) / now.abs_diff(before).max(1);
+    fitting.min(count.saturating_mul(GROWTH_MAX)).max(1)
+}
+
+fn all_execute(environment: &Environment) -> bool {
+    matches!(environment.timing.executors, Executors::All { .. })
+}
+
+impl Replica {
+    pub(super) fn tick(&mut self, command: &mut Command<'_>) {
+        let (environment, began) = (command.environment, monotonic_time());
+        self.agendas.change(Change::Tick);
+        if self.agendas.live().is_some_and(|it| it.has_backlog()) {
+            self.wake(command);
+        }
+        let now = self.dispatch.context().now().0;
+        let is_paced = self.is_current() && all_execute(environment);
+        let count_max = match self.agendas.live() {
+            Some(agenda) if is_paced => allowance(agenda.notes.pace, now),
+            Some(_) | None => u64::MAX,
+        };
+        let mut count = 0;
+        while !command.is_full()
+            && count < count_max
+            && let Some(timer) = self.due_timer(now)
+            && (count == 0 || !self.must_give_way(began, environment))
+            && !self.postpones(&timer, command)
+        {
+            self.run_timer(&timer, now, command);
+            count += 1;
+        }
+        if is_paced {
+            let pace = self.due_timer(now).map(|_| (now, count));
+            self.agendas
+                .change_notes(|notes| (notes.pace, notes.is_paused) = (pace, false));
+        }
+    }
+
+    fn due_timer(&self, now: i64) -> Option<Arc<Entry>> {
+        self.agendas
+            .live()?
+            .first_timer()
+            .filter(|timer| timer.due <= now)
+            .cloned()
+    }
+
+    /// Whether the tick must end before another timer. A timer that has changed other servers is
+    /// committed first, so that abandoning a later one cannot roll it back.
+    fn must_give_way(&self, began: i64, environment: &Environment) -> bool {
+        let is_leader = environment.timing.executors == Executors::One;
+        let is_late = || monotonic_time().saturating_sub(began) >= LEADER_SLICE;
+        match &environment.connector {
+            None => is_leader && is_late(),
+            Some(_) if !self.is_current() => false,
+            Some(connector) => {
+                connector.has_marked_method()
+                    || (is_leader && connector.drawn(is_late).unwrap_or(true))
+            }
+        }
+    }
+
+    /// Removes a timer that is about to run, or sets it to its next period.
+    fn advance_timer(&mut self, timer: &Entry, now: i64) {
+        let missed = now
+            .saturating_sub(timer.due)
+            .max(0)
+            .checked_div(timer.period);
+        self.agendas.change(match missed {
+            Some(missed) => Change::Set(Arc::new(Entry {
+                due: timer
+                    .due
+                    .saturating_add(timer.period.saturating_mul(missed + 1)),
+                state: TimerState::Set,
+                ..timer.clone()
+            })),
+            None => Change::Cancel(timer.number),
+        });
+    }
+
+    fn run_timer(&mut self, timer: &Arc<Entry>, now: i64, command: &mut Command<'_>) {
+        self.advance_timer(timer, now);
+        command.bytes += timer.bytes.len();
+        let (why, has_started) = match self.run_later(timer, Caller::Timer, command) {
+            Some((_, true)) => return self.wake(command),
+            Some((execution, _)) if execution.verdict == Verdict::Completed => return,
+            Some((execution, _)) => (self.exception_in(&execution.reply), !self.has_refused),
+            None => (
+                "its method has `when`, and the condition is false".to_owned(),
+                false,
+            ),
+        };
+        if has_started || !self.is_current() {
+            return self.record_failure(timer, &why, now);
+        }
+        let state = TimerState::Suspended;
+        self.agendas.change(Change::Set(Arc::new(Entry {
+            state,
+            ..Entry::clone(timer)
+        })));
+        command.bytes += timer.bytes.len() + 2 * timer.name.len();
+        self.warn(format!(
+            "the timer for `{}` cannot run, and is kept until the program changes: {why}",
+            timer.name
+        ));
+    }
+
+    fn exception_in(&self, reply: &[u8]) -> String {
+        // Decoding creates the exception's objects, which must not stay in the heap.
+        let cx = &mut *crate::Context::of_replica(self.code);
+        let raised = crate::decode_reply::<()>(reply, cx).err();
+        let (class, message) = raised.map(|raised| raised.describe(cx)).unwrap_or_default();
+        format!("{class}: {message}")
+    }
+
+    fn record_failure(&mut self, timer: &Entry, why: &str, now: i64) {
+        self.warn(format!("the timer for `{}` failed: {why}", timer.name));
+        if !self.is_current() {
+            return;
+        }
+        let runs_again = self
+            .agendas
+            .live()
+            .is_some_and(|it| it.timer(timer.number).is_some());
+        if runs_again {
+            self.agendas
+                .change(Change::Mark(timer.number, TimerState::Failing));
+        }
+        self.agendas.change_notes(|notes| {
+            notes.failures = notes.failures.saturating_add(1);
+            if !runs_again {
+                notes.last_failure = Some((now, timer.method_name().to_owned()));
+            }
+        });
+    }
+
+    fn warn(&mut self, warning: String) {
+        if self.timer_warnings.len() < WARNINGS_MAX {
+            self.timer_warnings.push(warning);
+        }
+    }
+
+    pub(super) fn abandon_timer(&mut self, number: u64, environment: &Environment) {
+        if let Some(timer) = self.agendas.live().and_then(|it| it.timer(number)).cloned() {
+            self.advance_timer(&timer, environment.now);
+            self.record_failure(&timer, ABANDONED, environment.now);
+        }
+    }
+
+    /// If the endless timer is unknown, it would block the server again at once. A pause leaves time for
+    /// the upgrade to a corrected program.
+    pub(super) fn abandon_tick(&mut self, is_culprit_unknown: bool, environment: &Environment) {
+        self.agendas.change(Change::Tick);
+        if is_culprit_unknown && all_execute(environment) {
+            self.agendas
+                .change_notes(|notes| (notes.pace, notes.is_paused) = (None, true));
+        }
+    }
+
+    /// Executes `DROP_TIMERS`.
+    pub(super) fn drop_suspended(&mut self) -> Execution {
+        if self
+            .agendas
+            .live()
+            .is_some_and(|it| it.suspended_count() > 0)
+        {
+            self.agendas.change(Change::DropSuspended);
+        }
+        self.nothing(vec![cmsl_client::call::RESULT])
+    }
+}

@@ -1,0 +1,104 @@
+//! Methods that wait for each other.
+
+use super::{Bank, FIRST};
+use crate::compiled::output_of;
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn exactly_one_call_of_a_cycle_is_refused_and_never_runs() {
+    for protocol in ["executive", "volatile"] {
+        let bank = Bank::open(protocol);
+        for ring in ["2 call", "3 call", "2 read", "3 future", "2 second"] {
+            let said = bank.says(&format!("ring {ring}"));
+            assert_eq!(said.lines().count(), 1, "{protocol}, {ring}: {said}");
+            for part in [
+                "deadlock: ",
+                "pay of account \"a\"",
+                "pay of account \"b\"",
+                "not undone",
+            ] {
+                assert!(said.contains(part), "{said}");
+            }
+            assert_eq!(bank.says("total"), "300", "{protocol}, {ring}");
+        }
+        // The calls of `open` were queued before the refused one.
+        assert_eq!(
+            [bank.says("take a"), bank.says("take b")],
+            ["job for main"; 2]
+        );
+    }
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn cycle_through_a_waiting_call_is_broken_after_a_restart() {
+    let mut bank = Bank::open("executive");
+    let waiting = bank.begin("pay b a queue");
+    bank.await_status("runs pay");
+    bank.await_status("waiting calls: 1");
+    bank.0.kill_all();
+    bank.0.start_all(&FIRST);
+    assert_eq!(bank.says("pay a b call"), "reentrant_call");
+    assert_eq!(
+        [bank.says("open"), output_of(waiting), bank.says("total")],
+        ["", "", "300"]
+    );
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn wait_with_a_timeout_ends_by_itself() {
+    let bank = Bank::open("executive");
+    assert_eq!(bank.says("ring 2 briefly"), "");
+    bank.await_output("total", "300");
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn abandon_cancels_the_call_that_has_not_begun() {
+    for protocol in ["executive", "volatile"] {
+        let bank = Bank::open(protocol);
+        let ring = bank.begin("ring 2 patiently");
+        bank.await_status("and calls account \"b\", which calls account \"a\": a cycle");
+        let said = bank.kernel("abandon a");
+        assert_eq!([output_of(ring), bank.says("total")], ["failed", "300"]);
+        assert!(said.contains("was cancelled, and will never run"), "{said}");
+    }
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn abandon_withdraws_a_waiting_call() {
+    let bank = Bank::open("logical");
+    let waiting = bank.begin("pay b a queue");
+    bank.await_log("is blocked: pay has run for");
+    bank.await_status("blocked: pay has run for");
+    let said = bank.kernel("abandon b");
+    assert!(said.contains("was cancelled"), "{said}");
+    assert!(output_of(waiting).contains("abandoned"));
+    bank.await_log("is no longer blocked");
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn cycle_of_ordered_calls_is_reported() {
+    let bank = Bank::open("logical");
+    assert!(bank.says("ring 2 read").contains("was refused"));
+    let _ring = bank.begin("ring 2 call");
+    bank.await_log("Their protocols cannot refuse any of these calls");
+    bank.await_status(": a cycle");
+    assert!(bank.kernel("abandon a").contains("has an unknown outcome"));
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn call_that_has_waited_keeps_its_chain() {
+    let bank = Bank::open("logical");
+    let asking = bank.begin("ask");
+    bank.await_status("waiting calls: 1");
+    assert_eq!(
+        [bank.says("open"), output_of(asking)],
+        ["", "reentrant_call"]
+    );
+    assert!(!bank.0.logs().contains("deadlock"));
+}
