@@ -6,7 +6,7 @@ use crate::effect::to_client;
 use crate::fatal::Fatal;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{RequestId, WAITING_VERSION};
-use cmsl_client::call::{CANCEL, Call, NEVER};
+use cmsl_client::call::{CANCEL, Call, NEVER, SETTLE};
 use cmsl_client::message::{Awaited, Blocked, Refusal, ToClient};
 use cmsl_protocol::{Input, Request};
 
@@ -28,8 +28,10 @@ impl Replica {
         if !(wait.is_unlimited && is_settled && status.serves && status.quorum_connected) {
             return None;
         }
-        let can_refuse =
-            |id: RequestId| id != running.request && (id.is_read() || self.can_decline());
+        let can_refuse = |id: RequestId| {
+            id != running.request
+                && (self.can_decline() || id.is_read() || self.requests.is_nested_read(id))
+        };
         let requests = self
             .requests
             .unexecuted()
@@ -59,7 +61,7 @@ impl Replica {
         self.alarms.deadlocks += 1;
         self.warn(why.to_owned(), cx);
         let reply = [vec![1], cmsl_object::reentrant(why)].concat();
-        if !id.is_read() {
+        if self.can_decline() && !id.is_read() {
             return self.step(
                 Input::Decline {
                     id,
@@ -81,11 +83,11 @@ impl Replica {
         Ok(())
     }
 
-    /// Takes a request if it is a `CANCEL`.
+    /// Takes a request if it is a `CANCEL`. Where all replicas execute, it becomes a `SETTLE` instead.
     pub(super) fn take_cancellation(
         &mut self,
         client: ClientId,
-        request: &Request,
+        request: &mut Request,
         cx: &mut HostContext<'_>,
     ) -> Result<bool, Fatal> {
         let is_cancellation = request.call.ends_with(&CANCEL.to_le_bytes())
@@ -94,6 +96,10 @@ impl Replica {
             return Ok(false);
         }
         let id = request.id;
+        if self.entry.all_execute() {
+            request.call = Call::encode(&[], &[&SETTLE.to_le_bytes()]).into();
+            return Ok(false);
+        }
         // A command before the constructor's would make the server seem constructed.
         if self.can_decline()
             && cx.cluster_version >= WAITING_VERSION

@@ -20,9 +20,8 @@ pub(super) struct Requests {
     waiting: SortedMap<RequestId, (ClientId, Time)>,
     /// Clients that sent the same request earlier, such as other replicas of a calling server.
     also_waiting: SortedMap<RequestId, BTreeSet<ClientId>>,
-    /// The requests of other servers, each with whether its method has finished. Empty unless this server
-    /// calls others.
-    nested: SortedMap<RequestId, bool>,
+    /// The requests of other servers. Empty unless this server calls others.
+    nested: SortedMap<RequestId, Nested>,
     /// The request that is currently being passed to the state machine. If the state machine
     /// redirects it at once, the client is told that it was not accepted.
     pub arriving: Option<RequestId>,
@@ -33,6 +32,12 @@ pub(super) struct Requests {
     /// Details for the error message, if the latest request or execution is too large for a
     /// command.
     pub oversized: Option<Oversized>,
+}
+
+#[derive(Debug)]
+struct Nested {
+    is_read_only: bool,
+    is_executed: bool,
 }
 
 impl Requests {
@@ -49,14 +54,19 @@ impl Requests {
     pub fn unexecuted(&self) -> impl Iterator<Item = RequestId> {
         self.nested
             .iter()
-            .filter(|(_, is_executed)| !**is_executed)
+            .filter(|(_, it)| !it.is_executed)
             .map(|(id, _)| *id)
     }
 
     pub fn note_executed(&mut self, id: RequestId) {
-        if let Some(is_executed) = self.nested.get_mut(&id) {
-            *is_executed = true;
+        if let Some(nested) = self.nested.get_mut(&id) {
+            nested.is_executed = true;
         }
+    }
+
+    /// Whether this is another server's call of a read-only method.
+    pub fn is_nested_read(&self, id: RequestId) -> bool {
+        self.nested.get(&id).is_some_and(|it| it.is_read_only)
     }
 
     pub fn add(&mut self, id: RequestId, client: ClientId, now: Time) {
@@ -99,10 +109,11 @@ impl Requests {
     }
 }
 
-/// Whether a method may be waiting for this request. Withdrawals and settlements have no chain.
-fn may_be_nested(request: &Request) -> bool {
-    Call::decode(&request.call)
-        .is_ok_and(|call| !call.chain.is_empty() || [WITHDRAW, SETTLE].contains(&call.method()))
+/// Returns the method of a request for which another server may be waiting. Withdrawals and settlements
+/// have no chain.
+fn nested_method(request: &Request) -> Option<u64> {
+    let call = Call::decode(&request.call).ok()?;
+    Some(call.method()).filter(|it| !call.chain.is_empty() || [WITHDRAW, SETTLE].contains(it))
 }
 
 /// Returns the constructor call of a server.
@@ -138,12 +149,12 @@ impl Replica {
     pub(crate) fn request(
         &mut self,
         client: ClientId,
-        request: Request,
+        mut request: Request,
         bookmark: Bookmark,
         cx: &mut HostContext<'_>,
     ) -> Result<(), Fatal> {
         let id = request.id;
-        if self.take_cancellation(client, &request, cx)? {
+        if self.take_cancellation(client, &mut request, cx)? {
             return Ok(());
         }
         let has_log = self.entry.protocol.policy().properties().has_log;
@@ -177,8 +188,16 @@ impl Replica {
         self.log_call(id, cx, |server| format!("received for {server}"));
         self.requests.oversized = Oversized::arguments(&request.call);
         self.requests.arriving = Some(id);
-        if self.class.may_block && may_be_nested(&request) {
-            self.requests.nested.entry(id).or_default();
+        if self.class.may_block
+            && let Some(method) = nested_method(&request)
+        {
+            // In the caller's version of the program, other methods may be read-only.
+            let is_read_only =
+                is_read_only(method) && self.class.calls.iter().any(|(_, it)| *it == method);
+            self.requests.nested.entry(id).or_insert(Nested {
+                is_read_only,
+                is_executed: false,
+            });
         }
         let input = self.input_for(request, bookmark, cx);
         self.step(input, cx)
