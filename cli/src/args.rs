@@ -504,6 +504,9 @@ pub struct Deploy {
     /// restores the scheduled backup of this name.
     #[arg(long, value_name = "FILE", group = "lossy", conflicts_with = "byzantine", value_hint = ValueHint::FilePath)]
     pub restore: Option<PathBuf>,
+    /// Let --restore keep the gateway's tokens, even those revoked since the backup.
+    #[arg(long, requires = "restore", conflicts_with = "write")]
+    pub keep_tokens: bool,
     /// Return to an earlier version of the program, although a later one has added to the data.
     #[arg(long, group = "lossy", conflicts_with_all = ["write", "byzantine"])]
     pub rollback: bool,

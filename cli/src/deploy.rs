@@ -58,6 +58,8 @@ pub struct Mode {
     /// Whether the user agrees that a rollback drops data, a restore replaces it, or a removal
     /// goes ahead without the cluster.
     pub is_confirmed: bool,
+    /// Whether a restore keeps the gateway's tokens.
+    pub keeps_tokens: bool,
 }
 
 impl Deployment {

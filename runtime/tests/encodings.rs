@@ -7,7 +7,7 @@
 use cmsl_base::random::Random;
 use cmsl_base::wire::{Reader, Wire, checksum, hex};
 use cmsl_client::{blob, call, message, world};
-use cmsl_kernel::directory;
+use cmsl_kernel::{capture, directory};
 use cmsl_net::status;
 use cmsl_protocol::{backoff, bft, executive, logical, register, turns};
 use std::collections::BTreeSet;
@@ -103,6 +103,7 @@ fn recorded_samples_have_the_same_values_and_bytes() {
         register::Message, register::Answer, register::Cell,
         turns::Timing,
         message::ToKernel, message::ToClient, world::ExecutionId,
+        capture::Step, capture::Answer, capture::Report,
         call::directory::DirectoryCall, call::directory::DirectoryReply,
         call::directory::Token, call::directory::ListedKey,
         blob::Request, blob::Answer, blob::Command, blob::Query, blob::Reply, blob::Update,

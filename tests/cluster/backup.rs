@@ -1,5 +1,6 @@
 //! Backing up a running cluster, and restoring a backup into a new cluster.
 
+use crate::compiled::{CompiledCluster, EDITED, ORIGINAL, PROTOCOLS};
 use crate::harness::{all, append, call, ledger, with_ledger};
 use crate::members::{invite, kernel, start_host, voters};
 use cmsl_harness::{free_addresses, until};
@@ -9,6 +10,7 @@ use cmsl_runtime::identity::ServerId;
 use std::fs;
 use std::net::SocketAddr;
 use std::path::Path;
+use std::process::Command;
 use std::process::Output;
 
 const FILL: u64 = method("fill");
@@ -158,4 +160,85 @@ fn a_server_that_is_deleted_during_a_backup_is_left_out() {
     assert!(restored.status.success(), "{}", said(&restored));
     let _host = start_host(&["run"], &data, address);
     assert_eq!(all(&mut self::client(&[address]), kept), [1]);
+}
+
+/// Restores a backup of `relay.cmsl` and starts its host. Also returns the remarks of the restore.
+fn restored(file: &Path, options: &str) -> (CompiledCluster, String) {
+    let mut hosts = CompiledCluster::prepare(1);
+    let (file, address) = (file.display(), hosts.addresses[0]);
+    let restore = format!("restore {file} --name a --listen {address}{options}");
+    let remarks = hosts.operate(&ORIGINAL, &restore).expect_status(0).stderr;
+    let mut run = Command::new(&*ORIGINAL);
+    run.args(["kernel", "run", "--data"]).arg(hosts.data(0));
+    hosts.spawn(0, &mut run);
+    hosts.wait_until_listening(0);
+    (hosts, remarks)
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn a_method_that_spans_a_backup_makes_each_call_once() {
+    for protocol in PROTOCOLS {
+        let hosts = CompiledCluster::with_servers(protocol);
+        let _ = hosts.operate(&ORIGINAL, "finalize").expect_status(0);
+        let _caller = hosts.begin("forward 5");
+        hosts.await_output("get", "1");
+        let file = hosts.data(0).with_extension("backup");
+        let backup = format!("backup {} --consistent", file.display());
+        let notes = hosts.operate(&ORIGINAL, &backup).expect_status(0).stderr;
+        let (new, remarks) = restored(&file, "");
+        assert_eq!(remarks, notes);
+        assert_eq!([new.says("forwarded"), new.says("get")], ["1", "2"]);
+        let mut verify = Command::new(&*EDITED);
+        let edited = said(
+            &verify
+                .args(["kernel", "verify"])
+                .arg(&file)
+                .output()
+                .unwrap(),
+        );
+        assert_eq!(
+            edited.contains("code has changed"),
+            notes.contains("the method forward"),
+            "{protocol}: {edited}"
+        );
+    }
+}
+
+#[test]
+fn a_restore_lists_the_tokens_and_can_keep_them() {
+    let hosts = CompiledCluster::with_servers("executive");
+    let token =
+        |hosts: &CompiledCluster, words| hosts.operate(&ORIGINAL, words).expect_status(0).stdout;
+    token(&hosts, "token shop --allow counter/* --read-only");
+    let file = hosts.data(0).with_extension("backup");
+    let _ = hosts
+        .operate(&ORIGINAL, &format!("backup {}", file.display()))
+        .expect_status(0);
+    for (options, tokens) in [("", ""), (" --keep-tokens", &token(&hosts, "token"))] {
+        let (new, remarks) = restored(&file, options);
+        assert!(
+            remarks.contains("shop --allow 'counter/*' --read-only"),
+            "{remarks}"
+        );
+        assert_eq!(token(&new, "token"), tokens);
+    }
+}
+
+#[test]
+fn a_cluster_of_version_3_is_copied_in_format_2_with_a_warning() {
+    let mut hosts = CompiledCluster::prepare(3);
+    hosts.set_variable("CMSL_FINALIZE_SECONDS", "never");
+    hosts.start_and_create("executive");
+    let file = hosts.data(0).with_extension("backup");
+    for (options, status) in [(" --consistent", 125), ("", 0)] {
+        assert!(!file.exists());
+        let backup = format!("backup {}{options}", file.display());
+        let said = hosts
+            .operate(&ORIGINAL, &backup)
+            .expect_status(status)
+            .stderr;
+        assert!(said.contains("still at version 3"), "{said}");
+    }
+    assert!(fs::read(&file).unwrap().starts_with(b"CMSLbak2"));
 }

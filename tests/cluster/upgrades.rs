@@ -115,7 +115,7 @@ fn an_operator_abandons_an_endless_method() {
 
 #[test]
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
-fn a_backup_names_an_endless_method_and_its_advice_works() {
+fn backup_and_verify_name_an_endless_method() {
     for protocol in PROTOCOLS {
         let hosts = CompiledCluster::with_servers(protocol);
         let folder = tempfile::tempdir().unwrap();
@@ -123,14 +123,16 @@ fn a_backup_names_an_endless_method_and_its_advice_works() {
         let _client = hosts.begin("relay-spin");
         hosts.await_output("get", "1");
         let operate = |words: &str, status| hosts.operate(&ORIGINAL, words).expect_status(status);
-        for command in [&backup, "verify"] {
-            let said = operate(&format!("{command} --wait 3"), 125).stderr;
-            let cause = "relay \"relay\" (server 2), which is blocked by the method spin";
-            for part in [cause, "`kernel abandon 2`", "--except 2"] {
-                assert!(said.contains(part), "{protocol}: {said}");
-            }
+        let said = operate("verify --wait 3", 125).stderr;
+        let cause = "relay \"relay\" (server 2), which is blocked by the method spin";
+        for part in [cause, "`kernel abandon 2`", "--except 2"] {
+            assert!(said.contains(part), "{protocol}: {said}");
         }
-        assert_eq!(folder.path().read_dir().unwrap().count(), 0);
+        let said = operate(&backup, 0).stderr;
+        assert!(
+            said.contains("relay \"relay\" (server 2) was in the method spin"),
+            "{protocol}: {said}"
+        );
         let said = operate(&format!("{backup} --except 2"), 0).stdout;
         assert!(said.contains("backed up 1 server "), "{protocol}: {said}");
         let _ = operate("abandon 2", 0);
@@ -142,7 +144,10 @@ fn a_backup_names_an_endless_method_and_its_advice_works() {
 #[test]
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn a_backup_advises_abandoning_the_last_method_of_a_chain() {
-    let hosts = CompiledCluster::with_servers("executive");
+    // Only a cluster of version 3 makes a backup wait for a method.
+    let mut hosts = CompiledCluster::prepare(3);
+    hosts.set_variable("CMSL_FINALIZE_SECONDS", "never");
+    hosts.start_and_create("executive");
     let _endless = hosts.begin("spin");
     hosts.await_method("counter", "spin");
     let _caller = hosts.begin("forward 0");

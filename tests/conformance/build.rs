@@ -6,12 +6,14 @@ use std::path::{Path, PathBuf};
 type Edit = fn(&str) -> String;
 
 /// The source, the name of the module, and the edit that yields its version.
-const PROGRAMS: [(&str, &str, Edit); 5] = [
+const PROGRAMS: [(&str, &str, Edit); 7] = [
     ("src/servers.cmsl", "first", first),
     ("src/servers.cmsl", "second", second),
     ("src/blobs.cmsl", "recorders", first),
     ("src/bank.cmsl", "first_bank", first),
     ("src/bank.cmsl", "second_bank", second),
+    ("tests/backups/bank.cmsl", "backed_up", first),
+    ("tests/backups/bank.cmsl", "edited", second),
 ];
 
 fn first(text: &str) -> String {

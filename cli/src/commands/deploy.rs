@@ -37,6 +37,7 @@ pub fn deploy(arguments: &Deploy) -> Result<(), Failure> {
         is_dry: arguments.dry_run,
         is_rollback: arguments.rollback,
         is_confirmed: arguments.yes,
+        keeps_tokens: arguments.keep_tokens,
     };
     let ssh = options.ssh.as_deref().unwrap_or("ssh");
     let find = |service| Deployment::find(service, &options.to, ssh, options.port, mode);

@@ -81,8 +81,16 @@ impl Deployment {
         self.step(first, "restore the backup as a new cluster", || {
             let [name, listen, at] =
                 [first.host.clone(), first.listen(), first.at()].map(|it| quoted(&it));
-            let words = format!("restore {file} --name {name} --listen {listen} --address {at}");
-            first.remote.output(&self.kernel(first, &words))?;
+            let mut words =
+                format!("restore {file} --name {name} --listen {listen} --address {at}");
+            words.extend(self.mode.keeps_tokens.then_some(" --keep-tokens"));
+            // The command lists the tokens and its warnings on standard error.
+            let script = format!("{} 2>&1 >/dev/null", self.kernel(first, &words));
+            let script =
+                format!(r#"said=$({script}) && echo "$said" || {{ echo "$said" >&2; false; }}"#);
+            for line in first.remote.output(&script)?.trim_end().lines() {
+                say::note(first.name(), line);
+            }
             self.install(first, "run")?;
             self.wait(first)
         })

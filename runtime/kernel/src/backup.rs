@@ -1,31 +1,37 @@
 //! `BIN kernel backup` and `BIN kernel restore`: saves the state of the servers to one file, and
 //! restores it.
 //!
-//! A backup is taken while the cluster runs. For each server it holds a snapshot of everything that
-//! was committed when that snapshot was requested. So each server's part is consistent in itself,
-//! and includes every call that was acknowledged before the backup began. A restore creates a new
+//! A backup is taken while the cluster runs, and includes every call that was acknowledged before it
+//! began. It shows the servers at [one instant](crate::capture), as a power failure would leave them. A
+//! server for which that is impossible is copied at its own time, and is named. A restore creates a new
 //! cluster: an ordinary one with one host, or a Byzantine one. `BIN kernel rescue` makes the same
 //! kind of file from the data folders of stopped hosts.
 
+mod attempts;
 mod blobs;
 mod byzantine;
 mod fetch;
 mod file;
+mod hosts;
+mod instant;
+mod manifest;
 mod memory;
 mod obstacles;
 mod rescue;
 mod restore;
 mod selection;
 mod series;
+mod tokens;
 mod verify;
 
 pub(crate) use byzantine::{hash_of_backup, restore_configured, stored_backup};
-pub use fetch::backup;
+pub use fetch::{BackupOptions, backup};
 pub use memory::MemoryBackup;
 pub use rescue::{Rescue, rescue};
 pub use restore::restore;
 pub use selection::Selection;
 pub use series::backup_into;
+pub use tokens::OldTokens;
 pub use verify::{verify_cluster, verify_file};
 
 use super::driver::StartError;
@@ -34,11 +40,19 @@ use cmsl_base::wire::Part;
 use std::fmt;
 use std::ops::Range;
 
-/// A backup that is being written. It has one *part* for each server, the directory first, and a
-/// second one for each blob store.
+/// A part with this bit in its id supplements the part of a server: it is the content of a blob store, or
+/// the manifest in the case of the directory.
+const SUPPLEMENT: u64 = 1 << 62;
+
+fn is_server(part: ServerId) -> bool {
+    part.0 & SUPPLEMENT == 0
+}
+
+/// A backup that is being written. It has one *part* for each server, the directory first, and the
+/// supplements.
 trait Sink {
-    /// Whether it takes the content of blob stores, and not only their maps.
-    const WANTS_BLOBS: bool = true;
+    /// Whether it may be restored, and so needs one instant and the content of blob stores.
+    const IS_RESTORABLE: bool = true;
 
     /// Starts the part of `server`, which is `bytes` long.
     fn begin(&mut self, server: ServerId, bytes: u64) -> Result<(), Failed>;
@@ -48,6 +62,18 @@ trait Sink {
     fn put(&mut self, server: ServerId, part: &[u8]) -> Result<(), Failed> {
         self.begin(server, part.len() as u64)?;
         self.append(part)
+    }
+}
+
+/// Collects a single part.
+impl Sink for Vec<u8> {
+    fn begin(&mut self, _: ServerId, _: u64) -> Result<(), Failed> {
+        Ok(())
+    }
+
+    fn append(&mut self, bytes: &[u8]) -> Result<(), Failed> {
+        self.extend_from_slice(bytes);
+        Ok(())
     }
 }
 
@@ -92,4 +118,11 @@ impl From<StartError> for Failed {
 /// Formats a count as `1 server` or `2 servers`.
 fn counted(servers: usize) -> String {
     format!("{servers} server{}", if servers == 1 { "" } else { "s" })
+}
+
+/// Prints warnings and notes to standard error, because scripts read the summary on standard output.
+fn print_remarks(remarks: &[String]) {
+    for remark in remarks {
+        cmsl_object::output::log_line(format_args!("{remark}"));
+    }
 }

@@ -29,7 +29,7 @@ mod syntax;
 mod tokens;
 mod tolerance;
 
-use super::backup::{Rescue, Selection};
+use super::backup::{BackupOptions, OldTokens, Rescue, Selection};
 use super::options::KernelOptions;
 use crate::commands::rollback::Confirmation;
 use crate::options::arguments::{self, NotRun, is_set, required, value, values};
@@ -121,21 +121,19 @@ pub enum Command {
         file: PathBuf,
         /// The cluster to back up.
         cluster: Box<Contact>,
-        /// The servers to back up.
-        servers: Selection,
-        /// The time limit for the snapshot of each server.
-        wait: Option<Duration>,
+        options: BackupOptions,
     },
     /// Write a backup from the data folders of stopped hosts.
     Rescue(Rescue),
     /// Add a backup to this folder, and keep only so many.
-    BackupInto(PathBuf, NonZero<usize>, Box<Contact>, Option<Duration>),
+    BackupInto(PathBuf, NonZero<usize>, Box<Contact>, BackupOptions),
     /// Bootstrap a cluster from a backup.
     Restore {
         /// The backup file.
         file: PathBuf,
         /// The options of the first host.
         host: Box<KernelOptions>,
+        tokens: OldTokens,
     },
     /// Check that this program can restore a backup.
     VerifyFile(PathBuf),
@@ -260,14 +258,13 @@ fn convert(program: &str, matches: &ArgMatches) -> Result<Command, String> {
                 positional(matches, "FILE")?.into(),
                 keep,
                 cluster_to_read(matches)?,
-                wait(matches)?,
+                backup_options(matches)?,
             )
         }
         "backup" => Command::Backup {
             file: positional(matches, "FILE")?.into(),
             cluster: cluster_to_read(matches)?,
-            servers: selection(matches),
-            wait: wait(matches)?,
+            options: backup_options(matches)?,
         },
         "rescue" => Command::Rescue(Rescue {
             file: positional(matches, "FILE")?.into(),
@@ -277,6 +274,10 @@ fn convert(program: &str, matches: &ArgMatches) -> Result<Command, String> {
         "restore" => Command::Restore {
             file: positional(matches, "FILE")?.into(),
             host: Box::new(first_host(matches)?),
+            tokens: match is_set(matches, "keep-tokens") {
+                true => OldTokens::Keep,
+                false => OldTokens::Drop,
+            },
         },
         "compact" => Command::Compact(cluster(matches)?),
         "abandon" if is_set(matches, "timers") => {
@@ -335,6 +336,14 @@ fn wait(matches: &ArgMatches) -> Result<Option<Duration>, String> {
         )),
     };
     value(matches, "wait").map(parse).transpose()
+}
+
+fn backup_options(matches: &ArgMatches) -> Result<BackupOptions, String> {
+    Ok(BackupOptions {
+        servers: selection(matches),
+        wait: wait(matches)?,
+        must_be_consistent: is_set(matches, "consistent"),
+    })
 }
 
 fn selection(matches: &ArgMatches) -> Selection {

@@ -184,21 +184,20 @@ fn kernel(program: &'static Program, arguments: &[String]) -> i32 {
         Command::Backup {
             file,
             cluster,
-            servers,
-            wait,
+            options,
         } => {
-            let summary = backup::backup(program, &file, &cluster, &servers, wait);
+            let summary = backup::backup(program, &file, &cluster, &options);
             finish("kernel backup", summary.map(line))
         }
-        Command::BackupInto(folder, keep, cluster, wait) => {
-            let summary = backup::backup_into(program, &folder, keep, &cluster, wait);
+        Command::BackupInto(folder, keep, cluster, options) => {
+            let summary = backup::backup_into(program, &folder, keep, &cluster, &options);
             finish("kernel backup", summary.map(line))
         }
         Command::Rescue(options) => {
             finish("kernel rescue", backup::rescue(program, options).map(line))
         }
-        Command::Restore { file, host } => {
-            let summary = backup::restore(program, &file, &host);
+        Command::Restore { file, host, tokens } => {
+            let summary = backup::restore(program, &file, &host, tokens);
             finish("kernel restore", summary.map(line))
         }
         Command::VerifyFile(file) => finish(

@@ -194,9 +194,17 @@ impl<'a> ServerWait<'a> {
         let title = &self.title;
         match self.method.as_ref().map(|(it, _)| it.method.as_str()) {
             None => title.clone(),
-            Some(UNNAMED) => format!("{title}, which is blocked by a timer or an internal call"),
-            Some(name) => format!("{title}, which is blocked by the method {name}"),
+            Some(name) => format!("{title}, which is blocked by {}", describe_method(name)),
         }
+    }
+}
+
+/// Turns the name that a replica gives its method into a noun phrase. That of a timer already is one.
+pub(crate) fn describe_method(name: &str) -> String {
+    match name {
+        UNNAMED => "a timer or an internal call".to_owned(),
+        _ if name.starts_with("a ") => name.to_owned(),
+        _ => format!("the method {name}"),
     }
 }
 

@@ -4,27 +4,21 @@
 //! stripes of all named blobs, in the order of their keys and without check data. While it is copied, the store is
 //! *pinned*, so that the hosts keep the fragments that the snapshot of the map names.
 
-use super::{Failed, Sink, Source};
+use super::{Failed, SUPPLEMENT, Sink, Source};
 use crate::replication::DirectoryBackup as MapBackup;
+use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, ServerId};
 use cmsl_base::wire::Part;
 use cmsl_client::blob::{
-    CALL_BYTES_MAX, Code, Coder, Command, Map, Name, Reply, Stripe, StripeKey,
+    CALL_BYTES_MAX, Code, Coder, Command, Layout, Map, Name, Reply, Stripe, StripeKey,
 };
 use cmsl_client::world::Clock;
 use cmsl_client::{BlobError, Client, Connector};
 use cmsl_object::{blob_error_text, map_in, with_map};
 use cmsl_storage::FragmentFiles;
 
-/// The id of a content part is that of its store with this bit set.
-const CONTENT: u64 = 1 << 62;
-
-pub(super) fn is_content(part: ServerId) -> bool {
-    part.0 & CONTENT != 0
-}
-
 pub(super) fn content_of(store: ServerId) -> ServerId {
-    ServerId(store.0 | CONTENT)
+    ServerId(store.0 | SUPPLEMENT)
 }
 
 pub(super) fn unreadable(store: ServerId, why: impl std::fmt::Display) -> Failed {
@@ -47,6 +41,7 @@ pub(super) struct Pin<'a> {
     connector: &'a Connector,
     store: ServerId,
     epoch: u64,
+    renewed: Time,
 }
 
 impl<'a> Pin<'a> {
@@ -56,39 +51,38 @@ impl<'a> Pin<'a> {
             connector,
             store,
             epoch,
+            renewed: Clock::here().now(),
         })
     }
 
     /// Copies the content that the store's `part` refers to. The part must have been taken after the pin was opened.
+    /// Calls `progress` after each batch of stripes.
     pub(super) fn copy(
-        self,
+        mut self,
         part: &Part,
-        coder: &'static Coder,
+        coder: Option<&'static Coder>,
         sink: &mut impl Sink,
+        progress: &mut dyn FnMut(),
     ) -> Result<(), Failed> {
+        let why = "the cluster has a blob store, but this program uses no blobs; run the executable of the hosts";
+        let coder = coder.ok_or_else(|| Failed::new(why))?;
         let (store, map) = (self.store, decode(self.store, part)?.1);
         let map = map
             .filter(|map| map.is_open(self.epoch))
             .ok_or_else(|| self.expired())?;
-        let (code, clock) = (
-            Code {
-                layout: map.layout(),
-                coder,
-            },
-            Clock::here(),
-        );
+        let code = Code {
+            layout: map.layout(),
+            coder,
+        };
         sink.begin(content_of(store), content_bytes(&map))?;
-        let (mut stripes, mut renewed) = (map.named_stripes(), clock.now());
+        let mut stripes = map.named_stripes();
         let count = CALL_BYTES_MAX / code.layout.stripe_bytes();
         loop {
             let batch: Vec<Stripe> = stripes.by_ref().take(count).collect();
-            if batch.is_empty() || clock.now().since(renewed) > code.layout.epoch_timeout / 10 {
-                self.renew()?;
-                renewed = clock.now();
-            }
             if batch.is_empty() {
-                return Ok(());
+                return self.renew();
             }
+            self.renew_if_due(code.layout)?;
             let read = ask(self.connector, store, |client| {
                 client.read_pinned(store, &code, &batch)
             });
@@ -99,7 +93,17 @@ impl<'a> Pin<'a> {
                 ))
             };
             sink.append(&read.or_else(|why| self.renew().and(Err(explained(why))))?)?;
+            progress();
         }
+    }
+
+    pub(super) fn renew_if_due(&mut self, layout: Layout) -> Result<(), Failed> {
+        let now = Clock::here().now();
+        if now.since(self.renewed) <= layout.epoch_timeout / 10 {
+            return Ok(());
+        }
+        self.renewed = now;
+        self.renew()
     }
 
     fn renew(&self) -> Result<(), Failed> {

@@ -1,6 +1,7 @@
 //! The backup file format. In order, a file contains:
 //!
 //! - the magic number, the cluster id and the program's name;
+//! - in format 3, the `manifest`, in the same form as a server;
 //! - for each server, starting with the directory: its id, a length, and the bytes that
 //!   [`Backup`](cmsl_protocol::executive::Backup) reads;
 //! - after each blob store, its content in the same form (see `blobs`);
@@ -9,8 +10,8 @@
 //!
 //! The file is written under a temporary name, and renamed once it is complete and durable.
 
-use super::blobs::is_content;
-use super::{Failed, Sink, Source};
+use super::manifest::MANIFEST;
+use super::{Failed, Sink, Source, is_server};
 use cmsl_base::identity::ServerId;
 use cmsl_base::thread::Steps;
 use cmsl_base::wire::{Part, Reader, WireError, Writer};
@@ -20,7 +21,9 @@ use std::io::{self, BufReader, Read, Seek, SeekFrom, Write};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-const MAGIC: [u8; 8] = *b"CMSLbak2";
+const MAGIC: [u8; 8] = *b"CMSLbak3";
+/// The magic number of backups without a manifest, which release 0.3.0 can read.
+const SECOND_MAGIC: [u8; 8] = *b"CMSLbak2";
 /// The magic number of backups written by release 0.2.0. Such a file has the same layout, but the
 /// server states in it have an earlier format.
 const FIRST_MAGIC: [u8; 8] = *b"CMSLbak1";
@@ -41,6 +44,8 @@ pub(super) struct BackupWriter {
     temporary: PathBuf,
     file: File,
     hasher: blake3::Hasher,
+    /// The header after the magic number, until the first part determines the format.
+    head: Option<Vec<u8>>,
     /// Bytes written since the last sync.
     unsynced: usize,
     /// Throttles the writes, because the disk may be shared with a host, whose writes take
@@ -54,7 +59,7 @@ fn failed<'a>(action: &'a str, path: &'a Path) -> impl Fn(io::Error) -> Failed +
 }
 
 impl BackupWriter {
-    /// Creates the temporary file and writes the header.
+    /// Creates the temporary file.
     pub(super) fn create(path: &Path, cluster: u128, program: &str) -> Result<Self, Failed> {
         let mut name = path.file_name().unwrap_or_default().to_owned();
         name.push(".new");
@@ -63,22 +68,20 @@ impl BackupWriter {
         let _ = fs::remove_file(&temporary);
         let file = private::file().create_new(true).open(&temporary);
         let file = file.map_err(failed("create", &temporary))?;
-        let mut unfinished = Self {
+        let mut head = Writer::new();
+        head.u128(cluster);
+        head.u16(u16::try_from(program.len()).unwrap_or(u16::MAX));
+        head.raw(program.as_bytes());
+        Ok(Self {
             path: path.to_owned(),
             temporary,
             file,
             hasher: blake3::Hasher::new(),
             unsynced: 0,
             steps: Steps::begin(),
+            head: Some(head.into_bytes()),
             is_whole: false,
-        };
-        let mut head = Writer::new();
-        head.raw(&MAGIC);
-        head.u128(cluster);
-        head.u16(u16::try_from(program.len()).unwrap_or(u16::MAX));
-        head.raw(program.as_bytes());
-        unfinished.append(head.as_slice())?;
-        Ok(unfinished)
+        })
     }
 
     /// Writes the end marker and the hash, syncs the file, and renames it.
@@ -100,6 +103,14 @@ impl BackupWriter {
 
 impl Sink for BackupWriter {
     fn begin(&mut self, server: ServerId, bytes: u64) -> Result<(), Failed> {
+        if let Some(head) = self.head.take() {
+            self.append(if server == MANIFEST {
+                &MAGIC
+            } else {
+                &SECOND_MAGIC
+            })?;
+            self.append(&head)?;
+        }
         self.append(&server.0.to_le_bytes())?;
         self.append(&bytes.to_le_bytes())
     }
@@ -149,12 +160,12 @@ impl VerifiedBackup {
         let mut head = [0; HEAD_BYTES];
         let is_backup = reader.read_exact(&mut head).is_ok();
         match head.first_chunk::<8>() {
-            Some(magic) if is_backup && [MAGIC, FIRST_MAGIC].contains(magic) => {}
+            Some(magic) if is_backup && [MAGIC, SECOND_MAGIC, FIRST_MAGIC].contains(magic) => {}
             Some([b'C', b'M', b'S', b'L', b'b', b'a', b'k', format]) if is_backup => {
                 let format = char::from(*format);
                 return Err(Failed::new(format_args!(
                     "{shown} has backup format {format}, but this program supports only formats up \
-                     to 2"
+                     to 3"
                 )));
             }
             _ => return Err(Failed::new(format_args!("{shown} is not a backup file"))),
@@ -183,7 +194,7 @@ impl VerifiedBackup {
 impl Source for VerifiedBackup {
     fn servers(&self) -> Vec<ServerId> {
         let parts = self.parts.iter().map(|(server, ..)| *server);
-        parts.filter(|part| !is_content(*part)).collect()
+        parts.filter(|part| is_server(*part)).collect()
     }
 
     fn length(&self, part: ServerId) -> Option<u64> {
@@ -275,6 +286,19 @@ mod tests {
         assert_eq!(*whole.read(ServerId(3)).unwrap(), *b"state");
         assert_eq!(*whole.read(ServerId(0)).unwrap(), *b"directory");
         whole.read(ServerId(1)).unwrap_err();
+    }
+
+    #[test]
+    fn only_a_backup_with_a_manifest_has_format_3() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("backup");
+        write(&path);
+        assert!(fs::read(&path).unwrap().starts_with(b"CMSLbak2"));
+        let mut file = BackupWriter::create(&path, 7, "store").unwrap();
+        file.put(MANIFEST, b"manifest").unwrap();
+        file.finish().unwrap();
+        assert!(fs::read(&path).unwrap().starts_with(b"CMSLbak3"));
+        assert_eq!(VerifiedBackup::open(&path).unwrap().servers(), []);
     }
 
     #[test]

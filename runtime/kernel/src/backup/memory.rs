@@ -1,9 +1,9 @@
 //! A backup in memory, which the simulator and `kernel verify` use in place of a file.
 
-use super::blobs::is_content;
 use super::fetch::download;
+use super::manifest::Manifest;
 use super::restore::Restoration;
-use super::{Failed, Selection, Sink, Source};
+use super::{BackupOptions, Failed, OldTokens, Sink, Source, is_server};
 use cmsl_base::identity::{HostId, ServerId, SignedConfiguration};
 use cmsl_base::wire::Part;
 use cmsl_client::blob::{Coder, REED_SOLOMON};
@@ -40,7 +40,23 @@ impl MemoryBackup {
         wait: Option<Duration>,
     ) -> Result<Self, Failed> {
         let create = |_| Ok(Self::default());
-        download(cluster, coder, &Selection::default(), wait, create).map(|(backup, _)| backup)
+        let options = BackupOptions {
+            wait,
+            ..BackupOptions::default()
+        };
+        Ok(download(cluster, coder, &options, create)?.sink)
+    }
+
+    /// Whether `kernel backup --consistent` would have succeeded.
+    #[must_use]
+    pub fn is_consistent(&self) -> bool {
+        Manifest::stored_in(self).is_ok_and(|it| it.is_consistent())
+    }
+
+    /// Returns the warnings and notes that the backup stores.
+    #[must_use]
+    pub fn remarks(&self) -> Vec<String> {
+        Manifest::stored_in(self).unwrap_or_default().remarks()
     }
 
     /// Returns the snapshot of a server.
@@ -57,7 +73,7 @@ impl MemoryBackup {
         fragments: FragmentFiles,
         save: impl FnMut(ServerId, Vec<Part>) -> Result<(), StorageError>,
     ) -> Result<(), Failed> {
-        Restoration::prepare(program, self, host)?.write(self, fragments, save)
+        Restoration::prepare(program, self, host, OldTokens::Drop)?.write(self, fragments, save)
     }
 
     /// Like `restore`, for a host of a Byzantine cluster that has received its first configuration.
@@ -89,7 +105,7 @@ impl Sink for MemoryBackup {
 impl Source for MemoryBackup {
     fn servers(&self) -> Vec<ServerId> {
         let parts = self.0.iter().map(|(server, _)| *server);
-        parts.filter(|part| !is_content(*part)).collect()
+        parts.filter(|part| is_server(*part)).collect()
     }
 
     fn length(&self, part: ServerId) -> Option<u64> {

@@ -6,20 +6,24 @@
 //! restore does not leave a valid data folder.
 
 use super::file::VerifiedBackup;
+use super::manifest::Manifest;
 use super::series::listing;
-use super::{Failed, Source, blobs, byzantine, counted};
+use super::{Failed, OldTokens, Source, blobs, byzantine, counted, print_remarks};
 use crate::directory::{Catalogue, Entry};
 use crate::driver::{new_cluster, node_identity};
 use crate::fatal::unknown_class;
+use crate::host::code_of;
 use crate::options::KernelOptions;
 use crate::replication::DirectoryBackup;
 use cmsl_base::identity::{HostId, ServerId};
 use cmsl_base::wire::{Part, Wire, WireError};
+use cmsl_client::call::directory::Tokens;
 use cmsl_object::Program;
 use cmsl_protocol::{EndedSessions, ReplicaId};
 use cmsl_storage::disk::RealDisk;
 use cmsl_storage::{FRAGMENTS, Folder, FragmentFiles, StorageError, Store, log_name, private};
 use std::path::Path;
+use std::sync::Arc;
 use std::{fs, io};
 
 /// Creates a single-host cluster from a backup, in the host's data folder. Returns a summary line.
@@ -30,6 +34,7 @@ pub fn restore(
     program: &'static Program,
     file: &Path,
     host: &KernelOptions,
+    tokens: OldTokens,
 ) -> Result<String, Failed> {
     let data = host.data.as_deref();
     let data = data.ok_or_else(|| Failed::new("restoring needs a data folder; pass --data"))?;
@@ -48,7 +53,15 @@ pub fn restore(
         let prepared = byzantine::prepare(program, file, &whole, host);
         return prepared.inspect_err(|_| drop(remove(data, is_new)));
     }
-    let restoration = Restoration::prepare(program, &whole, host.me)?;
+    let restoration = Restoration::prepare(program, &whole, host.me, tokens)?;
+    if restoration.catalogue.tokens.named(&host.name).is_some() {
+        let name = &host.name;
+        return Err(Failed::new(format_args!(
+            "the backup has a token named {name}; choose another --name for the host"
+        )));
+    }
+    let mut remarks = restoration.remarks();
+    remarks.extend(tokens.remark(&restoration.old_tokens));
     let count = counted(restoration.catalogue.entries().count());
     let written = node_identity(program, host)
         .map_err(Failed::from)
@@ -59,6 +72,7 @@ pub fn restore(
         let _ = remove(data, is_new);
         return Err(why);
     }
+    print_remarks(&remarks);
     let (data, name) = (data.display(), &host.name);
     Ok(format!(
         "restored {count} to {data}, as a new cluster with the host {name}"
@@ -115,16 +129,23 @@ fn remove(data: &Path, is_new: bool) -> io::Result<()> {
     Ok(())
 }
 
-fn read<T>(
-    whole: &impl Source,
-    server: ServerId,
-    decode: impl FnOnce(&Part) -> Result<T, WireError>,
-) -> Result<T, Failed> {
-    decode(&whole.read(server)?).map_err(|error| {
+fn unreadable(server: ServerId) -> impl Fn(WireError) -> Failed {
+    move |error| {
         Failed::new(format_args!(
             "cannot read {server} from the backup: {error}"
         ))
-    })
+    }
+}
+
+/// Reads the part of a server, in the form that its protocol restores.
+fn part_of(program: &Program, whole: &impl Source, entry: &Entry) -> Result<Part, Failed> {
+    let (server, name) = (entry.id, &entry.class);
+    let class = program
+        .class(name)
+        .ok_or_else(|| Failed::new(unknown_class(server, name)))?;
+    let build = code_of(program.fingerprint, [class]);
+    let part = entry.policy().complete(whole.read(server)?, class, build);
+    part.map_err(|why| Failed::new(format_args!("{server} ({name}): {why}")))
 }
 
 /// Checks that this program can load a server's state.
@@ -138,20 +159,25 @@ pub(super) fn check(program: &Program, entry: &Entry, state: &Part) -> Result<()
 }
 
 /// The directory of a cluster that is restored on one host.
-pub(super) struct Restoration {
+pub(super) struct Restoration<'a> {
+    program: &'a Program,
+    manifest: Manifest,
+    old_tokens: Arc<Tokens>,
     host: HostId,
     catalogue: Catalogue,
     directory: DirectoryBackup,
 }
 
-impl Restoration {
+impl<'a> Restoration<'a> {
     /// Checks that this program can load every server of a backup.
     pub(super) fn prepare(
-        program: &Program,
+        program: &'a Program,
         whole: &impl Source,
         host: HostId,
+        tokens: OldTokens,
     ) -> Result<Self, Failed> {
-        let directory = read(whole, ServerId::DIRECTORY, DirectoryBackup::read)?;
+        let directory = DirectoryBackup::read(&whole.read(ServerId::DIRECTORY)?)
+            .map_err(unreadable(ServerId::DIRECTORY))?;
         let catalogue = Catalogue::from_bytes(directory.state()).map_err(Failed::new)?;
         let mut servers = whole.servers();
         servers.retain(|server| *server != ServerId::DIRECTORY);
@@ -162,29 +188,32 @@ impl Restoration {
                     "{server} is missing from the directory in the backup"
                 ))
             })?;
-            let mut part = whole.read(*server)?;
-            if let Some(class) = program.class(&entry.class) {
-                let build = crate::host::code_of(program.fingerprint, [class]);
-                part = entry
-                    .policy()
-                    .complete(part, class, build)
-                    .map_err(Failed::new)?;
-            }
-            let state = entry.policy().state_in(&part).map_err(Failed::new)?;
-            check(program, entry, &state)?;
+            let state = entry.policy().state_in(&part_of(program, whole, entry)?);
+            check(program, entry, &state.map_err(unreadable(*server))?)?;
             if entry.layout().is_some() {
                 blobs::check(whole, *server)?;
             }
         }
         // The results of methods can depend on the version, so it must not fall.
         let active = catalogue.version.active;
+        let old_tokens = Arc::clone(&catalogue.tokens);
         let mut catalogue = catalogue.alone(host, &servers);
+        if tokens == OldTokens::Keep {
+            catalogue.tokens = Arc::clone(&old_tokens);
+        }
         (catalogue.version.finalized, catalogue.version.active) = (active, active);
         Ok(Self {
+            program,
+            manifest: Manifest::stored_in(whole)?,
+            old_tokens,
             host,
             directory: directory.with_state(Part::from(catalogue.to_bytes())),
             catalogue,
         })
+    }
+
+    pub(super) fn remarks(&self) -> Vec<String> {
+        self.manifest.remarks_for(self.program, &self.catalogue)
     }
 
     /// Passes the first snapshot of each replica to `save`, and writes the content of blob stores to `fragments`.
@@ -194,19 +223,24 @@ impl Restoration {
         mut fragments: FragmentFiles,
         mut save: impl FnMut(ServerId, Vec<Part>) -> Result<(), StorageError>,
     ) -> Result<(), Failed> {
-        let (host, generation) = (
-            self.host,
-            EndedSessions::All(self.directory.next_generation()),
-        );
-        let parts = self.directory.bootstraps(ReplicaId(host.0), generation);
+        let (host, generation) = (self.host, self.directory.next_generation());
+        let ended = |server| match self.manifest.is_captured(server) {
+            true => EndedSessions::OfPrograms(generation),
+            false => EndedSessions::All(generation),
+        };
+        let parts = self
+            .directory
+            .bootstraps(ReplicaId(host.0), ended(ServerId::DIRECTORY));
         save(ServerId::DIRECTORY, parts).map_err(Failed::new)?;
         for entry in self.catalogue.entries() {
             let parts = match entry.layout() {
                 Some(_) => blobs::restore(whole, entry.id, host, &mut fragments)?
-                    .bootstraps(ReplicaId(host.0), generation),
-                None => read(whole, entry.id, |backup| {
-                    entry.policy().restore(backup, host, generation)
-                })?,
+                    .bootstraps(ReplicaId(host.0), ended(entry.id)),
+                None => {
+                    let part = part_of(self.program, whole, entry)?;
+                    let parts = entry.policy().restore(&part, host, ended(entry.id));
+                    parts.map_err(unreadable(entry.id))?
+                }
             };
             save(entry.id, parts).map_err(Failed::new)?;
         }
@@ -215,7 +249,11 @@ impl Restoration {
 }
 
 /// Writes the snapshots, and then the identity file that makes the data folder valid.
-fn write(whole: &VerifiedBackup, restoration: Restoration, folder: &Folder) -> Result<(), Failed> {
+fn write(
+    whole: &VerifiedBackup,
+    restoration: Restoration<'_>,
+    folder: &Folder,
+) -> Result<(), Failed> {
     let (cluster, version) = (new_cluster(), restoration.catalogue.version.active);
     let path = folder.path().join(FRAGMENTS);
     if restoration

@@ -5,7 +5,7 @@
 
 use super::fetch::download;
 use super::file::BackupWriter;
-use super::{Failed, Selection, counted};
+use super::{BackupOptions, Failed};
 use crate::monitoring::log::Rfc3339;
 use cmsl_base::sorted::Sort;
 use cmsl_base::wall::system_time;
@@ -14,7 +14,6 @@ use cmsl_object::Program;
 use std::fs;
 use std::num::NonZero;
 use std::path::Path;
-use std::time::Duration;
 
 const EXTENSION: &str = ".backup";
 
@@ -27,7 +26,7 @@ pub fn backup_into(
     folder: &Path,
     keep: NonZero<usize>,
     cluster: &Contact,
-    wait: Option<Duration>,
+    options: &BackupOptions,
 ) -> Result<String, Failed> {
     let failed = |why| {
         Failed::new(format_args!(
@@ -38,13 +37,12 @@ pub fn backup_into(
     fs::create_dir_all(folder).map_err(failed)?;
     let time = Rfc3339(system_time()).to_string().replace([':', '-'], "");
     let (mut prefix, mut name) = (String::new(), String::new());
-    let all = Selection::default();
-    let (file, copied) = download(cluster, program.coder(), &all, wait, |id| {
+    let downloaded = download(cluster, program.coder(), options, |id| {
         prefix = format!("{}-{:08x}-", program.name, id >> 96);
         name = format!("{prefix}{time}{EXTENSION}");
         BackupWriter::create(&folder.join(&name), id, program.name)
     })?;
-    file.finish()?;
+    let summary = downloaded.finish(&folder.join(&name))?;
     // The new file stays even if the clock has gone back.
     let mut earlier = names(folder, &prefix, EXTENSION);
     earlier.retain(|other| *other != name);
@@ -56,11 +54,7 @@ pub fn backup_into(
     {
         fs::remove_file(folder.join(name)).map_err(failed)?;
     }
-    Ok(format!(
-        "backed up {} to {}",
-        counted(copied),
-        folder.join(name).display()
-    ))
+    Ok(summary)
 }
 
 /// Describes the backups in a folder, for a user who has named a file that is not there.

@@ -1,10 +1,11 @@
 //! `BIN kernel verify`: checks that this program can load the servers of a backup or of a running
 //! cluster. Nothing is written.
 
-use super::fetch::{catalogue, download};
+use super::fetch::download;
+use super::hosts::catalogue;
 use super::memory::MemoryBackup;
 use super::restore::{Restoration, check, open_for};
-use super::{Failed, Selection, Sink, Source, byzantine, counted};
+use super::{BackupOptions, Failed, OldTokens, Sink, Source, byzantine, counted, print_remarks};
 use crate::directory::Catalogue;
 use cmsl_base::identity::{HostId, ServerId};
 use cmsl_client::contact::Contact;
@@ -36,15 +37,18 @@ pub fn verify_cluster(
     let count = if cluster.configuration.is_some() {
         check_whole(program, &MemoryBackup::download(cluster, None, wait)?)?
     } else {
-        let checker = Checker {
+        let checker = || Checker {
             program,
             catalogue: Catalogue::default(),
             part: None,
         };
-        let (mut checker, count) =
-            download(cluster, None, &Selection::default(), wait, |_| Ok(checker))?;
-        checker.check_part()?;
-        count
+        let options = BackupOptions {
+            wait,
+            ..BackupOptions::default()
+        };
+        let mut downloaded = download(cluster, None, &options, |_| Ok(checker()))?;
+        downloaded.sink.check_part()?;
+        downloaded.servers
     };
     Ok(format!(
         "this program can read the cluster's {}",
@@ -57,7 +61,7 @@ fn check_whole(program: &Program, whole: &impl Source) -> Result<usize, Failed> 
     if byzantine::is_byzantine(whole)? {
         return byzantine::write_restored(program, whole, None, |_, _| Ok(()));
     }
-    Restoration::prepare(program, whole, HostId(0))?;
+    print_remarks(&Restoration::prepare(program, whole, HostId(0), OldTokens::Drop)?.remarks());
     Ok(whole.servers().len().saturating_sub(1))
 }
 
@@ -86,7 +90,7 @@ impl Checker<'_> {
 }
 
 impl Sink for Checker<'_> {
-    const WANTS_BLOBS: bool = false;
+    const IS_RESTORABLE: bool = false;
 
     fn begin(&mut self, server: ServerId, _bytes: u64) -> Result<(), Failed> {
         self.check_part()?;

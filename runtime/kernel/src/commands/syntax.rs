@@ -305,7 +305,7 @@ fn status() -> Command {
 
 fn backup() -> Command {
     let about = "Write all durable servers to a file, while the cluster runs";
-    let form = "BIN kernel backup FILE (--data FOLDER | --cluster CLUSTER | --key FILE)\n                         [[--servers NAME,…] [--except NAME,…] | --keep N] [--wait SECONDS]";
+    let form = "BIN kernel backup FILE (--data FOLDER | --cluster CLUSTER | --key FILE)\n                         [[--servers NAME,…] [--except NAME,…] | --keep N] [--wait SECONDS]\n                         [--consistent]";
     let keep = "Treat FILE as a folder: add a backup that is named after the time,\n\
                 and delete all but the latest N of this cluster";
     cluster_command("backup", about, form)
@@ -313,6 +313,10 @@ fn backup() -> Command {
         .args(selection())
         .arg(option("keep", "N", keep).conflicts_with_all(["servers", "except"]))
         .arg(wait())
+        .arg(switch(
+            "consistent",
+            "Fail, rather than warn, if the backup may not show one instant",
+        ))
 }
 
 fn wait() -> Arg {
@@ -465,7 +469,7 @@ fn restore() -> Command {
     let about = "Create a new cluster on this host from a backup; `run` then starts it";
     let forms = [
         "BIN kernel restore FILE --data FOLDER --listen ADDRESS [--address ADDRESS] [--name NAME]",
-        "                   [--secret-file FILE | --byzantine T --operator PUBLIC]",
+        "                   [--secret-file FILE | --byzantine T --operator PUBLIC] [--keep-tokens]",
     ];
     admin_command("restore", about, &forms)
         .args(byzantine::new_host_options())
@@ -476,6 +480,10 @@ fn restore() -> Command {
             address(),
             first_name(),
             first_secret(),
+            switch(
+                "keep-tokens",
+                "Restore the gateway's tokens, even those revoked since the backup",
+            ),
         ])
 }
 

@@ -107,19 +107,25 @@ fn backup_and_restore_are_parsed() {
     let backup = Command::Backup {
         file: "f".into(),
         cluster: Box::new(Contact::named("127.0.0.1:1").unwrap()),
-        servers: Selection {
-            only: vec!["a".to_owned(), "b".to_owned()],
-            except: vec!["c".to_owned()],
+        options: BackupOptions {
+            servers: Selection {
+                only: vec!["a".to_owned(), "b".to_owned()],
+                except: vec!["c".to_owned()],
+            },
+            wait: Some(Duration::from_secs(90)),
+            must_be_consistent: true,
         },
-        wait: Some(Duration::from_secs(90)),
     };
-    let line = "backup f --cluster 127.0.0.1:1 --servers a,b --except c --wait 90";
+    let line = "backup f --cluster 127.0.0.1:1 --servers a,b --except c --wait 90 --consistent";
     assert_eq!(parsed(line), Ok(backup));
     for wrong in ["0", "5m", "1.5"] {
         assert!(parsed(&line.replace("90", wrong)).is_err(), "{wrong}");
     }
-    let Ok(Command::Restore { file, host }) =
-        parsed("restore --data no/folder f --name a --listen 127.0.0.1:1")
+    let Ok(Command::Restore {
+        file,
+        host,
+        tokens: OldTokens::Drop,
+    }) = parsed("restore --data no/folder f --name a --listen 127.0.0.1:1")
     else {
         panic!("expected a restore command");
     };

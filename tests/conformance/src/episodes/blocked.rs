@@ -10,7 +10,7 @@ use std::sync::mpsc;
 use std::time::Duration;
 
 /// A script for [`run_with`](crate::run_with). A command must wait for a slow method, but give up on
-/// one that blocks it for a minute, and name that method.
+/// one that blocks it for a minute, and name that method. A backup of one instant does not wait.
 pub fn commands_behind_long_methods(operator: &mut Operator) -> Step {
     super::bootstrap(operator)?;
     operator.await_health()?;
@@ -19,10 +19,14 @@ pub fn commands_behind_long_methods(operator: &mut Operator) -> Step {
     during_method(operator, SECOND * 10, back_up)??;
     let ((sender, budget), other) = (mpsc::channel(), contact.clone());
     let set_budget = move || drop(sender.send(set_request_ids(&other, RELAY, 2)));
-    expect_named(during_method(operator, SECOND * 70, || {
+    let backup = during_method(operator, SECOND * 70, || {
         operator.cluster.spawn(OFFICE, set_budget);
         back_up()
-    })?)?;
+    })?;
+    match operator.protocol.is_byzantine() {
+        true => expect_named(backup)?,
+        false => expect_named(Err::<(), _>(backup?.remarks().concat()))?,
+    }
     expect_named(budget.try_recv().unwrap_or(Ok(String::new())))?;
     back_up()?;
     operator.finish()
@@ -32,8 +36,10 @@ pub fn commands_behind_long_methods(operator: &mut Operator) -> Step {
 fn during_method<T>(operator: &Operator, length: Duration, command: impl FnOnce() -> T) -> Step<T> {
     operator.clients.board().relay_pause = Some(length);
     let client = operator.visit(vec![Request::Forward(RELAY.to_owned())]);
+    let end = operator.cluster.elapsed() + length;
     world::sleep(SECOND * 2);
     let outcome = command();
+    world::sleep(end.saturating_sub(operator.cluster.elapsed()));
     operator.await_client(client, "the caller of a long method")?;
     Ok(outcome)
 }
