@@ -304,7 +304,25 @@ fn peers() -> Vec<Vec<u8>> {
             Default::default(),
             Default::default(),
         ))])
+        .chain(waits().map(encoded))
         .collect()
+}
+
+fn waits() -> [ToPeer<'static>; 2] {
+    use cmsl_runtime::message::{Awaited, Blocked};
+    let ServerRequest { server, id } = request();
+    let blocked = Blocked {
+        server,
+        method: "pay".to_owned(),
+        awaits: vec![(server, Awaited::Queued(7))],
+        holds: vec![(Awaited::Request(id), true)],
+        changed: vec![server],
+    };
+    let numbers = vec![7];
+    [
+        ToPeer::Blocked(vec![blocked]),
+        ToPeer::Callers { server, numbers },
+    ]
 }
 
 fn request() -> ServerRequest {

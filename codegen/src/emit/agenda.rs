@@ -72,7 +72,7 @@ impl Emitter<'_> {
                 fn serve_timer(this: &Ref<Self>, call: &Call<'_>, cx: &mut Context) -> Outcome<Answer> {
                     match call.number {
                         #arms
-                        _ => Self::serve(this, call, cx),
+                        _ => <Self as Served>::serve(this, call, cx),
                     }
                 }
             }

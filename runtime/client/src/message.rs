@@ -5,7 +5,7 @@
 //! fetched in *pieces*, one per request. Bytes from a peer are untrusted: decoding malformed input
 //! returns an error, and the receiver closes the connection.
 
-mod blocked;
+pub mod blocked;
 mod bookmark;
 mod client;
 mod clock;

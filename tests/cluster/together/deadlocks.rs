@@ -102,3 +102,16 @@ fn call_that_has_waited_keeps_its_chain() {
     );
     assert!(!bank.0.logs().contains("deadlock"));
 }
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn timer_whose_call_is_refused_runs_again() {
+    let bank = Bank::open("executive");
+    let _waiting = bank.begin("pay b a queue");
+    bank.await_status("waiting calls: 1");
+    bank.says("set serve 1");
+    bank.await_log("deadlock: timer serve of account \"a\"");
+    bank.says("open");
+    bank.await_output("get b", "104");
+    assert_eq!(bank.says("total"), "300");
+}

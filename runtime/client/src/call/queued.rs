@@ -21,7 +21,8 @@ pub const WITHDRAW: u64 = READ_ONLY - 9;
 /// Reserved method number: like [`WITHDRAW`], for a call whose caller has disappeared.
 pub const ORPHAN: u64 = READ_ONLY - 10;
 
-/// Reserved method number: asks for the outcome of the queued call whose number follows.
+/// Reserved method number: asks for the outcome of the queued call whose number follows. A replica
+/// sends it as a command if it does not know the number.
 pub const AWAIT: u64 = READ_ONLY - 11;
 
 /// Reserved method number: removes the timers that the program cannot run.

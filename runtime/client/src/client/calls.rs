@@ -454,8 +454,12 @@ impl Client {
     }
 
     fn ask_directory(&mut self, call: &DirectoryCall) -> Result<DirectoryReply, CallError> {
+        let is_change = !matches!(call, DirectoryCall::Find { .. });
         let call = Call::encode(&[], &[&call.to_bytes()]);
         let ticket = self.submit(ServerId::DIRECTORY, Kind::Change, call)?;
+        if let Some(progress) = self.progress.as_ref().filter(|_| is_change) {
+            progress.note_change(ServerId::DIRECTORY, ticket);
+        }
         let reply = self.reply(ticket);
         self.forget(ticket);
         DirectoryReply::from_bytes(&reply?.body)

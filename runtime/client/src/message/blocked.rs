@@ -28,3 +28,18 @@ pub struct Blocked {
 
 wire_enum!(Awaited, 9, "awaited call" { 0 => Request(id), 1 => Queued(number), });
 wire_struct!(Blocked, 12, { server, method, awaits, holds, changed });
+
+/// The start of the message with which a call is refused. The method that made the call follows.
+pub const DEADLOCK: &str = "deadlock: ";
+/// The end of that message, unless the method has changed other servers.
+pub const NOT_RUN: &str = "was refused, and has not run";
+/// The prefix of the name of a method that a timer has called.
+pub const TIMER: &str = "timer ";
+
+/// Whether the message of a `reentrant_call` says that a timer's own call was refused, and that the timer
+/// has changed no other server.
+pub fn is_repeatable_timer(message: &str) -> bool {
+    message
+        .strip_prefix(DEADLOCK)
+        .is_some_and(|it| it.starts_with(TIMER) && it.ends_with(NOT_RUN))
+}

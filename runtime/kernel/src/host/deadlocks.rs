@@ -16,6 +16,7 @@ use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, ServerId, WAITING_VERSION};
 use cmsl_base::sorted::SortedMap;
 use cmsl_base::wire::{FRAME_BYTES_MAX, Wire};
+use cmsl_client::message::blocked::{DEADLOCK, NOT_RUN};
 use cmsl_client::message::{Blocked, ToPeer};
 use graph::Deadlock;
 use std::time::Duration;
@@ -120,6 +121,7 @@ impl Host {
                 Some(name) => format!("{} \"{name}\"", entry.class),
                 None => format!("{} ({server})", entry.class),
             },
+            None if server == ServerId::DIRECTORY => "the directory".to_owned(),
             None => server.to_string(),
         };
         let Some(first) = deadlock.cycle.first() else {
@@ -132,7 +134,7 @@ impl Host {
         );
         others.push(title(first.server));
         let cycle = format!(
-            "deadlock: {} waits for {}",
+            "{DEADLOCK}{} waits for {}",
             named(first),
             others.join(", which waits for ")
         );
@@ -141,10 +143,7 @@ impl Host {
                 "{cycle}. Their protocols cannot refuse any of these calls; run `kernel abandon`"
             );
         }
-        let refused = format!(
-            "{cycle}. The call to {} was refused, and has not run",
-            title(deadlock.server)
-        );
+        let refused = format!("{cycle}. The call to {} {NOT_RUN}", title(deadlock.server));
         match Vec::from_iter(first.changed.iter().copied().map(title)).join(", ") {
             none if none.is_empty() => refused,
             changed => format!(

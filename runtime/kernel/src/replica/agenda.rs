@@ -263,8 +263,13 @@ impl Replica {
         {
             self.ping_callers(cx);
             self.vouch_for_callers(cx);
+            // The two requests about a number share a session.
+            let is_current = cx.cluster_version >= WAITING_VERSION;
             for number in self.orphans(cx) {
-                self.send_to_self(number, 1, about(ORPHAN, number), cx)?;
+                self.send_to_self(number, 1 + u64::from(is_current), about(ORPHAN, number), cx)?;
+            }
+            for number in self.unknown_numbers().into_iter().filter(|_| is_current) {
+                self.send_to_self(number, 1, about(AWAIT, number), cx)?;
             }
         }
         self.tick_if_due(cx)
@@ -309,8 +314,22 @@ impl Replica {
         }
     }
 
-    /// Returns the waiting calls whose callers have been absent for too long, and the numbers that
-    /// callers ask for in vain. A command finds out whether a restore has lost those, or this replica lags.
+    /// Returns the numbers that callers ask for in vain. Only a command can tell whether a restore has lost
+    /// their calls, or this replica lags.
+    fn unknown_numbers(&self) -> Vec<u64> {
+        let is_unknown = |number: &u64| {
+            self.attendant
+                .agenda
+                .as_ref()
+                .is_none_or(|it| it.is_unknown(*number))
+        };
+        let unknown = self.attendant.callers.keys().copied().filter(is_unknown);
+        unknown
+            .take(if self.attends() { ORPHANS_MAX } else { 0 })
+            .collect()
+    }
+
+    /// Returns the waiting calls whose callers have been absent for too long.
     fn orphans(&mut self, cx: &mut HostContext<'_>) -> Vec<u64> {
         // A snapshot may have skipped outcomes.
         for number in self.attendant.callers.keys().copied().collect::<Vec<u64>>() {
@@ -341,15 +360,6 @@ impl Replica {
             {
                 orphans.push(number);
             }
-        }
-        if attends && cx.cluster_version >= WAITING_VERSION {
-            let is_unknown = |number: &&u64| {
-                attendant
-                    .agenda
-                    .as_ref()
-                    .is_none_or(|it| it.is_unknown(**number))
-            };
-            orphans.extend(attendant.callers.keys().filter(is_unknown));
         }
         let has_work = !waiting.is_empty() || !attendant.callers.is_empty();
         attendant.next_sweep = has_work.then(|| cx.now + REPEAT);

@@ -2,6 +2,7 @@
 
 use super::Entry;
 use cmsl_base::mutex::Mutex;
+use cmsl_client::message::blocked::TIMER;
 use std::sync::Arc;
 
 /// Clones share their content.
@@ -29,7 +30,7 @@ impl Activity {
         let running = self.0.lock();
         let Running { entry, is_timer } = running.as_ref()?;
         Some(match entry.method_name() {
-            name if *is_timer => format!("timer {name}"),
+            name if *is_timer => format!("{TIMER}{name}"),
             "" => crate::method_name(calls, entry.method()).to_owned(),
             name => name.to_owned(),
         })

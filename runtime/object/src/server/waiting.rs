@@ -15,7 +15,7 @@ use crate::refusal::too_large;
 use crate::{EFFECT_BYTES_MAX, Environment, Execution, Verdict, observe, parameters, raised};
 use cmsl_base::identity::WAITING_VERSION;
 use cmsl_client::call::queued::{
-    DROP_TIMERS, ORPHAN, QUEUE_IS_FULL, Standing, TICK, WITHDRAW, number_in,
+    AWAIT, DROP_TIMERS, ORPHAN, QUEUE_IS_FULL, Standing, TICK, WITHDRAW, number_in,
 };
 use cmsl_client::call::{RESULT, is_read_only};
 use std::collections::BTreeSet;
@@ -27,6 +27,8 @@ const STARTED_BYTES_MAX: usize = EFFECT_BYTES_MAX / 4;
 /// Maximum size of the effects of a timer or of a call that has waited.
 const LATER_BYTES_MAX: usize = EFFECT_BYTES_MAX / 2;
 
+/// Delay after which a refused timer runs again, in nanoseconds.
+const RETRY_DELAY: i64 = 1_000_000_000;
 /// The bit that distinguishes a timer from a waiting call in the journal.
 const TIMER_MARK: u64 = 1 << 63;
 
@@ -102,6 +104,7 @@ impl Replica {
             _ if let Some(begun) = &abandoned => self.give_up(is_tick, begun, environment),
             Some(TICK) => self.nothing(Vec::new()),
             Some(method @ (WITHDRAW | ORPHAN)) => self.withdraw(method, call),
+            Some(AWAIT) if self.is_current() => self.forget_if_unknown(call),
             Some(DROP_TIMERS) if self.is_current() => self.drop_suspended(),
             _ => self.call_or_queue(call, environment),
         };
@@ -217,11 +220,14 @@ impl Replica {
                 Standing::Orphaned
             };
             self.finish(number, Verdict::Raised, &standing.to_reply());
-        } else if let Some(number) = number_in(call)
-            && self.is_current()
-            && self.agendas.live().is_none_or(|it| it.is_unknown(number))
-        {
-            // The call was queued after the backup from which the server has been restored.
+        }
+        self.nothing(vec![RESULT])
+    }
+
+    /// Gives an outcome to a call that was queued after the backup from which the server has been restored.
+    fn forget_if_unknown(&mut self, call: &[u8]) -> Execution {
+        let is_unknown = |number: &u64| self.agendas.live().is_none_or(|it| it.is_unknown(*number));
+        if let Some(number) = number_in(call).filter(is_unknown) {
             self.finish(number, Verdict::Raised, &Standing::Forgotten.to_reply());
         }
         self.nothing(vec![RESULT])

@@ -3,7 +3,7 @@
 //! The method has already run, and is rolled back as if it had raised `resource_exhausted`. Other
 //! replicas see an ordinary command.
 
-use super::{Caller, Command, Replica};
+use super::{Caller, Command, RETRY_DELAY, Replica};
 use crate::agenda::{Change, Entry};
 use crate::call::{Call, exhausted};
 use crate::limits::Shortage;
@@ -15,8 +15,6 @@ use std::sync::Arc;
 const GRACE_BYTES: i64 = 4 << 10;
 /// The size with which a timer counts in addition to its call.
 const TIMER_BYTES: i64 = 128;
-/// Delay after which a refused timer runs again, in nanoseconds.
-const TIMER_DELAY: i64 = 1_000_000_000;
 /// Replaces [`NO_SPACE`], which promises that the request id is still unused.
 const ROLLED_BACK: &str = "was rolled back, because host";
 
@@ -106,7 +104,7 @@ impl Replica {
             // A new leader would replay the journal without this refusal, so no method may follow it.
             command.is_closed = true;
         } else if is_spent_timer {
-            let due = self.dispatch.context().now().0.saturating_add(TIMER_DELAY);
+            let due = self.dispatch.context().now().0.saturating_add(RETRY_DELAY);
             let timer = Entry {
                 due,
                 ..entry.clone()

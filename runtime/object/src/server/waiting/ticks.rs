@@ -4,11 +4,12 @@
 //! its own clock. If all replicas execute it, they estimate how many timers fit from the time between
 //! the latest two ticks, on which they agree.
 
-use super::{Caller, Command, Replica};
+use super::{Caller, Command, RETRY_DELAY, Replica};
 use crate::agenda::{Change, Entry, TimerState};
 use crate::context::monotonic_time;
 use crate::limits::ABANDONED;
 use crate::{Environment, Execution, Executors, Verdict};
+use cmsl_client::message::blocked::is_repeatable_timer;
 use std::sync::Arc;
 
 /// Time after which a leader starts no further timer. All times are in nanoseconds.
@@ -115,6 +116,19 @@ impl Replica {
             ),
         };
         if has_started || !self.is_current() {
+            if timer.period == 0
+                && self.is_current()
+                && why
+                    .strip_prefix("reentrant_call: ")
+                    .is_some_and(is_repeatable_timer)
+            {
+                // It has no caller who could try again.
+                let due = self.dispatch.context().now().0.saturating_add(RETRY_DELAY);
+                self.agendas.change(Change::Set(Arc::new(Entry {
+                    due,
+                    ..Entry::clone(timer)
+                })));
+            }
             return self.record_failure(timer, &why, now);
         }
         let state = TimerState::Suspended;
