@@ -51,7 +51,6 @@ impl Rejected<'_> {
         let reply = gateway.upstream.call(call).await?;
         match Refused::in_reply(&reply.body) {
             Some(Refused::NotFound) => Err(unless_upgrading(gateway, self.problem)),
-            Some(Refused::KeyReused) => Err(self.problem),
             _ => respond(gateway, caller, self.path, self.result, &reply).await,
         }
     }
