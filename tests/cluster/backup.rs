@@ -238,7 +238,7 @@ fn a_cluster_of_version_3_is_copied_in_format_2_with_a_warning() {
             .operate(&ORIGINAL, &backup)
             .expect_status(status)
             .stderr;
-        assert!(said.contains("still at version 3"), "{said}");
+        assert!(said.contains("has not finalized version 4"), "{said}");
     }
     assert!(fs::read(&file).unwrap().starts_with(b"CMSLbak2"));
 }

@@ -96,7 +96,7 @@ pub(super) fn download<S: Sink>(
         obstacles::check_health(cluster, &hosts.selected)?;
         let mut sink = create(hosts.cluster)?;
         let why = if version < CAPTURE_VERSION || !S::IS_RESTORABLE {
-            format!("the cluster is still at version {version}")
+            format!("the cluster has not finalized version {CAPTURE_VERSION}")
         } else if let Some(mut captured) = Captured::take(&mut hosts, selection, &connector)? {
             let manifest = options.accept(captured.manifest(&hosts))?;
             match captured.copy(&hosts, coder, &mut sink) {

@@ -160,6 +160,7 @@ fn backup_starts_again_if_it_loses_an_image() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn open_method_finishes_once_and_old_sessions_end() {
     for_each_mix(|bench| {
         call(|cx| bank::perform("move".into(), cx))?;
@@ -186,6 +187,7 @@ fn open_method_finishes_once_and_old_sessions_end() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn method_keeps_its_place_in_the_queue_of_another_server() {
     for_each_mix(|bench| {
         bench.block("collect");
@@ -219,6 +221,7 @@ fn stuck_method_is_named_and_left_out() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn backup_waits_for_a_slow_constructor() {
     simulate(0, [EXECUTIVE; 2], |bench| {
         bench.block("create slowly");
@@ -243,6 +246,7 @@ fn edited_program_refuses_calls_that_it_would_have_to_execute_again() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn unanswered_invocations_and_registers_are_named() {
     for_each_mix(|bench| {
         bench.block("hang");
@@ -262,6 +266,7 @@ fn unanswered_invocations_and_registers_are_named() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn concurrent_backups_take_turns_while_servers_are_created() {
     for_each_mix(|bench| {
         bench.repeat("move");
