@@ -57,6 +57,8 @@ pub(super) struct Byzantine {
     authority: Arc<Authority>,
     /// Whether every local replica has reached the latest committed configuration.
     has_switched: bool,
+    /// Whether calls of clients and timers are held back, because the replicas are about to change builds.
+    pub is_upgrading: bool,
     /// The credentials with which local methods call other servers.
     pub access: Arc<Access>,
     /// The key of each client's connection.
@@ -100,6 +102,7 @@ impl Byzantine {
             newest: options.joined.clone(),
             authority: Arc::new(authority),
             has_switched: false,
+            is_upgrading: false,
             access: Arc::new(Access::byzantine(
                 options.key.clone(),
                 options.joined.clone(),
@@ -288,6 +291,7 @@ impl Host {
         let starting = (!is_started).then(|| committed.saturating_sub(1));
         let held = calling.map(Replica::epoch).chain(starting).min();
         let last = held.filter(|_| is_upgrading).unwrap_or(committed);
+        byzantine.is_upgrading = is_upgrading;
         // The replicas drop the calls of programs that are not ordered yet. One that only some hosts
         // have would otherwise split them between the call and the configuration.
         let clients = byzantine.roster.clients.values().filter(|_| !is_upgrading);

@@ -71,6 +71,7 @@ impl Host {
             has_run: self.record.has_run(),
             is_disk_full: self.disks.is_full(),
             lacks_disk_space,
+            is_upgrading: self.byzantine.as_ref().is_some_and(|it| it.is_upgrading),
             stopping: &self.stopping,
             pause: self.backups.pause(),
         };

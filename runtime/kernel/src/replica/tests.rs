@@ -219,6 +219,7 @@ impl Bench {
             is_disk_full: false,
             pause: super::Pause::None,
             lacks_disk_space: false,
+            is_upgrading: false,
             stopping: &crate::host::stopping::Stopping::default(),
         };
         operation(&mut self.replica, &mut cx)

@@ -122,7 +122,8 @@ impl Replica {
     /// woken are work under way, like nested calls.
     fn admits(&self, due: Due, cx: &HostContext<'_>) -> bool {
         let is_under_way = due == BACKLOG;
-        let is_drained = self.may_call_servers() && cx.stopping.refuses(is_under_way);
+        let is_drained = self.may_call_servers()
+            && (cx.stopping.refuses(is_under_way) || (cx.is_upgrading && !is_under_way));
         cx.clocks.are_known()
             && !is_drained
             && !self.postpones_timers(cx)
