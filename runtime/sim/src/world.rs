@@ -33,7 +33,9 @@ impl World for SimulatedWorld {
         // Reading the clock advances it, so that a busy wait terminates.
         let mut inner = self.shared.inner();
         inner.now = inner.now + LOOK;
-        inner.skew(inner.inline.or(self.place)).local(inner.now)
+        // An inline method is ahead of the simulation by the time that it has slept.
+        let now = inner.now + inner.inline.map_or(Duration::ZERO, |_| inner.slept);
+        inner.skew(inner.inline.or(self.place)).local(now)
     }
 
     fn monotonic(&self) -> Duration {
