@@ -134,6 +134,8 @@ pub(crate) struct History {
     pub synchronised: Vec<Range<Duration>>,
     /// The period from the start of a backup until the cluster was restored from it.
     pub restored: Option<Range<Duration>>,
+    /// Whether that backup warned that it does not show one instant.
+    pub is_backup_torn: bool,
 }
 
 impl History {

@@ -263,13 +263,8 @@ fn blobs_conform_in_many_runs() {
     assert_blobs_conform(seeds(400));
 }
 
-/// The ingredients that the tests leave out, because the runtime is known to fail with them.
-const LEFT_OUT: &str = "callbacks,cycles,slow-timers,request-ids,backlog,large-reads,busy-caller,\
-                        edited-timers,edited-condition,restore,clock-resets,abandon";
-
 fn assert_mix_conforms(seed: u64, ingredients: &Ingredients) {
-    let left_out = LEFT_OUT.parse().expect("the ingredients exist");
-    let run = run_mix(seed, &ingredients.without(&left_out));
+    let run = run_mix(seed, ingredients);
     if let Some(failure) = run.expect("threads can be started").failure {
         panic!("{failure}");
     }
@@ -294,4 +289,12 @@ fn features_work_together_in_many_runs() {
     for seed in seeds(100) {
         assert_mix_conforms(seed, &Ingredients::of_seed(seed));
     }
+}
+
+/// In this run, periodic timers keep some server busy at all times.
+#[test]
+#[ignore = "takes long"]
+fn timers_do_not_block_a_byzantine_upgrade() {
+    let mix = "byzantine,nested,timers,slow-timers,upgrade";
+    assert_mix_conforms(1, &mix.parse().unwrap());
 }

@@ -14,7 +14,7 @@ use std::time::Duration;
 pub(super) fn back_up(operator: &Operator) -> Step<(Duration, MemoryBackup)> {
     let (begun, before, backup) = operator.insist("kernel backup", || {
         let (begun, before) = (operator.cluster.elapsed(), operator.cluster.status());
-        let backup = MemoryBackup::take(&operator.cluster.contact()?);
+        let backup = MemoryBackup::take_with_blobs(&operator.cluster.contact()?);
         Ok((begun, before, backup.map_err(|why| why.to_string())?))
     })?;
     for ServerView { about, issued, .. } in before.servers {

@@ -105,7 +105,8 @@ fn forget(operator: &mut Operator, victim: HostId, server: &str, damage: impl Fn
 pub(crate) fn back_up_and_destroy(operator: &mut Operator) -> Step<MemoryBackup> {
     operator.maybe_start_noise();
     let (begun, backup) = super::backups::back_up(operator)?;
-    operator.note("the backup is complete");
+    operator.note(format!("the backup is complete: {:?}", backup.remarks()));
+    operator.clients.board().history.is_backup_torn = !backup.is_consistent();
     operator.pause(SECOND * 2);
     operator.calm()?;
     operator.cluster.compare_states();

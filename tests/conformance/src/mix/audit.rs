@@ -2,7 +2,7 @@
 //! money is lost or invented and each timer runs once. Every receipt must name that arrival.
 //!
 //! The manual allows two exceptions: `kernel abandon` leaves a method's changes to other servers in
-//! place, and a backup shows only `executive` servers at the same instant.
+//! place, and a backup may warn that it does not show one instant.
 
 #[cfg(test)]
 mod tests;
@@ -155,10 +155,9 @@ impl Audit<'_> {
 
     /// Whether the restored backup may show the two ends of a hop at different instants.
     fn may_be_torn(&self, payment: &Payment, from: usize, to: usize) -> bool {
-        let is_held = |at: usize| self.accounts.get(at).is_none_or(Account::is_executive);
         let restored = self.history.restored.as_ref();
         from != to
-            && !(is_held(from) && is_held(to))
+            && self.history.is_backup_torn
             && restored.is_some_and(|it| may_overlap(payment, it.start, it.end))
     }
 

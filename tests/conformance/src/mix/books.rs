@@ -88,6 +88,8 @@ pub(super) struct History {
     pub abandonments: Vec<Abandonment>,
     /// The time from the start of a backup until its restore.
     pub restored: Option<Range<Duration>>,
+    /// Whether that backup warned that it does not show one instant.
+    pub is_backup_torn: bool,
 }
 
 /// The record of a step: a coin has reached a server, and has taken the first hop of `route`.

@@ -243,6 +243,7 @@ fn close(operator: &Operator, bank: &Bank) -> Step {
     })?;
     let mut history = bank.history().clone();
     history.restored = operator.clients.board().history.restored.clone();
+    history.is_backup_torn = is_backup_torn(operator, bank)?;
     audit(&bank.accounts, &bank.mix, &history, &books)?;
     for entry in books.iter().flatten() {
         operator.count(match entry.outcome {
@@ -256,6 +257,26 @@ fn close(operator: &Operator, bank: &Bank) -> Step {
     world::sleep(SECOND * 5);
     operator.cluster.check_agreement();
     Ok(())
+}
+
+/// Whether the restored backup has warned that it does not show one instant, for which it needs a reason.
+fn is_backup_torn(operator: &Operator, bank: &Bank) -> Step<bool> {
+    use Ingredient::{Byzantine, Crashes, FullDisks, Moves, Stops};
+    let reasons = [Byzantine, Crashes, FullDisks, Moves, Stops];
+    let is_torn = operator.clients.board().history.is_backup_torn;
+    if is_torn && !reasons.iter().any(|it| bank.has(*it)) {
+        return Err("backup: it is not consistent, although no host has failed"
+            .to_owned()
+            .into());
+    }
+    if bank.has(Ingredient::Restore) {
+        operator.count(if is_torn {
+            "backup is torn"
+        } else {
+            "backup is consistent"
+        });
+    }
+    Ok(is_torn)
 }
 
 fn is_at_rest(operator: &Operator) -> Result<(), String> {
