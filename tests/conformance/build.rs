@@ -41,8 +41,9 @@ fn main() {
         };
         let module = cmsl_codegen::build::Options::new().module(Path::new(source), name, &mut read);
         let module = module.unwrap_or_else(|why| panic!("{why}"));
-        // The servers of the bank call each other in cycles on purpose.
-        for warning in module.warnings.iter().filter(|it| !it.contains("W0505")) {
+        // These servers can wait for each other on purpose.
+        let is_expected = |text: &str| text.contains("W0505") || text.contains("W0517");
+        for warning in module.warnings.iter().filter(|it| !is_expected(it)) {
             println!("cargo::warning={warning}");
         }
         let file = folder.join(format!("{name}.rs"));
