@@ -298,3 +298,12 @@ fn timers_do_not_block_a_byzantine_upgrade() {
     let mix = "byzantine,nested,timers,slow-timers,upgrade";
     assert_mix_conforms(1, &mix.parse().unwrap());
 }
+
+/// In this run, a method is cancelled and run again by the same host, and then joins a cycle.
+#[test]
+#[ignore = "takes long"]
+fn deadlock_of_a_restarted_method_is_broken() {
+    let mix = "protocols,nested,callbacks,cycles,waiting,timers,request-ids,blobs,upgrade,\
+               edited-timers,edited-condition,stops,restore,moves,full-disks,clock-resets,crashes,abandon";
+    assert_mix_conforms(1_798_843_861_374, &mix.parse().unwrap());
+}

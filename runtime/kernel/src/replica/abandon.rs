@@ -13,6 +13,8 @@ use std::collections::BTreeSet;
 pub(super) struct Interrupts {
     interrupt: Interrupt,
     running: Option<(Ticket, RequestId)>,
+    /// Whether the running execution was cancelled.
+    is_cancelled: bool,
     /// Executions that were cancelled while queued behind an earlier one.
     cancelled: BTreeSet<Ticket>,
     /// The last request that an operator abandoned. Not set for a modifying call that all replicas
@@ -28,7 +30,8 @@ impl Interrupts {
     pub(super) fn begin(&mut self, ticket: Ticket, id: RequestId) -> Interrupt {
         self.running = Some((ticket, id));
         self.interrupt.clear();
-        if self.cancelled.remove(&ticket) || self.abandoned == Some(id) {
+        self.is_cancelled = self.cancelled.remove(&ticket);
+        if self.is_cancelled || self.abandoned == Some(id) {
             self.interrupt.raise();
         }
         self.cancelled.retain(|later| *later > ticket);
@@ -37,6 +40,11 @@ impl Interrupts {
 
     pub(super) fn is_abandoned(&self, id: RequestId) -> bool {
         self.abandoned == Some(id)
+    }
+
+    /// Whether the protocol discards the result of the running execution. Its request may run again.
+    pub(super) fn is_discarded(&self) -> bool {
+        self.is_cancelled && self.running_request() != self.abandoned
     }
 
     pub(super) fn running_request(&self) -> Option<RequestId> {
@@ -65,6 +73,7 @@ impl Replica {
             .running
             .is_some_and(|(running, _)| running == ticket)
         {
+            self.executions.interrupts.is_cancelled = true;
             self.executions.interrupts.raise();
             self.executions.progress.interrupt();
             self.executions

@@ -287,12 +287,14 @@ impl Replica {
         let method = self.running(cx.now);
         self.watched.ends();
         self.note_unblocked(method.as_ref(), cx);
+        let is_discarded = self.executions.interrupts.is_discarded();
         if let Some(id) = self.executions.interrupts.running_request() {
             self.local_reads
                 .note_time(id, finished.service.time_of_read());
             self.note_cancellations(id, finished.cancellations, cx);
             // The protocol may try a call again whose precondition has failed.
             if self.class.may_block
+                && !is_discarded
                 && finished.execution.verdict != cmsl_protocol::Verdict::PreconditionFailed
             {
                 self.requests.note_executed(id);
@@ -317,7 +319,11 @@ impl Replica {
             Outcome::LeftOpen => self.wait_for_former_program(method, cx)?,
         }
         self.note_executed(&execution.delta, cx);
-        self.log_timer_warnings(cx);
+        match &mut self.state.service {
+            // The interrupted timer has not failed.
+            Some(service) if is_discarded => drop(service.take_timer_warnings()),
+            _ => self.log_timer_warnings(cx),
+        }
         self.bound_replay(took, cx)?;
         self.step(Input::Executed { ticket, execution }, cx)
     }
