@@ -162,7 +162,7 @@ fn timers_are_restored_from_a_backup_into_an_edited_program() {
     assert_eq!(output(command(&after, &cluster, "alarm")), "0\n");
     until("a warning", || {
         host.log()
-            .contains("the timer for `void snooze()` failed")
+            .contains("the timer for `void snooze()` cannot run")
             .then_some(())
     });
     shows("waiting calls: 0, timers: 2");

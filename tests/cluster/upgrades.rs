@@ -179,7 +179,7 @@ fn an_operator_abandons_an_endless_constructor() {
 fn an_abandoned_logical_timer_leaves_time_for_a_backup_and_an_upgrade() {
     let mut hosts = CompiledCluster::with_servers("logical");
     assert_eq!(hosts.says("jam"), "");
-    hosts.await_method("relay", "?");
+    hosts.await_method("relay", "timer ring");
     let _ = hosts.operate(&ORIGINAL, "abandon relay").expect_status(0);
     let _ = hosts.operate(&ORIGINAL, "verify").expect_status(0);
     assert_eq!(hosts.says("forwarded"), "0");
