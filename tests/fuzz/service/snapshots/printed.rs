@@ -312,6 +312,29 @@ impl Class for Store {
                 ("all", Store::CALL_ALL),
                 ("self", Store::CALL_SELF_),
             ],
+        )
+        .with_targets(
+            &[
+                cmsl_runtime::object::CallTarget::public(
+                    "void add(string, double)",
+                    &["name", "radius"],
+                ),
+                cmsl_runtime::object::CallTarget::public("part take(part)", &["p"]),
+                cmsl_runtime::object::CallTarget::public(
+                    "void note(kind, map<string, int>, set<char>, bag<short>)",
+                    &["k", "counts", "letters", "numbers"],
+                ),
+                cmsl_runtime::object::CallTarget::public(
+                    "void times(date, time, timestamp, interval)",
+                    &["d", "t", "at", "length"],
+                ),
+                cmsl_runtime::object::CallTarget::public(
+                    "void values(boolean, octet, unsigned short, unsigned int, unsigned long, float, error)",
+                    &["b", "o", "u", "v", "w", "f", "e"],
+                ),
+                cmsl_runtime::object::CallTarget::public("list<string> all()", &[]),
+                cmsl_runtime::object::CallTarget::public("store self()", &[]),
+            ],
         );
 
     fn attributes<'a>(&'a self, each: &mut dyn FnMut(&'a dyn Attribute)) {
