@@ -144,10 +144,11 @@ impl Agenda {
         self.waiting.keys().map(|(_, number)| *number)
     }
 
-    /// Returns the numbers of the waiting calls that other servers have made.
+    /// Returns the numbers of the waiting calls that other servers may have made. A call from cluster
+    /// version 3 has neither a name nor a chain.
     pub fn nested_numbers(&self) -> impl Iterator<Item = u64> {
         self.waiting()
-            .filter(|call| !call.chain.is_empty())
+            .filter(|call| !call.chain.is_empty() || call.name.is_empty())
             .map(|call| call.number)
     }
 

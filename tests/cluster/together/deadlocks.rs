@@ -1,7 +1,7 @@
 //! Methods that wait for each other.
 
 use super::{Bank, FIRST};
-use crate::compiled::output_of;
+use crate::compiled::{CompiledCluster, output_of};
 
 #[test]
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
@@ -114,4 +114,20 @@ fn timer_whose_call_is_refused_runs_again() {
     bank.says("open");
     bank.await_output("get b", "104");
     assert_eq!(bank.says("total"), "300");
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn cycle_through_a_call_from_cluster_version_3_is_broken() {
+    let mut bank = Bank(CompiledCluster::prepare(3));
+    bank.0.set_variable("CMSL_FINALIZE_SECONDS", "never");
+    bank.0.start_all(&FIRST);
+    assert_eq!(bank.says("create executive"), "");
+    let asking = bank.begin("ask");
+    bank.await_status("waiting calls: 1");
+    bank.kernel("finalize");
+    assert_eq!(
+        [bank.says("open"), output_of(asking)],
+        ["", "reentrant_call"]
+    );
 }

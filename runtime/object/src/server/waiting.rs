@@ -12,7 +12,9 @@ use crate::agenda::{Change, Entry, WAITING_BYTES_MAX, WAITING_MAX, prefix_change
 use crate::call::{Call, exhausted};
 use crate::limits::{ABANDONED, is_interrupted};
 use crate::refusal::too_large;
-use crate::{EFFECT_BYTES_MAX, Environment, Execution, Verdict, observe, parameters, raised};
+use crate::{
+    EFFECT_BYTES_MAX, Environment, Execution, Executors, Verdict, observe, parameters, raised,
+};
 use cmsl_base::identity::WAITING_VERSION;
 use cmsl_client::call::queued::{
     AWAIT, DROP_TIMERS, ORPHAN, QUEUE_IS_FULL, Standing, TICK, WITHDRAW, number_in,
@@ -198,8 +200,11 @@ impl Replica {
             bytes: call.into(),
             ..Entry::default()
         };
-        if self.is_current() {
+        // Earlier releases accept any number in a delta, but would not compute the same one.
+        if self.is_current() || environment.timing.executors == Executors::One {
             entry.number = unique_number(number, environment);
+        }
+        if self.is_current() {
             entry.name = targets::signature_of(self.class, entry.method()).into();
             let connector = environment.connector.as_ref();
             entry.chain = connector.map_or(&[][..], |it| it.calling_servers()).into();
