@@ -2,7 +2,7 @@
 
 use cmsl_client::call::directory::Tokens;
 
-/// What a restore does with the tokens of the backup.
+/// The treatment of a backup's tokens in a restore.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OldTokens {
     Drop,

@@ -1,4 +1,4 @@
-//! What an agenda remembers about its own processing, and the health of its timers.
+//! An agenda's metadata: its program, the pace of its ticks, and the failures of its timers.
 
 use super::{Agenda, Entries};
 use cmsl_base::wire_struct;

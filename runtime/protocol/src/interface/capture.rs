@@ -1,4 +1,4 @@
-//! What a replica contributes to a backup of one instant: its position, and its committed state.
+//! A replica's position and committed state, for a backup of one instant.
 
 use super::{Bytes, LogIndex, ReplicaId};
 use cmsl_base::wire::Part;

@@ -80,7 +80,7 @@ pub(super) struct Abandonment {
     pub period: Range<Duration>,
 }
 
-/// What the clients and the operator have done.
+/// The record of the actions of the clients and the operator.
 #[derive(Clone, Debug, Default)]
 pub(super) struct History {
     /// By coin, counted from 1.

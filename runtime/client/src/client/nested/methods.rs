@@ -1,6 +1,6 @@
 //! The several methods of one command: a call, and the timers and waiting calls that run after it.
 //!
-//! They share a journal, but each has its own limit. Before a timer or a waiting call first changes
+//! These methods share a journal, but not its size limit. Before a timer or a waiting call first changes
 //! another server, its *mark* is recorded. If the command is abandoned, the marks show which of them must
 //! not run again, even to a version of the program that cannot replay the journal.
 
