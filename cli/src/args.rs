@@ -505,7 +505,7 @@ pub struct Deploy {
     #[arg(long, value_name = "FILE", group = "lossy", conflicts_with = "byzantine", value_hint = ValueHint::FilePath)]
     pub restore: Option<PathBuf>,
     /// Let --restore keep the gateway's tokens, even those revoked since the backup.
-    #[arg(long, requires = "restore", conflicts_with = "write")]
+    #[arg(long, requires = "restore")]
     pub keep_tokens: bool,
     /// Return to an earlier version of the program, although a later one has added to the data.
     #[arg(long, group = "lossy", conflicts_with_all = ["write", "byzantine"])]

@@ -42,6 +42,12 @@ fn kubernetes_manifest_has_named_hosts_and_a_disruption_budget() {
     );
     let restore = write(&["--restore", "/backups/monday.backup"]).expect_status(0);
     insta::assert_snapshot!("kubernetes_restore", restore.stdout);
+    let keeping = write(&["--restore", "monday.backup", "--keep-tokens"]).expect_status(0);
+    assert!(
+        keeping
+            .stdout
+            .contains("secret\n            - --keep-tokens\n")
+    );
     for wrong in [
         &["--", "argument"][..],
         &["--metrics", "0.0.0.0:9"],

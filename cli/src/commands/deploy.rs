@@ -267,6 +267,7 @@ fn write(arguments: &Deploy, image: &str) -> Result<(), Failure> {
         gateway: pod_gateway(arguments, project.as_ref(), [port, metrics])?,
         main: is_service.then_some(&arguments.arguments),
         backup: backup.as_deref(),
+        keeps_tokens: arguments.keep_tokens,
         program: &program,
         image,
         hosts,

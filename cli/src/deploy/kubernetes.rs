@@ -75,6 +75,8 @@ pub struct Manifest<'a> {
     pub main: Option<&'a [String]>,
     /// The name of a backup. If it is given, the manifests only restore it.
     pub backup: Option<&'a str>,
+    /// Whether the restore keeps the gateway's tokens.
+    pub keeps_tokens: bool,
 }
 
 impl Manifest<'_> {
@@ -97,7 +99,9 @@ impl Manifest<'_> {
         );
         let hosts = &self.applicable_lines(&hosts);
         Ok(match (self.backup, self.main) {
-            (Some(_), _) => self.fill(include_str!("kubernetes/restore.yaml")),
+            (Some(_), _) => {
+                self.fill(&self.applicable_lines(include_str!("kubernetes/restore.yaml")))
+            }
             (None, Some(_)) => self.fill(hosts) + &self.fill(include_str!("kubernetes/main.yaml")),
             (None, None) => self.fill(hosts),
         })
@@ -123,12 +127,13 @@ impl Manifest<'_> {
     /// Leaves out the lines that end with `# if CONDITION`, unless the condition holds.
     fn applicable_lines(&self, template: &str) -> String {
         let holds = |condition| {
-            matches!(
-                (condition, self.gateway),
-                ("gateway", Some(_))
-                    | ("http", Some((_, Scheme::Http)))
-                    | ("https", Some((_, Scheme::Https)))
-            )
+            (condition == "tokens" && self.keeps_tokens)
+                || matches!(
+                    (condition, self.gateway),
+                    ("gateway", Some(_))
+                        | ("http", Some((_, Scheme::Http)))
+                        | ("https", Some((_, Scheme::Https)))
+                )
         };
         let lines = template
             .lines()

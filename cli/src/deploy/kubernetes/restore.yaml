@@ -40,6 +40,7 @@ spec:
             - --address=<name>-0.<service>
             - --data=/data/host
             - --secret-file=/secret/secret
+            - --keep-tokens # if tokens
           volumeMounts:
             <mounts>
             - {name: data, mountPath: /data}
