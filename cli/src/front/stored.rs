@@ -16,6 +16,7 @@ mod gateway;
 mod incomplete;
 mod timers;
 
+use cmsl_codegen::check::stored::METHOD_CHANGED;
 use cmsl_codegen::ir::{Body, ClassId, ClassKind, ConstructorId, FieldId, MethodId, Program, Type};
 use cmsl_parser::Diagnostic;
 use cmsl_runtime::schema::{Attribute, Class, Enumeration, Invariant, Method, Schema};
@@ -59,6 +60,7 @@ pub fn schema(program: &Program) -> Schema {
         classes: classes.collect(),
         enums: enums.collect(),
         is_complete: true,
+        has_typed_results: true,
     }
 }
 
@@ -80,6 +82,11 @@ pub fn misfits(program: &Program, deployed: &Schema) -> Vec<Diagnostic> {
     found.extend(compared.enumerations());
     found.extend(compared.missing_facts());
     found.extend(gateway::renamed(program, deployed));
+    for error in gateway::untyped_results(program, deployed) {
+        // It replaces the warning that the method has changed.
+        found.retain(|it| it.span != error.span || it.code != METHOD_CHANGED);
+        found.push(error);
+    }
     cmsl_parser::diagnostic::sort(&mut found);
     found
 }

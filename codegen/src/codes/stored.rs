@@ -100,6 +100,14 @@ rules! {
     /// server of the new class.
     PROTOCOL_UNFIT = "E0808" Error "a class no longer fits the protocol of its servers";
 
+    /// The deployed program was built with release 0.3.0, and a method that the HTTP gateway exposes
+    /// has another result type now. That release stored the results for idempotency keys without their
+    /// types, so a repeated request would read the old result as a value of the new type.
+    ///
+    /// Upgrade in two steps: deploy the unchanged program with this release, whose hosts record the
+    /// result types, and then the edited one. Or give the method another name.
+    UNTYPED_RESULT_CHANGED = "E0809" Error "an exposed method has another result type than under release 0.3.0";
+
     /// A public method or constructor of a server class has been removed, or its parameter types or
     /// return type have changed. Stored data is not affected, but clients built from the previous
     /// version can no longer call it. Keep the old method alongside the new one for as long as such

@@ -1,13 +1,43 @@
-//! Warns about renamed classes, parameters and attributes that the HTTP gateway exposes.
+//! Reports the edits that affect the callers of the HTTP gateway.
 
 use super::calls::is_same_call;
 use super::methods;
-use cmsl_codegen::check::stored::HTTP_NAME_CHANGED;
+use cmsl_codegen::check::stored::{HTTP_NAME_CHANGED, UNTYPED_RESULT_CHANGED};
 use cmsl_codegen::ir::{ClassId, Program};
 use cmsl_parser::{Diagnostic, Span};
 use cmsl_runtime::schema::{Class, Schema};
 use std::collections::BTreeSet;
 
+fn deployed_class<'a>(program: &Program, deployed: &'a Schema, id: ClassId) -> Option<&'a Class> {
+    let name = program.stored_class_name(id);
+    deployed.classes.iter().find(|it| it.stored_name() == name)
+}
+
+/// Returns errors for changed result types, if the deployed hosts have stored results without their types.
+pub(super) fn untyped_results(program: &Program, deployed: &Schema) -> Vec<Diagnostic> {
+    // Release 0.2.0 had no gateway.
+    let gateway =
+        (program.gateway.iter()).filter(|_| deployed.is_complete && !deployed.has_typed_results);
+    let changed = gateway.flat_map(|it| &it.methods).filter_map(|exposed| {
+        let name = &program.method(exposed.method).name;
+        let mut present = methods(program, exposed.class).into_iter();
+        let is = present.find(|it| it.method.name == *name)?;
+        let old = deployed_class(program, deployed, exposed.class)?
+            .methods
+            .iter();
+        let old = Vec::from_iter(old.filter(|it| it.name == *name).map(|it| &it.result));
+        let was = old.first().filter(|_| !old.contains(&&is.method.result))?;
+        let message = format!(
+            "`{name}` returned `{was}`, and a repeated HTTP request would misread that result"
+        );
+        let help =
+            "deploy the unchanged program with this release first, or give the method another name";
+        Some(Diagnostic::new(UNTYPED_RESULT_CHANGED, is.span, message).help(help))
+    });
+    changed.collect()
+}
+
+/// Returns warnings for the classes, parameters and attributes that are exposed and have been renamed.
 pub(super) fn renamed(program: &Program, deployed: &Schema) -> Vec<Diagnostic> {
     let mut found: Vec<Diagnostic> = Vec::new();
     let mut warn = |span: Span, what: &str, was: &str, is: &str| {
@@ -18,10 +48,7 @@ pub(super) fn renamed(program: &Program, deployed: &Schema) -> Vec<Diagnostic> {
             found.push(Diagnostic::new(HTTP_NAME_CHANGED, span, message).help(help));
         }
     };
-    let old = |id: ClassId| -> Option<&Class> {
-        let name = program.stored_class_name(id);
-        deployed.classes.iter().find(|it| it.stored_name() == name)
-    };
+    let old = |id| deployed_class(program, deployed, id);
     let mut classes = BTreeSet::new();
     for exposed in program.gateway.iter().flat_map(|it| &it.methods) {
         let Some(class) = old(exposed.class) else {

@@ -27,6 +27,9 @@ pub struct Schema {
     /// of classes. In such a schema the other lists are empty, even if the program had bases,
     /// invariants or enumerations.
     pub is_complete: bool,
+    /// False for a schema of release 0.3.0 or earlier, whose hosts stored the results of HTTP requests
+    /// without their types.
+    pub has_typed_results: bool,
 }
 
 /// An enumeration of the program.
@@ -147,6 +150,7 @@ impl Schema {
             classes: classes.ok_or_else(none)?,
             enums: items(&value, "enums", enumeration).ok_or_else(none)?,
             is_complete: is_true(&value, "complete"),
+            has_typed_results: is_true(&value, "typed_results"),
         })
     }
 
@@ -161,6 +165,7 @@ impl Schema {
         let schema = Json::object([
             ("format", FORMAT.into()),
             ("complete", self.is_complete.into()),
+            ("typed_results", self.has_typed_results.into()),
             ("classes", Json::array(classes)),
             ("enums", Json::array(enums)),
         ]);
@@ -395,6 +400,7 @@ mod tests {
                 values: vec![own("low")],
             }],
             is_complete: true,
+            has_typed_results: true,
         }
     }
 
