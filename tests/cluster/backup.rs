@@ -6,7 +6,7 @@ use crate::members::{invite, kernel, start_host, voters};
 use cmsl_harness::{free_addresses, until};
 use cmsl_runtime::call::method;
 use cmsl_runtime::client::Client;
-use cmsl_runtime::identity::ServerId;
+use cmsl_runtime::identity::{ServerId, VERSION_MAX};
 use std::fs;
 use std::net::SocketAddr;
 use std::path::Path;
@@ -180,7 +180,6 @@ fn restored(file: &Path, options: &str) -> (CompiledCluster, String) {
 fn a_method_that_spans_a_backup_makes_each_call_once() {
     for protocol in PROTOCOLS {
         let hosts = CompiledCluster::with_servers(protocol);
-        let _ = hosts.operate(&ORIGINAL, "finalize").expect_status(0);
         let _caller = hosts.begin("forward 5");
         hosts.await_output("get", "1");
         let file = hosts.data(0).with_extension("backup");
@@ -241,4 +240,8 @@ fn a_cluster_of_version_3_is_copied_in_format_2_with_a_warning() {
         assert!(said.contains("has not finalized version 4"), "{said}");
     }
     assert!(fs::read(&file).unwrap().starts_with(b"CMSLbak2"));
+    // Under version 3, a waiting call could get the number of one that the restore has lost.
+    let (new, _) = restored(&file, "");
+    assert_eq!(new.says("get"), hosts.says("get"));
+    assert_eq!(new.status().cluster_version(), Some(VERSION_MAX));
 }

@@ -442,7 +442,6 @@ fn replica_without_its_folder_leaves_no_files_at_each_start() {
     let mut hosts = start();
     remember(&hosts);
     converge(&hosts);
-    hosts.operate(&ORIGINAL, "finalize --key");
     until("the latest cluster version", || {
         (Folder::owner(&hosts.data(1)).ok()??.0.version >= 4).then_some(())
     });

@@ -124,6 +124,16 @@ impl Upgrade {
 }
 
 #[test]
+fn new_cluster_has_the_latest_version_before_its_first_server() {
+    let hosts = Hosts::running(3, &THIS, &[]);
+    let mut client = until("a client", || Client::connect(&hosts.addresses).ok());
+    client.create(&ledger(3)).unwrap();
+    let status = status::ask(&hosts.addresses).unwrap();
+    let versions = status.answered.iter().map(|(_, it)| it.versions.active);
+    assert_eq!(versions.max(), Some(cmsl_runtime::identity::VERSION_MAX));
+}
+
+#[test]
 fn edits_of_the_next_release_apply() {
     assert!(!edited_files().is_empty());
 }
@@ -203,11 +213,13 @@ fn new_cluster_has_the_latest_version_at_once() {
 
 #[test]
 #[ignore = "builds the runtime again"]
-fn operator_finalizes_a_byzantine_cluster() {
+fn new_byzantine_cluster_has_the_latest_version() {
     let hosts = Hosts::byzantine(&NEXT, &[]);
     let said = hosts.operate(&NEXT, "finalize --key");
     assert!(
-        said.contains(&format!("version is {NEXT_VERSION}")),
+        said.contains(&format!(
+            "nothing to finalize: the cluster version is {NEXT_VERSION}"
+        )),
         "{said}"
     );
     hosts.wait_for_log(NEW_MESSAGE);

@@ -1,11 +1,11 @@
-//! Deadlocks, timers and waiting calls in the program `together.cmsl`, where they meet other features.
+//! Deadlocks, timers, waiting calls and backups in the program `together.cmsl`, where they meet other features.
 
+mod backups;
 mod deadlocks;
 mod timers;
 
 use crate::compiled::{CompiledCluster, built, output_of};
 use cmsl_harness::{Process, until};
-use cmsl_runtime::identity::VERSION_MAX;
 use std::path::PathBuf;
 use std::process::Stdio;
 use std::sync::LazyLock;
@@ -36,9 +36,6 @@ impl Bank {
     fn open(protocol: &str) -> Self {
         let mut bank = Self(CompiledCluster::prepare(3));
         bank.0.start_all(&FIRST);
-        until("the latest version", || {
-            (bank.0.status().cluster_version() == Some(VERSION_MAX)).then_some(())
-        });
         assert_eq!(bank.says(&format!("create {protocol}")), "");
         bank
     }

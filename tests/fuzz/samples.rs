@@ -316,6 +316,7 @@ fn waits() -> [ToPeer<'static>; 2] {
         method: "pay".to_owned(),
         awaits: vec![(server, Awaited::Queued(7))],
         holds: vec![(Awaited::Request(id), true)],
+        can_decline: true,
         changed: vec![server],
     };
     let numbers = vec![7];

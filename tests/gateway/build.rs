@@ -6,6 +6,7 @@ use std::path::Path;
 fn main() {
     Options::new()
         .expose(&[
+            "courier",
             "echo",
             "farm::account",
             "farm::inbox",

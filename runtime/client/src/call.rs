@@ -122,6 +122,12 @@ pub const fn read_only(number: u64) -> u64 {
     number | READ_ONLY
 }
 
+/// Returns the number under which a method is called as if it changed the state.
+#[must_use]
+pub const fn changing(number: u64) -> u64 {
+    number & !READ_ONLY
+}
+
 #[must_use]
 pub const fn is_read_only(number: u64) -> bool {
     number & READ_ONLY != 0

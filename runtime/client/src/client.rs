@@ -18,6 +18,7 @@ mod calls;
 mod cancel;
 mod connector;
 mod inspect;
+mod invocations;
 mod link;
 mod methods;
 mod nested;
@@ -182,6 +183,7 @@ pub struct Client {
     nested: Option<Nested>,
     /// `None` unless the client belongs to a replica.
     progress: Option<MethodProgress>,
+    invocations: Option<invocations::Invocations>,
     /// `None` unless the cluster is Byzantine.
     voting: Option<voting::Voting>,
     keepers: blob::Keepers,
@@ -269,6 +271,7 @@ impl Client {
             owned: Vec::new(),
             nested: None,
             progress: None,
+            invocations: None,
             voting,
             keepers: blob::Keepers::default(),
             epochs: SortedMap::new(),

@@ -5,14 +5,15 @@
 
 use crate::api::Api;
 use crate::capacity::{CALLS_MAX, Capacity};
+use crate::history::{History, Past};
 use crate::metrics::Metrics;
-use crate::model::Model;
+use crate::model::{Method, Model};
 use crate::problem::{self, Problem};
 use cmsl_runtime::embed::upstream::Upstream;
 use cmsl_runtime::kernel::directory::{Catalogue, Entry};
 use cmsl_runtime::kernel::gateway::LocalHost;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 use tokio::sync::{Mutex, watch};
 
@@ -33,6 +34,7 @@ pub struct Gateway {
     pub metrics: Arc<Metrics>,
     /// Set when the host stops.
     pub stopping: watch::Sender<bool>,
+    history: OnceLock<History>,
     caught_up: Shared<()>,
     has_caught_up: AtomicBool,
     status: Shared<String>,
@@ -47,6 +49,7 @@ impl Gateway {
             capacity: Capacity::new(),
             metrics: Arc::default(),
             stopping: watch::Sender::new(false),
+            history: OnceLock::new(),
             caught_up: Mutex::default(),
             has_caught_up: AtomicBool::new(false),
             status: Mutex::default(),
@@ -56,7 +59,23 @@ impl Gateway {
             .upstream
             .host
             .offer_metrics(move || metrics.render());
+        // The methods are recorded even if only other hosts receive requests.
+        gateway.history();
         gateway
+    }
+
+    fn history(&self) -> Option<&History> {
+        let host = &self.upstream.host;
+        let record = host.exposed_methods()?;
+        Some(
+            self.history
+                .get_or_init(|| History::open(&self.model, host, record)),
+        )
+    }
+
+    pub fn past_of(&self, method: &Method) -> Past {
+        let is_version_3 = self.upstream.host.is_version_3();
+        (self.history().unwrap_or(&History::default())).of(&self.model, method, is_version_3)
     }
 
     /// Waits until the host knows every token and server that existed when this was called.

@@ -13,6 +13,7 @@ mod body;
 mod capacity;
 mod convert;
 mod gateway;
+mod history;
 mod metrics;
 mod model;
 mod names;

@@ -91,6 +91,11 @@ pub struct Method {
     pub result: Type,
 }
 
+/// Returns a type as a signature has it.
+pub fn without_enum_values(ty: &str) -> String {
+    String::from_iter(ty.split('}').filter_map(|it| it.split(" {").next()))
+}
+
 pub struct Model {
     pub classes: Vec<Class>,
     /// The indices of the classes, by their current and former names.
@@ -153,6 +158,10 @@ impl Model {
         self.indices.get(class).copied()
     }
 
+    pub fn methods(&self) -> impl Iterator<Item = &Method> {
+        self.methods.values().flat_map(BTreeMap::values)
+    }
+
     pub fn methods_of(&self, class: &str) -> Option<&BTreeMap<&'static str, Method>> {
         self.methods.get(class)
     }
@@ -193,14 +202,9 @@ impl Model {
     /// Returns the type that a signature names, if this program knows the classes and enumerations in it.
     pub fn result_type(&self, text: &str) -> Option<Type> {
         // A signature omits the values of enumerations, which the results of this program's methods list.
-        let bare =
-            |ty: &str| String::from_iter(ty.split('}').filter_map(|it| it.split(" {").next()));
-        let mut results = self
-            .methods
-            .values()
-            .flat_map(BTreeMap::values)
-            .map(|it| it.about.result);
-        let ty = schema::Type::parse(results.find(|it| bare(it) == text).unwrap_or(text))?;
+        let mut results = self.methods().map(|it| it.about.result);
+        let own = results.find(|it| without_enum_values(it) == text);
+        let ty = schema::Type::parse(own.unwrap_or(text))?;
         self.convert(&ty)
             .filter(|_| ty.classes().iter().all(|it| self.index(it).is_some()))
     }

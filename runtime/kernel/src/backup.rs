@@ -30,6 +30,7 @@ pub use memory::MemoryBackup;
 pub use rescue::{Rescue, rescue};
 pub use restore::restore;
 pub use selection::Selection;
+pub(crate) use selection::title;
 pub use series::backup_into;
 pub use tokens::OldTokens;
 pub use verify::{verify_cluster, verify_file};

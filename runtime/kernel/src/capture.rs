@@ -50,7 +50,7 @@ pub enum Answer {
     Pending,
     /// The step is out of order, or the pause or the image has expired.
     Refused,
-    Reports(Vec<Report>),
+    Reports(Vec<Report>, Vec<LostWork>),
     Piece(BackupPiece),
 }
 
@@ -70,6 +70,18 @@ pub struct Report {
     pub code: Option<u64>,
 }
 
+/// The unfinished work of a server that is not durable. A backup may have some of its calls and lack others.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LostWork {
+    /// The class, name and number of the server.
+    pub title: String,
+    /// The method that has begun to change other servers. Without one, the work consists of invoked calls.
+    pub method: Option<String>,
+    /// Whether that method has been running for long.
+    pub is_stuck: bool,
+}
+
+wire_struct!(LostWork, 3, { title, method, is_stuck });
 wire_enum!(Step, 1, "step of a backup" {
     0 => Reserve,
     1 => Drain,
@@ -83,7 +95,7 @@ wire_enum!(Answer, 1, "answer to a backup" {
     0 => Done,
     1 => Pending,
     2 => Refused,
-    3 => Reports(reports),
+    3 => Reports(reports, lost),
     4 => Piece(piece),
 });
 wire_struct!(Report, 14, { server, position, has_image, has_invocations, open_method, stuck_method, code });

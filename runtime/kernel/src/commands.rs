@@ -44,7 +44,7 @@ pub use delete::delete;
 pub use discard::obstacles_to_removal;
 pub use discard::{Discard, discard};
 pub use error::CommandError;
-pub use finalize::finalize;
+pub use finalize::{finalize, finalize_new};
 pub(crate) use hosts::{addresses, shared_key};
 use hosts::{first_host, join, run};
 pub use keys::{ClientKey, admit, list as list_keys, rotate};

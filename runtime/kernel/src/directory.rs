@@ -16,6 +16,7 @@ mod index;
 mod members;
 mod moves;
 mod placement;
+mod regrowth;
 mod room;
 mod stores;
 mod tokens;
@@ -54,6 +55,8 @@ pub struct Shared {
     pub room: SortedMap<HostId, u64>,
     /// Written by the kernel: whether a reachable host runs a program with other classes or methods.
     pub has_other_program: bool,
+    /// Written by the kernel: the cluster version that all hosts are ready for, or 0.
+    pub expected_version: u16,
     /// Written by the kernel: the operator key, if the cluster is Byzantine.
     pub operator: Option<PublicKey>,
     /// Written by the kernel: the id of this host's build, if the cluster is Byzantine.
@@ -147,7 +150,10 @@ impl Directory {
                 spec,
                 patient,
                 owner,
-            } => match self.create(spec, *patient, *owner) {
+            } => match self
+                .create(spec, *patient, *owner)
+                .or_else(|why| self.create_while_regrowing(spec, *owner, why))
+            {
                 Ok(change) => {
                     let servers = change.begin.iter().map(|entry| entry.id).collect();
                     (DirectoryReply::Created(servers), change)
@@ -262,7 +268,8 @@ impl Directory {
             Ok(_) => spec.hosts.iter().any(starting),
             Err(_) => hosts.len() >= replicas as usize,
         };
-        if patient && may_improve {
+        let awaits_version = self.shared().expected_version > self.live.version.active;
+        if patient && (may_improve || awaits_version) {
             return Err(DirectoryReply::Wait);
         }
         let sets = placed.map_err(|mut few| {

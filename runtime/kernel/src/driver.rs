@@ -317,14 +317,29 @@ impl Driver {
     }
 
     /// Connects the view that a gateway has of the host to this kernel.
-    fn attach(&self, host: &LocalHost) {
-        let logger = self.logger.clone();
+    fn attach(self: &Arc<Self>, host: &LocalHost) {
+        let (logger, driver) = (self.logger.clone(), Arc::downgrade(self));
+        let exposed = self
+            .folder
+            .as_ref()
+            .map(Folder::exposed_methods)
+            .transpose();
+        let exposed = exposed.inspect_err(|why| self.note(why));
+        let record_exposed = move |text: String| {
+            if let Some(driver) = driver.upgrade() {
+                driver.store(move |folder| folder.record_exposed_methods(&text));
+            }
+        };
+        let has_version_3 = self.core.lock().host.may_serve_under_version_3();
         self.gateway_metrics
             .get_or_init(|| Arc::clone(&host.metrics));
         host.kernel.get_or_init(|| Attachment {
             directory: self.core.lock().host.share_directory(),
             known: Arc::clone(&self.known),
             log: Box::new(move |level, line| logger.line(system_time(), level, line)),
+            exposed: exposed.ok().flatten().unwrap_or_default(),
+            record_exposed: Box::new(record_exposed),
+            has_version_3,
         });
     }
 

@@ -7,7 +7,7 @@ use super::directory::{Catalogue, Shared};
 use crate::monitoring::log::Level;
 use crate::options::arguments::{is_set, option, switch, value};
 use clap::{Arg, ArgMatches};
-use cmsl_base::identity::{Known, Secret};
+use cmsl_base::identity::{Known, Secret, WAITING_VERSION};
 use cmsl_base::mutex::Mutex;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
@@ -98,6 +98,20 @@ pub(crate) struct Attachment {
     pub directory: Arc<Mutex<Shared>>,
     pub known: Arc<Mutex<Vec<Known>>>,
     pub log: Log,
+    /// The contents of the file `exposed` at the start.
+    pub exposed: String,
+    /// Replaces that file in the background.
+    pub record_exposed: Box<dyn Fn(String) + Send + Sync>,
+    pub has_version_3: bool,
+}
+
+/// The record that a gateway keeps in its host's data folder.
+#[derive(Clone, Copy)]
+#[non_exhaustive]
+pub struct ExposedMethods<'a> {
+    pub text: &'a str,
+    /// Whether servers may store replies under cluster version 3 while this process runs.
+    pub has_version_3: bool,
 }
 
 /// A host in this process.
@@ -147,6 +161,28 @@ impl LocalHost {
         self.kernel
             .get()
             .is_some_and(|it| it.directory.lock().has_other_program)
+    }
+
+    /// Whether the cluster still has version 3, as far as this host knows.
+    #[must_use]
+    pub fn is_version_3(&self) -> bool {
+        self.catalogue(|it| it.version.active < WAITING_VERSION)
+    }
+
+    /// Returns the gateway's record of its methods, or `None` until the kernel runs.
+    #[must_use]
+    pub fn exposed_methods(&self) -> Option<ExposedMethods<'_>> {
+        self.kernel.get().map(|it| ExposedMethods {
+            text: &it.exposed,
+            has_version_3: it.has_version_3,
+        })
+    }
+
+    /// Replaces that record for later starts of the host.
+    pub fn record_exposed_methods(&self, text: String) {
+        if let Some(kernel) = self.kernel.get() {
+            (kernel.record_exposed)(text);
+        }
     }
 
     /// Writes a line to the host's log.

@@ -202,6 +202,7 @@ impl Host {
         host.shared().operator = host.byzantine.as_ref().map(Byzantine::operator);
         host.shared().build = host.byzantine.as_ref().map(|it| it.build);
         host.publish_hosts();
+        host.publish_version();
         host.accepted.update(&host.keys());
         if host.bootstrap.cluster().is_some() {
             host.replicas.begin_opening(ServerId::DIRECTORY);

@@ -109,6 +109,8 @@ pub struct Typed<'a> {
 impl<'a> Typed<'a> {
     /// No other reply starts with this byte.
     const TAG: u8 = 0x74;
+    /// The type of a result that was stored under cluster version 3.
+    pub const UNKNOWN: &'static str = "";
 
     #[must_use]
     pub fn of(reply: &'a [u8]) -> Option<Self> {

@@ -34,6 +34,7 @@ use super::{
 use crate::limits::{self, ABANDONED};
 use cmsl_base::wire::Wire;
 use cmsl_client::call::{RESET_CLOCK, ROLL_BACK, SET_REQUEST_IDS, is_read_only, read_only};
+use repetitions::Expected;
 use second_copy::SecondCopy;
 use std::sync::Arc;
 
@@ -242,7 +243,12 @@ impl Replica {
             _ => Reply::add_to(execution, id),
         };
         let id = (environment.request_id).map(|id| (id, parameters::fingerprint(whole)));
-        if let Some(repeated) = id.and_then(|(id, hash)| self.stored_reply(id, hash, call)) {
+        let expected = if is_typed {
+            Expected::Type(ty)
+        } else {
+            Expected::Stored
+        };
+        if let Some(repeated) = id.and_then(|(id, hash)| self.stored_reply(id, hash, expected)) {
             self.heap_mut().push_empty_record();
             self.replies.push(None);
             return repeated;
@@ -331,7 +337,7 @@ impl Service for Replica {
     }
 
     fn repeated(&self, request_id: u128, call: u64) -> Option<Execution> {
-        self.stored_reply(request_id, call, &[])
+        self.stored_reply(request_id, call, Expected::Stored)
     }
 
     fn reply_usage(&self) -> ReplyUsage {

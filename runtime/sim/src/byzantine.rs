@@ -11,7 +11,9 @@ use cmsl_base::wire::Wire;
 use cmsl_client::contact::Contact;
 use cmsl_client::message::{ToClient, ToKernel};
 use cmsl_kernel::backup::MemoryBackup;
-use cmsl_kernel::commands::{CommandError, Introduced, Operator, first_configuration};
+use cmsl_kernel::commands::{
+    CommandError, Introduced, Operator, finalize_new, first_configuration,
+};
 use cmsl_kernel::host::build_of;
 use cmsl_net::status::ClusterStatus;
 use cmsl_object::Program;
@@ -169,7 +171,9 @@ impl Simulation {
         let (shared, hosts) = (Arc::clone(&self.shared), self.options.hosts);
         let (finish, finished) = std::sync::mpsc::channel();
         let started = self.shared.start(None, move || {
-            let _ = finish.send(shared.bootstrap(hosts, byzantine.tolerance, None));
+            let started = shared.bootstrap(hosts, byzantine.tolerance, None);
+            let finalize = || shared.operate(|operator, _| finalize_new(&operator.contact()?));
+            let _ = finish.send(started.and_then(|()| finalize()));
         });
         started.map_err(|error| format!("cannot start a thread for the operator: {error}"))?;
         let result = std::cell::OnceCell::new();

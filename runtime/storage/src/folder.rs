@@ -7,6 +7,7 @@
 //! | `replicas` | the replicas that have voted |
 //! | `progress` | how far each log has come |
 //! | `programs` | the programs that have run here |
+//! | `exposed` | the methods that gateways have exposed here |
 //! | `removed` | present if the cluster has removed the host |
 //! | `next-key` | a new private key, until the host's next start |
 //! | `shared` | the [log that the replicas share](super::shared) |
@@ -191,6 +192,22 @@ impl Folder {
         self.write(PROGRAMS, &text)
     }
 
+    /// Returns the gateway's record of its methods.
+    ///
+    /// # Errors
+    /// Fails if the file cannot be read.
+    pub fn exposed_methods(&self) -> Result<String, StorageError> {
+        self.read(EXPOSED)
+    }
+
+    /// Durably replaces the gateway's record of its methods.
+    ///
+    /// # Errors
+    /// Fails on an I/O error.
+    pub fn record_exposed_methods(&self, text: &str) -> Result<(), StorageError> {
+        self.write(EXPOSED, text)
+    }
+
     /// Returns the contents of a file, or an empty string if it does not exist.
     fn read(&self, name: &str) -> Result<String, StorageError> {
         let path = self.path.join(name);
@@ -360,6 +377,9 @@ const PROGRAMS: &str = "programs";
 /// Maximum number of ids in the `PROGRAMS` file. The oldest are dropped first.
 const PROGRAMS_MAX: usize = 1000;
 
+/// The file in which the gateway lists the methods that it has exposed.
+const EXPOSED: &str = "exposed";
+
 /// The file that identifies the owner of the folder.
 const OWNER_FILE: &str = "cluster";
 
@@ -374,6 +394,7 @@ fn is_ours(name: &str) -> bool {
             SHARED,
             CLASSES,
             PROGRAMS,
+            EXPOSED,
             damaged::DAMAGED,
             missing::MISSING,
             progress::PROGRESS,

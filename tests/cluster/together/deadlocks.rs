@@ -2,6 +2,7 @@
 
 use super::{Bank, FIRST};
 use crate::compiled::{CompiledCluster, output_of};
+use cmsl_harness::until;
 
 #[test]
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
@@ -130,4 +131,91 @@ fn cycle_through_a_call_from_cluster_version_3_is_broken() {
         [bank.says("open"), output_of(asking)],
         ["", "reentrant_call"]
     );
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn cycle_behind_full_queues_is_broken() {
+    let bank = Bank::open("executive");
+    assert!(bank.says("ring 2 flood").contains("was refused"));
+    assert_eq!(bank.says("total"), "300");
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn abandon_does_not_cancel_the_calls_of_later_methods() {
+    let bank = Bank::open("executive");
+    assert_eq!(bank.says("pay a b call"), "");
+    let spinning = bank.begin("spin a invoke");
+    bank.await_status("runs spin");
+    bank.kernel("abandon a");
+    assert!(output_of(spinning).contains("abandoned"));
+    assert_eq!([bank.says("pay a b call"), bank.says("get b")], ["", "102"]);
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn abandoning_a_woken_call_keeps_the_calls_of_the_method_that_woke_it() {
+    let bank = Bank::open("executive");
+    let _woken = bank.begin("spin_when_open");
+    bank.await_status("waiting calls: 1");
+    let waker = bank.begin("post_and_open");
+    bank.await_status("runs spin_when_open");
+    bank.kernel("abandon a");
+    assert_eq!(output_of(waker), "");
+    assert_eq!([bank.says("pay a b call"), bank.says("get b")], ["", "102"]);
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn answered_call_is_not_shown_as_a_wait() {
+    let bank = Bank::open("executive");
+    let _spinning = bank.begin("spin a call");
+    bank.await_output("get b", "101");
+    let _paying = bank.begin("pay b a call");
+    bank.await_status("blocked: spin has run for");
+    assert!(!bank.shows("a cycle"));
+    assert!(
+        bank.kernel("abandon a")
+            .contains("it may have changed server 2")
+    );
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn refused_timer_that_changes_another_server_runs_once() {
+    let bank = Bank::open("executive");
+    let waiting = bank.begin("pay b a queue");
+    bank.await_status("waiting calls: 1");
+    bank.says("set compensate 1");
+    bank.await_log("deadlock: timer compensate");
+    // Timers run in order, so a repetition would have begun before the later one of these.
+    bank.says("set count 1");
+    until("20 rings", || {
+        (bank.says("rings").parse::<u32>().ok()? >= 20).then_some(())
+    });
+    assert_eq!(
+        [bank.says("open"), output_of(waiting), bank.says("get c")],
+        ["", "", "101"]
+    );
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn periodic_timer_whose_call_is_refused_keeps_its_run() {
+    let bank = Bank::open("executive");
+    let _waiting = bank.begin("pay b a queue");
+    bank.await_status("waiting calls: 1");
+    bank.says("set order 1");
+    let failures = || {
+        let status = bank.0.status();
+        let server = bank.0.view("account").about.server;
+        let health = status
+            .answered
+            .iter()
+            .filter_map(|(host, _)| status.health(*host, server));
+        health.map(|it| it.timer_failures).max()
+    };
+    // The timer is cancelled before its second period.
+    until("a repetition", || failures().filter(|it| *it > 1));
 }

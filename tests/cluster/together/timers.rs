@@ -112,3 +112,31 @@ fn abandoned_timer_does_not_repeat_its_calls() {
         assert_eq!(bank.says("total"), "301");
     }
 }
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn calls_do_not_crowd_out_timers() {
+    for (protocol, timers) in [
+        ("executive", "calls"),
+        ("logical", "local"),
+        ("logical", "calls"),
+    ] {
+        let rings: u32 = Bank::open(protocol)
+            .says(&format!("load {timers}"))
+            .parse()
+            .unwrap();
+        // With one timer for each round of calls, there would be about ten.
+        assert!(rings >= 40, "{protocol}, {timers}: {rings} of 400");
+    }
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn woken_calls_do_not_crowd_out_timers() {
+    let bank = Bank::open("executive");
+    let crowd = bank.begin("crowd");
+    bank.await_status("waiting calls: 8");
+    bank.says("open");
+    bank.says("set count 1");
+    assert_eq!(output_of(crowd), "");
+}

@@ -59,7 +59,8 @@ impl Client {
         constructed.map(|()| servers)
     }
 
-    /// Asks the directory to place the servers. Waits briefly for hosts that are still starting.
+    /// Asks the directory to place the servers. Waits briefly for hosts that are still starting, and for
+    /// the version of a new cluster.
     fn place(&mut self, spec: &ServerSpec) -> Result<Vec<ServerId>, CallError> {
         // A Byzantine cluster places replicas on all hosts, whether or not they are reachable.
         let may_wait = self.voting.is_none();
@@ -265,10 +266,14 @@ impl Client {
     /// # Errors
     /// `ServerFailed`, `Reentrant`, `UnknownTicket`, `Stopped`.
     pub fn reply(&mut self, ticket: Ticket) -> Result<Reply, CallError> {
-        if is_nested(ticket) {
-            return self.nested_reply(ticket);
+        let reply = match is_nested(ticket) {
+            true => self.nested_reply(ticket)?,
+            false => self.session_reply(ticket)?,
+        };
+        if let Some(progress) = self.progress.as_ref().filter(|_| reply.raised) {
+            progress.note_exception(ticket, &reply.body);
         }
-        self.session_reply(ticket)
+        Ok(reply)
     }
 
     /// Like [`Client::reply`], for a ticket that `Session` returned. The reply is not recorded in a

@@ -5,6 +5,7 @@
 //! journal, so that a new leader can replay it. Its execution is *cancelled* if the server is
 //! stopped or the leader changes.
 
+use super::invocations::Invocations;
 use super::{Bookmarks, CallError, Client, MethodProgress, Nested, Remains};
 use crate::message::ServerRequest;
 use crate::world;
@@ -17,7 +18,7 @@ use cmsl_base::wire::Wire;
 use cmsl_net::transport::Access;
 use std::any::Any;
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
@@ -32,8 +33,7 @@ pub struct Connector {
     stopped: Arc<AtomicBool>,
     /// Whether the client should disconnect as soon as all its calls are answered.
     is_idle: Arc<AtomicBool>,
-    /// Advances whenever finished methods begin or cease to have unanswered calls. Odd while they have any.
-    invocation_period: Arc<AtomicU64>,
+    invocations: Invocations,
     /// The journaled method execution that uses this connector, if any.
     nested: Option<Arc<Mutex<Option<Nested>>>>,
     progress: Option<MethodProgress>,
@@ -130,7 +130,7 @@ impl Connector {
             stopped: Arc::default(),
             is_idle: Arc::default(),
             progress: None,
-            invocation_period: Arc::default(),
+            invocations: Invocations::default(),
             nested: None,
         }
     }
@@ -144,7 +144,7 @@ impl Connector {
             chain: chain.into(),
             stopped: Arc::clone(&self.stopped),
             is_idle: Arc::clone(&self.is_idle),
-            invocation_period: Arc::clone(&self.invocation_period),
+            invocations: self.invocations.clone(),
             nested: self.nested.clone(),
             progress: self.progress.clone(),
         }
@@ -252,10 +252,15 @@ impl Connector {
     /// the journal records `mark`.
     pub fn begin_method(&self, mark: u64) {
         self.progress.iter().for_each(MethodProgress::begin_method);
-        if let Some(nested) = &self.nested
-            && let Some(nested) = nested.lock().as_mut()
-        {
-            nested.begin_method(mark);
+        let Some(nested) = &self.nested else {
+            return;
+        };
+        let has_called = nested
+            .lock()
+            .as_mut()
+            .is_some_and(|it| it.begin_method(mark));
+        if has_called && let Some(client) = &self.lock().client {
+            self.invocations.end_method(&client.session);
         }
     }
 
@@ -323,7 +328,10 @@ impl Connector {
         let _ = self.with(Client::end_execution);
         let mut shared = self.lock();
         let waits = shared.client.as_ref().is_some_and(Client::has_unanswered);
-        self.note_invocations(&shared);
+        if let Some(client) = &shared.client {
+            self.invocations.end_method(&client.session);
+        }
+        self.invocations.set(waits);
         if waits && !std::mem::replace(&mut shared.has_retry_thread, true) {
             let after = Self {
                 nested: None,
@@ -335,17 +343,10 @@ impl Connector {
         }
     }
 
-    fn note_invocations(&self, shared: &Shared) {
-        let has_unanswered = shared.client.as_ref().is_some_and(Client::has_unanswered);
-        if has_unanswered == self.answered_period().is_some() {
-            self.invocation_period.fetch_add(1, Ordering::SeqCst);
-        }
-    }
-
     /// Returns `None` while calls of finished methods are unanswered. If it returns the same number twice,
     /// there were no such calls in between. It does not block.
     pub fn answered_period(&self) -> Option<u64> {
-        Some(self.invocation_period.load(Ordering::SeqCst)).filter(|it| it.is_multiple_of(2))
+        self.invocations.answered_period()
     }
 
     fn retry_in_background(&self) {
@@ -355,7 +356,8 @@ impl Connector {
             let client = shared.client.as_mut().filter(|_| !stopped);
             if !client.is_some_and(Client::retry_in_background) {
                 shared.has_retry_thread = false;
-                self.note_invocations(&shared);
+                self.invocations
+                    .set(shared.client.as_ref().is_some_and(Client::has_unanswered));
                 drop(shared);
                 if self.is_idle.load(Ordering::SeqCst) {
                     self.disconnect_unless_locked();
@@ -411,6 +413,9 @@ impl Connector {
         };
         client.set_chain(&self.chain);
         client.progress.clone_from(&self.progress);
+        client
+            .invocations
+            .get_or_insert_with(|| self.invocations.clone());
         let Some(nested) = &self.nested else {
             let result = operation(&mut client);
             shared.client = Some(client);
@@ -421,6 +426,12 @@ impl Connector {
         // Dropping the client of a cancelled execution stops the retries of its requests.
         if !nested.as_ref().is_some_and(Nested::is_closed) {
             shared.client = Some(client);
+        } else if self
+            .progress
+            .as_ref()
+            .is_some_and(MethodProgress::is_abandoned)
+        {
+            self.invocations.deliver(client);
         }
         result
     }

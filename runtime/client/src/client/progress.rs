@@ -1,6 +1,7 @@
 //! Shows a host which calls the running method of a replica is waiting for, and lets it end the wait.
 
 use super::{CallError, Client, Ticket};
+use crate::message::blocked::is_timer_refusal;
 use crate::message::{Awaited, ServerRequest};
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{RequestId, ServerId};
@@ -28,6 +29,8 @@ struct State {
     changes: SortedMap<ServerId, usize>,
     /// The ticket of the first such call.
     first_ticket: Option<Ticket>,
+    /// Whether that call was refused to break a deadlock of the running timer.
+    is_first_refused: bool,
     is_interrupted: bool,
     is_abandoned: bool,
     unanswered: Vec<ServerRequest>,
@@ -59,6 +62,7 @@ impl MethodProgress {
     pub(super) fn begin_method(&self) {
         let mut state = self.0.lock();
         (state.changes, state.first_ticket) = (SortedMap::new(), None);
+        state.is_first_refused = false;
     }
 
     pub fn wait(&self) -> Wait {
@@ -79,6 +83,10 @@ impl MethodProgress {
         self.0.lock().is_abandoned = true;
     }
 
+    pub fn is_abandoned(&self) -> bool {
+        self.0.lock().is_abandoned
+    }
+
     /// Adds the unanswered calls of an interrupted execution. Returns all of them if it was abandoned.
     pub fn to_cancel(&self, unanswered: Vec<ServerRequest>) -> Vec<ServerRequest> {
         let mut state = self.0.lock();
@@ -93,6 +101,22 @@ impl MethodProgress {
 
     pub(super) fn first_ticket(&self) -> Option<Ticket> {
         self.0.lock().first_ticket
+    }
+
+    /// Returns some of the servers that the method has called to change them.
+    pub fn called_servers(&self) -> Vec<ServerId> {
+        self.0.lock().changes.keys().copied().collect()
+    }
+
+    /// Whether the method has made a call that may have changed another server.
+    pub fn has_changed_others(&self) -> bool {
+        let state = self.0.lock();
+        state.changes.values().sum::<usize>() > usize::from(state.is_first_refused)
+    }
+
+    pub(super) fn note_exception(&self, ticket: Ticket, reply: &[u8]) {
+        let mut state = self.0.lock();
+        state.is_first_refused |= state.first_ticket == Some(ticket) && is_timer_refusal(reply);
     }
 
     pub(super) fn note_change(&self, server: ServerId, ticket: Ticket) {
@@ -122,6 +146,9 @@ impl Client {
             if !matches!(result, Ok(None)) || Some(until) == deadline {
                 progress.0.lock().wait = Wait::default();
                 return result;
+            }
+            if let Some(earlier) = &self.invocations {
+                earlier.note_answers(&self.session);
             }
             self.show_wait(&progress, tickets, deadline.is_none());
             pause = SHOWN_AGAIN;

@@ -10,6 +10,8 @@ pub enum Awaited {
     Request(RequestId),
     /// A call with this number that waits for its `when` condition.
     Queued(u64),
+    /// A call that its client cannot send before this request is answered, and its sequence number.
+    Behind(RequestId, u64),
 }
 
 /// A method that waits for other servers without a timeout, while other servers wait for its own.
@@ -22,12 +24,14 @@ pub struct Blocked {
     /// The calls of other servers that cannot be answered before the method ends, in ascending order.
     /// Each comes with whether it can still be refused.
     pub holds: Vec<(Awaited, bool)>,
+    /// Whether the server can refuse a call that it has not received.
+    pub can_decline: bool,
     /// The servers that the method may have changed, apart from the call that it awaits.
     pub changed: Vec<ServerId>,
 }
 
-wire_enum!(Awaited, 9, "awaited call" { 0 => Request(id), 1 => Queued(number), });
-wire_struct!(Blocked, 12, { server, method, awaits, holds, changed });
+wire_enum!(Awaited, 9, "awaited call" { 0 => Request(id), 1 => Queued(number), 2 => Behind(first, sequence), });
+wire_struct!(Blocked, 13, { server, method, awaits, holds, can_decline, changed });
 
 /// The start of the message with which a call is refused. The method that made the call follows.
 pub const DEADLOCK: &str = "deadlock: ";
@@ -37,9 +41,15 @@ pub const NOT_RUN: &str = "was refused, and has not run";
 pub const TIMER: &str = "timer ";
 
 /// Whether the message of a `reentrant_call` says that a timer's own call was refused, and that the timer
-/// has changed no other server.
+/// had changed no other server by then.
 pub fn is_repeatable_timer(message: &str) -> bool {
     message
         .strip_prefix(DEADLOCK)
         .is_some_and(|it| it.starts_with(TIMER) && it.ends_with(NOT_RUN))
+}
+
+/// Whether an encoded exception has such a message.
+pub(crate) fn is_timer_refusal(reply: &[u8]) -> bool {
+    let start = [DEADLOCK, TIMER].concat();
+    reply.windows(start.len()).any(|it| it == start.as_bytes())
 }

@@ -30,7 +30,9 @@ pub struct NoForm(pub &'static str);
 const MALFORMED: NoForm = NoForm("it cannot be decoded");
 const UNKNOWN_CLASS: NoForm =
     NoForm("it has a class that this host's version of the program lacks");
-const UNKNOWN_TYPE: NoForm = NoForm("this host's version of the program lacks its type");
+const UNKNOWN_TYPE: NoForm = NoForm(
+    "another version of the program has stored it, with a type that this host does not know",
+);
 const TOO_LARGE: NoForm = NoForm("it has more than 16 MiB");
 
 impl From<WireError> for NoForm {

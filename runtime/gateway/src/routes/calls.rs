@@ -15,15 +15,17 @@ use axum::extract::Request;
 use axum::http::{self, HeaderMap};
 use axum::response::IntoResponse as _;
 use cmsl_runtime::call::queued::Standing;
-use cmsl_runtime::call::{REFRESH, is_read_only};
+use cmsl_runtime::call::{REFRESH, changing, is_read_only};
 use cmsl_runtime::client::{CallError, Reply};
 use cmsl_runtime::embed::upstream::{EncodedCall, MethodName, Refused, is_withdrawn};
 use cmsl_runtime::embed::{Reads, Replication};
 use cmsl_runtime::kernel::directory::Entry;
 use cmsl_runtime::kernel::monitoring::log::Level;
+use cmsl_runtime::message::blocked::DEADLOCK;
 use cmsl_runtime::object::replies::Typed;
 use cmsl_runtime::object::{Predefined, append_trailer};
 use futures_util::future::{Either, select};
+use repetitions::Inquiry;
 use std::pin::pin;
 use std::time::Duration;
 
@@ -31,6 +33,8 @@ use std::time::Duration;
 const CALL_TIMEOUT: Duration = Duration::from_secs(15);
 const WAIT_SECONDS: u64 = 25;
 const WAIT_SECONDS_MAX: u64 = 300;
+const DEADLOCK_DETAIL: &str = "the method was rolled back to break a deadlock, and may succeed with a new \
+    `Idempotency-Key`. Changes that it had already made to other servers are not undone";
 
 pub async fn answer(
     gateway: &Gateway,
@@ -76,12 +80,13 @@ pub async fn answer(
         );
         Problem::new(problem::NOT_FOUND, detail)
     })?;
-    let request_id = match is_read_only(method.about.number)
-        || server.protocol.kind() == Replication::Register
-    {
-        true => None,
-        false => caller.request_id(headers::idempotency_key(&request.headers)?),
+    let (past, is_read) = (gateway.past_of(method), is_read_only(method.about.number));
+    let key = match is_read {
+        _ if server.protocol.kind() == Replication::Register => None,
+        true => repetitions::key_of_read(gateway, &caller, &request, past),
+        false => Some(headers::idempotency_key(&request.headers)?),
     };
+    let mut request_id = key.and_then(|key| caller.request_id(key));
     let (mut memory, query) = (Memory::default(), request.uri.query().unwrap_or_default());
     let mut names = Names::new(gateway, &caller);
     let Arguments {
@@ -102,22 +107,32 @@ pub async fn answer(
         let encode = |names: &mut Names<'_>| convert::encode(&gateway.model, method, source, names);
         names.convert(encode).await??
     };
-    let mut arguments = match (encoded, request_id) {
+    let untyped = past.has_same_result.then_some(&method.result);
+    let inquiry = request_id.map(|request_id| Inquiry {
+        path,
+        server: server.id,
+        request_id,
+        fingerprint,
+        result: untyped,
+    });
+    let mut arguments = match (encoded, &inquiry) {
         (Ok(arguments), _) => arguments,
-        (Err(problem), Some(request_id)) => {
-            let rejected = repetitions::Rejected {
-                path,
-                server: server.id,
-                request_id,
-                fingerprint,
-                result: Some(&method.result),
-                problem,
-            };
-            return Box::pin(rejected.answer(gateway, &caller)).await;
+        (Err(problem), Some(inquiry)) => {
+            return Box::pin(inquiry.answer_or(gateway, &caller, problem)).await;
         }
         (Err(problem), None) => return Err(problem),
     };
-    let (class, number) = (gateway.model.classes[own_class].info, method.about.number);
+    if let Some(inquiry) = inquiry.filter(|_| is_read || past.may_be_misread()) {
+        let reply = Box::pin(inquiry.send(gateway)).await?;
+        match Refused::in_reply(&reply.body) {
+            Some(Refused::KeyReused) if is_read => request_id = None,
+            Some(Refused::NotFound) => repetitions::check_new_result(gateway, past)?,
+            _ => return Box::pin(inquiry.respond(gateway, &caller, &reply)).await,
+        }
+    }
+    let class = gateway.model.classes[own_class].info;
+    // Only a call that may change the state carries its request id.
+    let number = request_id.map_or(method.about.number, |_| changing(method.about.number));
     append_trailer(
         &mut arguments,
         Some(class),
@@ -140,7 +155,15 @@ pub async fn answer(
         request_id,
     )
     .await?;
-    respond(gateway, &caller, path, Some(&method.result), &reply).await
+    let plain = Some(&method.result);
+    respond(
+        gateway,
+        &caller,
+        path,
+        ResultTypes { plain, untyped },
+        &reply,
+    )
+    .await
 }
 
 /// Returns the method if the caller may call it. A caller without a token does not learn which methods exist.
@@ -217,7 +240,7 @@ async fn send(
         })
     };
     let failed = |error| match error {
-        CallError::OutcomeUnknown { why, .. } if is_read_only(about.number) => {
+        CallError::OutcomeUnknown { why, .. } if is_read_only(number) => {
             Problem::new(problem::UNAVAILABLE, why)
         }
         error => error.into(),
@@ -225,7 +248,7 @@ async fn send(
     // The caller may have written through another host, whose bookmarks this one does not have.
     let accepts_stale =
         || headers::preference(headers, "reads").is_some_and(|it| it.eq_ignore_ascii_case("any"));
-    if is_read_only(about.number) && server.reads == Reads::Any && !accepts_stale() {
+    if is_read_only(number) && server.reads == Reads::Any && !accepts_stale() {
         call(REFRESH, Vec::new(), Box::new(()))
             .await
             .map_err(failed)?;
@@ -257,18 +280,28 @@ async fn send(
     }
 }
 
-/// `result` is the result type in this program, if it has the method.
+/// The types of results that do not name their own, as far as they are known.
+#[derive(Clone, Copy)]
+struct ResultTypes<'a> {
+    plain: Option<&'a Type>,
+    /// For a result that the server marks as stored under cluster version 3.
+    untyped: Option<&'a Type>,
+}
+
 async fn respond(
     gateway: &Gateway,
     caller: &Caller,
     [class, _, name]: [&str; 3],
-    result: Option<&Type>,
+    types: ResultTypes<'_>,
     reply: &Reply,
 ) -> Answer {
-    let typed = Typed::of(&reply.body).map(|it| (gateway.model.result_type(it.ty), it.reply));
-    let (result, reply) = typed
-        .as_ref()
-        .map_or((result, &*reply.body), |(ty, reply)| (ty.as_ref(), reply));
+    let typed = Typed::of(&reply.body);
+    let named = typed.and_then(|it| gateway.model.result_type(it.ty));
+    let (result, reply) = match typed {
+        None => (types.plain, &*reply.body),
+        Some(typed) if typed.ty == Typed::UNKNOWN => (types.untyped, typed.reply),
+        Some(typed) => (named.as_ref(), typed.reply),
+    };
     if Standing::of(reply).is_some() {
         return Err(Problem::new(
             problem::OUTCOME_UNKNOWN,
@@ -321,9 +354,17 @@ async fn respond(
                 }
                 // The message may quote private data.
                 None => {
-                    log(format!("raised {} at {position}: {message:?}", kind.name()));
+                    let at = if position.is_empty() { "" } else { " at " };
+                    log(format!("raised {}{at}{position}: {message:?}", kind.name()));
+                    let is_deadlock =
+                        kind == Predefined::ReentrantCall && message.starts_with(DEADLOCK);
+                    let what = if is_deadlock {
+                        DEADLOCK_DETAIL
+                    } else {
+                        "the method failed"
+                    };
                     let detail = format!(
-                        "the method failed; the log of host {} has the message",
+                        "{what}; the log of host {} has the message",
                         gateway.upstream.host.name
                     );
                     Problem::raised(kind.name().to_owned(), detail, None)

@@ -202,7 +202,7 @@ impl<'a> ServerWait<'a> {
 /// Turns the name that a replica gives its method into a noun phrase. That of a timer already is one.
 pub(crate) fn describe_method(name: &str) -> String {
     match name {
-        UNNAMED => "a timer or an internal call".to_owned(),
+        UNNAMED => "a method that this program lacks, or an internal call".to_owned(),
         _ if name.starts_with("a ") => name.to_owned(),
         _ => format!("the method {name}"),
     }

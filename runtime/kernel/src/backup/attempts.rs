@@ -45,7 +45,8 @@ impl<'a> Captured<'a> {
                     let missing = hosts.selected.iter().find(|it| captured.lacks(it));
                     (
                         missing.map(|it| it.id),
-                        hosts.selected.iter().any(|it| captured.is_unfinished(it)),
+                        hosts.selected.iter().any(|it| captured.is_unfinished(it))
+                            || captured.instant.lost_work.iter().any(|it| !it.is_stuck),
                     )
                 }
             };
@@ -124,6 +125,7 @@ impl<'a> Captured<'a> {
                 .selected
                 .iter()
                 .map(|it| (&**it, self.instant.report(it.id))),
+            &self.instant.lost_work,
         )
     }
 

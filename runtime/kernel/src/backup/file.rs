@@ -16,9 +16,10 @@ use cmsl_base::identity::ServerId;
 use cmsl_base::thread::Steps;
 use cmsl_base::wire::{Part, Reader, WireError, Writer};
 use cmsl_storage::private;
-use std::fs::{self, File};
+use std::fs::{self, File, TryLockError};
 use std::io::{self, BufReader, Read, Seek, SeekFrom, Write};
 use std::ops::Range;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 const MAGIC: [u8; 8] = *b"CMSLbak3";
@@ -58,6 +59,22 @@ fn failed<'a>(action: &'a str, path: &'a Path) -> impl Fn(io::Error) -> Failed +
     move |error| Failed::new(format_args!("cannot {action} {}: {error}", path.display()))
 }
 
+/// Locks a temporary file. Returns false if another command has it, or has replaced it.
+fn claim(file: &File, path: &Path) -> bool {
+    // Some network file systems have no locks.
+    let is_free = !matches!(file.try_lock(), Err(TryLockError::WouldBlock));
+    let inode = |about: io::Result<fs::Metadata>| about.ok().map(|it| it.ino());
+    is_free && inode(file.metadata()) == inode(fs::metadata(path))
+}
+
+/// Removes a temporary file, unless a command is still writing it.
+pub(super) fn remove_leftover(path: &Path) {
+    let file = File::options().write(true).open(path);
+    if file.as_ref().ok().is_none_or(|file| claim(file, path)) {
+        let _ = fs::remove_file(path);
+    }
+}
+
 impl BackupWriter {
     /// Creates the temporary file.
     pub(super) fn create(path: &Path, cluster: u128, program: &str) -> Result<Self, Failed> {
@@ -65,9 +82,19 @@ impl BackupWriter {
         name.push(".new");
         let temporary = path.with_file_name(name);
         // Do not reuse a leftover file, because other users may have access to it.
-        let _ = fs::remove_file(&temporary);
-        let file = private::file().create_new(true).open(&temporary);
-        let file = file.map_err(failed("create", &temporary))?;
+        remove_leftover(&temporary);
+        let file = match private::file().create_new(true).open(&temporary) {
+            Ok(file) if claim(&file, &temporary) => file,
+            Err(why) if why.kind() != io::ErrorKind::AlreadyExists => {
+                return Err(failed("create", &temporary)(why));
+            }
+            Ok(_) | Err(_) => {
+                return Err(Failed::new(format_args!(
+                    "another backup is writing {}; wait for it, or choose another file",
+                    temporary.display()
+                )));
+            }
+        };
         let mut head = Writer::new();
         head.u128(cluster);
         head.u16(u16::try_from(program.len()).unwrap_or(u16::MAX));
@@ -286,6 +313,19 @@ mod tests {
         assert_eq!(*whole.read(ServerId(3)).unwrap(), *b"state");
         assert_eq!(*whole.read(ServerId(0)).unwrap(), *b"directory");
         whole.read(ServerId(1)).unwrap_err();
+    }
+
+    #[test]
+    fn second_backup_to_a_file_leaves_the_first_intact() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("backup");
+        fs::write(folder.path().join("backup.new"), "left by a killed command").unwrap();
+        let mut first = BackupWriter::create(&path, 7, "store").unwrap();
+        let second = BackupWriter::create(&path, 7, "store");
+        assert!(second.is_err_and(|why| why.to_string().contains("another backup")));
+        first.put(ServerId(0), b"directory").unwrap();
+        first.finish().unwrap();
+        VerifiedBackup::open(&path).unwrap();
     }
 
     #[test]

@@ -6,7 +6,7 @@
 use super::hosts::{AGAIN, Hosts, NAME, PATIENCE};
 use super::{Failed, Sink};
 use crate::admin::link::{ANSWER, Link};
-use crate::capture::{Answer, Report, SILENCE_MAX, Step};
+use crate::capture::{Answer, LostWork, Report, SILENCE_MAX, Step};
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, ServerId};
 use cmsl_base::sorted::SortedMap;
@@ -25,6 +25,7 @@ pub(super) struct Instant {
     links: SortedMap<HostId, Link>,
     /// For each server, the host with a current image, and its report.
     images: SortedMap<ServerId, (HostId, Report)>,
+    pub lost_work: Vec<LostWork>,
     round_trip: Duration,
     clock: Clock,
     /// The time of the last `Keep`.
@@ -62,6 +63,7 @@ impl Instant {
         let mut instant = Self {
             links: SortedMap::new(),
             images,
+            lost_work: Vec::new(),
             round_trip: Duration::ZERO,
             clock,
             kept: began,
@@ -105,9 +107,14 @@ impl Instant {
         self.ask_all(|_| Step::Release, GREETING);
         let mut servers = SortedMap::<ServerId, Vec<(HostId, Report)>>::new();
         for (host, answer) in answers {
-            if let Answer::Reports(reports) = answer
+            if let Answer::Reports(reports, lost) = answer
                 && self.links.contains_key(&host)
             {
+                for work in lost {
+                    if self.lost_work.iter().all(|it| it.title != work.title) {
+                        self.lost_work.push(work);
+                    }
+                }
                 for report in reports {
                     servers
                         .entry(report.server)

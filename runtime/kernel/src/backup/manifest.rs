@@ -3,7 +3,7 @@
 use super::selection::title;
 use super::{Failed, SUPPLEMENT, Source};
 use crate::admin::wait::describe_method;
-use crate::capture::Report;
+use crate::capture::{LostWork, Report};
 use crate::directory::{Catalogue, Entry};
 use cmsl_base::identity::ServerId;
 use cmsl_base::sorted::SortedMap;
@@ -25,6 +25,10 @@ pub(super) struct Manifest {
 
 wire_struct!(Manifest, 3, { captured, flaws, notes });
 
+fn unanswered_calls(title: &str) -> String {
+    format!("{title} had made calls with `invoke` that were still unanswered, and may be missing")
+}
+
 impl Manifest {
     /// Describes a backup without an instant.
     pub fn separate(why: &str) -> Self {
@@ -38,12 +42,22 @@ impl Manifest {
     }
 
     /// Describes a backup from the selected servers and the reports of their images.
-    pub fn of<'a>(servers: impl Iterator<Item = (&'a Entry, Option<&'a Report>)>) -> Self {
+    pub fn of<'a>(
+        servers: impl Iterator<Item = (&'a Entry, Option<&'a Report>)>,
+        lost: &[LostWork],
+    ) -> Self {
         let mut manifest = Self::default();
         manifest.captured.insert(ServerId::DIRECTORY, None);
         for (entry, report) in servers {
             manifest.add(entry, report);
         }
+        manifest.flaws.extend(lost.iter().map(|LostWork { title, method, .. }| match method {
+            Some(name) => format!(
+                "{title} is not durable and was in {}, whose changes to other servers may be incomplete",
+                describe_method(name)
+            ),
+            None => unanswered_calls(title),
+        }));
         manifest
     }
 
@@ -64,9 +78,13 @@ impl Manifest {
             .map(|_| report.code.unwrap_or(0));
         self.captured.insert(entry.id, code);
         if report.has_invocations {
-            self.flaws.push(format!("{title} had made calls with `invoke` that were still unanswered, and may be missing"));
+            self.flaws.push(unanswered_calls(&title));
         }
         self.notes.extend(match (&report.open_method, &report.stuck_method) {
+            (Some(name), _) if entry.all_execute() => Some(format!(
+                "{title} was in {}, so the backup can be restored only with the program that the hosts run now",
+                describe_method(name)
+            )),
             (Some(name), _) => Some(format!(
                 "{title} was in {}, which resumes after a restore with the program that began it",
                 describe_method(name)

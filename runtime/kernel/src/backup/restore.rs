@@ -15,7 +15,7 @@ use crate::fatal::unknown_class;
 use crate::host::code_of;
 use crate::options::KernelOptions;
 use crate::replication::DirectoryBackup;
-use cmsl_base::identity::{HostId, ServerId};
+use cmsl_base::identity::{HostId, ServerId, VERSION_MAX};
 use cmsl_base::wire::{Part, Wire, WireError};
 use cmsl_client::call::directory::Tokens;
 use cmsl_object::Program;
@@ -194,14 +194,13 @@ impl<'a> Restoration<'a> {
                 blobs::check(whole, *server)?;
             }
         }
-        // The results of methods can depend on the version, so it must not fall.
-        let active = catalogue.version.active;
         let old_tokens = Arc::clone(&catalogue.tokens);
         let mut catalogue = catalogue.alone(host, &servers);
         if tokens == OldTokens::Keep {
             catalogue.tokens = Arc::clone(&old_tokens);
         }
-        (catalogue.version.finalized, catalogue.version.active) = (active, active);
+        // Under version 3, a waiting call could get the number of one that the restore has lost.
+        (catalogue.version.finalized, catalogue.version.active) = (VERSION_MAX, VERSION_MAX);
         Ok(Self {
             program,
             manifest: Manifest::stored_in(whole)?,

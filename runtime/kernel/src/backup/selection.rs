@@ -49,7 +49,7 @@ fn matching(all: &[Arc<Entry>], words: &[String]) -> Result<BTreeSet<ServerId>, 
 }
 
 /// Names a server in a message.
-pub(super) fn title(entry: &Entry) -> String {
+pub(crate) fn title(entry: &Entry) -> String {
     match &entry.name {
         _ if entry.id == ServerId::DIRECTORY => "the directory".to_owned(),
         Some(name) => format!("{} \"{name}\" ({})", entry.class, entry.id),

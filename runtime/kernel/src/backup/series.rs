@@ -4,7 +4,7 @@
 //! cluster that was started by mistake cannot push out the backups of the real one.
 
 use super::fetch::download;
-use super::file::BackupWriter;
+use super::file::{BackupWriter, remove_leftover};
 use super::{BackupOptions, Failed};
 use crate::monitoring::log::Rfc3339;
 use cmsl_base::sorted::Sort;
@@ -12,6 +12,7 @@ use cmsl_base::wall::system_time;
 use cmsl_client::contact::Contact;
 use cmsl_object::Program;
 use std::fs;
+use std::io::ErrorKind;
 use std::num::NonZero;
 use std::path::Path;
 
@@ -47,12 +48,16 @@ pub fn backup_into(
     let mut earlier = names(folder, &prefix, EXTENSION);
     earlier.retain(|other| *other != name);
     earlier.truncate((earlier.len() + 1).saturating_sub(keep.get()));
+    for name in earlier {
+        match fs::remove_file(folder.join(name)) {
+            // A concurrent backup may have removed it.
+            Err(why) if why.kind() != ErrorKind::NotFound => return Err(failed(why)),
+            Ok(()) | Err(_) => {}
+        }
+    }
     // A process that was killed leaves its temporary file behind.
-    for name in earlier
-        .into_iter()
-        .chain(names(folder, &prefix, ".backup.new"))
-    {
-        fs::remove_file(folder.join(name)).map_err(failed)?;
+    for name in names(folder, &prefix, ".backup.new") {
+        remove_leftover(&folder.join(name));
     }
     Ok(summary)
 }

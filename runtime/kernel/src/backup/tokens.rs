@@ -15,7 +15,7 @@ impl OldTokens {
         let mut text = String::from(match self {
             Self::Drop => {
                 "warning: these gateway tokens were not restored; create them again with `kernel token`, or \
-                 repeat the restore with --keep-tokens:"
+                 restore into an empty folder with --keep-tokens:"
             }
             Self::Keep => {
                 "note: these gateway tokens are valid again, even if they were revoked after the backup:"

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::CommandError;
+use super::finalize::finalize_new;
 use super::operator::{Operator, replace};
 use crate::admin::link::Link;
 use crate::backup::hash_of_backup;
@@ -107,6 +108,7 @@ pub fn configure(program: &Program, options: &Configure) -> Result<String, Comma
         .map(|it| build_in(it, program))
         .transpose()?;
     let mut save = |operator: &Operator| replace(&options.key, &operator.text());
+    let mut warning = String::new();
     if options.hosts.is_empty() {
         operator.change(options.replace.as_ref(), build, &mut save)?;
     } else {
@@ -115,9 +117,12 @@ pub fn configure(program: &Program, options: &Configure) -> Result<String, Comma
         let build = build.unwrap_or_else(|| build_of(program.fingerprint, program.classes));
         let first = first_configuration(&options.hosts, options.tolerance, build, backup)?;
         operator.bootstrap(first, &mut save)?;
+        if let Err(why) = finalize_new(&operator.contact()?) {
+            warning = format!("\nwarning: run `kernel finalize`, which has failed: {why}");
+        }
     }
     let contact = operator.contact()?;
-    Ok(summary(&status_of(&contact, &contact.access())?))
+    Ok(summary(&status_of(&contact, &contact.access())?) + &warning)
 }
 
 /// Returns the first configuration of a cluster with these hosts.

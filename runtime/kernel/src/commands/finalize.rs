@@ -50,6 +50,16 @@ pub fn finalize(cluster: &Contact) -> Result<String, CommandError> {
     ))
 }
 
+/// Raises the version of a Byzantine cluster that has just been configured, once all its hosts answer.
+///
+/// # Errors
+/// Fails if a host does not answer in time.
+pub fn finalize_new(cluster: &Contact) -> Result<(), CommandError> {
+    let access = cluster.access();
+    wait_for(|| Ok(without(&status_of(cluster, &access)?, |_| true).is_empty()))?;
+    finalize(cluster).map(drop)
+}
+
 /// Names the hosts that do not answer, or lack a property.
 fn without(status: &ClusterStatus, property: impl Fn(&Versions) -> bool) -> String {
     let ids = status.hosts.iter().map(|host| host.id);

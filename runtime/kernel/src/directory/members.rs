@@ -107,6 +107,10 @@ impl Members {
         self.hosts.get(&host)
     }
 
+    pub(super) fn has_lost_hosts(&self) -> bool {
+        self.hosts.len() < usize::from(self.next)
+    }
+
     pub(crate) fn is_leaving(&self, host: HostId) -> bool {
         self.get(host).is_some_and(|member| member.leaves)
     }
@@ -346,7 +350,7 @@ impl Directory {
 
 impl Moves {
     /// Creates the record of a server that has only ever run on `first`.
-    fn begin(first: Vec<HostId>) -> Self {
+    pub(super) fn begin(first: Vec<HostId>) -> Self {
         Self {
             replicas: u16::try_from(first.len()).unwrap_or(u16::MAX),
             first,

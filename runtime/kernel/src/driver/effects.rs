@@ -304,7 +304,7 @@ impl Driver {
     }
 
     /// Runs a write to the data folder on another thread. A failure stops the kernel.
-    fn store(
+    pub(super) fn store(
         self: &Arc<Self>,
         write: impl FnOnce(&Folder) -> Result<(), StorageError> + Send + 'static,
     ) {

@@ -185,7 +185,8 @@ impl Host {
         self.backups
             .downloads
             .insert(client, Download { images, expires });
-        Ok(Answer::Reports(reports))
+        let lost = self.replicas.values().filter_map(|it| it.lost_work(now));
+        Ok(Answer::Reports(reports, lost.collect()))
     }
 
     fn end_pause(&mut self, now: Time, effects: &mut Vec<Effect>) -> Result<(), Fatal> {

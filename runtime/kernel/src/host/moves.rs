@@ -57,7 +57,6 @@ pub(super) struct Planning {
 impl Planning {
     pub fn new(now: Time) -> Self {
         Self {
-            // A new cluster must finalize its version before another host can join.
             requested: now - TEND_AGAIN,
             searched: None,
             balanced: Time::ZERO,
@@ -86,12 +85,14 @@ impl Host {
         self.tend_outdated(attended, now, effects)?;
         let (mut calls, leads) = (Vec::new(), self.leads_directory());
         if leads && now.since(self.planning.requested) >= TEND_AGAIN {
-            calls.extend(self.next_version_call());
             calls.extend(self.next_moves(now, effects));
             calls.extend(self.member_calls(now));
             if !calls.is_empty() {
                 self.planning.requested = now;
             }
+        }
+        if leads {
+            calls.extend(self.next_version_call(now));
         }
         if self
             .planning

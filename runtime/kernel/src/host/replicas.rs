@@ -13,7 +13,7 @@ use crate::monitoring::log::Level;
 use crate::replica::{Class, Replica};
 use crate::replication::{ProtocolRecord, Start};
 use cmsl_base::clock::Time;
-use cmsl_base::identity::{HostId, Reads, Replication, ServerId};
+use cmsl_base::identity::{HostId, Reads, Replication, ServerId, VERSION_MIN};
 use cmsl_base::thread;
 use cmsl_object::{Arrival, ServerClass, Service, UnknownClassService};
 use cmsl_protocol::{Recovered, ReplicaId, Settings};
@@ -85,6 +85,8 @@ impl Host {
             return Vec::new();
         }
         self.planning.invalidate();
+        // A server that was created under a version must not start under an earlier one.
+        self.upgrade.active = shared.committed.version.active.max(VERSION_MIN);
         let mut servers = shared.changed.replace(BTreeSet::new()).unwrap_or_else(|| {
             let listed = shared.committed.entries().map(|entry| entry.id);
             listed.chain(self.replicas.keys().copied()).collect()

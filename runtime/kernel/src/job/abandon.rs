@@ -8,7 +8,7 @@ use super::Job;
 use cmsl_base::identity::{RequestId, ServerId};
 use cmsl_client::call::Call;
 use cmsl_client::message::ServerRequest;
-use cmsl_client::{Nested, Settled};
+use cmsl_client::{MethodProgress, Nested, Settled};
 use cmsl_object::Execution;
 use std::sync::Arc;
 
@@ -93,6 +93,18 @@ impl Job {
                 "in all, {cancelled} of its {} unanswered calls were cancelled",
                 calls.len()
             ));
+        }
+        let called = connector
+            .progress()
+            .map_or_else(Vec::new, MethodProgress::called_servers);
+        let called = Vec::from_iter(called.iter().map(ToString::to_string)).join(", ");
+        if !called.is_empty()
+            && connector
+                .progress()
+                .is_some_and(MethodProgress::is_abandoned)
+        {
+            self.cancellations
+                .push(format!("it may have changed {called}"));
         }
     }
 }

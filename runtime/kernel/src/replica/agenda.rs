@@ -19,6 +19,7 @@ use cmsl_client::message::{ToClient, ToPeer};
 use cmsl_object::{Agenda, Service, WAITING_MAX};
 use cmsl_protocol::{Input, Request, RequestId};
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -266,10 +267,11 @@ impl Replica {
             // The two requests about a number share a session.
             let is_current = cx.cluster_version >= WAITING_VERSION;
             for number in self.orphans(cx) {
-                self.send_to_self(number, 1 + u64::from(is_current), about(ORPHAN, number), cx)?;
+                let sequence = 1 + u64::from(is_current);
+                self.send_to_self(number, sequence..=sequence, about(ORPHAN, number), cx)?;
             }
             for number in self.unknown_numbers().into_iter().filter(|_| is_current) {
-                self.send_to_self(number, 1, about(AWAIT, number), cx)?;
+                self.send_to_self(number, 1..=1, about(AWAIT, number), cx)?;
             }
         }
         self.tick_if_due(cx)
@@ -367,21 +369,22 @@ impl Replica {
         orphans
     }
 
+    /// Sends the last of the `unanswered` requests in the session for `number`.
     fn send_to_self(
         &mut self,
         number: u64,
-        sequence: u64,
+        unanswered: RangeInclusive<u64>,
         call: Vec<u8>,
         cx: &mut HostContext<'_>,
     ) -> Result<(), Fatal> {
         let id = own_request(
             self.machine.next_generation(Caller::Server),
             number,
-            sequence,
+            *unanswered.end(),
         );
         let request = Request {
             id,
-            acknowledged: id.sequence - 1,
+            acknowledged: unanswered.start() - 1,
             call: call.into(),
         };
         self.step(Input::Request(request), cx)

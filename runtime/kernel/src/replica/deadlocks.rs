@@ -12,8 +12,9 @@ use cmsl_protocol::{Input, Request};
 
 impl Replica {
     /// Whether the protocol can refuse a request without running a method, which needs a single executor.
+    /// A command before the constructor's would make the server seem constructed.
     fn can_decline(&self) -> bool {
-        !self.entry.all_execute() && self.entry.properties().has_log
+        !self.entry.all_execute() && self.entry.properties().has_log && self.state.committed > 0
     }
 
     /// Describes the running method if it may be part of a deadlock.
@@ -30,7 +31,9 @@ impl Replica {
         }
         let can_refuse = |id: RequestId| {
             id != running.request
-                && (self.can_decline() || id.is_read() || self.requests.is_nested_read(id))
+                && (self.can_decline()
+                    || id.is_read()
+                    || (self.entry.all_execute() && self.requests.is_nested_read(id)))
         };
         let requests = self
             .requests
@@ -47,6 +50,7 @@ impl Replica {
             method: running.method,
             awaits: wait.calls,
             holds,
+            can_decline: self.can_decline(),
             changed: wait.changed,
         })
     }
@@ -62,6 +66,7 @@ impl Replica {
         self.warn(why.to_owned(), cx);
         let reply = [vec![1], cmsl_object::reentrant(why)].concat();
         if self.can_decline() && !id.is_read() {
+            self.requests.expect(id, cx.now);
             return self.step(
                 Input::Decline {
                     id,
@@ -100,12 +105,7 @@ impl Replica {
             request.call = Call::encode(&[], &[&SETTLE.to_le_bytes()]).into();
             return Ok(false);
         }
-        // A command before the constructor's would make the server seem constructed.
-        if self.can_decline()
-            && cx.cluster_version >= WAITING_VERSION
-            && !id.is_read()
-            && self.state.committed > 0
-        {
+        if self.can_decline() && cx.cluster_version >= WAITING_VERSION && !id.is_read() {
             self.requests.add(id, client, cx.now);
             self.step(
                 Input::Decline {

@@ -282,6 +282,9 @@ impl Replica {
             return Ok(());
         }
         self.executions.quickness.note(finished.method, took);
+        if finished.method == TICK {
+            self.attendant.ticks.window.note_execution(took);
+        }
         cx.counters.methods.note(took, cx.now);
         self.executions.gates.running = None;
         let method = self.running(cx.now);

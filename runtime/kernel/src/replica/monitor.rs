@@ -9,7 +9,7 @@ use cmsl_base::identity::{HostId, RequestId, ServerId};
 use cmsl_client::call::{Call, queued::TICK};
 use cmsl_net::status::{AuditStatus, ReplicaStatus, Running};
 use cmsl_object::Activity;
-use cmsl_protocol::{Bytes, Step, WriteSequence};
+use cmsl_protocol::{Bytes, WriteSequence};
 use std::collections::VecDeque;
 use std::time::Duration;
 
@@ -18,8 +18,6 @@ use std::time::Duration;
 pub(super) struct Watched {
     /// The running method's id, request and start time.
     running: Option<(u64, RequestId, Time)>,
-    /// The servers that the running method called most recently.
-    calls: Vec<ServerId>,
     pub activity: Activity,
     /// Writes that are not durable yet, with their start times and sizes.
     writes: VecDeque<(WriteSequence, Time, usize)>,
@@ -33,19 +31,7 @@ impl Watched {
     /// Records that the method has finished.
     pub(super) fn ends(&mut self) {
         self.running = None;
-        self.calls.clear();
         self.activity.clear();
-    }
-
-    /// Records the servers that the running method is about to call.
-    pub(super) fn calls(&mut self, step: &Step) {
-        let calls = step
-            .calls
-            .iter()
-            .filter(|(server, _)| *server < Step::RENEWAL);
-        let servers = calls.map(|(server, _)| ServerId(*server));
-        self.calls = servers.collect();
-        self.calls.dedup();
     }
 
     /// Records the start of a write.
@@ -167,9 +153,6 @@ impl Replica {
                 .map(|(server, _)| *server),
         );
         calls.dedup();
-        if calls.is_empty() {
-            calls.clone_from(&self.watched.calls);
-        }
         Some(Running {
             method: stored.unwrap_or_else(|| self.name_of(method).to_owned()),
             request,

@@ -3,7 +3,7 @@
 //! To the protocol, a pause looks like a slow client and a slow disk.
 
 use super::{HostContext, Image, InternalInput, Replica};
-use crate::capture::{Report, STUCK_AFTER};
+use crate::capture::{LostWork, Report, STUCK_AFTER};
 use crate::fatal::Fatal;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{Caller, ServerId, is_own_session};
@@ -50,6 +50,11 @@ impl Replica {
             && self.entry.properties().has_log
     }
 
+    /// Whether a backup must pause the server, because it is in the backup or can change those that are.
+    fn affects_backup(&self) -> bool {
+        self.is_backed_up() || self.class.may_block
+    }
+
     /// Whether a committed command can leave work to do: a method, a call or a constructor.
     fn needs_draining(&self) -> bool {
         self.class.may_block || self.entry.all_execute() || self.entry.id == ServerId::DIRECTORY
@@ -61,13 +66,13 @@ impl Replica {
         input: Input<'a>,
         pause: Pause,
     ) -> Option<Input<'a>> {
-        if pause == Pause::None || !self.is_backed_up() {
+        if pause == Pause::None || !self.affects_backup() {
             return Some(input);
         }
         let has_room = self.paused.requests.len() < DELAYED_MAX
             && self.paused.request_bytes < DELAYED_BYTES_MAX;
         match input {
-            Input::Durable { write_sequence } if pause == Pause::Holding => {
+            Input::Durable { write_sequence } if pause == Pause::Holding && self.is_backed_up() => {
                 self.paused.durable = self.paused.durable.max(Some(write_sequence));
             }
             Input::Request(request)
@@ -102,7 +107,7 @@ impl Replica {
     /// Whether waiting longer would not improve the replica's image.
     pub(crate) fn is_drained(&self, now: Time) -> bool {
         let running = self.running(now);
-        if !self.is_backed_up() || running.as_ref().is_some_and(|it| it.age >= STUCK_AFTER) {
+        if !self.affects_backup() || running.as_ref().is_some_and(|it| it.age >= STUCK_AFTER) {
             return true;
         }
         if self.executions.connector.answered_period().is_none() {
@@ -146,19 +151,46 @@ impl Replica {
         let open_call = capture.as_mut().and_then(|it| it.open_call.take());
         let open_method = open_call.map(|call| Call::decode(&call).map_or(0, |it| it.method()));
         let image = capture.and_then(|it| self.image(it, now));
-        // Period 0 means that there has never been such a call.
-        let period = self.executions.connector.answered_period();
-        let stuck = self.running(now).filter(|it| it.age >= STUCK_AFTER);
+        let running = self.running(now);
+        // If a read keeps the state for long, the image consists of calls that must be executed again.
+        let reading = running
+            .as_ref()
+            .filter(|_| self.entry.all_execute() && image.is_some());
+        let open_method = open_method.map(|it| self.name_of(it).to_owned());
+        let open_method = open_method.or_else(|| reading.map(|it| it.method.clone()));
+        let stuck = running.filter(|it| it.age >= STUCK_AFTER);
         let report = Report {
             server: self.entry.id,
             position,
             has_image: image.is_some(),
-            has_invocations: period != Some(self.paused.answered_period.unwrap_or(0)),
-            open_method: open_method.map(|it| self.name_of(it).to_owned()),
+            has_invocations: self.has_invocations(),
+            open_method,
             stuck_method: stuck.map(|it| it.method),
             code: (self.versions.waits_after() != Some(self.state.committed))
                 .then_some(self.class.code),
         };
         (report, image)
+    }
+
+    /// Whether finished methods have had unanswered calls at some time during the hold.
+    fn has_invocations(&self) -> bool {
+        // Period 0 means that there has never been such a call.
+        let before = self.paused.answered_period.unwrap_or(0);
+        self.executions.connector.answered_period() != Some(before)
+    }
+
+    /// For a server that is not durable, describes the calls that a restore would leave half done.
+    pub(crate) fn lost_work(&self, now: Time) -> Option<LostWork> {
+        if self.is_backed_up() || !self.class.may_block {
+            return None;
+        }
+        let running = self
+            .running(now)
+            .filter(|_| self.executions.progress.has_changed_others());
+        (running.is_some() || self.has_invocations()).then(|| LostWork {
+            title: crate::backup::title(&self.entry),
+            is_stuck: running.as_ref().is_some_and(|it| it.age >= STUCK_AFTER),
+            method: running.map(|it| it.method),
+        })
     }
 }

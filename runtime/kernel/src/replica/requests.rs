@@ -77,6 +77,16 @@ impl Requests {
         }
     }
 
+    /// Lets the answer to a request that has not arrived go to the client of its session.
+    pub fn expect(&mut self, id: RequestId, now: Time) {
+        let mut waiting = self.waiting.iter();
+        if !self.waiting.contains_key(&id)
+            && let Some((_, &(client, _))) = waiting.find(|(it, _)| it.session == id.session)
+        {
+            self.add(id, client, now);
+        }
+    }
+
     pub fn assert_invariants(&self) {
         assert!(
             self.arriving.is_none() && self.signed.is_none(),

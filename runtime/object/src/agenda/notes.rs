@@ -1,4 +1,4 @@
-//! An agenda's metadata: its program, the pace of its ticks, and the failures of its timers.
+//! An agenda's metadata: its program, a pause of its ticks, and the failures of its timers.
 
 use super::{Agenda, Entries};
 use cmsl_base::wire_struct;
@@ -11,21 +11,19 @@ const REPORTED_FOR: i64 = 300_000_000_000;
 pub(crate) struct Notes {
     /// The fingerprint of the code that has tested the conditions and suspended the timers.
     pub program: Option<u64>,
-    /// If the latest tick has left timers due: its time, and the number of timers that it ran.
-    pub pace: Option<(i64, u64)>,
-    /// Whether the latest tick was abandoned, and would block the server again.
-    pub is_paused: bool,
+    /// The time of a tick that was abandoned, if the next one would block the server again.
+    pub paused_at: Option<i64>,
     /// The number of runs of timers that have raised an exception.
     pub failures: u64,
     /// The time and the method of the latest such run of a timer that runs only once.
     pub last_failure: Option<(i64, String)>,
 }
 
-wire_struct!(Notes, 5, { program, pace, is_paused, failures as Varint, last_failure });
+wire_struct!(Notes, 4, { program, paused_at, failures as Varint, last_failure });
 
 impl Notes {
     pub(super) fn rewind(&mut self, now: i64) {
-        self.pace = None;
+        self.paused_at = self.paused_at.map(|at| at.min(now));
         if let Some((at, _)) = &mut self.last_failure {
             *at = now.min(*at);
         }
@@ -49,7 +47,7 @@ impl Agenda {
 
     /// Whether the hosts should send no tick for a while.
     pub fn is_paused(&self) -> bool {
-        self.notes.is_paused
+        self.notes.paused_at.is_some()
     }
 
     /// Returns the number of runs of timers that have raised an exception.
@@ -70,6 +68,12 @@ impl Agenda {
         let last = self.notes.last_failure.as_ref();
         let recent = last.filter(|(at, _)| now.saturating_sub(*at) < REPORTED_FOR);
         first_method(&self.failing).or(recent.map(|(_, method)| method.as_str()))
+    }
+
+    /// Counts the timers that are due at `now`, up to `limit`.
+    pub fn due_count(&self, now: i64, limit: usize) -> usize {
+        let times = self.timers_by_due.keys().take(limit);
+        times.take_while(|(due, _)| *due <= now).count()
     }
 
     /// Returns the time and the method of the next timer.

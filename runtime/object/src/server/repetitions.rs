@@ -11,6 +11,15 @@ use crate::{Execution, Verdict};
 use cmsl_base::schema::Signature;
 use cmsl_client::call::queued::Standing;
 
+/// The form in which a repetition expects its reply.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Expected<'a> {
+    /// As it is stored.
+    Stored,
+    /// Plain if it has this type, and otherwise [`Typed`]. There is no type if the program lacks the method.
+    Type(Option<&'a str>),
+}
+
 impl Replica {
     /// Returns the result type of the method that a call names.
     pub(super) fn result_type(&self, call: &[u8]) -> Option<&'static str> {
@@ -23,7 +32,7 @@ impl Replica {
         &self,
         id: u128,
         fingerprint: u64,
-        call: &[u8],
+        expected: Expected<'_>,
     ) -> Option<Execution> {
         let mut stored = self.replies.repeated(id, fingerprint)?;
         let agenda = self.agendas.live();
@@ -37,10 +46,23 @@ impl Replica {
                 return None;
             }
         }
-        let Some(Typed { ty, reply }) = Typed::of(&stored.reply) else {
-            return Some(stored);
+        let Typed { ty, reply } = match (Typed::of(&stored.reply), expected) {
+            (Some(typed), _) => typed,
+            (None, Expected::Stored) => return Some(stored),
+            (None, _) if stored.verdict != Verdict::Completed => return Some(stored),
+            // The call completes only if its method still has the result type that the caller expects.
+            (None, Expected::Type(Some(_)))
+                if let Some(Standing::Queued(number)) = Standing::of(&stored.reply)
+                    && agenda.is_some_and(|it| it.is_waiting(number)) =>
+            {
+                return Some(stored);
+            }
+            (None, Expected::Type(_)) => Typed {
+                ty: Typed::UNKNOWN,
+                reply: &stored.reply,
+            },
         };
-        if Some(ty) == self.result_type(call) {
+        if expected == Expected::Type(Some(ty)) {
             stored.reply = reply.to_vec();
         } else if let Some(Standing::Queued(number)) = Standing::of(reply)
             && let Some([has_raised, reply @ ..]) =
@@ -50,6 +72,8 @@ impl Replica {
             if *has_raised != 0 {
                 stored.verdict = Verdict::Raised;
             }
+        } else {
+            stored.reply = Typed { ty, reply }.to_reply();
         }
         Some(stored)
     }

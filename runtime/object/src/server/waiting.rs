@@ -16,6 +16,7 @@ use crate::{
     EFFECT_BYTES_MAX, Environment, Execution, Executors, Verdict, observe, parameters, raised,
 };
 use cmsl_base::identity::WAITING_VERSION;
+use cmsl_client::Connector;
 use cmsl_client::call::queued::{
     AWAIT, DROP_TIMERS, ORPHAN, QUEUE_IS_FULL, Standing, TICK, WITHDRAW, number_in,
 };
@@ -88,7 +89,7 @@ impl Replica {
         }
         self.agendas.change(Change::ResumeSuspended);
         self.agendas
-            .change_notes(|notes| (notes.program, notes.is_paused) = (code, false));
+            .change_notes(|notes| (notes.program, notes.paused_at) = (code, None));
     }
 
     /// Executes a call and what follows from it. Leaves the changes of the agenda open.
@@ -307,6 +308,11 @@ impl Replica {
         if let Some(activity) = &environment.activity {
             activity.set(entry, is_timer);
         }
+        // The earlier methods keep their effects if this one is abandoned, so their calls must be sent.
+        environment
+            .connector
+            .iter()
+            .for_each(Connector::flush_calls);
         let mut resolved = None;
         if self.is_current() {
             resolved = entry.resolve(self.class, is_timer);

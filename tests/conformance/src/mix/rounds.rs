@@ -141,10 +141,7 @@ fn follow(operator: &mut Operator, bank: &Bank, procedure: Procedure) -> Step {
             byzantine::bootstrap(operator, Some(backup))?;
             hosts::finalize_version(operator)
         }
-        Procedure::Restore => {
-            folders::restore(operator)?;
-            hosts::finalize_version(operator)
-        }
+        Procedure::Restore => folders::restore(operator),
         Procedure::Restart => upgrade::restart_together(operator, bank),
         Procedure::ChangeHosts => {
             hosts::add(operator)?;

@@ -39,8 +39,12 @@ impl Zoo {
 
     /// Starts a host for each executable, and runs `main` with this word.
     pub fn with(programs: [&str; 3], word: &str) -> Self {
+        Self::on(Hosts::new(3), programs, word)
+    }
+
+    pub fn on(hosts: Hosts, programs: [&str; 3], word: &str) -> Self {
         let mut zoo = Self {
-            hosts: Hosts::new(3),
+            hosts,
             gateways: free_addresses(3),
             metrics: free_addresses(3),
             token: String::new(),

@@ -10,5 +10,7 @@ mod limits;
 mod retries;
 mod serving;
 mod tools;
+#[cfg(feature = "slow")]
+mod upgrades;
 mod values;
 mod waiting;

@@ -235,8 +235,6 @@ fn result_without_a_json_form_is_an_error_of_the_server() {
 fn gateway_of_a_later_version_converts_to_its_own_classes() {
     use crate::hosts::ZOO;
     let zoo = Zoo::with([ZOO, ZOO, env!("CARGO_BIN_EXE_later-zoo")], "shelf");
-    // Results are stored with their types from cluster version 4.
-    zoo.operate("finalize");
     let item = json!({"value": {"rank": "high", "count": 3, "weight": 2.5}});
     let same = zoo
         .at(2, "POST /shelf/main/same")

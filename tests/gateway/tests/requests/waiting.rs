@@ -87,8 +87,8 @@ fn waiting_calls_do_not_count_as_running() {
 
 #[test]
 #[ignore = "takes long"]
-fn full_queue_leaves_the_key_unused() {
-    let zoo = Zoo::start();
+fn full_queue_leaves_the_key_unused_unless_the_call_was_nested() {
+    let zoo = Zoo::with([crate::hosts::ZOO; 3], "courier");
     put(&zoo, "first");
     let put_alone = |key: usize| {
         zoo.at(key % 3, "POST /farm::inbox/main/put_alone")
@@ -99,6 +99,15 @@ fn full_queue_leaves_the_key_unused() {
     let waiting = Vec::from_iter((0..67).map(|key| put_alone(key).start()));
     zoo.await_waiting_calls(67);
     put_alone(67).send().says(429, "busy", "can wait");
+    // The outer method has run, so its exception is final.
+    let nested = zoo.post(
+        "courier/main/deliver",
+        json!({"message": "m".repeat(1_000_000)}),
+    );
+    nested
+        .key("outer")
+        .send()
+        .problem(422, "resource_exhausted");
     drop(waiting);
     zoo.await_waiting_calls(0);
     assert_eq!(next(&zoo, 0, "next").repeat().result(), "first");

@@ -22,10 +22,11 @@ pub(super) struct Methods {
 }
 
 impl Nested {
-    pub(in crate::client) fn begin_method(&mut self, mark: u64) {
+    /// Returns whether the previous method has made calls.
+    pub(in crate::client) fn begin_method(&mut self, mark: u64) -> bool {
         self.methods.earlier_bytes = self.methods.consumed_bytes;
         self.methods.unrecorded = Some(mark);
-        self.methods.earlier_calls = self.calls.len();
+        std::mem::replace(&mut self.methods.earlier_calls, self.calls.len()) < self.calls.len()
     }
 
     pub(in crate::client) fn journal_bytes(&self) -> usize {
@@ -61,13 +62,16 @@ impl Nested {
     /// Returns the calls that may have been sent and have no known outcome, of the whole command or of
     /// its latest method.
     pub fn unanswered(&self, is_whole: bool) -> Vec<ServerRequest> {
-        let made = self.calls.iter().skip(if is_whole {
+        let first = if is_whole {
             0
         } else {
             self.methods.earlier_calls
-        });
-        let is_open = |call: &&super::Call| {
-            call.number.is_some()
+        };
+        let made = self.calls.iter().enumerate().skip(first);
+        // The number of a buffered call is in no step, so the next method uses it again.
+        let is_open = |(index, call): &(usize, &super::Call)| {
+            call.number
+                .is_some_and(|it| it.is_shared || *index < self.unsent)
                 && !call.is_direct
                 && matches!(
                     call.outcome,
@@ -91,7 +95,7 @@ impl Nested {
             _ => None,
         });
         made.filter(is_open)
-            .map(|call| call.identity)
+            .map(|(_, call)| call.identity)
             .chain(unreached)
             .map(|call| call.request)
             .collect()

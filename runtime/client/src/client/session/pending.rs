@@ -11,12 +11,16 @@ pub(in crate::client) struct PendingCall {
     pub server: ServerId,
     /// The identity under which the call can be settled.
     pub request: ServerRequest,
-    /// The call itself, or an earlier read that holds it back in this client.
+    /// The call itself, or an earlier one that holds it back in this client.
     pub obstacle: Awaited,
     pub is_change: bool,
 }
 
 impl Session {
+    pub(in crate::client) fn last_ticket(&self) -> Ticket {
+        self.common.tickets.last()
+    }
+
     pub(in crate::client) fn pending_calls(
         &self,
         is_wanted: &dyn Fn(Ticket) -> bool,
@@ -29,14 +33,19 @@ impl Session {
             let (server, session) = (key.server, stream.session);
             let id = |sequence| RequestId { session, sequence };
             let first = stream.requests().next().map(|(sequence, ..)| id(sequence));
-            let first_read = first.filter(|it| it.is_read());
             for (sequence, ticket, call) in stream.requests().filter(|(_, it, _)| is_wanted(*it)) {
                 let id = id(sequence);
                 let (request, obstacle) = match self.common.tickets.place_of(ticket) {
                     Some(place) => (UnknownCall::queued(place).request, Awaited::Queued(place.1)),
                     None => (
                         ServerRequest { server, id },
-                        Awaited::Request(first_read.unwrap_or(id)),
+                        match first {
+                            Some(first) if first.is_read() => Awaited::Request(first),
+                            Some(first) if first != id && !stream.is_sent(sequence) => {
+                                Awaited::Behind(first, sequence)
+                            }
+                            Some(_) | None => Awaited::Request(id),
+                        },
                     ),
                 };
                 let is_change = Call::decode(call).is_ok_and(|it| !is_read_only(it.method()));

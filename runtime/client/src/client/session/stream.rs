@@ -201,6 +201,11 @@ impl Stream {
             .map(|(number, it)| (*number, it.ticket, it.call.as_slice()))
     }
 
+    /// Whether the window has let this sequenced request pass.
+    pub(super) fn is_sent(&self, sequence: u64) -> bool {
+        sequence <= self.sent
+    }
+
     /// Whether sequenced requests are unanswered.
     pub(super) fn has_changes(&self) -> bool {
         !self.pending.is_empty()

@@ -27,6 +27,10 @@ struct TicketState {
 }
 
 impl Tickets {
+    pub(super) fn last(&self) -> Ticket {
+        Ticket(self.issued)
+    }
+
     pub(super) fn open(&mut self) -> Ticket {
         self.issued += 1;
         let ticket = Ticket(self.issued);

@@ -56,12 +56,19 @@ fn edges(methods: &[(HostId, &Blocked)]) -> Graph {
     }
     let edge = |from, (server, call): &(ServerId, Awaited)| {
         by_server.get(server)?.iter().find_map(|&(to, holder)| {
+            let held = match *call {
+                Awaited::Behind(first, _) => Awaited::Request(first),
+                call => call,
+            };
             let at = holder
                 .holds
-                .binary_search_by_key(call, |(held, _)| *held)
+                .binary_search_by_key(&held, |(it, _)| *it)
                 .ok()?;
-            let refusable = match holder.holds.get(at)? {
-                (Awaited::Request(id), true) => Some(*id),
+            let refusable = match *call {
+                Awaited::Request(id) => holder.holds.get(at)?.1.then_some(id),
+                Awaited::Behind(first, sequence) => holder
+                    .can_decline
+                    .then_some(RequestId { sequence, ..first }),
                 _ => None,
             };
             Some(Edge {
@@ -168,6 +175,7 @@ mod tests {
                 .filter(|(_, it)| it.contains(&server))
                 .map(|(it, _)| (call_of(it), true))
                 .collect(),
+            can_decline: true,
             changed: Vec::new(),
         };
         (0..).zip(callees).map(method).collect()
@@ -212,6 +220,22 @@ mod tests {
         let mut methods = waiting(&[&[1], &[0]]);
         methods[1].holds = vec![(call_of(5), true)];
         assert_eq!(cycles(&methods), []);
+    }
+
+    #[test]
+    fn call_that_a_full_queue_holds_back_is_the_victim() {
+        let mut methods = waiting(&[&[1], &[0]]);
+        let id = |sequence| RequestId {
+            session: 0,
+            sequence,
+        };
+        methods[0].awaits[0].1 = Awaited::Behind(id(1), 20_000);
+        methods[0].holds[0].1 = false;
+        let found = deadlocks(&Vec::from_iter(methods.iter().map(|it| (HostId(0), it))));
+        assert_eq!(
+            Vec::from_iter(found.iter().map(|it| it.victim)),
+            [Some(id(20_000))]
+        );
     }
 
     #[test]

@@ -1,4 +1,6 @@
-//! Decides when a replica sends a tick to its own server.
+//! Decides when a replica sends ticks to its own server.
+
+mod window;
 
 use super::REPEAT;
 use crate::fatal::Fatal;
@@ -7,7 +9,9 @@ use cmsl_base::clock::Time;
 use cmsl_base::identity::{RequestId, WAITING_VERSION, generation_of, own_session};
 use cmsl_client::call::Call;
 use cmsl_client::call::queued::{TICK, about};
+use std::ops::Range;
 use std::time::Duration;
+use window::{WINDOW_MAX, Window};
 
 /// Interval at which a replica that does not serve checks whether it must send an overdue tick.
 const STANDBY: Duration = Duration::from_millis(50);
@@ -27,8 +31,9 @@ const UPGRADE: Due = (i64::MIN, 1);
 pub(in crate::replica) struct Ticks {
     /// The highest sequence number of a tick that is known to be answered.
     answered: u64,
-    /// The unanswered tick: its sequence number, the timer that it is for, and when it was sent.
+    /// The first unanswered tick: its sequence number, the timer that it is for, and when it was sent.
     sent: Option<(u64, Due, Time)>,
+    pub window: Window,
     /// The timer for which a tick came too early, and the pause before the next.
     early: Option<(Due, Duration)>,
     /// The time of the next check.
@@ -69,26 +74,27 @@ impl Replica {
         {
             return Ok(());
         }
-        let sequence = self.due_tick(cx);
+        let sequences = self.due_ticks(cx);
         if !self.attendant.ticks.is_due {
             return Ok(());
         }
         if self.is_quiet() && (cx.is_behind || self.is_disturbed()) {
             // The timers of thousands of servers can be due at once, as after a restart.
             (self.attendant.ticks.sent, self.attendant.ticks.next) = (None, Some(cx.now));
+            self.attendant.ticks.window.clear();
             self.disturb();
             return Ok(());
         }
         // A replica that does not serve wakes too, in case it has to take over.
         self.wake_up(cx);
-        let Some(sequence) = sequence else {
+        let Some((first, mut sequences)) = sequences else {
             return Ok(());
         };
         let call = match self.entry.is_voted() && cx.cluster_version >= WAITING_VERSION {
             true => about(TICK, WAITING_VERSION.into()),
             false => Call::encode(&[], &[&TICK.to_le_bytes()]),
         };
-        self.send_to_self(0, sequence, call, cx)
+        sequences.try_for_each(|sequence| self.send_to_self(0, first..=sequence, call.clone(), cx))
     }
 
     /// Brings the next check forward, if the cluster clock has been corrected or the cluster version raised.
@@ -130,26 +136,30 @@ impl Replica {
             && (is_under_way || !cx.lacks_disk_space)
     }
 
-    /// Returns the sequence number of a tick that must be sent now, and schedules the next check.
-    fn due_tick(&mut self, cx: &HostContext<'_>) -> Option<u64> {
+    /// Returns the sequence number of the first unanswered tick, and those of the ticks that must be sent
+    /// now. Schedules the next check.
+    fn due_ticks(&mut self, cx: &HostContext<'_>) -> Option<(u64, Range<u64>)> {
         self.attendant.ticks.is_due = false;
         let due = self.due(cx)?;
         let may_send = self.attends() && self.admits(due, cx);
-        let executed = self.attendant.agenda.as_ref()?.ticks();
+        let agenda = self.attendant.agenda.as_ref()?;
+        let executed = agenda.ticks();
         let ticks = &mut self.attendant.ticks;
         let (sequence, remaining) = (
             ticks.answered.max(executed).saturating_add(1),
             remaining(due.0, cx),
         );
         ticks.is_due = remaining.is_zero();
+        ticks.window.advance(sequence, cx.now);
         let pause = match ticks.sent {
             _ if !ticks.is_due => remaining,
             _ if !may_send || (due != UPGRADE && ticks.paused_until > Some(cx.now)) => {
                 ticks.sent = None;
+                ticks.window.clear();
                 STANDBY
             }
             Some((same, _, at)) if same == sequence => (at + REPEAT).since(cx.now),
-            Some((_, same, _)) if same == due && due != BACKLOG => {
+            Some((_, same, _)) if same == due && due != BACKLOG && ticks.window.is_empty() => {
                 let before = ticks.early.filter(|(same, _)| *same == due);
                 let pause = before.map_or(EARLY_PAUSE, |(_, pause)| (pause * 2).min(REPEAT));
                 (ticks.early, ticks.sent) = (Some((due, pause)), None);
@@ -161,8 +171,15 @@ impl Replica {
             ticks.next = Some(cx.now + pause);
             return None;
         }
+        let is_repeated = ticks.sent.is_some_and(|(same, ..)| same == sequence);
         (ticks.sent, ticks.next) = (Some((sequence, due, cx.now)), Some(cx.now + REPEAT));
-        Some(sequence)
+        // Under cluster version 3, a tick has no time limit.
+        let wanted = match agenda.program() {
+            Some(_) => agenda.due_count(cx.clocks.time(cx.now).nanos(), WINDOW_MAX),
+            None => 1,
+        };
+        let new = ticks.window.fill(sequence, wanted, cx.now);
+        Some((sequence, if is_repeated { sequence..new.end } else { new }))
     }
 }
 

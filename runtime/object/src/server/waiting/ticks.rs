@@ -1,8 +1,8 @@
 //! Runs the timers that are due, and records those that fail or cannot run.
 //!
 //! A tick is short, so that other calls get their turn during a backlog of timers. A leader ends it by
-//! its own clock. If all replicas execute it, they estimate how many timers fit from the time between
-//! the latest two ticks, on which they agree.
+//! its own clock. If all replicas execute it, it runs a fixed number of timers. The host sends several
+//! ticks at once if calls would otherwise crowd out the timers.
 
 use super::{Caller, Command, RETRY_DELAY, Replica};
 use crate::agenda::{Change, Entry, TimerState};
@@ -14,36 +14,42 @@ use std::sync::Arc;
 
 /// Time after which a leader starts no further timer. All times are in nanoseconds.
 const LEADER_SLICE: i64 = 20_000_000;
-/// Intended time between two ticks that all replicas execute. It includes a commit.
-const AGREED_SLICE: u64 = 500_000_000;
-/// Maximum factor between the numbers of timers in two such ticks.
-const GROWTH_MAX: u64 = 16;
+/// Maximum number of timers in a tick that all replicas execute.
+const AGREED_TIMERS_MAX: u64 = 4;
+/// Time after an abandoned tick in which others do nothing, because they were queued behind it. The hosts
+/// pause for longer.
+const QUEUED_TICKS_WITHIN: u64 = 240_000_000_000;
 /// Maximum number of warnings that wait for the host, which takes them after each command.
 const WARNINGS_MAX: usize = 4096;
 
-/// Returns the number of timers for a tick, given the time and the number of timers of the previous one.
-fn allowance(pace: Option<(i64, u64)>, now: i64) -> u64 {
-    let (before, count) = pace.unwrap_or((now, 0));
-    let fitting = count.saturating_mul(AGREED_SLICE) / now.abs_diff(before).max(1);
-    fitting.min(count.saturating_mul(GROWTH_MAX)).max(1)
-}
-
 fn all_execute(environment: &Environment) -> bool {
     matches!(environment.timing.executors, Executors::All { .. })
+}
+
+fn has_changed_others(environment: &Environment) -> bool {
+    let progress = environment.connector.as_ref().and_then(|it| it.progress());
+    progress.is_none_or(|it| it.has_changed_others())
 }
 
 impl Replica {
     pub(super) fn tick(&mut self, command: &mut Command<'_>) {
         let (environment, began) = (command.environment, monotonic_time());
         self.agendas.change(Change::Tick);
-        if self.agendas.live().is_some_and(|it| it.has_backlog()) {
+        if let Some(at) = self.agendas.live().and_then(|it| it.notes.paused_at) {
+            if environment.now.abs_diff(at) < QUEUED_TICKS_WITHIN {
+                return;
+            }
+            self.agendas.change_notes(|notes| notes.paused_at = None);
+        }
+        if self.agendas.live().is_some_and(|it| it.has_backlog()) && !self.is_turn_of_timers() {
             self.wake(command);
         }
         let now = self.dispatch.context().now().0;
-        let is_paced = self.is_current() && all_execute(environment);
-        let count_max = match self.agendas.live() {
-            Some(agenda) if is_paced => allowance(agenda.notes.pace, now),
-            Some(_) | None => u64::MAX,
+        let is_agreed = self.is_current() && all_execute(environment);
+        let count_max = if is_agreed {
+            AGREED_TIMERS_MAX
+        } else {
+            u64::MAX
         };
         let mut count = 0;
         while !command.is_full()
@@ -55,11 +61,13 @@ impl Replica {
             self.run_timer(&timer, now, command);
             count += 1;
         }
-        if is_paced {
-            let pace = self.due_timer(now).map(|_| (now, count));
-            self.agendas
-                .change_notes(|notes| (notes.pace, notes.is_paused) = (pace, false));
-        }
+    }
+
+    /// Whether this tick leaves the backlog of waiting calls for later. One such call can end a tick, so
+    /// they take turns with the timers.
+    fn is_turn_of_timers(&self) -> bool {
+        let is_odd = self.agendas.live().is_some_and(|it| it.ticks() % 2 == 1);
+        self.is_current() && is_odd && self.due_timer(self.dispatch.context().now().0).is_some()
     }
 
     fn due_timer(&self, now: i64) -> Option<Arc<Entry>> {
@@ -116,14 +124,18 @@ impl Replica {
             ),
         };
         if has_started || !self.is_current() {
-            if timer.period == 0
-                && self.is_current()
+            if self.is_current()
                 && why
                     .strip_prefix("reentrant_call: ")
                     .is_some_and(is_repeatable_timer)
+                && !has_changed_others(command.environment)
             {
                 // It has no caller who could try again.
-                let due = self.dispatch.context().now().0.saturating_add(RETRY_DELAY);
+                let delay = match timer.period {
+                    0 => RETRY_DELAY,
+                    period => RETRY_DELAY.min(period / 10 + 1),
+                };
+                let due = self.dispatch.context().now().0.saturating_add(delay);
                 self.agendas.change(Change::Set(Arc::new(Entry {
                     due,
                     ..Entry::clone(timer)
@@ -191,7 +203,7 @@ impl Replica {
         self.agendas.change(Change::Tick);
         if is_culprit_unknown && all_execute(environment) {
             self.agendas
-                .change_notes(|notes| (notes.pace, notes.is_paused) = (None, true));
+                .change_notes(|notes| notes.paused_at = Some(environment.now));
         }
     }
 

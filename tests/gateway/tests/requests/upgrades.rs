@@ -1,0 +1,69 @@
+//! Requests that are repeated after their method has changed.
+
+use crate::client::Request;
+use crate::hosts::{ZOO, Zoo};
+use cmsl_harness::{Hosts, until};
+use serde_json::json;
+
+const LATER: &str = env!("CARGO_BIN_EXE_later-zoo");
+
+fn request(zoo: &Zoo, host: usize, method: &str, key: &str) -> Request {
+    let request = zoo.at(host, &format!("POST /shelf/main/{method}"));
+    request.json(json!({})).key(key)
+}
+
+fn upgrade(zoo: &mut Zoo, host: usize) {
+    zoo.hosts.kill(host);
+    zoo.start_host(host, LATER);
+    zoo.at(host, "GET /shelf/main/wrapped").repeat().result();
+}
+
+#[test]
+fn result_that_was_stored_without_its_type_is_never_misread() {
+    let mut hosts = Hosts::new(3);
+    hosts.set_variable("CMSL_FINALIZE_SECONDS", "never");
+    let mut zoo = Zoo::on(hosts, [ZOO; 3], "shelf");
+    let stock = |zoo: &Zoo| request(zoo, 2, "stock", "same").json(json!({"value": {"count": 3}}));
+    assert_eq!(stock(&zoo).repeat().result(), "1");
+    assert_eq!(request(&zoo, 0, "price", "old").repeat().result(), 7);
+    let check = |zoo: &Zoo| {
+        assert_eq!(stock(zoo).repeat().result(), "1");
+        let repeated = request(zoo, 2, "price", "old").send();
+        repeated.says(500, "no_json_form", "was executed");
+    };
+    upgrade(&mut zoo, 2);
+    check(&zoo);
+    upgrade(&mut zoo, 1);
+    let refused = request(&zoo, 2, "price", "new").send();
+    refused.says(503, "unavailable", "new result type");
+    upgrade(&mut zoo, 0);
+    assert_eq!(request(&zoo, 2, "price", "new").repeat().result(), 0.5);
+    until("all hosts to answer", || {
+        zoo.try_operate("finalize").status.success().then_some(())
+    });
+    check(&zoo);
+    for _ in 0..2 {
+        assert_eq!(request(&zoo, 2, "price", "typed").repeat().result(), 0.5);
+    }
+}
+
+#[test]
+fn method_that_becomes_read_only_or_stops_being_so_runs_once() {
+    let mut zoo = Zoo::with([ZOO; 3], "shelf");
+    let answer = |zoo: &Zoo, host, method, key| request(zoo, host, method, key).repeat().result();
+    assert_eq!(answer(&zoo, 0, "count", "first"), "1");
+    assert_eq!(answer(&zoo, 0, "count", "second"), "2");
+    upgrade(&mut zoo, 2);
+    upgrade(&mut zoo, 1);
+    until("the later version to lead", || {
+        let response = zoo.at(2, "GET /shelf/main/added").send();
+        (response.status == 200).then_some(())
+    });
+    for host in [0, 0, 1] {
+        assert_eq!(answer(&zoo, host, "peek", "third"), "3");
+    }
+    upgrade(&mut zoo, 0);
+    assert_eq!(answer(&zoo, 0, "count", "first"), "1");
+    // A read is not refused for the key of another method.
+    assert_eq!(answer(&zoo, 0, "count", "third"), "3");
+}
