@@ -10,6 +10,7 @@ use std::path::Path;
 const SCHEMA: &str = r#"{
   "format": 1,
   "complete": true,
+  "typed_results": true,
   "classes": [
     {
       "name": "thing",

@@ -28,7 +28,7 @@ pub fn abandon(cluster: &Contact, name: &str) -> Result<String, CommandError> {
         return Err(CommandError::NothingToAbandon { server: title });
     };
     let name = match &*method.method {
-        UNNAMED => "a timer",
+        UNNAMED => "a method",
         name => name,
     };
     let sequel = match is_own_session(method.request.session) && view.about.protocol.all_execute() {

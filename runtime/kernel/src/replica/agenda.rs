@@ -384,7 +384,7 @@ impl Replica {
         );
         let request = Request {
             id,
-            acknowledged: unanswered.start() - 1,
+            acknowledged: id.sequence - (unanswered.end() - unanswered.start()) - 1,
             call: call.into(),
         };
         self.step(Input::Request(request), cx)

@@ -139,18 +139,14 @@ impl Replica {
     /// Returns the sequence number of the first unanswered tick, and those of the ticks that must be sent
     /// now. Schedules the next check.
     fn due_ticks(&mut self, cx: &HostContext<'_>) -> Option<(u64, Range<u64>)> {
-        self.attendant.ticks.is_due = false;
+        let (agenda, ticks) = (self.attendant.agenda.clone()?, &mut self.attendant.ticks);
+        let sequence = ticks.answered.max(agenda.ticks()).saturating_add(1);
+        ticks.window.advance(sequence, cx.now);
+        ticks.is_due = false;
         let due = self.due(cx)?;
         let may_send = self.attends() && self.admits(due, cx);
-        let agenda = self.attendant.agenda.as_ref()?;
-        let executed = agenda.ticks();
-        let ticks = &mut self.attendant.ticks;
-        let (sequence, remaining) = (
-            ticks.answered.max(executed).saturating_add(1),
-            remaining(due.0, cx),
-        );
+        let (ticks, remaining) = (&mut self.attendant.ticks, remaining(due.0, cx));
         ticks.is_due = remaining.is_zero();
-        ticks.window.advance(sequence, cx.now);
         let pause = match ticks.sent {
             _ if !ticks.is_due => remaining,
             _ if !may_send || (due != UPGRADE && ticks.paused_until > Some(cx.now)) => {

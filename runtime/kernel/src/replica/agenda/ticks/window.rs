@@ -2,7 +2,8 @@
 //!
 //! A tick queues behind all calls, and runs few timers. With one tick at a time, a busy server would set
 //! timers faster than it runs them. The window therefore holds as many ticks as take half the time for
-//! which one is under way, which leaves the other half to calls.
+//! which one is under way, which leaves the other half to calls. It grows by one with each answer, because
+//! the next timers may be slower than the last, and a failover also makes a tick late.
 
 use cmsl_base::clock::Time;
 use std::collections::VecDeque;
@@ -17,8 +18,11 @@ const DURATION_MIN: Duration = Duration::from_micros(100);
 pub(in crate::replica) struct Window {
     /// The consecutive sequence numbers of the unanswered ticks, and when each was first sent.
     sent: VecDeque<(u64, Time)>,
+    /// The number of ticks beyond the first that may be in flight, given the answers so far.
+    growth: usize,
     /// The time from sending the latest answered tick until its answer.
     latency: Duration,
+    answered_at: Time,
     /// The running time of recent ticks. A long one counts at once, and a short one gradually.
     duration: Duration,
 }
@@ -34,12 +38,14 @@ impl Window {
 
     pub(super) fn clear(&mut self) {
         self.sent.clear();
+        self.growth = 0;
     }
 
     /// Removes the ticks before `first`, which have been answered.
     pub(super) fn advance(&mut self, first: u64, now: Time) {
         while let Some((_, at)) = self.sent.pop_front_if(|(sequence, _)| *sequence < first) {
-            self.latency = now.since(at);
+            (self.latency, self.growth) = (now.since(at), self.growth + 1);
+            self.answered_at = now;
         }
         // The count of ticks falls if the server returns to an earlier state.
         if self
@@ -53,8 +59,16 @@ impl Window {
 
     /// Adds ticks for up to `timers` due timers, and returns their sequence numbers.
     pub(super) fn fill(&mut self, first: u64, timers: usize, now: Time) -> Range<u64> {
+        if self.sent.is_empty() && now.since(self.answered_at) > self.latency {
+            // A new backlog may have other timers.
+            self.growth = 0;
+        }
         let fitting = self.latency.as_nanos() / (2 * self.duration.max(DURATION_MIN)).as_nanos();
-        let size = fitting.min(timers.min(WINDOW_MAX) as u128).max(1) as u64;
+        let wanted = timers
+            .min(WINDOW_MAX)
+            .min(fitting.try_into().unwrap_or(usize::MAX));
+        self.growth = self.growth.min(wanted.saturating_sub(1));
+        let size = 1 + self.growth as u64;
         let start = first.saturating_add(self.sent.len() as u64);
         let new = start..start.max(first.saturating_add(size));
         self.sent
@@ -67,20 +81,25 @@ impl Window {
 mod tests {
     use super::*;
 
+    /// Returns the number of ticks in each round, all of which are answered after `latency` milliseconds.
+    fn rounds(window: &mut Window, first: &mut u64, [duration, latency]: [u64; 2]) -> Vec<u64> {
+        let round = |_| {
+            let sent = window.fill(*first, 50, Time::ZERO);
+            window.note_execution(Duration::from_millis(duration));
+            *first = sent.end;
+            window.advance(*first, Time::ZERO + Duration::from_millis(latency));
+            sent.end - sent.start
+        };
+        (0..7).map(round).collect()
+    }
+
     #[test]
-    fn ticks_take_half_of_their_latency() {
-        let (mut window, at) = (Window::default(), |it| {
-            Time::ZERO + Duration::from_millis(it)
-        });
-        assert_eq!(window.fill(1, 50, at(0)), 1..2);
-        window.note_execution(Duration::from_millis(10));
-        window.advance(2, at(400));
-        assert_eq!(window.fill(2, 5, at(400)), 2..7);
-        assert_eq!(window.fill(2, 50, at(400)), 7..22);
-        window.note_execution(Duration::from_millis(300));
-        window.advance(3, at(700));
-        assert_eq!(window.fill(3, 50, at(700)), 22..22);
-        window.advance(22, at(6400));
-        assert_eq!(window.fill(22, 50, at(6400)), 22..32);
+    fn window_doubles_until_ticks_take_half_of_their_latency() {
+        let (window, first) = (&mut Window::default(), &mut 1);
+        assert_eq!(rounds(window, first, [10, 400]), [1, 2, 4, 8, 16, 20, 20]);
+        assert_eq!(rounds(window, first, [200, 400]), [20, 1, 1, 1, 1, 1, 1]);
+        assert_eq!(rounds(window, first, [0, 9000]), [1, 2, 4, 8, 16, 32, 50]);
+        let later = Time::ZERO + Duration::from_secs(60);
+        assert_eq!(window.fill(*first, 50, later), *first..*first + 1);
     }
 }
