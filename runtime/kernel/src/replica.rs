@@ -268,6 +268,9 @@ impl Replica {
         if let Input::Durable { write_sequence } = input {
             self.watched.is_durable(write_sequence, cx);
         }
+        if let Input::Journal { step, .. } = &input {
+            self.watched.calls(step, cx.now);
+        }
         self.step_machine(input, cx);
         self.distribute(cx, &mut inner);
         self.perform(cx, &mut inner)?;

@@ -420,6 +420,7 @@ mod tests {
         let expected = r#"{
   "format": 1,
   "complete": true,
+  "typed_results": true,
   "classes": [
     {
       "name": "a::note",

@@ -9,15 +9,21 @@ use cmsl_base::identity::{HostId, RequestId, ServerId};
 use cmsl_client::call::{Call, queued::TICK};
 use cmsl_net::status::{AuditStatus, ReplicaStatus, Running};
 use cmsl_object::Activity;
-use cmsl_protocol::{Bytes, WriteSequence};
+use cmsl_protocol::{Bytes, Step, WriteSequence};
 use std::collections::VecDeque;
 use std::time::Duration;
+
+/// Time for which the status shows a call that the method does not wait for.
+const CALLS_SHOWN_FOR: Duration = Duration::from_secs(1);
 
 /// The work in progress.
 #[derive(Debug, Default)]
 pub(super) struct Watched {
     /// The running method's id, request and start time.
     running: Option<(u64, RequestId, Time)>,
+    /// The servers that the running method called most recently.
+    calls: Vec<ServerId>,
+    called_at: Time,
     pub activity: Activity,
     /// Writes that are not durable yet, with their start times and sizes.
     writes: VecDeque<(WriteSequence, Time, usize)>,
@@ -31,7 +37,20 @@ impl Watched {
     /// Records that the method has finished.
     pub(super) fn ends(&mut self) {
         self.running = None;
+        self.calls.clear();
         self.activity.clear();
+    }
+
+    /// Records the servers that the running method is about to call.
+    pub(super) fn calls(&mut self, step: &Step, now: Time) {
+        let calls = step
+            .calls
+            .iter()
+            .filter(|(server, _)| *server < Step::RENEWAL);
+        let servers = calls.map(|(server, _)| ServerId(*server));
+        self.calls = servers.collect();
+        self.calls.dedup();
+        self.called_at = now;
     }
 
     /// Records the start of a write.
@@ -153,6 +172,9 @@ impl Replica {
                 .map(|(server, _)| *server),
         );
         calls.dedup();
+        if calls.is_empty() && now.since(self.watched.called_at) < CALLS_SHOWN_FOR {
+            calls.clone_from(&self.watched.calls);
+        }
         Some(Running {
             method: stored.unwrap_or_else(|| self.name_of(method).to_owned()),
             request,
