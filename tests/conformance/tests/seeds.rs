@@ -291,6 +291,14 @@ fn features_work_together_in_many_runs() {
     }
 }
 
+/// In this run, a host restarts while the backup waits for a checkpoint, and another one lies.
+#[test]
+#[ignore = "takes long"]
+fn byzantine_backup_reconnects_to_a_restarted_host() {
+    let mix = "byzantine,nested,waiting,timers,backlog,stops,restore,full-disks,clock-resets";
+    assert_mix_conforms(1_798_859_034_162, &mix.parse().unwrap());
+}
+
 /// In this run, periodic timers keep some server busy at all times.
 #[test]
 #[ignore = "takes long"]

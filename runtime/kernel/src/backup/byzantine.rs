@@ -158,8 +158,14 @@ impl Hosts<'_> {
                 if mark()?.is_none() {
                     return Ok(None);
                 }
+                deadline = deadline + clock.now().since(asked);
+                // A host that was restarting may be needed for the checkpoint.
+                for (host, (link, offer)) in configuration.hosts.iter().zip(&mut links) {
+                    if link.is_none() {
+                        (*link, *offer) = (open(host), Offer::default());
+                    }
+                }
                 checked = clock.now();
-                deadline = deadline + checked.since(asked);
             }
         }
         Err(Failed::new(format_args!(
