@@ -13,6 +13,9 @@ use std::collections::{BTreeSet, VecDeque};
 
 use crate::{Request, RequestId};
 
+/// Number of slots beyond the waiting requests from which the spare ones are removed.
+const SPARE_SLOTS_MAX: usize = 16;
+
 /// The waiting requests of one session.
 #[derive(Debug, Clone, Default)]
 struct Waiting {
@@ -127,8 +130,25 @@ impl RequestQueue {
             "the previous request group has not finished"
         );
         std::mem::swap(&mut self.group, &mut self.queue);
+        if self.group.len() > self.count + SPARE_SLOTS_MAX {
+            self.remove_spare_slots();
+        }
         self.deferred_sessions.clear();
         self.second_round = false;
+    }
+
+    /// Leaves each session at most one slot per request. A session that keeps sending would fill its
+    /// spare slots with later requests, which overtake those of the other sessions and earn further slots.
+    fn remove_spare_slots(&mut self) {
+        let mut slots = SortedMap::<u128, usize>::new();
+        self.group.retain(|session| {
+            let Some(waiting) = self.waiting.get(session) else {
+                return false;
+            };
+            let count = slots.entry(*session).or_default();
+            *count += 1;
+            *count <= waiting.requests.len()
+        });
     }
 
     /// Whether only deferred requests remain in the group, awaiting their final attempt.
@@ -253,6 +273,26 @@ mod tests {
             id: RequestId { session, sequence },
             acknowledged: 0,
             call: CALL.as_bytes().into(),
+        }
+    }
+
+    #[test]
+    fn session_that_keeps_sending_does_not_get_ever_larger_groups() {
+        let mut request_queue = RequestQueue::default();
+        let mut sequences = 1..;
+        for sequence in sequences.by_ref().take(40) {
+            request_queue.push(request(1, sequence));
+        }
+        for _ in 0..4 {
+            request_queue.begin_group();
+            let mut executed = 0;
+            while request_queue.next().is_some() {
+                request_queue.take();
+                request_queue.wake(1);
+                request_queue.push(request(1, sequences.next().unwrap()));
+                executed += 1;
+            }
+            assert_eq!(executed, 40);
         }
     }
 
