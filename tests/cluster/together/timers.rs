@@ -58,10 +58,17 @@ fn timers_and_waiting_calls_survive_edits() {
         assert!(!bank.shows("cannot run"));
 
         bank.switch_to(second);
-        until("two suspended timers", || {
-            bank.0.status().to_json().find("\"suspended_timers\":2")
+        // A replica that lags still has the timers that the first upgrade suspended. The one that
+        // answers a call does not.
+        bank.says("notes");
+        until("two suspended timers in every replica", || {
+            let status = bank.0.status();
+            let mut servers = status.servers.iter().map(|it| &it.about);
+            let a = servers.find(|it| it.name.as_deref() == Some("a"))?;
+            let count = |host| Some(status.health(host, a.server)?.suspended_timers);
+            a.hosts.iter().all(|it| count(*it) == Some(2)).then_some(())
         });
-        bank.kernel("abandon a --timers");
+        assert!(bank.kernel("abandon a --timers").ends_with("run: 2\n"));
         bank.await_status("timers: 3");
     }
 }

@@ -90,19 +90,26 @@ pub fn abandon_timers(cluster: &Contact, name: &str) -> Result<String, CommandEr
         .replicas
         .iter()
         .filter_map(|(host, _)| status.health(*host, server));
-    if !reports.any(|it| it.suspended_timers > 0) {
-        return Err(CommandError::Refused(format!(
+    let has_none = || {
+        CommandError::Refused(format!(
             "{title} has no due timers that the program cannot run"
-        )));
+        ))
+    };
+    if !reports.any(|it| it.suspended_timers > 0) {
+        return Err(has_none());
     }
-    if !call_server(cluster, &cluster.connector(), server, DROP_TIMERS, &[])? {
-        return Err(CommandError::Refused(format!(
+    // The report may come from a replica that lags, so the server counts what it removes.
+    let reply = call_server(cluster, &cluster.connector(), server, DROP_TIMERS, &[])?;
+    let count = reply.and_then(|it| it.last_chunk().copied().map(u64::from_le_bytes));
+    match count {
+        None => Err(CommandError::Refused(format!(
             "{title} executes no calls; check `kernel status`"
-        )));
+        ))),
+        Some(0) => Err(has_none()),
+        Some(count) => Ok(format!(
+            "removed the due timers of {title} that the program cannot run: {count}"
+        )),
     }
-    Ok(format!(
-        "removed the due timers of {title} that the program cannot run"
-    ))
 }
 
 /// Asks every reachable host to abandon a request. Returns the report about its calls, once there is one.

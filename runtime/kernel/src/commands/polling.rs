@@ -9,6 +9,7 @@ use cmsl_client::contact::Contact;
 use cmsl_client::world::{self, Clock};
 use cmsl_net::status::{self, ClusterStatus, ServerView};
 use cmsl_net::transport::Access;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// Time for which a command waits for its effect.
@@ -50,18 +51,20 @@ pub(crate) fn wait_for(
     Ok(true)
 }
 
-/// Makes an administrative call to a server. Returns false if the server refuses it.
+/// Makes an administrative call to a server. Returns the reply, or `None` if the server refuses the call.
 pub(super) fn call_server(
     cluster: &Contact,
     connector: &Connector,
     server: ServerId,
     method: u64,
     arguments: &[u8],
-) -> Result<bool, CommandError> {
+) -> Result<Option<Arc<[u8]>>, CommandError> {
     let outcome = connector.with(|client| {
         let ticket = client.invoke(server, method, arguments)?;
         match ServerWait::begin(cluster, server, None).until_complete(client, ticket) {
-            Ok(()) => client.reply(ticket).map(|reply| Ok(!reply.raised)),
+            Ok(()) => client
+                .reply(ticket)
+                .map(|reply| Ok((!reply.raised).then_some(reply.body))),
             Err(why) => Ok(Err(why)),
         }
     });

@@ -23,13 +23,15 @@ pub fn set_request_ids(
         return Err(has_none());
     }
     let budget = mebibytes.to_le_bytes();
-    if !call_server(
+    if call_server(
         cluster,
         &cluster.connector(),
         server,
         SET_REQUEST_IDS,
         &budget,
-    )? {
+    )?
+    .is_none()
+    {
         return Err(has_none());
     }
     Ok(format!("{title} keeps {mebibytes} MiB of request ids"))

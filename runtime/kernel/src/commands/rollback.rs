@@ -248,6 +248,7 @@ fn drop_data(
             server,
             ROLL_BACK,
             &attributes.to_bytes(),
-        ),
+        )
+        .map(|reply| reply.is_some()),
     }
 }

@@ -207,15 +207,12 @@ impl Replica {
         }
     }
 
-    /// Executes `DROP_TIMERS`.
+    /// Executes `DROP_TIMERS`, whose result is the number of timers that it removes.
     pub(super) fn drop_suspended(&mut self) -> Execution {
-        if self
-            .agendas
-            .live()
-            .is_some_and(|it| it.suspended_count() > 0)
-        {
+        let count = self.agendas.live().map_or(0, |it| it.suspended_count()) as u64;
+        if count > 0 {
             self.agendas.change(Change::DropSuspended);
         }
-        self.nothing(vec![cmsl_client::call::RESULT])
+        self.nothing([&[cmsl_client::call::RESULT][..], &count.to_le_bytes()].concat())
     }
 }
