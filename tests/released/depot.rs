@@ -214,6 +214,9 @@ fn killed_hosts_keep_every_protocol_with_timers_waiting_calls_blobs_and_tokens()
             });
             assert!(response.starts_with(status), "{response}");
         }
+        // The host recognises the unchanged program, and therefore knows the types of stored results.
+        let exposed = text(&hosts.data(0), "exposed");
+        assert!(exposed.starts_with("shelf.add long"), "{exposed}");
         assert_corrupt_files_are_repaired(&mut hosts);
         Model::Crash.assert_whole(&DEPOT, &hosts, 4);
     }

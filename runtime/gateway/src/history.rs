@@ -3,24 +3,31 @@
 //!
 //! The record is a file in the data folder, with a line for each method that has required an idempotency
 //! key. Under cluster version 3, servers store results without their types, so the line then ends with the
-//! result type. A method has several lines if that type has changed.
+//! result type. A method has several lines if that type has changed. The first line may say that the record is
+//! incomplete.
 
-use crate::model::{Method, Model, without_enum_values};
+use crate::model::{Method, Model, Type, without_enum_values};
 use cmsl_runtime::call::is_read_only;
 use cmsl_runtime::kernel::gateway::{ExposedMethods, LocalHost};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The result types of each recorded method, by `class.method`. The type is empty in a line without one.
 #[derive(Default)]
-pub struct History(BTreeMap<String, BTreeSet<String>>);
+pub struct History {
+    /// The result types of each recorded method, by `class.method`. The type is empty in a line without one.
+    results: BTreeMap<String, BTreeSet<String>>,
+    /// Whether the host has missed versions of the program.
+    is_incomplete: bool,
+}
 
 /// The differences between a method and its earlier versions.
 #[derive(Clone, Copy)]
 pub struct Past {
     /// The method has required an idempotency key.
     pub was_changing: bool,
-    /// Results that were stored without their type have the type that the method has now.
+    /// Results that were stored without their type are known to have the type that the method has now.
     pub has_same_result: bool,
+    /// The method is known to have had another result type under cluster version 3.
+    pub has_new_result: bool,
     /// The cluster has version 3, so the server does not say whether a result is a stored one.
     pub is_version_3: bool,
 }
@@ -35,9 +42,12 @@ impl Past {
 impl History {
     /// Reads the record, and adds the methods of this program to it.
     pub fn open(model: &Model, host: &LocalHost, record: ExposedMethods<'_>) -> Self {
-        let text = record.text;
-        let mut history = Self::default();
-        for line in text.lines() {
+        let (text, mark) = (record.text, ExposedMethods::INCOMPLETE);
+        let mut history = Self {
+            is_incomplete: text.starts_with(mark),
+            ..Self::default()
+        };
+        for line in text.trim_start_matches(mark).lines() {
             let (name, result) = line.split_once(' ').unwrap_or((line, ""));
             history.add(name.to_owned(), result.to_owned());
         }
@@ -49,12 +59,13 @@ impl History {
             };
             history.add(name_of(model, method), without_enum_values(result));
         }
-        let lines = history.0.iter().flat_map(|(name, results)| {
+        let lines = history.results.iter().flat_map(|(name, results)| {
             results
                 .iter()
                 .map(move |result| format!("{name} {result}\n"))
         });
-        let new = String::from_iter(lines);
+        let mark = history.is_incomplete.then(|| mark.to_owned());
+        let new = String::from_iter(mark.into_iter().chain(lines));
         if new != text {
             host.record_exposed_methods(new);
         }
@@ -62,22 +73,24 @@ impl History {
     }
 
     fn add(&mut self, name: String, result: String) {
-        self.0.entry(name).or_default().insert(result);
+        self.results.entry(name).or_default().insert(result);
     }
 
     pub fn of(&self, model: &Model, method: &Method, is_version_3: bool) -> Past {
-        let results = self.0.get(&name_of(model, method));
+        let results = self.results.get(&name_of(model, method));
         let mut types = results
             .into_iter()
             .flatten()
             .filter(|it| !it.is_empty())
             .peekable();
-        // A host that has joined later cannot know the types of version 3.
-        let is_known = is_version_3 || types.peek().is_some();
+        // No other result can be read as that of a `void` method.
+        let is_known =
+            (!self.is_incomplete && types.peek().is_some()) || matches!(method.result, Type::Void);
+        let has_new_result = types.any(|it| *it != without_enum_values(method.about.result));
         Past {
             was_changing: results.is_some(),
-            has_same_result: is_known
-                && types.all(|it| *it == without_enum_values(method.about.result)),
+            has_same_result: is_known && !has_new_result,
+            has_new_result,
             is_version_3,
         }
     }

@@ -37,6 +37,7 @@ mod pool;
 mod priority;
 mod process;
 mod replies;
+mod result_types;
 mod service;
 mod shutdown;
 mod space;

@@ -114,6 +114,11 @@ pub struct ExposedMethods<'a> {
     pub has_version_3: bool,
 }
 
+impl ExposedMethods<'_> {
+    /// The first line of a record that lacks earlier versions of the program.
+    pub const INCOMPLETE: &'static str = "incomplete\n";
+}
+
 /// A host in this process.
 #[derive(Clone)]
 pub struct LocalHost {

@@ -10,6 +10,7 @@ use super::event_queue::EventQueue;
 use super::limits::LimitSettings;
 use super::logger::Logger;
 use super::memory::Gauge;
+use super::result_types::note_missed_versions;
 use super::service::keep_main;
 use super::space::{RESERVE_VARIABLE, size_variable};
 use super::{BLOCKING_THREADS_MAX, Core, Driver};
@@ -95,6 +96,8 @@ pub(super) fn launch(
         Some(path) => {
             let opened = Folder::open(path, node_identity(program, options)?);
             let (folder, mut join_state) = opened.map_err(StartError::Storage)?;
+            note_missed_versions(&folder, program, options.joins.is_some())
+                .map_err(StartError::Storage)?;
             if let (Some(cluster), JoinState::New) = (options.joins, join_state) {
                 join_state = JoinState::Member(cluster);
                 folder.store(join_state).map_err(StartError::Storage)?;
@@ -506,7 +509,7 @@ pub(crate) fn assumes_unchanged() -> bool {
     is_set("CMSL_ASSUME_UNCHANGED")
 }
 
-fn is_set(variable: &str) -> bool {
+pub(super) fn is_set(variable: &str) -> bool {
     std::env::var_os(variable).is_some_and(|value| value == "1")
 }
 

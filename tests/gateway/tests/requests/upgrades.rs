@@ -48,6 +48,36 @@ fn result_that_was_stored_without_its_type_is_never_misread() {
 }
 
 #[test]
+fn host_that_has_missed_a_result_type_does_not_guess_it() {
+    let mut hosts = Hosts::new(3);
+    hosts.set_variable("CMSL_FINALIZE_SECONDS", "never");
+    let mut zoo = Zoo::on(hosts, [ZOO; 3], "shelf");
+    let stock = |zoo: &Zoo| request(zoo, 2, "stock", "same").json(json!({"value": {"count": 3}}));
+    assert_eq!(stock(&zoo).repeat().result(), "1");
+    assert_eq!(request(&zoo, 0, "price", "old").repeat().result(), 7);
+    // Release 0.3.0 does not write this file.
+    zoo.hosts.kill(2);
+    std::fs::remove_file(zoo.hosts.data(2).join("exposed")).unwrap();
+    zoo.start_host(2, LATER);
+    for _ in 0..2 {
+        for repeated in [request(&zoo, 2, "price", "old"), stock(&zoo)] {
+            until("an answer", || {
+                Some(repeated.send()).filter(|it| it.status != 503)
+            })
+            .says(500, "no_json_form", "was executed");
+        }
+        upgrade(&mut zoo, 2);
+    }
+    // New calls go on while a host still runs the previous program.
+    upgrade(&mut zoo, 1);
+    assert_eq!(stock(&zoo).key("new").repeat().result(), "3");
+
+    zoo.hosts.set_variable("CMSL_SAME_RESULT_TYPES", "1");
+    upgrade(&mut zoo, 2);
+    assert_eq!(stock(&zoo).repeat().result(), "1");
+}
+
+#[test]
 fn method_that_becomes_read_only_or_stops_being_so_runs_once() {
     let mut zoo = Zoo::with([ZOO; 3], "shelf");
     let answer = |zoo: &Zoo, host, method, key| request(zoo, host, method, key).repeat().result();

@@ -96,7 +96,7 @@ fn key_of_post(request: &Parts) -> Option<&[u8]> {
 
 /// Refuses a call whose stored result the gateway of another host would misread.
 pub(super) fn check_new_result(gateway: &Gateway, past: Past) -> Result<(), Problem> {
-    if past.may_be_misread() && gateway.upstream.host.has_other_program() {
+    if past.is_version_3 && past.has_new_result && gateway.upstream.host.has_other_program() {
         let detail =
             "the method has a new result type, and other hosts still run the previous program";
         return Err(Problem::new(problem::UNAVAILABLE, detail));
