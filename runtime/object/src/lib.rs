@@ -124,6 +124,7 @@ pub use remote::{raise_call_error, running_server, start_encoded};
 pub use replies::ReplyUsage;
 pub use served::{Served, ServerObject};
 pub use server::keep_second_copies;
+pub use server::waiting::ticks::timers_per_tick;
 use service::summary_of;
 pub use service::{
     ARGUMENT_BYTES_MAX, Damaged, EFFECT_BYTES_MAX, Environment, Execution, Frozen, Service,

@@ -9,7 +9,7 @@
 mod repetitions;
 mod second_copy;
 mod transaction;
-mod waiting;
+pub(crate) mod waiting;
 
 pub use second_copy::keep_second_copies;
 

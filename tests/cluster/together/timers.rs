@@ -33,6 +33,16 @@ fn each_timer_has_its_own_limit_and_lets_calls_pass() {
 
 #[test]
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn slow_timers_behind_quick_ones_let_calls_pass() {
+    let bank = Bank::open("executive");
+    for protocol in PROTOCOLS {
+        let slow: u32 = bank.says(&format!("watch {protocol}")).parse().unwrap();
+        assert!(slow < 30, "{protocol}: {slow} of 100");
+    }
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn timers_and_waiting_calls_survive_edits() {
     for protocol in PROTOCOLS {
         let second = &*SECOND;

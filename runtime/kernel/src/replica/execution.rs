@@ -284,6 +284,8 @@ impl Replica {
         self.executions.quickness.note(finished.method, took);
         if finished.method == TICK {
             self.attendant.ticks.window.note_execution(took);
+        } else {
+            self.attendant.ticks.window.note_call(cx.now);
         }
         cx.counters.methods.note(took, cx.now);
         self.executions.gates.running = None;

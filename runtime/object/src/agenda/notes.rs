@@ -70,10 +70,10 @@ impl Agenda {
         first_method(&self.failing).or(recent.map(|(_, method)| method.as_str()))
     }
 
-    /// Counts the timers that are due at `now`, up to `limit`.
-    pub fn due_count(&self, now: i64, limit: usize) -> usize {
-        let times = self.timers_by_due.keys().take(limit);
-        times.take_while(|(due, _)| *due <= now).count()
+    /// Returns the time, the number and the signature of each timer that is due at `now`, in order.
+    pub fn due_timers(&self, now: i64) -> impl Iterator<Item = ((i64, u64), &str)> {
+        let timers = self.timers_by_due.iter().map(|(key, it)| (*key, &*it.name));
+        timers.take_while(move |((due, _), _)| *due <= now)
     }
 
     /// Returns the time and the method of the next timer.

@@ -5,7 +5,7 @@
 //! undone, the agenda says so, and the host sends a tick.
 
 mod growth;
-mod ticks;
+pub(crate) mod ticks;
 
 use super::{Caller, Replica};
 use crate::agenda::{Change, Entry, WAITING_BYTES_MAX, WAITING_MAX, prefix_changes, targets};

@@ -1,5 +1,6 @@
 //! Decides when a replica sends ticks to its own server.
 
+mod methods;
 mod window;
 
 use super::REPEAT;
@@ -9,9 +10,11 @@ use cmsl_base::clock::Time;
 use cmsl_base::identity::{RequestId, WAITING_VERSION, generation_of, own_session};
 use cmsl_client::call::Call;
 use cmsl_client::call::queued::{TICK, about};
+use cmsl_object::timers_per_tick;
+use methods::Methods;
 use std::ops::Range;
 use std::time::Duration;
-use window::{WINDOW_MAX, Window};
+use window::Window;
 
 /// Interval at which a replica that does not serve checks whether it must send an overdue tick.
 const STANDBY: Duration = Duration::from_millis(50);
@@ -34,6 +37,7 @@ pub(in crate::replica) struct Ticks {
     /// The first unanswered tick: its sequence number, the timer that it is for, and when it was sent.
     sent: Option<(u64, Due, Time)>,
     pub window: Window,
+    methods: Methods,
     /// The timer for which a tick came too early, and the pause before the next.
     early: Option<(Due, Duration)>,
     /// The time of the next check.
@@ -171,7 +175,17 @@ impl Replica {
         (ticks.sent, ticks.next) = (Some((sequence, due, cx.now)), Some(cx.now + REPEAT));
         // Under cluster version 3, a tick has no time limit.
         let wanted = match agenda.program() {
-            Some(_) => agenda.due_count(cx.clocks.time(cx.now).nanos(), WINDOW_MAX),
+            Some(_) => {
+                let per_tick = timers_per_tick(self.entry.all_execute());
+                let timers = agenda.due_timers(cx.clocks.time(cx.now).nanos());
+                // The agenda may still have the timers of ticks that have been answered.
+                let lag = ticks.answered.saturating_sub(agenda.ticks()) as usize;
+                let reached = timers.take((lag + ticks.window.size_max()).saturating_mul(per_tick));
+                ticks
+                    .methods
+                    .ticks_for(reached, per_tick)
+                    .saturating_sub(lag)
+            }
             None => 1,
         };
         let new = ticks.window.fill(sequence, wanted, cx.now);

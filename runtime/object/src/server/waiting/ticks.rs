@@ -4,7 +4,7 @@
 //! its own clock. If all replicas execute it, it runs a fixed number of timers. The host sends several
 //! ticks at once if calls would otherwise crowd out the timers.
 
-use super::{Caller, Command, RETRY_DELAY, Replica};
+use super::{Caller, Command, METHODS_MAX, RETRY_DELAY, Replica};
 use crate::agenda::{Change, Entry, TimerState};
 use crate::context::monotonic_time;
 use crate::limits::ABANDONED;
@@ -15,12 +15,22 @@ use std::sync::Arc;
 /// Time after which a leader starts no further timer. All times are in nanoseconds.
 const LEADER_SLICE: i64 = 20_000_000;
 /// Maximum number of timers in a tick that all replicas execute.
-const AGREED_TIMERS_MAX: u64 = 4;
+const AGREED_TIMERS_MAX: usize = 4;
 /// Time after an abandoned tick in which others do nothing, because they were queued behind it. The hosts
 /// pause for longer.
 const QUEUED_TICKS_WITHIN: u64 = 240_000_000_000;
 /// Maximum number of warnings that wait for the host, which takes them after each command.
 const WARNINGS_MAX: usize = 4096;
+
+/// Returns the maximum number of timers that one tick runs under cluster version 4.
+#[must_use]
+pub const fn timers_per_tick(all_execute: bool) -> usize {
+    if all_execute {
+        AGREED_TIMERS_MAX
+    } else {
+        METHODS_MAX
+    }
+}
 
 fn all_execute(environment: &Environment) -> bool {
     matches!(environment.timing.executors, Executors::All { .. })
@@ -49,7 +59,7 @@ impl Replica {
         let count_max = if is_agreed {
             AGREED_TIMERS_MAX
         } else {
-            u64::MAX
+            usize::MAX
         };
         let mut count = 0;
         while !command.is_full()
