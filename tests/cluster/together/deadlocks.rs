@@ -219,3 +219,15 @@ fn periodic_timer_whose_call_is_refused_keeps_its_run() {
     // The timer is cancelled before its second period.
     until("a repetition", || failures().filter(|it| *it > 1));
 }
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn abandon_succeeds_although_the_next_call_of_the_batch_is_endless() {
+    let bank = Bank::open("logical");
+    let _spinning = bank.begin("spin_thrice");
+    for _ in 0..3 {
+        bank.await_status("runs spin");
+        assert!(bank.kernel("abandon a").contains("was abandoned"));
+    }
+    assert_eq!(bank.says("total"), "300");
+}

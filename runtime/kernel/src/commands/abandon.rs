@@ -8,7 +8,7 @@ use cmsl_client::call::queued::DROP_TIMERS;
 use cmsl_client::contact::Contact;
 use cmsl_client::message::{ServerRequest, ToClient, ToKernel};
 use cmsl_client::world::{self, Clock};
-use cmsl_net::status::{Availability, ClusterStatus};
+use cmsl_net::status::{Availability, ClusterStatus, ServerView};
 use cmsl_net::transport::Access;
 
 use crate::commands::polling::{
@@ -57,7 +57,8 @@ pub fn abandon(cluster: &Contact, name: &str) -> Result<String, CommandError> {
             // A server whose constructor fails is deleted.
             return Ok(format!("{title} has been deleted, which ended its method."));
         };
-        let has_gone_on = latest.issued > view.issued || request.id.is_read();
+        let has_gone_on =
+            latest.issued > view.issued || runs_same_batch(view, latest) || request.id.is_read();
         if has_gone_on && methods(latest).all(|other| other.request != request.id) {
             let calls = tell_hosts(&access, &status, request)?;
             let calls = String::from_iter(calls.lines().flat_map(|line| ["\n  ", line]));
@@ -76,6 +77,17 @@ pub fn abandon(cluster: &Contact, name: &str) -> Result<String, CommandError> {
         method: name.to_owned(),
         server: title,
     })
+}
+
+/// Whether a replica still runs the batch of calls that it ran `before`. If all replicas execute, the log
+/// index advances only at the end of a batch.
+fn runs_same_batch(before: &ServerView, latest: &ServerView) -> bool {
+    let batches = |view: &ServerView| {
+        let busy = view.replicas.iter().filter(|(_, it)| it.running.is_some());
+        Vec::from_iter(busy.map(|(host, it)| (*host, it.ballot, it.issued)))
+    };
+    let earlier = batches(before);
+    before.about.protocol.all_execute() && batches(latest).iter().any(|it| earlier.contains(it))
 }
 
 /// Removes the due timers of a server that no method of the program fits.
