@@ -331,7 +331,8 @@ impl Driver {
                 driver.store(move |folder| folder.record_exposed_methods(&text));
             }
         };
-        let has_version_3 = self.core.lock().host.may_serve_under_version_3();
+        let has_version_3 =
+            result_types::are_declared_same() || self.core.lock().host.may_serve_under_version_3();
         self.gateway_metrics
             .get_or_init(|| Arc::clone(&host.metrics));
         host.kernel.get_or_init(|| Attachment {

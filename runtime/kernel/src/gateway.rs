@@ -110,7 +110,8 @@ pub(crate) struct Attachment {
 #[non_exhaustive]
 pub struct ExposedMethods<'a> {
     pub text: &'a str,
-    /// Whether servers may store replies under cluster version 3 while this process runs.
+    /// Whether servers may store replies under cluster version 3 while this process runs, or the operator
+    /// has declared that such replies have the present types.
     pub has_version_3: bool,
 }
 
@@ -158,6 +159,13 @@ impl LocalHost {
             Some(shared) => read(&shared.committed),
             None => read(&Catalogue::default()),
         }
+    }
+
+    /// Whether a host of the cluster is unreachable, so that its program is unknown.
+    #[must_use]
+    pub fn misses_a_host(&self) -> bool {
+        let misses = |it: &Attachment| it.directory.lock().hosts.iter().any(|host| !host.alive);
+        self.kernel.get().is_none_or(misses)
     }
 
     /// Whether a reachable host runs a program with other classes or methods.

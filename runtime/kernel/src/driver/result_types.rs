@@ -11,6 +11,11 @@ use cmsl_base::identity::WAITING_VERSION;
 use cmsl_object::Program;
 use cmsl_storage::{Folder, StorageError};
 
+/// Whether the operator has declared that all stored results have the types of this program.
+pub(super) fn are_declared_same() -> bool {
+    is_set("CMSL_SAME_RESULT_TYPES")
+}
+
 /// Must be called before the host records `program` in its folder.
 pub(super) fn note_missed_versions(
     folder: &Folder,
@@ -18,7 +23,7 @@ pub(super) fn note_missed_versions(
     is_joining: bool,
 ) -> Result<(), StorageError> {
     let (record, programs) = (folder.exposed_methods()?, folder.programs()?);
-    if is_set("CMSL_SAME_RESULT_TYPES") {
+    if are_declared_same() {
         return match record.strip_prefix(ExposedMethods::INCOMPLETE) {
             Some(rest) => folder.record_exposed_methods(rest),
             None => Ok(()),

@@ -36,7 +36,16 @@ fn result_that_was_stored_without_its_type_is_never_misread() {
     upgrade(&mut zoo, 1);
     let refused = request(&zoo, 2, "price", "new").send();
     refused.says(503, "unavailable", "new result type");
-    upgrade(&mut zoo, 0);
+    // A host that is down may return with the previous program.
+    zoo.hosts.kill(0);
+    until("the host to be missed", || {
+        let is_missed = zoo.hosts.log(2).contains("host1 is unreachable");
+        is_missed.then_some(())
+    });
+    check(&zoo);
+    let refused = request(&zoo, 2, "price", "new").send();
+    refused.says(503, "unavailable", "new result type");
+    zoo.start_host(0, LATER);
     assert_eq!(request(&zoo, 2, "price", "new").repeat().result(), 0.5);
     until("all hosts to answer", || {
         zoo.try_operate("finalize").status.success().then_some(())
@@ -74,6 +83,15 @@ fn host_that_has_missed_a_result_type_does_not_guess_it() {
 
     zoo.hosts.set_variable("CMSL_SAME_RESULT_TYPES", "1");
     upgrade(&mut zoo, 2);
+    assert_eq!(stock(&zoo).repeat().result(), "1");
+
+    // A restored host has version 4, and no record either.
+    until("all hosts to answer", || {
+        zoo.try_operate("finalize").status.success().then_some(())
+    });
+    zoo.hosts.kill(2);
+    std::fs::remove_file(zoo.hosts.data(2).join("exposed")).unwrap();
+    zoo.start_host(2, LATER);
     assert_eq!(stock(&zoo).repeat().result(), "1");
 }
 

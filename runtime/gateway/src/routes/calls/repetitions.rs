@@ -96,9 +96,12 @@ fn key_of_post(request: &Parts) -> Option<&[u8]> {
 
 /// Refuses a call whose stored result the gateway of another host would misread.
 pub(super) fn check_new_result(gateway: &Gateway, past: Past) -> Result<(), Problem> {
-    if past.is_version_3 && past.has_new_result && gateway.upstream.host.has_other_program() {
-        let detail =
-            "the method has a new result type, and other hosts still run the previous program";
+    let host = &gateway.upstream.host;
+    if past.is_version_3
+        && past.has_new_result
+        && (host.has_other_program() || host.misses_a_host())
+    {
+        let detail = "the method has a new result type, and other hosts are down or still run the previous program";
         return Err(Problem::new(problem::UNAVAILABLE, detail));
     }
     Ok(())
