@@ -172,7 +172,8 @@ impl Simulation {
         let (finish, finished) = std::sync::mpsc::channel();
         let started = self.shared.start(None, move || {
             let started = shared.bootstrap(hosts, byzantine.tolerance, None);
-            let finalize = || shared.operate(|operator, _| finalize_new(&operator.contact()?));
+            let finalize =
+                || shared.operate(|operator, _| finalize_new(&operator.contact()?, false));
             let _ = finish.send(started.and_then(|()| finalize()));
         });
         started.map_err(|error| format!("cannot start a thread for the operator: {error}"))?;

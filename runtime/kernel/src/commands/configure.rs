@@ -116,8 +116,9 @@ pub fn configure(program: &Program, options: &Configure) -> Result<String, Comma
         let backup = backup.map_err(|why| CommandError::Refused(why.to_string()))?;
         let build = build.unwrap_or_else(|| build_of(program.fingerprint, program.classes));
         let first = first_configuration(&options.hosts, options.tolerance, build, backup)?;
+        let is_repeated = operator.configuration.is_some();
         operator.bootstrap(first, &mut save)?;
-        if let Err(why) = finalize_new(&operator.contact()?) {
+        if let Err(why) = finalize_new(&operator.contact()?, is_repeated) {
             warning = format!("\nwarning: run `kernel finalize`, which has failed: {why}");
         }
     }

@@ -50,12 +50,16 @@ pub fn finalize(cluster: &Contact) -> Result<String, CommandError> {
     ))
 }
 
-/// Raises the version of a Byzantine cluster that has just been configured, once all its hosts answer.
+/// Raises the version of a Byzantine cluster that has just been configured, once all its hosts answer. If the
+/// command `is_repeated`, a cluster that has servers may be in an upgrade, and is left alone.
 ///
 /// # Errors
 /// Fails if a host does not answer in time.
-pub fn finalize_new(cluster: &Contact) -> Result<(), CommandError> {
+pub fn finalize_new(cluster: &Contact, is_repeated: bool) -> Result<(), CommandError> {
     let access = cluster.access();
+    if is_repeated && status_of(cluster, &access)?.servers.len() > 1 {
+        return Ok(());
+    }
     wait_for(|| Ok(without(&status_of(cluster, &access)?, |_| true).is_empty()))?;
     finalize(cluster).map(drop)
 }
