@@ -34,6 +34,22 @@ fn method_of_a_server_that_is_not_durable_is_reported() {
 
 #[test]
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn method_that_has_changed_nothing_durable_is_no_flaw() {
+    let bank = Bank::open("executive");
+    bank.says("teller");
+    let _lingering = bank.begin("linger");
+    until("the call to be committed", || {
+        let status = bank.0.status();
+        let mut places = status.servers.iter();
+        places
+            .find(|it| it.about.class == "meeting" && !it.about.durable && it.issued > 1)
+            .map(drop)
+    });
+    let _ = bank.back_up().expect_status(0);
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn answered_invocation_is_no_flaw_while_the_next_method_waits() {
     let bank = Bank::open("executive");
     let _spinning = bank.begin("spin b idly");

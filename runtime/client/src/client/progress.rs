@@ -108,6 +108,12 @@ impl MethodProgress {
         self.0.lock().changes.keys().copied().collect()
     }
 
+    /// Whether the condition holds for all servers that the method may have changed.
+    pub fn has_changed_only(&self, condition: impl Fn(ServerId) -> bool) -> bool {
+        let servers = self.called_servers();
+        servers.len() < CHANGED_MAX && servers.into_iter().all(condition)
+    }
+
     /// Whether the method has made a call that may have changed another server.
     pub fn has_changed_others(&self) -> bool {
         let state = self.0.lock();

@@ -185,8 +185,20 @@ impl Host {
         self.backups
             .downloads
             .insert(client, Download { images, expires });
-        let lost = self.replicas.values().filter_map(|it| it.lost_work(now));
+        let lost = self
+            .replicas
+            .values()
+            .filter_map(|it| it.lost_work(now, |id| self.is_isolated(id)));
         Ok(Answer::Reports(reports, lost.collect()))
+    }
+
+    /// Whether a server is in no backup, and cannot change one that is.
+    fn is_isolated(&self, server: ServerId) -> bool {
+        let entry = self.shared().committed.entry(server).cloned();
+        entry.is_some_and(|entry| {
+            let mut classes = self.options.classes.iter();
+            !entry.durable && classes.any(|it| it.is_called(&entry.class) && !it.calls_servers)
+        })
     }
 
     fn end_pause(&mut self, now: Time, effects: &mut Vec<Effect>) -> Result<(), Fatal> {

@@ -179,14 +179,20 @@ impl Replica {
         self.executions.connector.answered_period() != Some(before)
     }
 
-    /// For a server that is not durable, describes the calls that a restore would leave half done.
-    pub(crate) fn lost_work(&self, now: Time) -> Option<LostWork> {
+    /// For a server that is not durable, describes the calls that a restore would leave half done. Calls
+    /// to a server that `is_isolated` from the backup do not count.
+    pub(crate) fn lost_work(
+        &self,
+        now: Time,
+        is_isolated: impl Fn(ServerId) -> bool,
+    ) -> Option<LostWork> {
         if self.is_backed_up() || !self.class.may_block {
             return None;
         }
+        let progress = &self.executions.progress;
         let running = self
             .running(now)
-            .filter(|_| self.executions.progress.has_changed_others());
+            .filter(|_| progress.has_changed_others() && !progress.has_changed_only(is_isolated));
         (running.is_some() || self.has_invocations()).then(|| LostWork {
             title: crate::backup::title(&self.entry),
             is_stuck: running.as_ref().is_some_and(|it| it.age >= STUCK_AFTER),
