@@ -261,20 +261,22 @@ fn every_bug_is_found_and_its_example_can_be_replayed() {
             failure["message"].as_str().unwrap().starts_with(expected),
             "{summary:#}"
         );
-        let words = failure["example"]["replay"]
-            .as_str()
-            .unwrap()
-            .split(' ')
-            .skip(1);
-        let again = Cmsl::new(words)
-            .current_dir(folder.path())
-            .run()
-            .expect_status(1);
-        let first = Outcome {
+        let command = failure["example"]["replay"].as_str().unwrap();
+        let replay = || {
+            let sim = Cmsl::new(command.split(' ').skip(1));
+            sim.current_dir(folder.path()).run().expect_status(1)
+        };
+        let mut first = Outcome {
             stdout: failure["example"]["report"].as_str().unwrap().to_owned(),
             stderr: String::new(),
             status: None,
         };
+        let mut again = replay();
+        // The search for fewer faults has a time limit. A replay continues it, and rewrites the file.
+        while again.stdout.contains("-- reduced to ") {
+            assert_eq!(report(&again).lines().next(), report(&first).lines().next());
+            first = std::mem::replace(&mut again, replay());
+        }
         let shown = report(&again);
         assert_eq!(shown, report(&first));
         for (_, texts) in REMARKS.iter().filter(|(name, _)| *name == scenario) {
