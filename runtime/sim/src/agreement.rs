@@ -92,10 +92,13 @@ impl Simulation {
         loop {
             let unsettled = self.unsettled_replicas(&mut moved);
             let now = self.shared.inner().now;
-            if unsettled.is_empty()
-                || now.since(since) > CATCHING_UP
-                || now.since(began) > MOVES_MAX
-            {
+            // Hosts send commands to the directory by themselves, so it gets one step in any case.
+            let patience = if moved.is_empty() {
+                Duration::ZERO
+            } else {
+                CATCHING_UP
+            };
+            if unsettled.is_empty() || now.since(since) > patience || now.since(began) > MOVES_MAX {
                 return Ok(());
             }
             if unsettled != before {
@@ -106,7 +109,7 @@ impl Simulation {
     }
 
     /// Returns the server and the log index of each replica that is moving, or is behind another because
-    /// of a move. `moved` collects the servers that a move has affected. Others get no extra time.
+    /// of a move. `moved` collects the servers that a move has affected. The directory counts as affected.
     fn unsettled_replicas(&mut self, moved: &mut BTreeSet<ServerId>) -> Vec<(ServerId, u64)> {
         let hosts = self.hosts.iter_mut();
         let statuses: Vec<_> = hosts
@@ -131,10 +134,10 @@ impl Simulation {
             .clone()
             .filter(|it| !it.votes && it.server != ServerId::DIRECTORY);
         moving.extend(joining.map(|it| it.server));
-        moved.extend(moving.iter().flat_map(|it| [*it, ServerId::DIRECTORY]));
+        moved.extend(&moving);
         let is_unsettled = |(server, index): &(ServerId, u64)| {
-            moving.contains(server)
-                || (moved.contains(server) && highest.get(server) != Some(index))
+            let is_affected = moved.contains(server) || *server == ServerId::DIRECTORY;
+            moving.contains(server) || (is_affected && highest.get(server) != Some(index))
         };
         replicas
             .map(|it| (it.server, it.issued))

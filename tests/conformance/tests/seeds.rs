@@ -299,6 +299,14 @@ fn byzantine_backup_reconnects_to_a_restarted_host() {
     assert_mix_conforms(1_798_859_034_162, &mix.parse().unwrap());
 }
 
+/// In this run, the final check begins just after balancing has moved replicas.
+#[test]
+#[ignore = "takes long"]
+fn directory_command_in_flight_is_no_disagreement() {
+    let mix = "waiting,busy-caller,restore,moves,full-disks,crashes";
+    assert_mix_conforms(1_798_867_905_912, &mix.parse().unwrap());
+}
+
 /// In this run, periodic timers keep some server busy at all times.
 #[test]
 #[ignore = "takes long"]
