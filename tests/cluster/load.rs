@@ -10,6 +10,7 @@ use std::sync::{Arc, Barrier};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use cmsl_harness::until;
 use cmsl_runtime::client::{Client, Ticket};
 use cmsl_runtime::identity::ServerId;
 use cmsl_runtime::wire::Wire;
@@ -72,11 +73,18 @@ impl Recorder {
         }
         self.flying.pop_front();
         // An error means that the call timed out, so it may or may not have been executed.
-        let told = self.client.reply(ticket).ok().map(|reply| {
-            assert!(!reply.raised, "{}", String::from_utf8_lossy(&reply.body));
-            (Instant::now(), u64::from_bytes(&reply.body).unwrap())
-        });
+        let reply = self.client.reply(ticket).ok();
         self.client.forget(ticket);
+        if let Some(reply) = reply.as_ref().filter(|it| it.raised) {
+            // An append that is refused stays out of the history, so its number must not appear.
+            let message = String::from_utf8_lossy(&reply.body);
+            assert!(
+                message.contains("has 0 bytes of free disk space"),
+                "{message}"
+            );
+            return true;
+        }
+        let told = reply.map(|reply| (Instant::now(), u64::from_bytes(&reply.body).unwrap()));
         self.history.0.push(Operation { asked, begun, told });
         true
     }
@@ -90,8 +98,12 @@ impl Recorder {
     /// Appends a number and counts; both must be answered.
     pub fn append_and_count(&mut self) {
         for counts in [false, true] {
-            self.ask(counts);
-            self.hear(None);
+            let before = self.history.0.len();
+            until("a request that is not refused", || {
+                self.ask(counts);
+                self.hear(None);
+                (self.history.0.len() > before).then_some(())
+            });
             assert!(
                 self.history.0.last().unwrap().told.is_some(),
                 "no answer to {:?}",
