@@ -307,6 +307,14 @@ fn directory_command_in_flight_is_no_disagreement() {
     assert_mix_conforms(1_798_867_905_912, &mix.parse().unwrap());
 }
 
+/// In this run, all hosts lose power just after a call was refused, and a replica of its caller repeats it.
+#[test]
+#[ignore = "takes long"]
+fn refused_call_does_not_run_after_a_restart() {
+    let mix = "protocols,nested,cycles,timers,slow-timers,request-ids,upgrade,edited-timers,stops,moves,crashes";
+    assert_mix_conforms(1_798_867_906_228, &mix.parse().unwrap());
+}
+
 /// In this run, periodic timers keep some server busy at all times.
 #[test]
 #[ignore = "takes long"]

@@ -109,6 +109,13 @@ pub enum EntryKind {
 }
 
 impl Sessions {
+    /// Records the finished executions and the refusals of a committed command.
+    pub(super) fn follow(&mut self, command: &Command, limits: SessionLimits) {
+        for entry in &command.entries {
+            self.committed(command.log_index(), entry, limits);
+        }
+    }
+
     /// Records an entry of the committed command at `log_index`, if the entry is a finished
     /// execution or a refusal.
     pub(super) fn committed(&mut self, log_index: LogIndex, entry: &Entry, limits: SessionLimits) {

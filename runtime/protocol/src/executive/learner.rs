@@ -142,10 +142,8 @@ impl Executive {
             log_index == self.log.next(),
             "commands are committed in order",
         );
-        for entry in &command.entries {
-            self.sessions
-                .committed(log_index, entry, self.config.settings.sessions);
-        }
+        self.sessions
+            .follow(&command, self.config.settings.sessions);
         self.journal_committed(&command);
         self.log.push(Arc::clone(&command));
         self.snapshots.note_committed(&command);

@@ -172,12 +172,12 @@ impl Executive {
             return Err(Damaged { what });
         }
         let log_index = command.log_index();
-        for (entry, _, delta) in command.done() {
+        for (_, _, delta) in command.done() {
             self.apply(log_index, delta, out);
             out.push(Output::DiscardUndo);
-            self.sessions
-                .committed(log_index, entry, self.config.settings.sessions);
         }
+        self.sessions
+            .follow(&command, self.config.settings.sessions);
         self.journal_committed(&command);
         if let Some(configuration) = command.members() {
             self.recover_configuration(configuration.clone());

@@ -148,13 +148,13 @@ impl History for Commands {
             .take_while(|it| it.log_index() <= limit)
         {
             let log_index = command.log_index();
-            for (entry, _, delta) in command.done() {
+            for (_, _, delta) in command.done() {
                 let delta = Bytes::clone(delta);
                 out.extend([Output::Apply { log_index, delta }, Output::DiscardUndo]);
-                shared
-                    .sessions
-                    .committed(log_index, entry, Settings::default().sessions);
             }
+            shared
+                .sessions
+                .follow(command, Settings::default().sessions);
             command
                 .entries
                 .iter()

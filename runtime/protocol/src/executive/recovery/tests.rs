@@ -1,10 +1,11 @@
 //! Tests of a replica's state after a restart.
 
 use super::*;
-use crate::executive::harness::{Harness, command};
+use crate::executive::command::{Entry, EntryKind};
+use crate::executive::harness::{Harness, bytes, command, id};
 use crate::executive::{Configuration, Role};
 use crate::journal::Journal;
-use crate::sessions::Sessions;
+use crate::sessions::{Known, Sessions};
 use crate::{Bytes, Input, LogIndex, ReplicaId};
 use cmsl_base::wire::Part;
 use std::time::Duration;
@@ -65,6 +66,21 @@ fn peer_state_is_restored_from_a_snapshot() {
         let replica = recovers(Some(saved(peer_state, ballot(3, 0))), &[]).unwrap();
         assert_eq!(replica.peer_state, peer_state);
     }
+}
+
+#[test]
+fn refusal_in_the_log_is_restored() {
+    let (id, reply) = (id(1), bytes("no"));
+    let refusal = Command {
+        entries: vec![Entry {
+            id,
+            acknowledged: 0,
+            what: EntryKind::Declined { reply },
+        }],
+        ..Command::clone(&command(1))
+    };
+    let replica = recovers(None, &[Record::Learnt(Arc::new(refusal))]).unwrap();
+    assert_eq!(replica.sessions.lookup(id, 0), Known::Answered(bytes("no")));
 }
 
 #[test]
