@@ -102,7 +102,7 @@ rules! {
 
     /// The deployed program was built with release 0.3.0, and a method that the HTTP gateway exposes
     /// has another result type now. That release stored the results for idempotency keys without their
-    /// types, so a repeated request would read the old result as a value of the new type.
+    /// types, so during the upgrade its hosts would read a result of the new type as one of the old type.
     ///
     /// Upgrade in two steps: deploy the unchanged program with this release, whose hosts record the
     /// result types, and then the edited one. Or give the method another name.
