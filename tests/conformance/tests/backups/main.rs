@@ -310,12 +310,18 @@ fn command_at(host: u16) -> impl FnMut(&capture::Step) -> Option<Answer> {
 fn hold_stops_all_commits_until_it_expires() {
     use capture::Step::{Drain, Hold, Release, Reserve};
     for_each_mix(|bench| {
+        // The client finds its server first, because draining alone delays calls to the directory.
+        let (sender, answer) = mpsc::channel();
+        bench.cluster.spawn(CLIENTS, move || {
+            drop(sender.send(call(|cx| bank::add_later("a".into(), 1, 1.5, cx))))
+        });
+        world::sleep(SECOND * 3 / 4);
         let mut commands = Vec::from_iter((0..HOSTS).map(command_at));
         let mut ask = |step| Vec::from_iter(commands.iter_mut().filter_map(|it| it(&step)));
         for step in [Reserve, Drain, Hold] {
             expect("the answer", ask(step), vec![Answer::Done; HOSTS.into()])?;
         }
-        call(|cx| bank::add("a".into(), 1, cx))?;
+        receive(&answer)?;
         expect(
             "the expiry of a hold",
             ask(Release).contains(&Answer::Refused),
