@@ -18,6 +18,8 @@ pub struct Plan {
     /// The initial size of the group, if its membership changes during the run. The remaining
     /// replicas start outside the group.
     pub changing: Option<usize>,
+    /// Whether replicas are told to decline some requests, as they are to break a deadlock.
+    pub declines: bool,
 }
 
 impl Plan {
@@ -30,6 +32,7 @@ impl Plan {
             commands: 200,
             faults: 10,
             changing: None,
+            declines: false,
         }
     }
 
@@ -40,6 +43,20 @@ impl Plan {
         Plan {
             changing: Some(3),
             ..Plan::usual(5)
+        }
+    }
+
+    /// Returns a plan in which some requests are declined. An odd seed also changes the membership.
+    #[must_use]
+    pub fn declining(seed: u64) -> Plan {
+        let plan = if seed.is_multiple_of(2) {
+            Plan::usual(3)
+        } else {
+            Plan::changing()
+        };
+        Plan {
+            declines: true,
+            ..plan
         }
     }
 }
@@ -61,6 +78,8 @@ pub struct Counts {
     pub copies: u64,
     /// Committed membership changes.
     pub changes: u64,
+    /// Committed refusals of requests.
+    pub declines: u64,
 }
 
 impl Counts {
@@ -80,6 +99,7 @@ impl Counts {
         self.stalls += other.stalls;
         self.copies += other.copies;
         self.changes += other.changes;
+        self.declines += other.declines;
     }
 }
 

@@ -7,7 +7,7 @@ use super::bank::Call;
 use super::disk::Disk;
 use super::payout::NestedCall;
 use cmsl_runtime::clock::Time;
-use cmsl_runtime::protocol::executive::{Command, Message};
+use cmsl_runtime::protocol::executive::{Command, Entry, Message};
 use cmsl_runtime::protocol::{Bytes, LogIndex, ReplicaId, RequestId};
 
 /// An event that the checkers observe.
@@ -66,6 +66,14 @@ pub enum Observation<'a> {
         /// The commit index of each replica.
         committed: &'a [(ReplicaId, LogIndex)],
     },
+}
+
+/// Returns the finished executions and the refusals of a command, each with its reply.
+pub(crate) fn answers(command: &Command) -> impl Iterator<Item = (&Entry, &Bytes)> {
+    command.entries.iter().filter_map(|entry| {
+        let reply = entry.done().map(|(reply, _)| reply).or(entry.declined())?;
+        Some((entry, reply))
+    })
 }
 
 /// A client's request and its outcome.

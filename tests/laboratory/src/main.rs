@@ -18,6 +18,7 @@ const USAGE: &str = "usage: laboratory COMMAND
   minutes N           run `states`, then `crashes`, then new seeds until N minutes have passed
   seeds FROM COUNT    run COUNT seeds, stopping at the first violation; with COUNT 1, print the
                       full report
+  declines FROM COUNT run COUNT seeds in which some requests are declined
   groups FROM COUNT   run COUNT seeds with continual membership changes, stopping at the first
                       violation
   histories COUNT     run COUNT seeds and check only that the clients' history is linearizable
@@ -51,7 +52,8 @@ fn main() -> ExitCode {
         (["seeds", _, _], [seed, 1]) => one_seed(*seed),
         (["seeds", _, _], [from, count]) => seeds(*from, *count),
         (["bft", _, _], [from, count]) => bft_seeds(*from, *count),
-        (["groups", _, _], [from, count]) => groups(*from, *count),
+        (["groups", _, _], [from, count]) => planned(*from, *count, |_| Plan::changing()),
+        (["declines", _, _], [from, count]) => planned(*from, *count, Plan::declining),
         (["logical", "minutes", _], [minutes]) => {
             let end = Instant::now() + Duration::from_secs(minutes * 60);
             logical_seeds(
@@ -89,10 +91,10 @@ fn one_seed(seed: u64) -> usize {
     usize::from(report.violation.is_some())
 }
 
-fn groups(from: u64, count: u64) -> usize {
+fn planned(from: u64, count: u64, plan: fn(u64) -> Plan) -> usize {
     let mut faults = Counts::default();
     for seed in from..from + count {
-        let report = run(seed, &Plan::changing());
+        let report = run(seed, &plan(seed));
         faults.add(&report.faults);
         if let Some(violation) = report.violation {
             println!("found: seed {seed}: {violation}");
@@ -100,8 +102,9 @@ fn groups(from: u64, count: u64) -> usize {
         }
     }
     println!(
-        "no violation in {} membership changes and {} faults",
+        "no violation in {} membership changes, {} declined requests and {} faults",
         faults.changes,
+        faults.declines,
         faults.total()
     );
     0

@@ -314,6 +314,10 @@ impl World {
                         }),
                     );
                 }
+                Event::Decline { to, id } => {
+                    let reply = Bytes::from(&b"declined"[..]);
+                    self.drive(to, Input::Decline { id, reply });
+                }
                 Event::Reply {
                     client,
                     sequence,
@@ -350,7 +354,9 @@ impl World {
     /// down, and postpones events for a paused host.
     fn defer_or_drop(&mut self, event: Event) -> Option<Event> {
         let (host, incarnation) = match &event {
-            Event::Message { to, .. } | Event::Request { to, .. } => (*to, None),
+            Event::Message { to, .. } | Event::Request { to, .. } | Event::Decline { to, .. } => {
+                (*to, None)
+            }
             Event::Wake { host, incarnation }
             | Event::Disk { host, incarnation }
             | Event::CallAgain {

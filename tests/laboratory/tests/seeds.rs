@@ -44,6 +44,15 @@ fn seeds_with_membership_changes_have_no_violation() {
     );
 }
 
+#[test]
+fn seeds_with_declined_requests_have_no_violation() {
+    for seed in seeds() {
+        let report = run(seed, &Plan::declining(seed));
+        assert_eq!(report.violation, None, "seed {seed}");
+        assert!(report.faults.declines > 0, "seed {seed} declined nothing");
+    }
+}
+
 /// Formats the cost of a scenario: messages including heartbeats, effects per replica, commands,
 /// and the time until all requests are answered and all replicas have caught up.
 fn cost(scenario: &Scenario) -> String {

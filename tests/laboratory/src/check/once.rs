@@ -1,11 +1,11 @@
 //! Exactly once: every request is committed at most once, and an answered request is committed with
-//! the reply that its client received. The requests of a session are committed in sequence order.
-//! Reads are never committed.
+//! the reply that its client received. The requests of a session are executed in sequence order.
+//! A declined request is never executed, and reads are never committed.
 
 use std::collections::BTreeMap;
 
 use super::Property;
-use crate::history::{History, Observation};
+use crate::history::{History, Observation, answers};
 use cmsl_runtime::protocol::{Bytes, LogIndex, RequestId};
 
 /// Tracks the log index and the reply of each committed request.
@@ -28,7 +28,7 @@ impl Property for Once {
         match observation {
             Observation::Committed { command, .. } if command.log_index() > self.seen => {
                 self.seen = command.log_index();
-                for (entry, reply, _) in command.done() {
+                for (entry, reply) in answers(command) {
                     if entry.id.is_read() {
                         return Err(format!("read {} was committed", entry.id));
                     }
@@ -39,6 +39,9 @@ impl Property for Once {
                             entry.id,
                             command.log_index()
                         ));
+                    }
+                    if entry.declined().is_some() {
+                        continue;
                     }
                     let last = self
                         .last

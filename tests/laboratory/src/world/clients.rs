@@ -88,6 +88,13 @@ impl World {
                 Action::Invoke(id, call) => self.history.invoke(id, call, now),
                 Action::Send(to, request) => {
                     let home = self.clients.get(client).map_or(0, Client::home);
+                    if self.plan.declines && !request.id.is_read() && self.random.one_in(6) {
+                        // The order may arrive before, during or after the execution.
+                        let (to, id) = (usize::from(to.0), request.id);
+                        for at in self.route(home, to) {
+                            self.at(at, Event::Decline { to, id });
+                        }
+                    }
                     for at in self.route(home, usize::from(to.0)) {
                         let event = Event::Request {
                             to: usize::from(to.0),

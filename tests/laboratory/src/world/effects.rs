@@ -348,7 +348,8 @@ impl World {
         });
         if let Entry::Vacant(place) = self.history.committed.entry(command.log_index()) {
             self.faults.changes += u64::from(command.members().is_some());
-            for (entry, ..) in command.done() {
+            for (entry, _) in crate::history::answers(&command) {
+                self.faults.declines += u64::from(entry.declined().is_some());
                 self.owed.remove(&entry.id);
                 self.committed.insert(entry.id);
             }

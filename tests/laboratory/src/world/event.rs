@@ -16,6 +16,10 @@ pub(super) enum Event {
         acknowledged: u64,
         call: Bytes,
     },
+    Decline {
+        to: usize,
+        id: RequestId,
+    },
     Reply {
         client: usize,
         sequence: u64,

@@ -20,6 +20,7 @@ pub(super) struct Scripted {
 pub fn play(scenario: &Scenario, plan: &Plan, crash: Option<CrashAt>) -> Report {
     let plan = Plan {
         changing: None,
+        declines: false,
         replica_count: scenario.replica_count,
         ..plan.clone()
     };
