@@ -380,6 +380,10 @@ fn questions(call: &[u8]) -> [ToKernel; 6] {
             offset: 1 << 20,
         },
         ToKernel::Abandon { request: request() },
+        ToKernel::AbandonMethod {
+            request: request(),
+            woken_call: Some(7),
+        },
     ]
 }
 

@@ -127,6 +127,12 @@ pub enum ToKernel {
     Abandon {
         request: ServerRequest,
     },
+    /// Like `Abandon`, but spares the other methods that run for the request. Needs cluster version 4.
+    AbandonMethod {
+        request: ServerRequest,
+        /// The number of a waiting call, or `None` for the request's own method or its timers.
+        woken_call: Option<u64>,
+    },
     /// A request to the keeper of blob fragments. It is valid only on a data connection.
     Fragment {
         /// The host for which the request is meant.
@@ -152,9 +158,9 @@ impl ToKernel {
     /// Whether an encoded message may cause a large response.
     #[must_use]
     pub fn has_large_response(message: &[u8]) -> bool {
-        message
-            .first()
-            .is_some_and(|tag| INSPECTION_TAGS.contains(tag) || *tag == CAPTURE_TAG)
+        message.first().is_some_and(|tag| {
+            INSPECTION_TAGS.contains(tag) || [CAPTURE_TAG, ABANDON_METHOD_TAG].contains(tag)
+        })
     }
 
     /// Whether an encoded message is a `Fragment`.
@@ -166,6 +172,7 @@ impl ToKernel {
 
 const FRAGMENT_TAG: u8 = 10;
 const CAPTURE_TAG: u8 = 11;
+const ABANDON_METHOD_TAG: u8 = 12;
 /// The tags of the inspection and administration messages.
 const INSPECTION_TAGS: std::ops::RangeInclusive<u8> = 2..=7;
 

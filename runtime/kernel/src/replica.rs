@@ -37,6 +37,7 @@ mod versions;
 mod window;
 mod work;
 
+pub(crate) use abandon::AbandonTarget;
 pub use background::{BackgroundTask, Done};
 use backup::Backups;
 pub(crate) use class::Class;

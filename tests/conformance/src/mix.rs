@@ -11,6 +11,7 @@ mod audit;
 mod books;
 mod customers;
 mod disturbances;
+mod failovers;
 mod ingredients;
 mod rounds;
 mod route;
@@ -49,6 +50,17 @@ pub fn run_mix(seed: u64, ingredients: &Ingredients) -> Result<Run, String> {
     let mut run = run_source(Source::Bank, protocol, seed, |it| rounds::play(it, mix))?;
     run.failure = run.failure.map(|it| it + &replay);
     Ok(run)
+}
+
+/// Runs the script in `failovers` once.
+///
+/// # Errors
+/// Fails if the operating system cannot start a thread.
+pub fn abandon_during_failovers(seed: u64) -> Result<Run, String> {
+    let mix = "nested,waiting,abandon".parse()?;
+    run_source(Source::Bank, PROTOCOLS[0], seed, |it| {
+        failovers::play(it, mix)
+    })
 }
 
 /// The calls that the customers make.

@@ -1,7 +1,7 @@
 //! Runs the conformance suite: a few seeds in CI, and many in `.ci/long`.
 
 use cmsl_conformance::{
-    Coverage, Ingredients, PROTOCOLS, Protocol, backups_during_faults,
+    Coverage, Ingredients, PROTOCOLS, Protocol, abandon_during_failovers, backups_during_faults,
     commands_behind_long_methods, run, run_blobs, run_episode, run_mix, run_with,
     timer_on_a_fast_clock,
 };
@@ -288,6 +288,17 @@ fn features_work_together() {
 fn features_work_together_in_many_runs() {
     for seed in seeds(100) {
         assert_mix_conforms(seed, &Ingredients::of_seed(seed));
+    }
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn abandon_ends_one_method_despite_a_failover() {
+    for seed in seeds(3) {
+        let run = abandon_during_failovers(seed);
+        if let Some(failure) = run.expect("threads can be started").failure {
+            panic!("{failure}");
+        }
     }
 }
 

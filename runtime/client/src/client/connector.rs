@@ -191,6 +191,9 @@ impl Connector {
     /// Attaches the connector to a journaled method execution.
     #[must_use]
     pub fn for_execution(self, nested: Nested) -> Self {
+        if let Some(progress) = &self.progress {
+            progress.set_marks_ahead(nested.marks_ahead());
+        }
         Self {
             nested: Some(Arc::new(Mutex::new(Some(nested)))),
             ..self
@@ -314,6 +317,14 @@ impl Connector {
     pub fn flush_calls(&self) {
         if self.is_nested_and(Nested::has_buffered_calls) {
             // This fails if the execution was cancelled, and then the calls must not be sent.
+            let _ = self.with(Client::flush_calls);
+        }
+    }
+
+    /// Like `flush_calls`, but also during a replay, because a method that has ended takes no more replies.
+    /// It keeps its effects if a later method of the command is abandoned, so its calls must be sent.
+    pub fn end_method(&self) {
+        if self.is_nested_and(Nested::has_unsent_calls) {
             let _ = self.with(Client::flush_calls);
         }
     }

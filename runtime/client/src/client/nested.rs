@@ -176,6 +176,7 @@ impl Nested {
         }
         Ok(Nested {
             numbers: Numbers::begin(&told, fresh),
+            methods: methods::Methods::replaying(&replay),
             replay,
             fresh: Vec::new(),
             fresh_bytes: 0,
@@ -188,7 +189,6 @@ impl Nested {
             unsent: 0,
             unsent_bytes: 0,
             reads: Reads::default(),
-            methods: methods::Methods::default(),
             gate,
             is_of_first_release: false,
             ordered: None,
@@ -391,14 +391,11 @@ impl Nested {
 
     /// Whether buffered calls are ready to be sent. Always false during replay.
     pub(super) fn has_buffered_calls(&self) -> bool {
-        let repeats = !self.replay.is_empty();
-        !repeats
-            && self
-                .calls
-                .get(self.unsent..)
-                .unwrap_or_default()
-                .iter()
-                .any(|call| call.outcome.is_none())
+        self.replay.is_empty() && self.has_unsent_calls()
+    }
+
+    pub(super) fn has_unsent_calls(&self) -> bool {
+        self.buffered().next().is_some()
     }
 
     /// Stores the outcome of a call.
@@ -495,7 +492,11 @@ impl Client {
         if !nested.is_voted {
             nested.renew_expired(&mut self.session);
         }
+        let had_marks_ahead = nested.marks_ahead() > 0;
         let ticket = nested.call(server, kind, bytes)?;
+        if let Some(progress) = self.progress.as_ref().filter(|_| had_marks_ahead) {
+            progress.set_marks_ahead(nested.marks_ahead());
+        }
         let waiting = nested.calls.len() - nested.unsent;
         if nested.replay.is_empty()
             && (waiting > UNSENT_MAX || nested.unsent_bytes > UNSENT_BYTES_MAX)

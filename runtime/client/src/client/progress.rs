@@ -33,6 +33,7 @@ struct State {
     is_first_refused: bool,
     is_interrupted: bool,
     is_abandoned: bool,
+    marks_ahead: usize,
     unanswered: Vec<ServerRequest>,
 }
 
@@ -63,6 +64,16 @@ impl MethodProgress {
         let mut state = self.0.lock();
         (state.changes, state.first_ticket) = (SortedMap::new(), None);
         state.is_first_refused = false;
+        state.unanswered.clear();
+    }
+
+    pub fn set_marks_ahead(&self, count: usize) {
+        self.0.lock().marks_ahead = count;
+    }
+
+    /// Whether the replay has yet to reach a timer or a woken call that has changed another server.
+    pub fn has_marks_ahead(&self) -> bool {
+        self.0.lock().marks_ahead > 0
     }
 
     pub fn wait(&self) -> Wait {

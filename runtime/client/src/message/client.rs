@@ -1,6 +1,6 @@
 //! The encoding of the messages between a client and a kernel.
 
-use super::{CAPTURE_TAG, FRAGMENT_TAG, Question, Refusal, ToClient, ToKernel};
+use super::{ABANDON_METHOD_TAG, CAPTURE_TAG, FRAGMENT_TAG, Question, Refusal, ToClient, ToKernel};
 use cmsl_base::wire_enum;
 use cmsl_net::status::HostStatus;
 
@@ -39,6 +39,7 @@ wire_enum!(ToKernel, 1, "client message" {
     8 => Signed { request, acknowledged, call, endorsement },
     6 => Abandon { request },
     CAPTURE_TAG => Capture(step),
+    ABANDON_METHOD_TAG => AbandonMethod { request, woken_call },
 });
 
 wire_enum!(ToClient, 1, "kernel message" {

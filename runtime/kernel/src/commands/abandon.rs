@@ -3,7 +3,7 @@
 use crate::admin::link::Link;
 use crate::admin::wait::{UNNAMED, methods};
 use crate::commands::CommandError;
-use cmsl_base::identity::{ServerId, is_own_session};
+use cmsl_base::identity::{ServerId, WAITING_VERSION, is_own_session};
 use cmsl_client::call::queued::DROP_TIMERS;
 use cmsl_client::contact::Contact;
 use cmsl_client::message::{ServerRequest, ToClient, ToKernel};
@@ -41,12 +41,13 @@ pub fn abandon(cluster: &Contact, name: &str) -> Result<String, CommandError> {
         server,
         id: method.request,
     };
+    let order = order_for(&status, request);
     let clock = Clock::here();
     let deadline = clock.now() + TIMEOUT;
     // Resend in each round: a replica may not have been a member yet, or may have missed the
     // message.
     while clock.now() < deadline {
-        tell_hosts(&access, &status, request)?;
+        tell_hosts(&access, &status, &order)?;
         world::sleep(POLL_INTERVAL);
         let latest = status_of(cluster, &access)?;
         let Some(latest) = latest.server(server) else {
@@ -60,7 +61,7 @@ pub fn abandon(cluster: &Contact, name: &str) -> Result<String, CommandError> {
         let has_gone_on =
             latest.issued > view.issued || runs_same_batch(view, latest) || request.id.is_read();
         if has_gone_on && methods(latest).all(|other| other.request != request.id) {
-            let calls = tell_hosts(&access, &status, request)?;
+            let calls = tell_hosts(&access, &status, &order)?;
             let calls = String::from_iter(calls.lines().flat_map(|line| ["\n  ", line]));
             return Ok(format!(
                 "{name} of {title} was abandoned, unless it had just finished. Its changes to other \
@@ -73,10 +74,38 @@ pub fn abandon(cluster: &Contact, name: &str) -> Result<String, CommandError> {
             "{name} of {title} was not abandoned, because all hosts must run it and agree; check `kernel status`"
         )));
     }
+    let next = order_for(&status_of(cluster, &access)?, request);
+    if next != order && matches!(next, ToKernel::AbandonMethod { .. }) {
+        return Err(CommandError::Refused(format!(
+            "{title} is now running another method than that call of {name}; check `kernel status`"
+        )));
+    }
     Err(CommandError::MethodDidNotStop {
         method: name.to_owned(),
         server: title,
     })
+}
+
+/// Returns the message that abandons the method which has been running for a request the longest.
+fn order_for(status: &ClusterStatus, request: ServerRequest) -> ToKernel {
+    let view = status.server(request.server).filter(|it| {
+        !it.about.protocol.all_execute() && status.cluster_version() >= Some(WAITING_VERSION)
+    });
+    let replicas = view.into_iter().flat_map(|it| &it.replicas);
+    let ages = replicas.filter_map(|(host, replica)| {
+        let running = replica.running.as_ref()?;
+        (running.request == request.id).then_some((running.age, *host))
+    });
+    let Some((_, host)) = ages.max() else {
+        return ToKernel::Abandon { request };
+    };
+    let woken_call = status
+        .health(host, request.server)
+        .and_then(|it| it.woken_call);
+    ToKernel::AbandonMethod {
+        request,
+        woken_call,
+    }
 }
 
 /// Whether a replica still runs the batch of calls that it ran `before`. If all replicas execute, the log
@@ -128,24 +157,20 @@ pub fn abandon_timers(cluster: &Contact, name: &str) -> Result<String, CommandEr
 fn tell_hosts(
     access: &Access,
     status: &ClusterStatus,
-    request: ServerRequest,
+    order: &ToKernel,
 ) -> Result<String, CommandError> {
     let (mut refusals, report) = (0, std::cell::Cell::new(String::new()));
     for host in status.hosts.iter().filter(|host| host.alive) {
         let answer = Link::to_host(host, access, "abandon").and_then(|mut link| {
-            link.ask(
-                &ToKernel::Abandon { request },
-                ANSWER,
-                |message| match message {
-                    ToClient::Working { .. } => Some(true),
-                    ToClient::Answer { answer, .. } if status.byzantine.is_none() => {
-                        report.set(String::from_utf8_lossy(&answer).into_owned());
-                        None
-                    }
-                    ToClient::Refused { .. } => Some(false),
-                    _ => None,
-                },
-            )
+            link.ask(order, ANSWER, |message| match message {
+                ToClient::Working { .. } => Some(true),
+                ToClient::Answer { answer, .. } if status.byzantine.is_none() => {
+                    report.set(String::from_utf8_lossy(&answer).into_owned());
+                    None
+                }
+                ToClient::Refused { .. } => Some(false),
+                _ => None,
+            })
         });
         refusals += usize::from(matches!(answer, Ok(false)));
     }

@@ -11,7 +11,7 @@ use crate::fatal::Fatal;
 use crate::host::constructors::Arrival;
 use crate::host::redirect::Asked;
 use crate::monitoring::metrics::Metrics;
-use crate::replica::{ClientId, ReadCounts, Replica, TurnCounts};
+use crate::replica::{AbandonTarget, ClientId, ReadCounts, Replica, TurnCounts};
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{PublicKey, Replication, ServerId};
 use cmsl_base::sorted::Sort;
@@ -148,7 +148,13 @@ impl Host {
                     replica.ask(client, request.id, question, cx)
                 })
             }
-            ToKernel::Abandon { request } => {
+            order @ (ToKernel::Abandon { request } | ToKernel::AbandonMethod { request, .. }) => {
+                let target = match order {
+                    ToKernel::AbandonMethod { woken_call, .. } => {
+                        AbandonTarget::Method { woken_call }
+                    }
+                    _ => AbandonTarget::Any,
+                };
                 let replica = self.replicas.get(&request.server);
                 if let Some(report) = replica.and_then(|it| it.cancellations(request.id)) {
                     let answer = report.as_bytes().to_vec();
@@ -156,7 +162,7 @@ impl Host {
                 }
                 effects.push(to_client(client, ToClient::Working { request }));
                 self.with_replica(request.server, now, effects, |replica, cx| {
-                    replica.abandon(request.id, cx)
+                    replica.abandon(request.id, target, cx)
                 })
             }
             ToKernel::Status => {

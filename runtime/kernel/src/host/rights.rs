@@ -43,7 +43,9 @@ impl Host {
             (ToKernel::Request { request, call, .. }, _) => {
                 (!self.may_call(rights, request.server, call)).then_some(*request)?
             }
-            (ToKernel::Abandon { request }, _) => *request,
+            (ToKernel::Abandon { request } | ToKernel::AbandonMethod { request, .. }, _) => {
+                *request
+            }
             (ToKernel::Probe { .. }, _) | (_, Rights::Calls) => return None,
             (ToKernel::Ask { request, question }, Rights::Reads) => {
                 (*question != Question::Locate).then_some(*request)?

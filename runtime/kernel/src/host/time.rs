@@ -95,6 +95,7 @@ impl Host {
                 replica.follow_clock(cx);
                 replica.watch_time(cx);
                 replica.watch_method(cx);
+                replica.abandon_if_reached(cx);
                 Ok(())
             })
         })

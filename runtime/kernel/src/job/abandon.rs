@@ -4,12 +4,12 @@
 //! servers that they are queued at. If the leader fails in between, its successor replays the method, for
 //! which those calls raise `server_failed`.
 
-use super::Job;
-use cmsl_base::identity::{RequestId, ServerId};
-use cmsl_client::call::Call;
+use super::{Job, Outcome};
+use cmsl_base::identity::{RequestId, ServerId, WAITING_VERSION};
+use cmsl_client::call::{Call, queued::TICK};
 use cmsl_client::message::ServerRequest;
 use cmsl_client::{MethodProgress, Nested, Settled};
-use cmsl_object::Execution;
+use cmsl_object::{Execution, InterruptedPart};
 use std::sync::Arc;
 
 /// Maximum number of calls that a report names.
@@ -35,6 +35,17 @@ impl Job {
         let call = Call::decode(&bytes).ok();
         self.environment.request_id = call.as_ref().and_then(|call| call.request_id);
         let body = call.map_or(&[][..], |call| call.body);
+        let progress = self
+            .environment
+            .connector
+            .as_ref()
+            .and_then(|it| it.progress());
+        let count = begun.len() + usize::from(!body.starts_with(&TICK.to_le_bytes()));
+        if count > 1 && progress.is_some_and(MethodProgress::is_abandoned) {
+            self.cancellations.push(format!(
+                "{count} methods fail, because woken calls run together with the method that woke them"
+            ));
+        }
         self.service.abandon(body, &begun, &self.environment)
     }
 
@@ -44,14 +55,23 @@ impl Job {
         // Where all replicas execute, each is interrupted at another point. A replay may not have reached
         // all the methods that the command had begun.
         let connector = self.environment.connector.as_ref();
+        let is_behind = connector.is_some_and(|it| match self.environment.format_version {
+            WAITING_VERSION.. => it.progress().is_some_and(MethodProgress::has_marks_ahead),
+            _ => it.has_unused_values(),
+        });
+        let part = self.service.interrupted_part();
         if self.is_deterministic()
-            || !self.service.has_survived_interrupt()
-            || connector.is_some_and(|it| it.has_unused_values())
+            || part == InterruptedPart::Whole
+            || is_behind
+            || self.outcome == Outcome::LeftOpen
+            || connector.is_some_and(|it| it.has_diverged())
         {
             self.service.undo();
             return self.abandoned();
         }
-        self.cancel(connector.map_or_else(Vec::new, |it| it.unanswered(false)));
+        if part == InterruptedPart::LatestMethod {
+            self.cancel(connector.map_or_else(Vec::new, |it| it.unanswered(false)));
+        }
         execution
     }
 

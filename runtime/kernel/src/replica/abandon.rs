@@ -1,12 +1,26 @@
 //! Interrupting a method, because the protocol has cancelled it or an operator has abandoned it.
+//!
+//! One execution runs a call and the waiting calls that it wakes. Those that have finished may have changed
+//! other servers, so a new leader replays them before it carries out an operator's order.
 
 use super::{HostContext, Replica};
 use crate::effect::Effect;
 use crate::fatal::Fatal;
 use cmsl_base::identity::RequestId;
+use cmsl_object::Service;
 use cmsl_object::limits::Interrupt;
-use cmsl_protocol::{Input, Ticket};
+use cmsl_protocol::{Execute, Input, Ticket};
 use std::collections::BTreeSet;
+
+/// The method that an operator abandons, among those of one request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum AbandonTarget {
+    Any,
+    /// A waiting call, or else the request's own method or its timers.
+    Method {
+        woken_call: Option<u64>,
+    },
+}
 
 /// The interruption state of one replica's executions.
 #[derive(Debug, Default)]
@@ -17,9 +31,13 @@ pub(super) struct Interrupts {
     is_cancelled: bool,
     /// Executions that were cancelled while queued behind an earlier one.
     cancelled: BTreeSet<Ticket>,
-    /// The last request that an operator abandoned. Not set for a modifying call that all replicas
-    /// execute, because they must agree on abandoning it.
+    /// An operator's last order. Not set for a modifying call that all replicas execute, because they
+    /// must agree on abandoning it.
+    order: Option<(RequestId, AbandonTarget)>,
+    /// The request whose execution has been interrupted for an order, or must not start.
     abandoned: Option<RequestId>,
+    /// The last request that was abandoned while it waited for another version of the program.
+    unreplayable: Option<RequestId>,
     /// The last abandoned request that had unanswered calls, and a line about each.
     report: Option<(RequestId, String)>,
 }
@@ -36,6 +54,11 @@ impl Interrupts {
         }
         self.cancelled.retain(|later| *later > ticket);
         self.interrupt.clone()
+    }
+
+    /// Lets the next execution run until it reaches the method that the order names.
+    pub(super) fn defer_order(&mut self) {
+        self.abandoned = None;
     }
 
     pub(super) fn is_abandoned(&self, id: RequestId) -> bool {
@@ -112,28 +135,74 @@ impl Replica {
     }
 
     /// Abandons the running or interrupted method of request `id` for an operator.
-    pub(crate) fn abandon(&mut self, id: RequestId, cx: &mut HostContext<'_>) -> Result<(), Fatal> {
-        let running = self
-            .executions
-            .interrupts
-            .running
-            .filter(|(_, running)| *running == id);
-        if (running.is_some() || self.versions.interrupted().is_some())
-            && self.executions.interrupts.abandoned != Some(id)
-        {
-            let (server, class) = (self.entry.id, &self.entry.class);
-            cx.effects.push(Effect::Note(format!(
-                "{server} ({class}): abandoning call {id} at an operator's request"
-            )));
-        }
+    pub(crate) fn abandon(
+        &mut self,
+        id: RequestId,
+        target: AbandonTarget,
+        cx: &mut HostContext<'_>,
+    ) -> Result<(), Fatal> {
+        let is_running = self.executions.interrupts.running_request() == Some(id);
+        let is_interrupted = self.versions.interrupted().is_some();
         if self.entry.all_execute() && !id.is_read() {
+            if is_running || is_interrupted {
+                self.note_order(id, cx);
+            }
             return self.step(Input::Abandon(id), cx);
         }
-        self.executions.interrupts.abandoned = Some(id);
-        if let Some((ticket, _)) = running {
+        self.executions.interrupts.order = Some((id, target));
+        if is_running {
+            self.abandon_if_reached(cx);
+        } else {
+            self.executions.interrupts.abandoned = Some(id);
+        }
+        if is_interrupted && self.executions.interrupts.unreplayable.replace(id) != Some(id) {
+            self.note_order(id, cx);
+        }
+        self.retry_interrupted(cx)
+    }
+
+    /// Interrupts the running method if an operator's order names it. Called at each heartbeat.
+    pub(crate) fn abandon_if_reached(&mut self, cx: &mut HostContext<'_>) {
+        let interrupts = &self.executions.interrupts;
+        let Some(((ticket, running), (id, target))) = interrupts.running.zip(interrupts.order)
+        else {
+            return;
+        };
+        let woken_call = self.watched.activity.woken_call();
+        if running == id
+            && !interrupts.is_abandoned(id)
+            && [AbandonTarget::Any, AbandonTarget::Method { woken_call }].contains(&target)
+            && !self.executions.progress.has_marks_ahead()
+        {
+            self.note_order(id, cx);
+            self.executions.interrupts.abandoned = Some(id);
             self.executions.progress.abandon();
             self.cancel(ticket);
         }
-        self.retry_interrupted(cx)
+    }
+
+    fn note_order(&self, id: RequestId, cx: &mut HostContext<'_>) {
+        let (server, class) = (self.entry.id, &self.entry.class);
+        cx.effects.push(Effect::Note(format!(
+            "{server} ({class}): abandoning call {id} at an operator's request"
+        )));
+    }
+
+    /// Whether an earlier leader may have finished some methods of this execution, and begun a woken call.
+    pub(super) fn may_replay_several_methods(
+        &self,
+        execute: &Execute,
+        service: &dyn Service,
+    ) -> bool {
+        let agenda = || {
+            service
+                .uncommitted_agendas()
+                .pop()
+                .unwrap_or_else(|| service.agenda())
+        };
+        execute.is_open()
+            && !self.entry.all_execute()
+            && self.executions.interrupts.unreplayable != Some(execute.id)
+            && agenda().is_some_and(|it| it.waiting_count() > 0)
     }
 }

@@ -155,9 +155,17 @@ impl Replica {
             .map_or_else(|| Bytes::clone(&execute.call), Bytes::from);
         let method = Call::decode(&call).map_or(0, |call| call.method());
         let (now, timing) = self.timing(execute, cx);
+        let is_shared = self.may_replay_several_methods(execute, service.as_ref());
+        if is_shared {
+            self.executions.interrupts.defer_order();
+        }
         let interrupt = self.executions.interrupts.begin(ticket, id);
         if self.class.may_block {
             self.executions.progress.begin(id);
+        }
+        if is_shared {
+            // The job corrects this once it has read the journal.
+            self.executions.progress.set_marks_ahead(usize::MAX);
         }
         if mode == Some(Mode::Abandoned) || self.executions.interrupts.is_abandoned(id) {
             self.executions.progress.abandon();

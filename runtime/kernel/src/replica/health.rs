@@ -99,6 +99,7 @@ impl Replica {
     pub(crate) fn health(&self, clock: Time) -> Health {
         let mut health = Health::default();
         health.deadlocks = self.alarms.deadlocks;
+        health.woken_call = self.watched.activity.woken_call();
         let Some(agenda) = &self.attendant.agenda else {
             return health;
         };

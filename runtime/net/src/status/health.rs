@@ -22,9 +22,11 @@ pub struct Health {
     pub timer_problems: Vec<String>,
     /// The number of calls that the replica has refused to break deadlocks, since it started.
     pub deadlocks: u64,
+    /// The number of the waiting call that the replica is running. It shares its request with the call that woke it.
+    pub woken_call: Option<u64>,
 }
 
-wire_struct!(Health, 4, { timer_failures as Varint, suspended_timers as Varint, timer_problems, deadlocks as Varint });
+wire_struct!(Health, 5, { timer_failures as Varint, suspended_timers as Varint, timer_problems, deadlocks as Varint, woken_call });
 
 impl ClusterStatus {
     /// Returns the number of hosts whose word alone does not count.

@@ -25,6 +25,15 @@ impl Activity {
         *self.0.lock() = None;
     }
 
+    /// Returns the number of the running call, if it has waited.
+    pub fn woken_call(&self) -> Option<u64> {
+        let running = self.0.lock();
+        running
+            .as_ref()
+            .filter(|it| !it.is_timer)
+            .map(|it| it.entry.number)
+    }
+
     /// Returns the name of the method. `calls` lists the public methods of the class.
     pub fn method(&self, calls: &[(&'static str, u64)]) -> Option<String> {
         let running = self.0.lock();

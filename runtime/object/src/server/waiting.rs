@@ -13,7 +13,8 @@ use crate::call::{Call, exhausted};
 use crate::limits::{ABANDONED, is_interrupted};
 use crate::refusal::too_large;
 use crate::{
-    EFFECT_BYTES_MAX, Environment, Execution, Executors, Verdict, observe, parameters, raised,
+    EFFECT_BYTES_MAX, Environment, Execution, Executors, InterruptedPart, Verdict, observe,
+    parameters, raised,
 };
 use cmsl_base::identity::WAITING_VERSION;
 use cmsl_client::Connector;
@@ -47,6 +48,13 @@ struct Command<'a> {
 }
 
 impl Command<'_> {
+    fn end_method(&self) {
+        self.environment
+            .connector
+            .iter()
+            .for_each(Connector::end_method);
+    }
+
     fn is_full(&self) -> bool {
         // A method that calls servers must be free to call the one that is waiting for this command.
         let connector = self.environment.connector.as_ref();
@@ -132,6 +140,7 @@ impl Replica {
         if is_tick && abandoned.is_none() {
             self.tick(&mut command);
         } else if !command.delta.is_empty() {
+            command.end_method();
             self.wake(&mut command);
         }
         self.has_refused = has_refused;
@@ -308,11 +317,6 @@ impl Replica {
         if let Some(activity) = &environment.activity {
             activity.set(entry, is_timer);
         }
-        // The earlier methods keep their effects if this one is abandoned, so their calls must be sent.
-        environment
-            .connector
-            .iter()
-            .for_each(Connector::flush_calls);
         let mut resolved = None;
         if self.is_current() {
             resolved = entry.resolve(self.class, is_timer);
@@ -353,14 +357,16 @@ impl Replica {
                 ),
             })
         });
+        command.end_method();
         if is_interrupted() {
             if execution.is_some() {
                 self.heap_mut().undo_newest();
             }
-            (self.has_survived_interrupt, self.has_refused) = (true, false);
+            (self.interrupted_part, self.has_refused) = (InterruptedPart::LatestMethod, false);
             return Some((Execution::raised(raised(ABANDONED)), false));
         }
         let mut execution = self.admit_later(execution?, entry, caller, command);
+        self.interrupted_part = InterruptedPart::Nothing;
         command.methods += 1;
         command.is_closed |= self.is_journal_large(command.environment);
         let timers = &self.dispatch.context().timers.changes;

@@ -207,6 +207,7 @@ pub(crate) fn of_client(message: &ToKernel, names: &Names) -> Option<Content> {
         | ToKernel::Capture(_)
         | ToKernel::Compact
         | ToKernel::Configure { .. }
+        | ToKernel::AbandonMethod { .. }
         | ToKernel::Abandon { .. } => None,
     }
 }

@@ -57,7 +57,7 @@ pub(super) fn play(operator: &mut Operator, mix: Ingredients) -> Step {
     close(operator, bank)
 }
 
-fn open(operator: &mut Operator, mix: Ingredients) -> Step<Bank> {
+pub(super) fn open(operator: &mut Operator, mix: Ingredients) -> Step<Bank> {
     if !mix.has(Ingredient::Crashes) {
         operator.mute_noise();
     }
@@ -218,7 +218,7 @@ fn expect_orders_to_run(operator: &Operator, bank: &Bank, coins: &[i64]) -> Step
 }
 
 /// Lets all coins come to rest, and audits the books.
-fn close(operator: &Operator, bank: &Bank) -> Step {
+pub(super) fn close(operator: &Operator, bank: &Bank) -> Step {
     let teller = Teller::new(bank);
     bank.set_traffic(Traffic::Admissions);
     await_calls(operator, bank)?;

@@ -35,7 +35,7 @@ fn ballot(operator: &Operator, bank: &Bank) -> Option<u64> {
     replicas.iter().map(|(_, it)| it.ballot).max()
 }
 
-fn running(operator: &Operator, bank: &Bank, account: usize) -> Option<Running> {
+pub(super) fn running(operator: &Operator, bank: &Bank, account: usize) -> Option<Running> {
     let status = operator.status();
     let replicas = &status.server(bank.accounts[account].server)?.replicas;
     replicas.iter().find_map(|(_, it)| it.running.clone())

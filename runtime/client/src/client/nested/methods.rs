@@ -8,6 +8,7 @@ use super::{CallNumber, Nested, RecordedValue, diverged};
 use crate::client::CallError;
 use crate::message::ServerRequest;
 use cmsl_base::wire::Reader;
+use std::collections::VecDeque;
 
 #[derive(Default)]
 pub(super) struct Methods {
@@ -19,6 +20,20 @@ pub(super) struct Methods {
     earlier_calls: usize,
     unrecorded: Option<u64>,
     recorded: Vec<u64>,
+    /// The number of marks that the replay has not reached.
+    marks_ahead: usize,
+}
+
+impl Methods {
+    pub fn replaying(replay: &VecDeque<RecordedValue>) -> Self {
+        let marks = replay
+            .iter()
+            .filter(|it| matches!(it, RecordedValue::Mark(_)));
+        Self {
+            marks_ahead: marks.count(),
+            ..Self::default()
+        }
+    }
 }
 
 impl Nested {
@@ -37,9 +52,14 @@ impl Nested {
         !self.methods.recorded.is_empty()
     }
 
+    pub(in crate::client) fn marks_ahead(&self) -> usize {
+        self.methods.marks_ahead
+    }
+
     pub(super) fn next_replayed(&mut self) -> Option<RecordedValue> {
         let value = self.replay.pop_front()?;
         self.methods.consumed_bytes += value.size();
+        self.methods.marks_ahead -= usize::from(matches!(value, RecordedValue::Mark(_)));
         Some(value)
     }
 

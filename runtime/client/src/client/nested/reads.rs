@@ -55,7 +55,7 @@ pub(super) struct Reads {
 
 impl Nested {
     /// Returns the buffered calls that have no outcome yet.
-    fn buffered(&self) -> impl Iterator<Item = &Call> {
+    pub(super) fn buffered(&self) -> impl Iterator<Item = &Call> {
         let calls = self.calls.iter().skip(self.unsent);
         calls.filter(|call| call.outcome.is_none())
     }

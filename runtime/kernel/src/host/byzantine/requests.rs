@@ -89,7 +89,9 @@ impl Byzantine {
             }
             ToKernel::Request { request, .. } => request,
             ToKernel::Ask { request, .. } => (role == Role::Host).then_some(request)?,
-            ToKernel::Abandon { request } => (role != Role::Operator).then_some(request)?,
+            ToKernel::Abandon { request } | ToKernel::AbandonMethod { request, .. } => {
+                (role != Role::Operator).then_some(request)?
+            }
             ToKernel::Probe { .. } | ToKernel::Status | ToKernel::Configure { .. } => return None,
             ToKernel::Fragment { .. } | ToKernel::Capture(_) => {
                 return Some(Effect::DropClient(to));
