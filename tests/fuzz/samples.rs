@@ -359,7 +359,7 @@ fn bookmark() -> Bookmark {
     }
 }
 
-fn questions(call: &[u8]) -> [ToKernel; 6] {
+fn questions(call: &[u8]) -> [ToKernel; 7] {
     [
         ToKernel::Request {
             request: request(),
