@@ -155,7 +155,9 @@ impl Replica {
         } else {
             self.executions.interrupts.abandoned = Some(id);
         }
-        if is_interrupted && self.executions.interrupts.unreplayable.replace(id) != Some(id) {
+        // The record of an interrupted method remains after another program has finished it.
+        let is_unreplayable = self.versions.interrupted().map(|it| it.request) == Some(id);
+        if is_unreplayable && self.executions.interrupts.unreplayable.replace(id) != Some(id) {
             self.note_order(id, cx);
         }
         self.retry_interrupted(cx)
@@ -201,6 +203,7 @@ impl Replica {
                 .unwrap_or_else(|| service.agenda())
         };
         execute.is_open()
+            && self.class.may_block
             && !self.entry.all_execute()
             && self.executions.interrupts.unreplayable != Some(execute.id)
             && agenda().is_some_and(|it| it.waiting_count() > 0)

@@ -8,7 +8,9 @@ use super::route::{Hop, Way};
 use super::scenes::running;
 use super::teller::Teller;
 use super::{Bank, Task};
+use crate::episodes::upgrades::restart;
 use crate::operator::{Operator, SECOND, Step};
+use crate::versions::Version;
 use cmsl_runtime::sim::Kind;
 use cmsl_runtime::world;
 
@@ -27,6 +29,7 @@ const EARLIER: &[Hop] = &[Hop(Way::Wait, 0), Hop(Way::Linger, 2), Hop(Way::Call,
 
 pub(super) fn play(operator: &mut Operator, mix: Ingredients) -> Step {
     let bank = &open(operator, mix)?;
+    interrupt_by_upgrade(operator, bank)?;
     for earlier in [None, Some(EARLIER)] {
         for stuck in [CALLING, LOCAL] {
             operator.await_health()?;
@@ -34,6 +37,34 @@ pub(super) fn play(operator: &mut Operator, mix: Ingredients) -> Step {
         }
     }
     close(operator, bank)
+}
+
+/// Leaves replicas that were once unable to replay a method. That must not affect later orders.
+fn interrupt_by_upgrade(operator: &mut Operator, bank: &Bank) -> Step {
+    let route = [Hop(Way::Call, 0), Hop(Way::Linger, 3), Hop(Way::Call, 2)];
+    let (call, machines) = (send(bank, &route), operator.shuffled());
+    machines.iter().for_each(|it| operator.kill(*it));
+    operator.version = Version::Second;
+    for machine in &machines {
+        operator.start(*machine, Version::Second);
+    }
+    let host = operator.insist("interrupting the call", || {
+        let status = operator.status();
+        let replicas = status
+            .server(bank.accounts[0].server)
+            .map(|it| &it.replicas);
+        let stuck = replicas.filter(|all| all.iter().all(|(_, it)| it.interrupted.is_some()));
+        let host = stuck.and_then(|it| it.first()).map(|(host, _)| *host);
+        host.ok_or_else(|| "a replica has not tried it".to_owned())
+    })?;
+    let machine = machines.iter().find(|it| operator.cluster.id(**it) == host);
+    let machine = *machine.ok_or_else(|| "the host is unknown".to_owned())?;
+    restart(operator, machine, Version::First);
+    world::sleep(SECOND * 8);
+    restart(operator, machine, Version::Second);
+    // The caller may have given up.
+    let _ = call.join(operator, "the interrupted call");
+    Ok(())
 }
 
 fn abandon_woken_call(
