@@ -262,6 +262,9 @@ impl Connector {
             .lock()
             .as_mut()
             .is_some_and(|it| it.begin_method(mark));
+        if let Some(progress) = &self.progress {
+            progress.set_marks_ahead(self.of_nested(Nested::marks_ahead).unwrap_or(0));
+        }
         if has_called && let Some(client) = &self.lock().client {
             self.invocations.end_method(&client.session);
         }

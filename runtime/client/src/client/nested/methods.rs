@@ -22,14 +22,17 @@ pub(super) struct Methods {
     recorded: Vec<u64>,
     /// The number of marks that the replay has not reached.
     marks_ahead: usize,
+    last_replayed_mark: Option<u64>,
 }
 
 impl Methods {
     pub fn replaying(replay: &VecDeque<RecordedValue>) -> Self {
-        let marks = replay
-            .iter()
-            .filter(|it| matches!(it, RecordedValue::Mark(_)));
+        let marks = replay.iter().filter_map(|it| match it {
+            RecordedValue::Mark(mark) => Some(*mark),
+            _ => None,
+        });
         Self {
+            last_replayed_mark: marks.clone().next_back(),
             marks_ahead: marks.count(),
             ..Self::default()
         }
@@ -52,8 +55,12 @@ impl Nested {
         !self.methods.recorded.is_empty()
     }
 
+    /// Returns 0 once the method of the last mark has begun, because it may run for long before that mark.
     pub(in crate::client) fn marks_ahead(&self) -> usize {
-        self.methods.marks_ahead
+        match self.methods.marks_ahead {
+            1 if self.methods.unrecorded == self.methods.last_replayed_mark => 0,
+            count => count,
+        }
     }
 
     pub(super) fn next_replayed(&mut self) -> Option<RecordedValue> {

@@ -334,3 +334,21 @@ fn read_is_journaled_while_an_earlier_call_has_no_outcome() {
     take_reply(&mut nested, 0, &mut session);
     assert!(nested.may_read_directly(2, &session.completed));
 }
+
+#[test]
+fn replay_has_caught_up_once_the_last_marked_method_begins() {
+    let mut first = begin(None);
+    for mark in [5, 6] {
+        first.begin_method(mark);
+        first.call(3, Kind::Change, Vec::new()).unwrap();
+    }
+    let mut again = begin(Some(told(&[&first.step().unwrap().unwrap()])));
+    // The condition of the last call may be tested before its turn.
+    again.begin_method(6);
+    assert_eq!(again.marks_ahead(), 2);
+    again.begin_method(5);
+    again.call(3, Kind::Change, Vec::new()).unwrap();
+    assert_eq!(again.marks_ahead(), 1);
+    again.begin_method(6);
+    assert_eq!(again.marks_ahead(), 0);
+}
