@@ -160,7 +160,9 @@ impl Replica {
             self.executions.interrupts.defer_order();
         }
         let interrupt = self.executions.interrupts.begin(ticket, id);
-        if self.class.may_block {
+        // An earlier program may have begun a journal, even if this one calls no servers.
+        let may_block = self.class.may_block || (execute.is_open() && !self.entry.all_execute());
+        if may_block {
             self.executions.progress.begin(id);
         }
         if is_shared {
@@ -198,15 +200,12 @@ impl Replica {
                 code: self.class.code,
                 activity: Some(self.watched.activity.clone()),
                 is_replicated: self.entry.hosts.len() > 1,
-                connector: self
-                    .class
-                    .may_block
-                    .then(|| self.executions.connector.clone()),
+                connector: may_block.then(|| self.executions.connector.clone()),
                 limits: CallLimits::default(),
                 calls: self.class.calls,
                 request_id: None,
             },
-            inline: !self.class.may_block && self.executions.quickness.proved(method),
+            inline: !may_block && self.executions.quickness.proved(method),
             caller: self.requests.caller(id),
             journal: None,
             may_cancel: cx.cluster_version >= WAITING_VERSION && !self.entry.is_voted(),
@@ -246,7 +245,7 @@ impl Replica {
             job.environment.limits = CallLimits::DETERMINISTIC;
         }
         let forgets = self.volatile && self.entry.hosts.len() == 1 && !self.entry.all_execute();
-        if !self.class.may_block || forgets {
+        if job.environment.connector.is_none() || forgets {
             return;
         }
         let gate = self.executions.gates.begin(job.ticket);

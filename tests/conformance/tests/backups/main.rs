@@ -9,6 +9,7 @@ use bench::{
 use cmsl_runtime::identity::HostId;
 use cmsl_runtime::kernel::backup::MemoryBackup;
 use cmsl_runtime::kernel::capture::{self, Answer};
+use cmsl_runtime::kernel::commands::abandon;
 use cmsl_runtime::message::{ToClient, ToKernel};
 use cmsl_runtime::object::Program;
 use cmsl_runtime::random::Random;
@@ -229,6 +230,21 @@ fn backup_waits_for_a_slow_constructor() {
         bench.audit(&backup)?;
         bench.leave_first_host()?;
         expect("the new account", balance("slow")?, 7)
+    });
+}
+
+#[test]
+fn class_that_no_longer_calls_servers_leaves_its_open_method_alone() {
+    simulate(0, [EXECUTIVE; 2], |bench| {
+        bench.block("give slowly");
+        (0..HOSTS).for_each(|it| bench.cluster.kill(HostId(it)));
+        for host in (0..HOSTS).map(HostId) {
+            bench.cluster.install(host, &EDITED);
+            bench.cluster.start(host);
+        }
+        world::sleep(SECOND * 5);
+        let report = abandon(&bench.cluster.contact()?, "d").map_err(|why| why.to_string())?;
+        expect(&report, report.contains("to server 2 was executed"), true)
     });
 }
 
