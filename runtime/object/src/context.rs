@@ -343,10 +343,7 @@ pub fn sleep(seconds: f64, cx: &mut Context) {
         }
         crate::limits::before_sleep(duration);
         cmsl_base::thread::waits();
-        match world::here() {
-            Some(world) => world.sleep(duration),
-            None => crate::limits::sleep(duration),
-        }
+        crate::limits::sleep(duration);
     }
 }
 

@@ -5,6 +5,7 @@
 //! a method calls through `extern` declarations, cannot be interrupted.
 
 use super::{Exceeded, WATCHERS, end};
+use cmsl_client::world;
 use std::cell::RefCell;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,6 +13,8 @@ use std::time::Duration;
 
 /// Interval at which a sleeping method checks for an interrupt.
 const SLEEP_SLICE: Duration = Duration::from_millis(100);
+/// Limits the work of simulating a long sleep.
+const SIMULATED_SLICES_MAX: u32 = 1000;
 
 /// The exception message of an interrupted call. The caller sees it only if an operator abandoned
 /// the method. After any other interruption the result is discarded.
@@ -79,8 +82,23 @@ pub(super) fn check() {
     }
 }
 
-/// Sleeps in real time. An interrupt aborts the method during the sleep.
+fn sleep_in_simulation(mut rest: Duration) {
+    let slice = match CURRENT.with_borrow(Option::is_some) {
+        true => SLEEP_SLICE.max(rest / SIMULATED_SLICES_MAX),
+        false => rest,
+    };
+    while !rest.is_zero() {
+        world::sleep(rest.min(slice));
+        rest = rest.saturating_sub(slice);
+        check();
+    }
+}
+
+/// An interrupt aborts the method during the sleep.
 pub fn sleep(pause: Duration) {
+    if world::here().is_some() {
+        return sleep_in_simulation(pause);
+    }
     let start = std::time::Instant::now();
     while let Some(rest) = pause
         .checked_sub(start.elapsed())
