@@ -127,8 +127,8 @@ pub use server::keep_second_copies;
 pub use server::waiting::ticks::timers_per_tick;
 use service::summary_of;
 pub use service::{
-    ARGUMENT_BYTES_MAX, Damaged, EFFECT_BYTES_MAX, Environment, Execution, Frozen, InterruptedPart,
-    Service, Summary, Verdict, inspect,
+    ARGUMENT_BYTES_MAX, Damaged, EFFECT_BYTES_MAX, Environment, Execution, Frozen, Service,
+    Summary, Verdict, inspect,
 };
 pub use store::{AnyStore, Holds, Store};
 pub use surplus::Surplus;

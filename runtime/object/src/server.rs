@@ -28,8 +28,8 @@ use super::refusal::{named, stopped, too_large};
 use super::replies::{Replies, Reply, ReplyUsage};
 use super::served::{Dispatch, NewDispatch};
 use super::{
-    Damaged, EFFECT_BYTES_MAX, Environment, Execution, Frozen, InterruptedPart, Service, Summary,
-    Surplus, Verdict, rules,
+    Damaged, EFFECT_BYTES_MAX, Environment, Execution, Frozen, Service, Summary, Surplus, Verdict,
+    rules,
 };
 use crate::limits::{self, ABANDONED};
 use cmsl_base::wire::Wire;
@@ -62,7 +62,7 @@ pub(crate) struct Replica {
     executions: Executions,
     /// Whether the latest call was refused before its method started.
     has_refused: bool,
-    interrupted_part: InterruptedPart,
+    has_survived_interrupt: bool,
     /// While an abandoned call is executed: the timers and waiting calls that fail with it.
     abandoned: Option<Vec<u64>>,
     timer_warnings: Vec<String>,
@@ -105,7 +105,7 @@ impl Replica {
             headers: Headers::default(),
             executions: Executions::default(),
             has_refused: false,
-            interrupted_part: InterruptedPart::Whole,
+            has_survived_interrupt: false,
             abandoned: None,
             timer_warnings: Vec::new(),
             has_reviewed_timers: false,
@@ -302,7 +302,7 @@ impl Service for Replica {
             ticks,
             self.dispatch.context(),
         );
-        self.interrupted_part = InterruptedPart::Whole;
+        self.has_survived_interrupt = false;
         let mut execution = self.execute_any(call, environment);
         self.check_command(&execution.delta);
         self.agendas.push();
@@ -352,8 +352,8 @@ impl Service for Replica {
         self.agendas.uncommitted()
     }
 
-    fn interrupted_part(&self) -> InterruptedPart {
-        self.interrupted_part
+    fn has_survived_interrupt(&self) -> bool {
+        self.has_survived_interrupt
     }
 
     fn commit_copy(&mut self, replies_bytes_max: usize) -> (Vec<u8>, usize) {

@@ -173,18 +173,6 @@ pub(crate) fn summary_of(frozen: Frozen) -> Summary {
     })
 }
 
-/// The part of an execution that an interrupt has ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum InterruptedPart {
-    /// No timer or waiting call had run. The host must undo the execution.
-    Whole,
-    /// A timer or a waiting call has failed, and the methods before it keep their effects.
-    LatestMethod,
-    /// The interrupt came after a timer or a waiting call had finished.
-    Nothing,
-}
-
 /// One server's state and its methods.
 ///
 /// `execute` and `apply` each push exactly one undo record. The records form a queue:
@@ -225,9 +213,10 @@ pub trait Service: Send {
         Vec::new()
     }
 
-    /// Returns the part of the latest execution that fails if it was interrupted.
-    fn interrupted_part(&self) -> InterruptedPart {
-        InterruptedPart::Whole
+    /// Whether the latest execution has dealt with its interrupt, by failing only the timer or the
+    /// waiting call that was running.
+    fn has_survived_interrupt(&self) -> bool {
+        false
     }
 
     /// Runs one call on the live state. `call` is the method number (u64, little-endian) followed

@@ -191,12 +191,18 @@ impl Connector {
     /// Attaches the connector to a journaled method execution.
     #[must_use]
     pub fn for_execution(self, nested: Nested) -> Self {
-        if let Some(progress) = &self.progress {
-            progress.set_marks_ahead(nested.marks_ahead());
-        }
+        self.show_replay(Some(&nested));
         Self {
             nested: Some(Arc::new(Mutex::new(Some(nested)))),
             ..self
+        }
+    }
+
+    /// Tells the host whether the running method can be abandoned alone. That changes when a method begins,
+    /// and when the replay diverges.
+    fn show_replay(&self, nested: Option<&Nested>) {
+        if let Some((progress, nested)) = self.progress.as_ref().zip(nested) {
+            progress.set_marks_ahead(nested.marks_ahead());
         }
     }
 
@@ -226,6 +232,9 @@ impl Connector {
             .lock()
             .iter_mut()
             .for_each(|nested| nested.note(&drawn));
+        if drawn.is_err() {
+            self.show_replay(nested.lock().as_ref());
+        }
         drawn
     }
 
@@ -262,9 +271,7 @@ impl Connector {
             .lock()
             .as_mut()
             .is_some_and(|it| it.begin_method(mark));
-        if let Some(progress) = &self.progress {
-            progress.set_marks_ahead(self.of_nested(Nested::marks_ahead).unwrap_or(0));
-        }
+        self.show_replay(nested.lock().as_ref());
         if has_called && let Some(client) = &self.lock().client {
             self.invocations.end_method(&client.session);
         }
@@ -437,6 +444,9 @@ impl Connector {
         };
         let mut nested = nested.lock();
         let result = client.within(&mut nested, operation);
+        if result.is_err() {
+            self.show_replay(nested.as_ref());
+        }
         // Dropping the client of a cancelled execution stops the retries of its requests.
         if !nested.as_ref().is_some_and(Nested::is_closed) {
             shared.client = Some(client);

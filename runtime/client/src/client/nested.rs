@@ -492,11 +492,7 @@ impl Client {
         if !nested.is_voted {
             nested.renew_expired(&mut self.session);
         }
-        let had_marks_ahead = nested.marks_ahead() > 0;
         let ticket = nested.call(server, kind, bytes)?;
-        if let Some(progress) = self.progress.as_ref().filter(|_| had_marks_ahead) {
-            progress.set_marks_ahead(nested.marks_ahead());
-        }
         let waiting = nested.calls.len() - nested.unsent;
         if nested.replay.is_empty()
             && (waiting > UNSENT_MAX || nested.unsent_bytes > UNSENT_BYTES_MAX)

@@ -9,7 +9,7 @@ use cmsl_base::identity::{RequestId, ServerId, WAITING_VERSION};
 use cmsl_client::call::{Call, queued::TICK};
 use cmsl_client::message::ServerRequest;
 use cmsl_client::{MethodProgress, Nested, Settled};
-use cmsl_object::{Execution, InterruptedPart};
+use cmsl_object::Execution;
 use std::sync::Arc;
 
 /// Maximum number of calls that a report names.
@@ -59,9 +59,8 @@ impl Job {
             WAITING_VERSION.. => it.progress().is_some_and(MethodProgress::has_marks_ahead),
             _ => it.has_unused_values(),
         });
-        let part = self.service.interrupted_part();
         if self.is_deterministic()
-            || part == InterruptedPart::Whole
+            || !self.service.has_survived_interrupt()
             || is_behind
             || self.outcome == Outcome::LeftOpen
             || connector.is_some_and(|it| it.has_diverged())
@@ -69,9 +68,7 @@ impl Job {
             self.service.undo();
             return self.abandoned();
         }
-        if part == InterruptedPart::LatestMethod {
-            self.cancel(connector.map_or_else(Vec::new, |it| it.unanswered(false)));
-        }
+        self.cancel(connector.map_or_else(Vec::new, |it| it.unanswered(false)));
         execution
     }
 

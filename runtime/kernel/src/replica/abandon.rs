@@ -150,13 +150,19 @@ impl Replica {
             return self.step(Input::Abandon(id), cx);
         }
         self.executions.interrupts.order = Some((id, target));
-        if is_running {
-            self.abandon_if_reached(cx);
-        } else {
-            self.executions.interrupts.abandoned = Some(id);
-        }
         // The record of an interrupted method remains after another program has finished it.
         let is_unreplayable = self.versions.interrupted().map(|it| it.request) == Some(id);
+        let is_woken = matches!(
+            target,
+            AbandonTarget::Method {
+                woken_call: Some(_)
+            }
+        );
+        if is_running {
+            self.abandon_if_reached(cx);
+        } else if is_unreplayable || !is_woken {
+            self.executions.interrupts.abandoned = Some(id);
+        }
         if is_unreplayable && self.executions.interrupts.unreplayable.replace(id) != Some(id) {
             self.note_order(id, cx);
         }
@@ -170,17 +176,19 @@ impl Replica {
         else {
             return;
         };
-        let woken_call = self.watched.activity.woken_call();
-        if running == id
-            && !interrupts.is_abandoned(id)
-            && [AbandonTarget::Any, AbandonTarget::Method { woken_call }].contains(&target)
-            && !self.executions.progress.has_marks_ahead()
-        {
-            self.note_order(id, cx);
-            self.executions.interrupts.abandoned = Some(id);
-            self.executions.progress.abandon();
-            self.cancel(ticket);
+        if running != id || interrupts.is_abandoned(id) {
+            return;
         }
+        self.watched.activity.clone().within_method(|woken_call| {
+            let is_named =
+                [AbandonTarget::Any, AbandonTarget::Method { woken_call }].contains(&target);
+            if is_named && !self.executions.progress.has_marks_ahead() {
+                self.note_order(id, cx);
+                self.executions.interrupts.abandoned = Some(id);
+                self.executions.progress.abandon();
+                self.cancel(ticket);
+            }
+        });
     }
 
     fn note_order(&self, id: RequestId, cx: &mut HostContext<'_>) {
@@ -203,7 +211,6 @@ impl Replica {
                 .unwrap_or_else(|| service.agenda())
         };
         execute.is_open()
-            && self.class.may_block
             && !self.entry.all_execute()
             && self.executions.interrupts.unreplayable != Some(execute.id)
             && agenda().is_some_and(|it| it.waiting_count() > 0)

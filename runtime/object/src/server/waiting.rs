@@ -8,13 +8,14 @@ mod growth;
 pub(crate) mod ticks;
 
 use super::{Caller, Replica};
-use crate::agenda::{Change, Entry, WAITING_BYTES_MAX, WAITING_MAX, prefix_changes, targets};
+use crate::agenda::{
+    Activity, Change, Entry, WAITING_BYTES_MAX, WAITING_MAX, prefix_changes, targets,
+};
 use crate::call::{Call, exhausted};
 use crate::limits::{ABANDONED, is_interrupted};
 use crate::refusal::too_large;
 use crate::{
-    EFFECT_BYTES_MAX, Environment, Execution, Executors, InterruptedPart, Verdict, observe,
-    parameters, raised,
+    EFFECT_BYTES_MAX, Environment, Execution, Executors, Verdict, observe, parameters, raised,
 };
 use cmsl_base::identity::WAITING_VERSION;
 use cmsl_client::Connector;
@@ -48,11 +49,16 @@ struct Command<'a> {
 }
 
 impl Command<'_> {
+    /// Must be followed by a test of the interrupt. An operator cannot abandon the method after that.
     fn end_method(&self) {
         self.environment
             .connector
             .iter()
             .for_each(Connector::end_method);
+        self.environment
+            .activity
+            .iter()
+            .for_each(Activity::end_method);
     }
 
     fn is_full(&self) -> bool {
@@ -362,11 +368,10 @@ impl Replica {
             if execution.is_some() {
                 self.heap_mut().undo_newest();
             }
-            (self.interrupted_part, self.has_refused) = (InterruptedPart::LatestMethod, false);
+            (self.has_survived_interrupt, self.has_refused) = (true, false);
             return Some((Execution::raised(raised(ABANDONED)), false));
         }
         let mut execution = self.admit_later(execution?, entry, caller, command);
-        self.interrupted_part = InterruptedPart::Nothing;
         command.methods += 1;
         command.is_closed |= self.is_journal_large(command.environment);
         let timers = &self.dispatch.context().timers.changes;

@@ -56,8 +56,10 @@ impl Nested {
     }
 
     /// Returns 0 once the method of the last mark has begun, because it may run for long before that mark.
+    /// A replay that has diverged reaches none.
     pub(in crate::client) fn marks_ahead(&self) -> usize {
         match self.methods.marks_ahead {
+            _ if self.has_diverged => 0,
             1 if self.methods.unrecorded == self.methods.last_replayed_mark => 0,
             count => count,
         }

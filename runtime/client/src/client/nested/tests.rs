@@ -352,3 +352,14 @@ fn replay_has_caught_up_once_the_last_marked_method_begins() {
     again.begin_method(6);
     assert_eq!(again.marks_ahead(), 0);
 }
+
+#[test]
+fn replay_that_has_diverged_waits_for_no_mark() {
+    let mut first = begin(None);
+    first.begin_method(5);
+    first.call(3, Kind::Change, Vec::new()).unwrap();
+    let mut again = begin(Some(told(&[&first.step().unwrap().unwrap()])));
+    assert_eq!(again.marks_ahead(), 1);
+    again.note::<()>(&Err(CallError::Diverged));
+    assert_eq!(again.marks_ahead(), 0);
+}
