@@ -313,6 +313,12 @@ impl Election {
         })
     }
 
+    /// Whether a voter lacks two-way contact with this replica, although its host is reachable.
+    pub(super) fn misses_voter(&self, config: &Config, now: Time) -> bool {
+        let expected = self.replica_ids(|peer| peer.votes && !peer.is_down);
+        expected.0 & !self.connected(config, now).0 != 0
+    }
+
     /// Returns the members that the host's failure detector has not reported as unreachable.
     pub(super) fn reachable(&self) -> ReplicaSet {
         self.replica_ids(|peer| !peer.is_down)

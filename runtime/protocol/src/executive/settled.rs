@@ -21,7 +21,9 @@ impl Executive {
                     && !self.election.handover.is_considered()
                     && !self.election.handover.is_transferring()
                     && !self.wants_other_members();
-                (stays && self.has_finished_work()).then_some(leader.ballot().round)
+                // A stopped clock would make a late heartbeat look like lost tolerance until the next call.
+                let is_complete = !self.election.misses_voter(&self.config, self.now);
+                (stays && is_complete && self.has_finished_work()).then_some(leader.ballot().round)
             }
             RoleState::Following if self.election.pre_vote.is_asking() => None,
             RoleState::Following => {

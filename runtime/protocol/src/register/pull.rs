@@ -71,11 +71,14 @@ impl Register {
     }
 
     /// Whether this replica has pulled everything from every replica whose host is reachable, and each of
-    /// those has copied the cells too.
+    /// those has recently reported that it has copied the cells too.
     pub(super) fn has_all_cells(&self) -> bool {
         let is_down = |id| self.reachable.as_ref().is_some_and(|all| !all.contains(id));
         let is_level = |peer: &Peer| {
-            peer.last_page.is_some() && peer.cursor == peer.hello.latest && peer.hello.has_copied
+            peer.last_page.is_some()
+                && peer.cursor == peer.hello.latest
+                && peer.hello.has_copied
+                && self.now.since(peer.heard) < SILENCE
         };
         let others = self.others();
         (others.iter()).all(|id| is_down(id) || self.peers.get(id).is_some_and(is_level))

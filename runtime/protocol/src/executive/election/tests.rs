@@ -96,6 +96,17 @@ fn silent_peer_or_one_way_link_is_not_connected() {
 }
 
 #[test]
+fn leader_is_not_settled_while_a_voter_on_a_live_host_is_disconnected() {
+    let mut bench = Harness::leading();
+    let mut deaf = bench.beat();
+    deaf.hears = 0b110;
+    bench.deliver(2, &Message::Heartbeat(deaf));
+    assert_eq!(bench.replica.settled_round(), None);
+    reachable(&mut bench, &[0, 1]);
+    assert_eq!(bench.replica.settled_round(), Some(bench.ballot().round));
+}
+
+#[test]
 fn leader_hint_expires_without_contact() {
     let mut bench = led();
     assert_eq!(bench.replica.leader_hint(), Some(ReplicaId(1)));
