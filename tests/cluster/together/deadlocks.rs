@@ -112,6 +112,7 @@ fn timer_whose_call_is_refused_runs_again() {
     bank.await_status("waiting calls: 1");
     bank.says("set serve 1");
     bank.await_log("deadlock: timer serve of account \"a\"");
+    bank.await_log("(the timer will run again)");
     bank.says("open");
     bank.await_output("get b", "104");
     assert_eq!(bank.says("total"), "300");

@@ -120,8 +120,9 @@ impl Job {
                 .progress()
                 .is_some_and(MethodProgress::is_abandoned)
         {
-            self.cancellations
-                .push(format!("it may have changed {called}"));
+            self.cancellations.push(format!(
+                "apart from cancelled calls, it may have changed {called}"
+            ));
         }
     }
 }

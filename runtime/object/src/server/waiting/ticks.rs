@@ -124,7 +124,7 @@ impl Replica {
     fn run_timer(&mut self, timer: &Arc<Entry>, now: i64, command: &mut Command<'_>) {
         self.advance_timer(timer, now);
         command.bytes += timer.bytes.len();
-        let (why, has_started) = match self.run_later(timer, Caller::Timer, command) {
+        let (mut why, has_started) = match self.run_later(timer, Caller::Timer, command) {
             Some((_, true)) => return self.wake(command),
             Some((execution, _)) if execution.verdict == Verdict::Completed => return,
             Some((execution, _)) => (self.exception_in(&execution.reply), !self.has_refused),
@@ -141,6 +141,7 @@ impl Replica {
                 && !has_changed_others(command.environment)
             {
                 // It has no caller who could try again.
+                why += " (the timer will run again)";
                 let delay = match timer.period {
                     0 => RETRY_DELAY,
                     period => RETRY_DELAY.min(period / 10 + 1),
