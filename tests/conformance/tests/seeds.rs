@@ -302,6 +302,15 @@ fn abandon_ends_one_method_despite_a_failover() {
     }
 }
 
+/// In this run, a restore undoes an answered call, and the operator abandons its repetition.
+#[test]
+#[ignore = "takes long"]
+fn abandonment_explains_a_call_that_is_repeated_after_a_restore() {
+    let mix = "nested,callbacks,cycles,request-ids,blobs,upgrade,edited-condition,restore,moves,\
+               clock-resets,abandon";
+    assert_mix_conforms(1_798_879_736_312, &mix.parse().unwrap());
+}
+
 /// In this run, a host restarts while the backup waits for a checkpoint, and another one lies.
 #[test]
 #[ignore = "takes long"]

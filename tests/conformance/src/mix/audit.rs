@@ -13,6 +13,7 @@ use super::ingredients::{Ingredient, Ingredients};
 use super::route::{Hop, Way, encode};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
+use std::ops::Range;
 use std::time::Duration;
 
 struct Audit<'a> {
@@ -158,7 +159,7 @@ impl Audit<'_> {
         let restored = self.history.restored.as_ref();
         from != to
             && self.history.is_backup_torn
-            && restored.is_some_and(|it| may_overlap(payment, it.start, it.end))
+            && restored.is_some_and(|it| may_overlap(self.history, payment, it))
     }
 
     /// Whether abandoned methods explain that an account lacks so many entries of a coin. Under
@@ -167,7 +168,7 @@ impl Audit<'_> {
         let payment = &self.history.payments[&coin];
         let all = self.history.abandonments.iter().enumerate();
         let mut candidates = all.filter(|(_, it)| {
-            it.account == account && may_overlap(payment, it.period.start, it.period.end)
+            it.account == account && may_overlap(self.history, payment, &it.period)
         });
         if !self.accounts[account].is_executive() {
             return candidates.next().is_some();
@@ -186,7 +187,7 @@ impl Audit<'_> {
         for (index, it) in history.abandonments.iter().enumerate() {
             let holder = self.explained.get(&index).copied();
             if it.account == account
-                && may_overlap(&history.payments[&coin], it.period.start, it.period.end)
+                && may_overlap(history, &history.payments[&coin], &it.period)
                 && tried.insert(index)
                 && holder.is_none_or(|other| self.assign(account, other, tried))
             {
@@ -199,14 +200,19 @@ impl Audit<'_> {
 }
 
 /// Whether a coin may have been on its way during a period.
-fn may_overlap(payment: &Payment, start: Duration, end: Duration) -> bool {
+fn may_overlap(history: &History, payment: &Payment, period: &Range<Duration>) -> bool {
+    let Range { start, end } = *period;
     // After a timer, or a call that its caller has given up, a coin outlasts the client's call.
     let calls = payment
         .route
         .iter()
         .filter(|it| it.0.is_call() || it.0 == Way::Append);
     let may_outlast = calls.count() > 2 || payment.route.iter().any(|it| it.0.is_timer());
-    let has_ended = |it: &Attempt| it.outcome.is_success() && it.period.end < start;
+    // If a restore has undone a call, its repetition sends the coin again.
+    let restored = history.restored.clone().unwrap_or_default();
+    let has_ended = |it: &Attempt| {
+        it.outcome.is_success() && it.period.end < start && !restored.contains(&it.period.end)
+    };
     payment.attempts.iter().any(|it| it.period.start < end)
         && (may_outlast || !payment.attempts.iter().any(has_ended))
 }
