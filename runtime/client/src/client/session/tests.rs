@@ -4,7 +4,7 @@ mod doubt;
 
 use super::*;
 use crate::call::Call;
-use crate::message::{Refusal, ToClient};
+use crate::message::{Awaited, Refusal, ToClient};
 use cmsl_protocol::RequestId;
 
 const SERVER: ServerId = ServerId(7);
@@ -132,6 +132,29 @@ fn window_shrinks_when_server_is_overloaded() {
     // A full window was answered, so the window grows by one.
     session.handle(HERE, reply(8), at(12), &mut out);
     assert_eq!(numbers(&mut out), [16, 17]);
+}
+
+#[test]
+fn call_outside_the_window_waits_for_the_oldest_request() {
+    let (mut session, mut out) = (session(), Vec::new());
+    for _ in 0..4 {
+        invoke(&mut session, &mut out);
+    }
+    let refused = ToClient::Unknown {
+        request: request(3),
+    };
+    session.handle(HERE, refused, at(1), &mut out);
+    session.tick(at(10), &mut out);
+    let pending = session.pending_calls(&|_| true);
+    let obstacles: Vec<Awaited> = pending.iter().map(|it| it.obstacle).collect();
+    let oldest = request(1).id;
+    let expected = [
+        Awaited::Request(oldest),
+        Awaited::Request(request(2).id),
+        Awaited::Behind(oldest, 3),
+        Awaited::Behind(oldest, 4),
+    ];
+    assert_eq!(obstacles, expected);
 }
 
 #[test]
