@@ -283,6 +283,15 @@ fn features_work_together() {
     }
 }
 
+/// These seeds choose their own features, as in a search with `conformance 60m mix`.
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn randomly_chosen_features_work_together() {
+    for seed in 1_798_892_693_000..1_798_892_693_004 {
+        assert_mix_conforms(seed, &Ingredients::of_seed(seed));
+    }
+}
+
 #[test]
 #[ignore = "takes long"]
 fn features_work_together_in_many_runs() {
