@@ -3,6 +3,9 @@
 //! Each heartbeat says how many servers its host leads. A host that leads at least two more than
 //! another host of one of its servers hands that server over. The directory's leader moves the
 //! replicas, as [`crate::host::balance`] plans it.
+//!
+//! A server that is between two leaders counts for no host. Handovers therefore go in rounds, and each
+//! waits for the result of the last. On slow hosts, the leaders would otherwise move back and forth.
 
 use super::Host;
 use crate::effect::Effect;
@@ -18,9 +21,11 @@ use std::time::Duration;
 
 /// The default time for which the cluster must have been calm before anything moves for balance.
 pub const BALANCE_AFTER: Duration = Duration::from_secs(60);
-/// Interval between rounds of handovers. The heartbeats show the result of a round by then.
+/// Minimum interval between rounds of handovers. The heartbeats show the result of a round by then.
 const ROUND: Duration = Duration::from_millis(500);
-/// Interval after a round that has found nothing to hand over.
+/// Maximum time for which a round waits for a server that has no leader.
+const ROUND_MAX: Duration = Duration::from_secs(60);
+/// Interval after a round that has found nothing to hand over, or in which a successor has not reacted.
 const FRUITLESS_ROUND: Duration = Duration::from_secs(5);
 /// Maximum number of handovers in a round.
 const HANDOVERS_MAX: usize = 16;
@@ -33,6 +38,8 @@ pub(super) struct Balancing {
     /// The number of servers that each other host leads, if it takes part in balancing.
     others: SortedMap<HostId, u32>,
     next_round: Time,
+    /// The start of the current round, and its servers that have no new leader yet.
+    round: Option<(Time, Vec<ServerId>)>,
     /// The server that was handed over last. The next round continues after it.
     last: Option<ServerId>,
 }
@@ -107,16 +114,18 @@ impl Host {
         }
         let since = self.balancing.calm_since.unwrap_or(now);
         self.balancing.calm_since = self.is_calm().then_some(since);
-        if !self.may_balance(now) || now < self.balancing.next_round {
+        self.follow_round(now);
+        let is_due = self.balancing.round.is_none() && now >= self.balancing.next_round;
+        // Replicas that wait for their turn may have no leader, and need the processor time more.
+        if !is_due || !self.may_balance(now) || !self.replicas.schedule().is_calm() {
             return Ok(());
         }
         let handovers = self.next_handovers();
-        self.balancing.next_round = now
-            + if handovers.is_empty() {
-                FRUITLESS_ROUND
-            } else {
-                ROUND
-            };
+        if handovers.is_empty() {
+            self.balancing.next_round = now + FRUITLESS_ROUND;
+            return Ok(());
+        }
+        self.balancing.round = Some((now, handovers.iter().map(|(it, _)| *it).collect()));
         for (server, to) in handovers {
             self.balancing.last = Some(server);
             self.with_replica(server, now, effects, |replica, cx| {
@@ -126,15 +135,39 @@ impl Host {
         Ok(())
     }
 
+    /// Ends the current round once each of its servers has another leader, or is quiet again. A new leader
+    /// counts only when it serves, so the pause that follows is as long as the round.
+    fn follow_round(&mut self, now: Time) {
+        let Some((began, servers)) = &mut self.balancing.round else {
+            return;
+        };
+        let (me, lasted) = (ReplicaId(self.options.me.0), now.since(*began));
+        servers.retain(|server| {
+            let replica = self.replicas.get(server).filter(|it| !it.is_quiet());
+            let leadership = replica.and_then(|it| it.protocol_status().leadership);
+            leadership.is_some_and(|it| match it.leader {
+                Some(leader) => leader == me && lasted < FRUITLESS_ROUND,
+                None => lasted < ROUND_MAX,
+            })
+        });
+        if servers.is_empty() {
+            self.balancing.round = None;
+            self.balancing.next_round = now + ROUND.max(lasted);
+        }
+    }
+
     fn next_handovers(&self) -> Vec<(ServerId, ReplicaId)> {
         let Balancing { led, last, .. } = &self.balancing;
         let (mut own, mut others) = (self.balancing.leads(), self.balancing.others.clone());
         others.retain(|host, _| self.peers.contains_key(host));
+        // Several hosts may hand over to the same one at once, so each gives only what it has above the mean.
+        let total = others.values().map(|it| *it as usize).sum::<usize>() + led.len();
+        let surplus = led.len().saturating_sub(total / (others.len() + 1));
         let later = led.iter().filter(|it| Some(**it) > *last);
         let servers = later.chain(led.iter().take_while(|it| Some(**it) <= *last));
         let mut handovers = Vec::new();
         for replica in servers.filter_map(|it| self.replicas.get(it)) {
-            if handovers.len() == HANDOVERS_MAX
+            if handovers.len() == surplus.clamp(1, HANDOVERS_MAX)
                 || others.values().all(|leads| own.saturating_sub(*leads) <= 1)
             {
                 break;
