@@ -91,7 +91,9 @@ impl Scheduler {
     fn give(&self, to: Actor) {
         let mut turn = self.turn.lock();
         turn.running = to;
-        if let Some(door) = turn.wakeups.get(to.0) {
+        if let Some(door) = turn.wakeups.get(to.0).map(Arc::clone) {
+            // The woken thread may run at once, and would have to wait again for the lock.
+            drop(turn);
             door.notify_one();
         }
     }
