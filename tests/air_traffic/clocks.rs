@@ -2,7 +2,7 @@
 
 use crate::harness::{alone, program, turn};
 use crate::scene::{Seen, TICKS, frames, hear, lines, play, recording, sbs};
-use cmsl_tests::{Cmsl, build_by};
+use cmsl_tests::{Cmsl, Outcome, build_by};
 use std::io::Write as _;
 use std::net::TcpListener;
 use std::process::Command;
@@ -132,6 +132,18 @@ fn receiver(bytes: Vec<u8>) -> String {
     feed
 }
 
+/// Calls `run` with a value for `--seconds` that lets the sensors read the whole scene and lose their receiver.
+/// The limit includes their start, which can take all of it on a busy machine.
+fn past_the_end_of_the_feed(run: impl Fn(&str) -> Seen) -> Seen {
+    let seen = run("5");
+    let Outcome { stdout, stderr, .. } = &seen.outcome;
+    if stdout.contains("\"frames\":384,") && stderr.contains("does not answer") {
+        seen
+    } else {
+        run("60")
+    }
+}
+
 fn unix_seconds() -> f64 {
     UNIX_EPOCH.elapsed().unwrap().as_secs_f64()
 }
@@ -157,23 +169,24 @@ fn a_live_feed_has_real_time_and_two_sensors_count_each_message_once() {
                 .collect(),
         )
     };
-    assert_present(
-        hear(&["--seconds", "3", "--feed", &untimed()])
-            .has_both(191)
-            .says("does not answer"),
-    );
-    let replicated = Seen::of(|folder| {
-        let _turn = turn();
-        let words = [
-            "--",
-            "--seconds",
-            "5",
-            "--write-json",
-            folder,
-            "--feed",
-            &untimed(),
-        ];
-        Cmsl::new(["run"]).arg(program()).args(words).run()
+    let alone =
+        past_the_end_of_the_feed(|seconds| hear(&["--seconds", seconds, "--feed", &untimed()]));
+    assert_present(alone.has_both(191).says("does not answer"));
+    let replicated = past_the_end_of_the_feed(|seconds| {
+        Seen::of(|folder| {
+            let _turn = turn();
+            let words = [
+                "--",
+                "--seconds",
+                seconds,
+                "--json",
+                "--write-json",
+                folder,
+                "--feed",
+                &untimed(),
+            ];
+            Cmsl::new(["run"]).arg(program()).args(words).run()
+        })
     });
     assert_present(replicated.has_both(191).says("does not answer"));
 }

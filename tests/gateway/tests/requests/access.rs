@@ -21,41 +21,44 @@ fn only_anonymous_methods_and_static_pages_need_no_token() {
         assert_eq!(response.header("www-authenticate"), Some("Bearer"));
         zoo.get(path)
             .token("wrong")
-            .send()
+            .repeat()
             .says(401, "unauthorized", "unknown");
     }
     assert_eq!(without("panel/main/title").result(), "");
     zoo.get("panel/main/title")
         .token("wrong")
-        .send()
+        .repeat()
         .problem(401, "unauthorized");
     let owner = zoo.post("echo/main/owner", json!({"of": {"name": "main"}}));
     owner
         .without("Authorization")
-        .send()
+        .repeat()
         .problem(401, "unauthorized");
     assert_eq!(
         ["ready", "status", "docs", "page.js", ""].map(|it| without(it).status),
         [200, 200, 200, 200, 307]
     );
-    assert_eq!(zoo.get("openapi.json").send().result()["openapi"], "3.1.0");
+    assert_eq!(
+        zoo.get("openapi.json").repeat().result()["openapi"],
+        "3.1.0"
+    );
 
     zoo.get("blob_store/files/names")
-        .send()
+        .repeat()
         .says(404, "not_found", "no class");
     zoo.get("farm::account/main/total")
-        .send()
+        .repeat()
         .says(404, "not_found", "\"balance\"");
     zoo.get("farm::account/other/balance")
-        .send()
+        .repeat()
         .says(404, "not_found", "named \"other\"");
     zoo.get("farm::account/balance")
-        .send()
+        .repeat()
         .says(404, "not_found", "/CLASS/NAME/METHOD");
     zoo.get("farm::account/%ff/balance")
-        .send()
+        .repeat()
         .problem(400, "bad_request");
-    let verb = zoo.get("farm::account/main/deposit?amount=1").send();
+    let verb = zoo.get("farm::account/main/deposit?amount=1").repeat();
     assert_eq!((verb.status, verb.header("allow")), (405, Some("POST")));
     let derived = "farm::account/%3Cimg%20src=x%20onerror=alert(1)%3E%20%C3%BC%2F&/balance";
     assert_eq!(zoo.get(derived).repeat().result(), "0");

@@ -80,7 +80,7 @@ fn incomplete_upload_leaves_the_old_blob() {
         }
     }
     zoo.get("blobs/files/")
-        .send()
+        .repeat()
         .says(404, "not_found", "/blobs/STORE/NAME");
     let broken = put
         .clone()
@@ -123,9 +123,9 @@ fn incomplete_upload_leaves_the_old_blob() {
         [0, 1].map(|host| zoo.at(host, "DELETE /blobs/files/b").send().status),
         [204, 404]
     );
-    zoo.get("blobs/files/b").send().problem(404, "not_found");
+    zoo.get("blobs/files/b").repeat().problem(404, "not_found");
     zoo.at(0, "PUT /blobs/private/b")
-        .send()
+        .repeat()
         .says(404, "not_found", "exposed");
     zoo.get(&format!("blobs/files/{}", "n".repeat(1025)))
         .send()

@@ -63,7 +63,7 @@ fn rust_service_nests_the_router() {
         "alone"
     );
     Request::new(address, "GET /api/docs")
-        .send()
+        .repeat()
         .says(404, "not_found", "`docs`");
 }
 
