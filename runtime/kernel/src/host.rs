@@ -367,7 +367,8 @@ impl Host {
 
     /// Sets the time for which messages that have arrived may have been waiting in the driver.
     pub(crate) fn set_lag(&mut self, lag: std::time::Duration, now: Time) {
-        self.detector.lag = lag + self.replicas.schedule().patience(now);
+        let is_behind = self.replicas.schedule().is_behind(now);
+        self.detector.set_load(lag, is_behind, now);
     }
 
     /// Whether so many replicas are awake that the driver must limit the time that it spends on ticks.

@@ -20,6 +20,12 @@ pub const SUSPICION: Duration = Duration::from_millis(250);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 /// With each message, the estimate of a host's usual pause decays by 1/`PAUSE_DECAY`.
 const PAUSE_DECAY: u32 = 16;
+/// The additional silence that an overloaded host allows its peers. They probably have the same load,
+/// and a wrong suspicion would make all servers change their leaders or members at once.
+const PATIENCE: Duration = Duration::from_secs(2);
+/// The time for which that patience outlasts the overload. The first host to recover would otherwise
+/// suspect the others, which wakes all replicas and starts the overload again.
+const PATIENCE_LASTS: Duration = Duration::from_secs(30);
 
 /// Whether a majority of a server's hosts run the same version of the program as this host.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -83,7 +89,8 @@ pub struct FailureDetector {
     peers: SortedMap<HostId, Peer>,
     beat_due: Time,
     /// The delay of messages that an overload explains. It does not count as silence.
-    pub(crate) lag: Duration,
+    lag: Duration,
+    patient_until: Time,
 }
 
 impl FailureDetector {
@@ -109,6 +116,7 @@ impl FailureDetector {
             peers: SortedMap::from([(me, own)]),
             beat_due: now,
             lag: Duration::ZERO,
+            patient_until: now,
         };
         membership.follow(&hosts.into_iter().collect(), now);
         membership
@@ -204,6 +212,17 @@ impl FailureDetector {
         match self.peers.get_mut(&host) {
             Some(peer) if host != self.me => std::mem::replace(&mut peer.alive, false),
             _ => false,
+        }
+    }
+
+    /// Records how long messages wait in this host's queue, and whether it is behind with its ticks.
+    pub(crate) fn set_load(&mut self, lag: Duration, is_behind: bool, now: Time) {
+        if is_behind {
+            self.patient_until = now + PATIENCE_LASTS;
+        }
+        self.lag = lag;
+        if now < self.patient_until {
+            self.lag += PATIENCE;
         }
     }
 
@@ -314,9 +333,25 @@ mod tests {
         let mut membership =
             FailureDetector::new(HostId(0), (0..2).map(HostId), 1, program(0), at(0));
         membership.heard(HostId(1), at(0));
-        membership.lag = Duration::from_secs(1);
+        membership.set_load(Duration::from_secs(1), false, at(0));
         let suspected = (0..2000).step_by(50).find(|ms| membership.tick(at(*ms)).1);
         assert_eq!(suspected, Some(1300));
+    }
+
+    #[test]
+    fn patience_outlasts_an_overload_for_a_limited_time() {
+        for (silent_from, timeout) in [(1_000, 2_300), (31_000, 300)] {
+            let mut membership =
+                FailureDetector::new(HostId(0), (0..2).map(HostId), 1, program(0), at(0));
+            let suspected = (0..60_000).step_by(50).find(|&ms| {
+                if ms <= silent_from {
+                    membership.heard(HostId(1), at(ms));
+                }
+                membership.set_load(Duration::ZERO, ms == 0, at(ms));
+                membership.tick(at(ms)).1
+            });
+            assert_eq!(suspected, Some(silent_from + timeout));
+        }
     }
 
     #[test]

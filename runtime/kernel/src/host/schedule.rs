@@ -23,9 +23,6 @@ const TURN: Duration = Duration::from_secs(2);
 /// While the host is behind with its ticks, a turn grows by this multiple of their delay. The clocks of
 /// the replicas are that much slower, and waking further ones would slow them down even more.
 const TURN_PER_DELAY: u32 = 160;
-/// The additional silence that a host which is behind allows its peers. They probably have the same load,
-/// and a wrong suspicion would make all servers change their leaders or members at once.
-const PATIENCE: Duration = Duration::from_secs(2);
 /// Maximum number of replicas that one round ticks.
 pub(super) const TICKS_MAX: usize = 64;
 
@@ -122,14 +119,6 @@ impl Schedule {
     /// Whether the host is crowded, and a tick is more than a heartbeat late.
     pub fn is_behind(&self, now: Time) -> bool {
         self.is_crowded() && now.since(self.wake()) > HEARTBEAT
-    }
-
-    pub fn patience(&self, now: Time) -> Duration {
-        if self.is_behind(now) {
-            PATIENCE
-        } else {
-            Duration::ZERO
-        }
     }
 
     /// Returns the replicas that this round ticks: those whose timers have expired first.
