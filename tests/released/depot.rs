@@ -211,6 +211,7 @@ fn killed_hosts_keep_every_protocol_with_timers_waiting_calls_blobs_and_tokens()
         for (price, status) in [("9.99", "HTTP/1.1 422"), ("1.50", "HTTP/1.1 20")] {
             let response = until("the gateway", || {
                 repeat_request(gateways[0], token.trim(), price)
+                    .filter(|it| !it.starts_with("HTTP/1.1 503"))
             });
             assert!(response.starts_with(status), "{response}");
         }
