@@ -106,6 +106,16 @@ impl CompiledCluster {
         run(command)
     }
 
+    /// Abandons the method that blocks a server, and returns the report. A fail-over cancels the method, and
+    /// there is nothing to abandon until the next leader has begun it again.
+    pub fn abandon(&self, program: &Path, server: &str) -> String {
+        let outcome = until("a method to abandon", || {
+            Some(self.operate(program, &format!("abandon {server}")))
+                .filter(|it| !it.stderr.contains("no running or interrupted method"))
+        });
+        outcome.expect_status(0).stdout
+    }
+
     pub fn status(&self) -> ClusterStatus {
         until("status", || status::ask(&self.addresses).ok())
     }

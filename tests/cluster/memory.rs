@@ -143,7 +143,7 @@ fn method_that_all_replicas_run_is_suspended_before_it_exhausts_the_memory() {
     let mut client = cmsl_harness::Process::spawn(&mut hosts.client_of(&PROGRAM, "hoard logical"));
     hosts.wait_for_log("is suspended");
     assert_eq!(says(&hosts, "size"), "0");
-    let _ = hosts.operate(&PROGRAM, "abandon logical").expect_status(0);
+    hosts.abandon(&PROGRAM, "logical");
     assert!(!client.wait_for_exit().success());
     assert_eq!(says(&hosts, "size logical"), "0");
 }

@@ -69,6 +69,10 @@ impl Bank {
         self.0.wait_for_log(part);
     }
 
+    fn abandon(&self, server: &str) -> String {
+        self.0.abandon(&FIRST, server)
+    }
+
     fn kernel(&self, words: &str) -> String {
         self.0.operate(&FIRST, words).expect_status(0).stdout
     }

@@ -99,8 +99,7 @@ fn an_operator_abandons_an_endless_method() {
             if class == "relay" {
                 hosts.await_output("get", "1");
             }
-            let abandon = format!("abandon {class}");
-            let _ = hosts.operate(&ORIGINAL, &abandon).expect_status(0);
+            hosts.abandon(&ORIGINAL, class);
             let said = output_of(client);
             assert!(said.contains("abandoned"), "{protocol}: {said}");
         }
@@ -135,7 +134,7 @@ fn backup_and_verify_name_an_endless_method() {
         );
         let said = operate(&format!("{backup} --except 2"), 0).stdout;
         assert!(said.contains("backed up 1 server "), "{protocol}: {said}");
-        let _ = operate("abandon 2", 0);
+        hosts.abandon(&ORIGINAL, "2");
         let said = operate(&backup, 0).stdout;
         assert!(said.contains("backed up 2 servers"), "{protocol}: {said}");
     }
@@ -170,7 +169,7 @@ fn an_operator_abandons_an_endless_constructor() {
             .flat_map(|it| it.replicas);
         replicas.find_map(|(_, it)| it.running)
     });
-    let _ = hosts.operate(&ORIGINAL, "abandon third").expect_status(0);
+    hosts.abandon(&ORIGINAL, "third");
     assert!(output_of(client).starts_with("raised"));
 }
 
@@ -180,7 +179,7 @@ fn an_abandoned_logical_timer_leaves_time_for_a_backup_and_an_upgrade() {
     let mut hosts = CompiledCluster::with_servers("logical");
     assert_eq!(hosts.says("jam"), "");
     hosts.await_method("relay", "timer ring");
-    let _ = hosts.operate(&ORIGINAL, "abandon relay").expect_status(0);
+    hosts.abandon(&ORIGINAL, "relay");
     let _ = hosts.operate(&ORIGINAL, "verify").expect_status(0);
     assert_eq!(hosts.says("forwarded"), "0");
     hosts.stop(&ALL, Signal::TERM);
@@ -197,7 +196,7 @@ fn an_endless_logical_method_is_abandoned_after_a_restart() {
     drop(client);
     hosts.start_all(&ORIGINAL);
     hosts.await_method("counter", "spin");
-    let _ = hosts.operate(&ORIGINAL, "abandon counter").expect_status(0);
+    hosts.abandon(&ORIGINAL, "counter");
     assert_eq!(hosts.says("add"), "1");
 }
 

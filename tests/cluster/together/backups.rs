@@ -57,7 +57,7 @@ fn answered_invocation_is_no_flaw_while_the_next_method_waits() {
     bank.says("post");
     let _paying = bank.begin("pay a c queue");
     bank.await_status("waiting calls: 1");
-    bank.kernel("abandon b");
+    bank.abandon("b");
     bank.await_output("get b", "101");
     let _ = bank.back_up().expect_status(0);
 }

@@ -61,7 +61,7 @@ fn abandon_cancels_the_call_that_has_not_begun() {
         let bank = Bank::open(protocol);
         let ring = bank.begin("ring 2 patiently");
         bank.await_status("and calls account \"b\", which calls account \"a\": a cycle");
-        let said = bank.kernel("abandon a");
+        let said = bank.abandon("a");
         assert_eq!([output_of(ring), bank.says("total")], ["failed", "300"]);
         assert!(said.contains("was cancelled, and will never run"), "{said}");
     }
@@ -74,7 +74,7 @@ fn abandon_withdraws_a_waiting_call() {
     let waiting = bank.begin("pay b a queue");
     bank.await_log("is blocked: pay has run for");
     bank.await_status("blocked: pay has run for");
-    let said = bank.kernel("abandon b");
+    let said = bank.abandon("b");
     assert!(said.contains("was cancelled"), "{said}");
     assert!(output_of(waiting).contains("abandoned"));
     bank.await_log("is no longer blocked");
@@ -88,7 +88,7 @@ fn cycle_of_ordered_calls_is_reported() {
     let _ring = bank.begin("ring 2 call");
     bank.await_log("Their protocols cannot refuse any of these calls");
     bank.await_status(": a cycle");
-    assert!(bank.kernel("abandon a").contains("has an unknown outcome"));
+    assert!(bank.abandon("a").contains("has an unknown outcome"));
 }
 
 #[test]
@@ -149,7 +149,7 @@ fn abandon_does_not_cancel_the_calls_of_later_methods() {
     assert_eq!(bank.says("pay a b call"), "");
     let spinning = bank.begin("spin a invoke");
     bank.await_status("runs spin");
-    bank.kernel("abandon a");
+    bank.abandon("a");
     assert!(output_of(spinning).contains("abandoned"));
     assert_eq!([bank.says("pay a b call"), bank.says("get b")], ["", "102"]);
 }
@@ -162,7 +162,7 @@ fn abandoning_a_woken_call_keeps_the_calls_of_the_method_that_woke_it() {
     bank.await_status("waiting calls: 1");
     let waker = bank.begin("post_and_open");
     bank.await_status("runs spin_when_open");
-    bank.kernel("abandon a");
+    bank.abandon("a");
     assert_eq!(output_of(waker), "");
     assert_eq!([bank.says("pay a b call"), bank.says("get b")], ["", "102"]);
 }
@@ -176,10 +176,7 @@ fn answered_call_is_not_shown_as_a_wait() {
     let _paying = bank.begin("pay b a call");
     bank.await_status("blocked: spin has run for");
     assert!(!bank.shows("a cycle"));
-    assert!(
-        bank.kernel("abandon a")
-            .contains("it may have changed server 2")
-    );
+    assert!(bank.abandon("a").contains("it may have changed server 2"));
 }
 
 #[test]
@@ -228,7 +225,7 @@ fn abandon_succeeds_although_the_next_call_of_the_batch_is_endless() {
     let _spinning = bank.begin("spin_thrice");
     for _ in 0..3 {
         bank.await_status("runs spin");
-        assert!(bank.kernel("abandon a").contains("was abandoned"));
+        assert!(bank.abandon("a").contains("was abandoned"));
     }
     assert_eq!(bank.says("total"), "300");
 }

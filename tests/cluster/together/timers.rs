@@ -123,7 +123,7 @@ fn abandoned_timer_does_not_repeat_its_calls() {
             bank.0.start_all(second);
             bank.await_status("was interrupted");
         }
-        bank.kernel("abandon a");
+        bank.abandon("a");
         bank.await_status("timer stuck has failed");
         assert!(!bank.shows("timers: 1"));
         assert_eq!(bank.says("total"), "301");

@@ -119,7 +119,8 @@ impl fmt::Display for CommandError {
             ),
             Self::NothingToAbandon { server } => write!(
                 f,
-                "{server} has no running or interrupted method to abandon"
+                "{server} has no running or interrupted method to abandon; after a fail-over, wait until \
+                 `kernel status` shows the method again"
             ),
             Self::MethodDidNotStop { method, server } => write!(
                 f,
