@@ -33,7 +33,8 @@ fn rebalance(cluster: &Cluster, write: Duration) -> ([usize; 3], u64) {
     let connector = Connector::new(HOSTS.map(Cluster::address).into());
     let mut cx = Context::of_main(CODE, &[], connector, 0).with_store();
     for name in 0..SERVERS {
-        backed_up::program::create(name.to_string().into(), false, 0, &mut cx).unwrap();
+        backed_up::program::create(name.to_string().into(), false, 0, &mut cx)
+            .expect("all hosts are up");
     }
     cluster.kill(HOSTS[2]);
     world::sleep(SECOND * 2);
