@@ -80,7 +80,7 @@ struct Call {
     sent: BTreeSet<HostId>,
     /// The delay before a host that refuses is asked again.
     pause: Duration,
-    /// The time at which the first request was sent, or at which a member last worked on it.
+    /// The time at which the first request was sent, a member last worked on it, or the previous call finished.
     began: Option<Time>,
     /// The time at which all other hosts are asked too, because the members may have changed.
     widens_at: Time,
@@ -443,6 +443,10 @@ impl Registers {
                     // Queries that are in flight may have missed this operation.
                     for later in calls.iter_mut().take(IN_FLIGHT_MAX).skip(position + 1) {
                         later.operation.follows(cell.clone());
+                    }
+                    // Only the first call can time out, and the time that it has queued does not count.
+                    if let Some(next) = calls.get_mut(1).filter(|_| position == 0) {
+                        next.began = Some(now);
                     }
                     return Some((position, reply, complete));
                 }
