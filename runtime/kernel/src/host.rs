@@ -465,7 +465,12 @@ impl Host {
             .map(|host| ReplicaId(host.0))
             .collect();
         let share = detector.share(&replica.entry.hosts);
+        let removed = self.removed_members(&replica.entry);
         self.visit(server, now, effects, |replica, cx| {
+            if !removed.is_empty() {
+                let replica_ids = removed;
+                replica.step(Input::Removed { replica_ids }, cx)?;
+            }
             replica.step(Input::Reachable { replica_ids }, cx)?;
             replica.set_share(share, cx)
         })

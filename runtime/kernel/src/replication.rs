@@ -178,10 +178,10 @@ pub(crate) trait Policy {
     /// Whether this incarnation of a host has a replica.
     fn has_replica(&self, entry: &Entry, host: HostId, incarnation: u64) -> bool;
 
-    /// Whether a host that has lost its replica in a restart can tell that the server will never be
-    /// available again. `incarnation` returns that of a host, or 0 if it is unknown. By default, the
-    /// replicas restart and declare the loss themselves.
-    fn is_lost(&self, _entry: &Entry, _incarnation: &dyn Fn(HostId) -> u64) -> bool {
+    /// Whether a host without a replica can tell that the server will never be available again.
+    /// `has_ended` says whether an incarnation of a host is known to have ended. By default, new replicas
+    /// start and declare the loss themselves.
+    fn is_lost(&self, _entry: &Entry, _has_ended: &dyn Fn(HostId, u64) -> bool) -> bool {
         false
     }
 

@@ -494,6 +494,7 @@ impl Protocol for Bft {
             | Input::Members { .. }
             | Input::Move { .. }
             | Input::Contacts { .. }
+            | Input::Removed { .. }
             | Input::Directory(_)
             | Input::HandOverTo(_)
             | Input::Contradicted(_) => {}

@@ -594,6 +594,7 @@ impl Protocol for Executive {
             // only the leader executes methods.
             Input::Signed { .. }
             | Input::Authority(_)
+            | Input::Removed { .. }
             | Input::Directory(_)
             | Input::Clock { .. }
             | Input::ClusterVersion(_)

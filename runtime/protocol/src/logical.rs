@@ -387,6 +387,7 @@ impl Protocol for Logical {
                 self.epochs.reachable = Some(replica_ids);
                 self.propose(out);
             }
+            Input::Removed { replica_ids } => self.epochs.removed = replica_ids,
             Input::MayServe(may_serve) => {
                 self.stops = matches!(may_serve, MayServe::HandOver | MayServe::No);
                 self.is_outdated = may_serve == MayServe::No;

@@ -91,6 +91,8 @@ pub struct Register {
     wanted: BTreeSet<ReplicaId>,
     /// The replicas whose hosts are reachable, once the driver has reported them.
     reachable: Option<BTreeSet<ReplicaId>>,
+    /// The members whose cells in memory have ended with their hosts.
+    removed: BTreeSet<ReplicaId>,
     may_serve: MayServe,
     /// Whether this program's results count. During an upgrade, only those of the version on most hosts do.
     is_current: bool,
@@ -244,6 +246,7 @@ impl Protocol for Register {
                 out.push(Output::Wake { at: self.next_beat })
             }
             Input::Reachable { replica_ids } => self.reachable = Some(replica_ids),
+            Input::Removed { replica_ids } => self.removed = replica_ids,
             Input::MayServe(may_serve) => self.handle_may_serve(may_serve),
             Input::Members { replica_ids } => self.wanted = replica_ids,
             Input::Directory(record) => match Group::from_bytes(record) {

@@ -95,6 +95,11 @@ impl Members {
         host.0 < self.next
     }
 
+    /// Whether a host has been removed or replaced. It can never return.
+    pub(crate) fn is_removed(&self, host: HostId) -> bool {
+        self.was_given(host) && self.get(host).is_none()
+    }
+
     /// Returns the hosts that have joined, as opposed to those that are only invited.
     pub fn joined(&self) -> impl Iterator<Item = (HostId, &Member)> {
         let hosts = self.hosts.iter().map(|(id, member)| (*id, member));

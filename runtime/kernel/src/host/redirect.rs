@@ -1,9 +1,11 @@
 //! The responses of a host that has no replica of the server that a client asks for.
 
 use super::Host;
-use crate::directory::Entry;
+use crate::directory::{Catalogue, Entry};
 use cmsl_base::identity::{HostId, ServerId};
 use cmsl_client::message::{Refusal, ServerRequest, ToClient};
+use cmsl_protocol::ReplicaId;
+use std::collections::BTreeSet;
 
 /// The kind of a client's message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,12 +27,14 @@ impl Host {
         let refusal = match entry {
             // A replica that is being added may already have the state.
             Some(entry)
-                if entry.hosts.len() > 1
+                if entry.hosts != [self.options.me]
                     && self.may_survive_move(entry, &shared.committed, None) =>
             {
                 None
             }
-            Some(entry) => self.is_lost(entry).then_some(Refusal::StateLost),
+            Some(entry) => self
+                .is_lost(entry, &shared.committed)
+                .then_some(Refusal::StateLost),
             None => shared.committed.is_gone(server).then_some(Refusal::Deleted),
         };
         Some(match (refusal, asked) {
@@ -55,10 +59,33 @@ impl Host {
         }
     }
 
+    /// Returns the replicas of a server in memory whose hosts have left the cluster for good.
+    pub(super) fn removed_members(&self, entry: &Entry) -> BTreeSet<ReplicaId> {
+        if entry.durable {
+            return BTreeSet::new();
+        }
+        let (shared, members) = (self.shared(), entry.policy().members().into_iter());
+        let removed = members.filter(|host| shared.committed.members().is_removed(*host));
+        removed.map(|host| ReplicaId(host.0)).collect()
+    }
+
+    /// Whether too many of a server's hosts have been removed, or run in another incarnation. That is a
+    /// later one only if this host has heard from them since the server was placed.
+    pub(super) fn has_lost_majority(&self, entry: &Entry, catalogue: &Catalogue) -> bool {
+        entry.policy().is_lost(entry, &|host, incarnation| {
+            catalogue.members().is_removed(host)
+                || ![0, incarnation].contains(&self.known_incarnation(host))
+        })
+    }
+
     /// Whether this host knows that the server has lost its state.
-    fn is_lost(&self, entry: &Entry) -> bool {
+    fn is_lost(&self, entry: &Entry, catalogue: &Catalogue) -> bool {
         let me = self.options.me;
-        let incarnation = |host| self.known_incarnation(host);
+        let is_removed = |host, _| catalogue.members().is_removed(host);
+        if entry.policy().is_lost(entry, &is_removed) {
+            return true;
+        }
+        // A restart since the server was placed proves that the known incarnations are recent.
         let has_restarted = entry.hosts.contains(&me) && !self.has_replica(entry);
         // An outdated entry may list replicas that have been replaced since.
         let is_current = self
@@ -69,7 +96,7 @@ impl Host {
             });
         match entry.hosts == [me] {
             true => has_restarted || self.replicas.is_lost(entry.id),
-            false => has_restarted && is_current && entry.policy().is_lost(entry, &incarnation),
+            false => has_restarted && is_current && self.has_lost_majority(entry, catalogue),
         }
     }
 }

@@ -30,7 +30,7 @@ impl Host {
                 let is_same = incarnation == 0
                     || pending.is_for(**host, incarnation)
                     || entry.policy().has_replica(entry, **host, incarnation);
-                is_same && Some(**host) != except
+                is_same && Some(**host) != except && !catalogue.members().is_removed(**host)
             };
             let members = pending.applied_to(&entry.hosts);
             2 * members.iter().filter(may_have_state).count() > members.len()
@@ -76,9 +76,7 @@ impl Host {
         let is_stranded = catalogue
             .coming(server)?
             .is_for(me, self.options.incarnation)
-            && entry
-                .policy()
-                .is_lost(entry, &|host| self.known_incarnation(host))
+            && self.has_lost_majority(entry, catalogue)
             && !self.may_survive_move(entry, catalogue, Some(me))
             && !self.replicas.get(&server).is_some_and(is_member);
         is_stranded.then(|| DirectoryCall::MoveEnded {

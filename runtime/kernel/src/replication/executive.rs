@@ -131,11 +131,9 @@ impl Policy for Record {
         position.is_some_and(|at| entry.durable || self.incarnations.get(at) == Some(&incarnation))
     }
 
-    fn is_lost(&self, entry: &Entry, incarnation: &dyn Fn(HostId) -> u64) -> bool {
-        // This host has restarted since the server was placed, so an incarnation that differs from the
-        // recorded one is a later one.
+    fn is_lost(&self, entry: &Entry, has_ended: &dyn Fn(HostId, u64) -> bool) -> bool {
         let replicas = entry.hosts.iter().zip(&self.incarnations);
-        let lost = replicas.filter(|(host, first)| ![0, **first].contains(&incarnation(**host)));
+        let lost = replicas.filter(|(host, incarnation)| has_ended(**host, **incarnation));
         2 * lost.count() >= entry.hosts.len()
     }
 

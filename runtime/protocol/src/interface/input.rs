@@ -85,6 +85,9 @@ pub enum Input<'a> {
         /// May include this replica, and hosts that are not members.
         replica_ids: BTreeSet<ReplicaId>,
     },
+    /// The members whose hosts have been replaced. Their state in memory will never be available again.
+    /// Only a server that is not durable receives this.
+    Removed { replica_ids: BTreeSet<ReplicaId> },
     /// The state of the cluster clock, in which both values are initially 0.
     Clock {
         /// The number of nanoseconds by which it is ahead of the `now` of events.

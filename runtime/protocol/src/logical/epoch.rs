@@ -82,6 +82,8 @@ pub(super) struct Epochs {
     /// The replicas whose hosts are reachable. `None` until the driver reports them; all hosts
     /// count as reachable until then.
     pub reachable: Option<BTreeSet<ReplicaId>>,
+    /// The members whose state in memory has ended with their hosts.
+    pub removed: BTreeSet<ReplicaId>,
     heard: SortedMap<ReplicaId, (Heartbeat, Time)>,
     /// Excluded replicas, each with the time at which its exclusion ends.
     barred: SortedMap<ReplicaId, Time>,
@@ -97,6 +99,7 @@ impl Epochs {
             group,
             since: now,
             reachable: None,
+            removed: BTreeSet::new(),
             heard: SortedMap::new(),
             barred: SortedMap::new(),
             recent: VecDeque::new(),
@@ -174,13 +177,14 @@ impl Epochs {
         }
     }
 
-    /// Whether every member has reported that it no longer holds the active epoch.
+    /// Whether every member has been removed, or has reported that it no longer holds the active epoch.
     fn nobody_holds(&self, own: &Heartbeat) -> bool {
         let active = &self.group.active;
         let has_lost = |one: &&Heartbeat| one.group.active == *active && one.holds < active.number;
         let lost = self.others().chain([own]).filter(has_lost);
-        let lost = lost.filter(|one| active.place(one.member.replica_id).is_some());
-        lost.count() == active.members.len()
+        let has_reported = |id| lost.clone().any(|one| one.member.replica_id == id);
+        let mut members = active.replica_ids();
+        members.all(|id| self.removed.contains(&id) || has_reported(id))
     }
 
     /// Whether the state is lost. The directory must have confirmed the loss, because a partitioned

@@ -54,11 +54,12 @@ impl Register {
             || (are_all && (sound >= quorums.read || sound + copies == members.len()))
     }
 
-    /// Whether all members of the active epoch are reachable, and too few still have its cells.
+    /// Whether all members of the active epoch are reachable or removed, and too few still have its cells.
     pub(super) fn is_state_lost(&self) -> bool {
         let identity_of = |id| self.state_of(id).map(|hello| hello.identity);
         let mut members = self.config.group.active.replica_ids();
-        members.all(|id| identity_of(id).is_some()) && !self.are_enough(identity_of)
+        members.all(|id| identity_of(id).is_some() || self.removed.contains(&id))
+            && !self.are_enough(identity_of)
     }
 
     /// Sends the directory the proposal that is due, once this replica's writes are durable.

@@ -6,6 +6,8 @@
 //! A backup must hold every write that was answered before it began. The replica therefore first pulls
 //! the cells of a read quorum, in a new *round*.
 
+use std::collections::BTreeSet;
+
 use cmsl_base::sorted::SortedMap;
 use cmsl_base::wire_enum;
 
@@ -199,6 +201,7 @@ impl Register {
             held_pages: SortedMap::new(),
             wanted: config.group.active.replica_ids().collect(),
             reachable: None,
+            removed: BTreeSet::new(),
             may_serve: MayServe::Yes,
             is_current: true,
             group_since: now,

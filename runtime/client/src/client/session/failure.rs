@@ -120,7 +120,7 @@ pub(super) fn refused(request: ServerRequest, why: Refusal, unknown: Option<u64>
         Refusal::Deleted | Refusal::Interrupted => format!("{server} was deleted"),
         Refusal::StateLost => {
             format!(
-                "{server} lost its state when its host restarted: it was not durable, or its files are missing"
+                "{server} lost its state when its host restarted or was replaced: it was not durable, or its files are missing"
             )
         }
         Refusal::Reentrant => return CallError::Reentrant(request.server),
