@@ -355,10 +355,16 @@ impl Registers {
         position: usize,
         outcome: Result<Reply, CallError>,
     ) {
-        let register = self.servers.get_mut(&server);
-        let Some(call) = register.and_then(|it| it.calls.remove(position)) else {
+        let Some(Register { calls, .. }) = self.servers.get_mut(&server) else {
             return;
         };
+        let Some(call) = calls.remove(position) else {
+            return;
+        };
+        // Only the first call can time out, and the time that it has queued does not count.
+        if let Some(next) = calls.front_mut().filter(|_| position == 0) {
+            next.began = None;
+        }
         let outcome = match outcome {
             Err(error) if call.operation.is_in_doubt() => {
                 let since = call.operation.writer.write;
@@ -391,7 +397,7 @@ impl Registers {
         now: Time,
         out: &mut Vec<Outgoing>,
     ) {
-        while let Some((position, reply, complete)) = self.next_finished(server, now) {
+        while let Some((position, reply, complete)) = self.next_finished(server) {
             self.finish(common, server, position, Ok(reply));
             self.announce(common, server, complete, out);
         }
@@ -401,12 +407,12 @@ impl Registers {
             return;
         };
         for call in calls.iter_mut().take(IN_FLIGHT_MAX) {
+            call.began.get_or_insert(now);
             if call.sequence.is_none() {
                 *numbered += 1;
                 (call.sequence, call.widens_at) = (Some(RequestId::READS + *numbered), now + PROBE);
                 call.targets = members.iter().map(|host| (*host, now)).collect();
                 call.sent.clear();
-                call.began.get_or_insert(now);
             } else if call.widens_at <= now {
                 call.widens_at = now + PROBE;
                 call.add_targets(common.hosts.iter().copied(), now);
@@ -417,11 +423,7 @@ impl Registers {
 
     /// Lets each operation act on its answers, unless an earlier one may use the same cell. Returns the
     /// first that has finished, with its reply and the store that it has completed.
-    fn next_finished(
-        &mut self,
-        server: ServerId,
-        now: Time,
-    ) -> Option<(usize, Reply, Option<Store>)> {
+    fn next_finished(&mut self, server: ServerId) -> Option<(usize, Reply, Option<Store>)> {
         let Register { members, calls, .. } = self.servers.get_mut(&server)?;
         let (mut busy, mut is_any_unknown) = (BTreeSet::new(), false);
         for (position, call) in calls.iter_mut().take(IN_FLIGHT_MAX).enumerate() {
@@ -434,19 +436,12 @@ impl Registers {
             }
             match call.operation.next(members) {
                 Next::Wait => {}
-                Next::Send => {
-                    (call.sequence, call.pause, call.began) =
-                        (None, RETRY_MIN, call.began.or(Some(now)))
-                }
+                Next::Send => (call.sequence, call.pause) = (None, RETRY_MIN),
                 Next::Finish(reply, complete) => {
                     let cell = call.operation.cell();
                     // Queries that are in flight may have missed this operation.
                     for later in calls.iter_mut().take(IN_FLIGHT_MAX).skip(position + 1) {
                         later.operation.follows(cell.clone());
-                    }
-                    // Only the first call can time out, and the time that it has queued does not count.
-                    if let Some(next) = calls.get_mut(1).filter(|_| position == 0) {
-                        next.began = Some(now);
                     }
                     return Some((position, reply, complete));
                 }
