@@ -422,6 +422,7 @@ impl Session {
                     .filter_map(|it| it.due(&self.common)),
             )
             .min()
+            .map(|due| due.min(self.driven + patience::WAIT_MAX))
     }
 }
 

@@ -229,7 +229,11 @@ impl Coordinator for LocalReads {
     fn extend_timeouts(&mut self, pause: Duration, now: Time) {
         for read in self.reads.values_mut() {
             read.alive = (read.alive + pause).min(now);
-            read.due = (read.due + pause).min(now + PROBE + TIMEOUT);
+            let timeout = match read.phase {
+                Phase::Sent => PROBE,
+                Phase::Connecting | Phase::Probed | Phase::Paused => TIMEOUT,
+            };
+            read.due = (read.due + pause).min(now + timeout);
         }
     }
 
