@@ -152,7 +152,7 @@ impl Host {
         });
         if servers.is_empty() {
             self.balancing.round = None;
-            self.balancing.next_round = now + ROUND.max(lasted);
+            self.balancing.next_round = now + lasted.clamp(ROUND, ROUND_MAX);
         }
     }
 
