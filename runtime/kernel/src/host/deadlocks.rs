@@ -140,7 +140,8 @@ impl Host {
         );
         if deadlock.victim.is_none() {
             return format!(
-                "{cycle}. Their protocols cannot refuse any of these calls; run `kernel abandon`"
+                "{cycle}. Their protocols cannot refuse any of these calls. `kernel abandon` ends a method, \
+                 but the call that it waits for still runs"
             );
         }
         let refused = format!("{cycle}. The call to {} {NOT_RUN}", title(deadlock.server));
