@@ -459,6 +459,7 @@ impl Protocol for Logical {
             connected,
             votes: active.members.contains(&me),
             needs_other_build: !self.can_execute() || self.epochs.others().any(runs_another),
+            is_state_lost: self.is_state_lost(),
             waiting: self.executor.waiting.len(),
             garbage: self.garbage,
             ..Status::default()

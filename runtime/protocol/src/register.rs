@@ -289,6 +289,7 @@ impl Protocol for Register {
             quorum_connected: serves && connected.len() >= group.quorums().write,
             connected,
             votes: self.is_member(),
+            is_state_lost: self.is_state_lost(),
             waiting: self.queries.len(),
             garbage: self.garbage,
             ..Status::default()

@@ -39,6 +39,7 @@ import { byId, element, load } from "./page.js";
  * @property {Replica[]} replicas
  * @property {string | null} blocked
  * @property {string[]} timer_problems
+ * @property {boolean} state_lost
  *
  * @typedef {{program: string, host: string, cluster: {hosts: Host[], servers: Server[]}}} Status
  * @typedef {Node | string | false | null | undefined} Content
@@ -106,7 +107,8 @@ function serverState(server) {
     unreadable && `${host}: ${unreadable}`,
   ]);
   const word = server.blocked && server.state === "available" ? "blocked" : server.state.replace("_", " ");
-  const problems = [server.blocked, ...server.timer_problems, ...notes];
+  const loss = server.state_lost && "It was not durable, and has lost its state. Delete it with `kernel delete`.";
+  const problems = [loss, server.blocked, ...server.timer_problems, ...notes];
   return [span(word === "available" ? "good" : "bad", word), ...problems.map((note) => note && small("weak", note))];
 }
 

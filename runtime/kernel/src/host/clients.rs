@@ -369,15 +369,19 @@ impl Host {
         }
     }
 
-    /// Returns the health of the replicas that have something to report.
+    /// Returns the health of the servers of which this host has something to report.
     fn health(&self) -> Vec<(ServerId, Health)> {
         let clock = self.time.clocks.time(self.seen.now);
         let all = self
             .replicas
             .values()
             .map(|it| (it.entry.id, it.health(clock)));
-        all.filter(|(_, health)| *health != Health::default())
-            .collect()
+        let mut all = Vec::from_iter(all.filter(|(_, health)| *health != Health::default()));
+        let mut lost = Health::default();
+        lost.is_state_lost = true;
+        all.extend(self.lost_servers().into_iter().map(|it| (it, lost.clone())));
+        all.order_by_key(|(server, _)| *server);
+        all
     }
 
     fn write_times(&self) -> WriteTimes {

@@ -25,13 +25,6 @@ impl Host {
         let shared = self.shared();
         let entry = shared.committed.entry(server);
         let refusal = match entry {
-            // A replica that is being added may already have the state.
-            Some(entry)
-                if entry.hosts != [self.options.me]
-                    && self.may_survive_move(entry, &shared.committed, None) =>
-            {
-                None
-            }
             Some(entry) => self
                 .is_lost(entry, &shared.committed)
                 .then_some(Refusal::StateLost),
@@ -48,6 +41,15 @@ impl Host {
                 is_untaken: asked == Asked::Request,
             },
         })
+    }
+
+    /// Returns the servers in memory that have no replica here, and are known to have lost their state.
+    pub(super) fn lost_servers(&self) -> Vec<ServerId> {
+        let catalogue = &self.shared().committed;
+        let entries = catalogue.entries();
+        let absent = entries.filter(|it| !it.durable && !self.replicas.contains_key(&it.id));
+        let lost = absent.filter(|it| self.is_lost(it, catalogue));
+        lost.map(|it| it.id).collect()
     }
 
     /// Returns the incarnation of a reachable host, and otherwise 0.
@@ -81,6 +83,10 @@ impl Host {
     /// Whether this host knows that the server has lost its state.
     fn is_lost(&self, entry: &Entry, catalogue: &Catalogue) -> bool {
         let me = self.options.me;
+        // A replica that is being added may already have the state.
+        if entry.hosts != [me] && self.may_survive_move(entry, catalogue, None) {
+            return false;
+        }
         let is_removed = |host, _| catalogue.members().is_removed(host);
         if entry.policy().is_lost(entry, &is_removed) {
             return true;

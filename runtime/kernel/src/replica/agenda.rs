@@ -205,8 +205,10 @@ impl Replica {
             return false;
         };
         let id = request.id;
-        // Only the replica that attends removes orphans, so the caller must be connected to that one.
-        let message = if !self.attends() {
+        let message = if self.machine.status().is_state_lost {
+            self.refusal(id, cmsl_protocol::Refusal::StateLost)
+        } else if !self.attends() {
+            // Only the replica that attends removes orphans, so the caller must be connected to that one.
             let leader = self.first_member().or_else(|| self.serving_host());
             let hosts = self.entry.hosts.clone();
             ToClient::Redirect {

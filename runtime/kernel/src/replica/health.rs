@@ -100,6 +100,7 @@ impl Replica {
         let mut health = Health::default();
         health.deadlocks = self.alarms.deadlocks;
         health.woken_call = self.watched.activity.woken_call();
+        health.is_state_lost = !self.entry.durable && self.machine.status().is_state_lost;
         let Some(agenda) = &self.attendant.agenda else {
             return health;
         };

@@ -1,6 +1,7 @@
-//! Whether a server that has a quorum also does its work: blocked methods and failing timers.
+//! Whether a server that has a quorum also does its work: blocked methods and failing timers. And
+//! whether one without a quorum can ever return.
 
-use super::{ClusterStatus, Running, ServerView};
+use super::{Availability, ClusterStatus, Running, ServerView};
 use cmsl_base::identity::{HostId, ServerId};
 use cmsl_base::wire_struct;
 use std::time::Duration;
@@ -24,9 +25,11 @@ pub struct Health {
     pub deadlocks: u64,
     /// The number of the waiting call that the replica is running. It shares its request with the call that woke it.
     pub woken_call: Option<u64>,
+    /// Whether the server is not durable and has lost its state. A host without a replica can know this too.
+    pub is_state_lost: bool,
 }
 
-wire_struct!(Health, 5, { timer_failures as Varint, suspended_timers as Varint, timer_problems, deadlocks as Varint, woken_call });
+wire_struct!(Health, 6, { timer_failures as Varint, suspended_timers as Varint, timer_problems, deadlocks as Varint, woken_call, is_state_lost });
 
 impl ClusterStatus {
     /// Returns the number of hosts whose word alone does not count.
@@ -40,6 +43,16 @@ impl ClusterStatus {
         let all = &self.answer(host)?.health;
         let at = all.binary_search_by_key(&server, |(id, _)| *id).ok()?;
         all.get(at).map(|(_, health)| health)
+    }
+
+    /// Whether a server that is not durable has lost its state, so that it can only be deleted.
+    #[must_use]
+    pub fn is_state_lost(&self, view: &ServerView) -> bool {
+        let mut hosts = self.answered.iter();
+        let knows =
+            |host| (self.health(host, view.about.server)).is_some_and(|it| it.is_state_lost);
+        let is_down = !view.about.durable && view.availability != Availability::Available;
+        is_down && hosts.any(|(host, _)| knows(*host))
     }
 
     /// Returns messages about the timers of a server that are failing, suspended or overdue.

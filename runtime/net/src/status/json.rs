@@ -130,6 +130,7 @@ impl ClusterStatus {
             ),
             ("blocked", self.blockage(server).into()),
             ("timer_problems", Json::array(self.timer_problems(server))),
+            ("state_lost", self.is_state_lost(server).into()),
         ])
     }
 

@@ -41,7 +41,8 @@ impl ClusterStatus {
         let ServerStatus { hosts, durable, .. } = &server.about;
         let has_forgotten =
             |it: &&HostId| self.answer(**it).is_some() && server.replica(**it).is_none();
-        !durable && 2 * hosts.iter().filter(has_forgotten).count() < hosts.len()
+        let may_have_majority = 2 * hosts.iter().filter(has_forgotten).count() < hosts.len();
+        !durable && may_have_majority && !self.is_state_lost(server)
     }
 
     /// Like `lacks`, but ignores replicas that are still moving to `host`.
@@ -60,8 +61,8 @@ impl ClusterStatus {
         if answer.disk.is_some_and(|disk| disk.is_full) {
             return Some("its disk is full".to_owned());
         }
-        // Ignore servers without a replica here, and volatile servers whose replica cannot rejoin or was
-        // the only one: a restart has lost those for good.
+        // Ignore servers without a replica here, and volatile servers that have lost their state, or whose
+        // replica cannot rejoin or was the only one: a restart has lost those for good.
         let is_here = |server: &&ServerView| {
             let ServerStatus { hosts, durable, .. } = &server.about;
             let is_replaced = (server.availability != Availability::Unavailable
@@ -72,7 +73,7 @@ impl ClusterStatus {
                     .any(|(_, it)| it.versions.active >= CONTAINMENT_VERSION);
             let rejoins = hosts.len() > 1
                 && (server.about.protocol.quorum() != Quorum::Majority || is_replaced);
-            hosts.contains(&host) && (*durable || rejoins)
+            hosts.contains(&host) && (*durable || (rejoins && !self.is_state_lost(server)))
         };
         if self.byzantine.is_some() && self.servers.is_empty() {
             return Some("too few hosts answer".to_owned());

@@ -174,6 +174,7 @@ fn availability(status: &ClusterStatus, view: &ServerView) -> String {
     let outdated = status.byzantine.as_ref().map(|it| &it.other_build[..]);
     let outdated = status.names(outdated.unwrap_or_default());
     match view.availability {
+        _ if status.is_state_lost(view) => "lost its state (see `kernel delete`)".to_owned(),
         Availability::Unavailable if !outdated.is_empty() => {
             format!("unavailable; restart {outdated} with the configured build")
         }

@@ -40,6 +40,8 @@ pub struct Status {
     /// Whether the replica is blocked because the next request must be executed by a different
     /// build (version) of the program.
     pub needs_other_build: bool,
+    /// Whether the replica knows that too few replicas still have the state.
+    pub is_state_lost: bool,
     /// Number of requests waiting for execution.
     pub waiting: usize,
     /// Whether the replica is executing a request, or knows one that it may still execute with its

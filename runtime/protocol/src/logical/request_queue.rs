@@ -113,6 +113,10 @@ impl Logical {
         }
     }
 
+    pub(super) fn is_state_lost(&self) -> bool {
+        self.store.epoch == 0 && self.epochs.is_lost(&self.heartbeat())
+    }
+
     /// Registers a client's request. Returns it, unless it is a retry or must be refused.
     pub(super) fn admit(&mut self, request: Request, out: &mut Vec<Output>) -> Option<Request> {
         let (id, bytes, limits) = (request.id, request.call.len(), &self.config.settings);
@@ -124,8 +128,7 @@ impl Logical {
         let at_once = if bytes > limits.command_bytes_max {
             Some(Err(Refusal::TooLarge))
         } else if !self.takes_requests() {
-            let is_lost = self.store.epoch == 0 && self.epochs.is_lost(&self.heartbeat());
-            Some(Err(if is_lost {
+            Some(Err(if self.is_state_lost() {
                 Refusal::StateLost
             } else {
                 self.redirect_refusal()

@@ -23,6 +23,18 @@ const PROPOSAL_INTERVAL: Duration = Duration::from_millis(250);
 /// Time after which an epoch that is still not active may be replaced.
 const STALLED_AFTER: Duration = Duration::from_secs(2);
 
+/// The members of the active epoch, counted by what has become of their cells.
+#[derive(Default)]
+struct Census {
+    /// The members that still have their storage.
+    sound: usize,
+    /// The members that run from a copy of it.
+    copies: usize,
+    removed: usize,
+    /// The members of which nothing is known.
+    silent: usize,
+}
+
 impl Register {
     /// Returns the epoch that this replica must seal at the others, or 0.
     pub(super) fn epoch_to_seal(&self) -> u64 {
@@ -36,29 +48,37 @@ impl Register {
     /// Whether these replicas of the active epoch together hold every completed write, and leave no
     /// quorum that could still answer once they are sealed.
     fn are_enough(&self, identity_of: impl Fn(ReplicaId) -> Option<Identity>) -> bool {
-        let (members, quorums) = (
-            &self.config.group.active.members,
-            self.config.group.quorums(),
-        );
-        let count = |is: fn(Identity, u64) -> bool| {
-            let counts =
-                |it: &&Member| identity_of(it.replica_id).is_some_and(|id| is(id, it.incarnation));
-            members.iter().filter(counts).count()
-        };
-        let sound = count(|identity, member| identity.incarnation == member);
-        let copies = count(|identity, member| identity.copy_of == Some(member));
+        let (census, quorums) = (self.census(identity_of), self.config.group.quorums());
+        let members = self.config.group.active.members.len();
         // If all replicas take part, those that have lost their storage need not count against the
-        // write quorum. If all have only copies, these are the best that exists.
-        let are_all = count(|_, _| true) == members.len();
-        sound >= quorums.write
-            || (are_all && (sound >= quorums.read || sound + copies == members.len()))
+        // write quorum. If all have only copies, these are the best that exists. A replaced host may
+        // still be running behind a partition, so such hosts must not be a read quorum.
+        let are_all = census.silent == 0 && census.removed < quorums.read;
+        census.sound >= quorums.write
+            || (are_all
+                && (census.sound >= quorums.read || census.sound + census.copies == members))
+    }
+
+    fn census(&self, identity_of: impl Fn(ReplicaId) -> Option<Identity>) -> Census {
+        let mut census = Census::default();
+        for member in &self.config.group.active.members {
+            match identity_of(member.replica_id) {
+                Some(it) if it.incarnation == member.incarnation => census.sound += 1,
+                Some(it) if it.copy_of == Some(member.incarnation) => census.copies += 1,
+                Some(_) => {}
+                None if self.removed.contains(&member.replica_id) => census.removed += 1,
+                None => census.silent += 1,
+            }
+        }
+        census
     }
 
     /// Whether all members of the active epoch are reachable or removed, and too few still have its cells.
     pub(super) fn is_state_lost(&self) -> bool {
         let identity_of = |id| self.state_of(id).map(|hello| hello.identity);
-        let mut members = self.config.group.active.replica_ids();
-        members.all(|id| identity_of(id).is_some() || self.removed.contains(&id))
+        let census = self.census(identity_of);
+        census.silent == 0
+            && census.sound < self.config.group.quorums().read
             && !self.are_enough(identity_of)
     }
 
