@@ -77,6 +77,7 @@ impl Protocol for Scripted {
             quorum_connected: serves,
             votes: true,
             needs_other_build: false,
+            is_state_lost: false,
             waiting: 0,
             has_work: false,
             changes_members: false,
