@@ -17,6 +17,7 @@ mod bookmarks;
 mod calls;
 mod cancel;
 mod connector;
+mod host_list;
 mod inspect;
 mod invocations;
 mod link;
@@ -169,6 +170,7 @@ pub struct Client {
     chain: Vec<ServerId>,
     home: HostId,
     hosts: Vec<HostInfo>,
+    lists: host_list::HostLists,
     by_host: SortedMap<HostId, LinkId>,
     by_link: SortedMap<LinkId, HostId>,
     /// For each link, the address that the host list gave for its host when the link was dialed.
@@ -263,6 +265,7 @@ impl Client {
             chain: Vec::new(),
             home: HostId(0),
             hosts: Vec::new(),
+            lists: host_list::HostLists::default(),
             by_host: SortedMap::new(),
             by_link: SortedMap::new(),
             known_at: SortedMap::new(),
@@ -338,19 +341,6 @@ impl Client {
         Err(why)
     }
 
-    /// Whether the client takes its list of hosts from this host.
-    fn follows(&self, host: HostId) -> bool {
-        host == self.home || !self.hosts.iter().any(|it| it.id == self.home && it.alive)
-    }
-
-    fn set_hosts(&mut self, hosts: Vec<HostInfo>) {
-        let ids = hosts.iter().map(|host| host.id).collect();
-        self.session.set_hosts(self.home, ids);
-        self.session.update_hosts(&hosts);
-        self.links.update_hosts(&hosts);
-        self.hosts = hosts;
-    }
-
     /// Makes this client use the bookmarks of a program's other sessions. Call it before the first
     /// request.
     pub fn sharing(mut self, bookmarks: Bookmarks) -> Self {
@@ -407,9 +397,7 @@ impl Client {
                     hosts, generation, ..
                 }) => {
                     self.session.advance_to(generation);
-                    if self.follows(host) {
-                        self.set_hosts(hosts);
-                    }
+                    self.hear_of_hosts(host, hosts);
                 }
                 LinkEvent::Message(message) => {
                     observe_reply(&message);
@@ -417,6 +405,7 @@ impl Client {
                 }
                 LinkEvent::Down | LinkEvent::Unreachable(_) => {
                     self.session.disconnected(host, now);
+                    self.lists.forget(host);
                     if let Some(known) = self.hosts.iter_mut().find(|known| known.id == host) {
                         known.alive = false;
                     }
@@ -445,6 +434,7 @@ impl Client {
 
     fn hang_up(&mut self, host: HostId, link: LinkId) {
         self.by_host.remove(&host);
+        self.lists.forget(host);
         self.by_link.remove(&link);
         self.known_at.remove(&link);
         self.links.hang_up(link);

@@ -209,3 +209,25 @@ fn read_after_an_idle_time_leaves_a_silent_replica() {
     // One read takes 0.6 s to find out which replicas respond.
     assert!(took < SECOND * 47 / 10, "{took:?}");
 }
+
+/// The client takes its list of hosts from the first host, which never hears of the new one.
+#[test]
+fn client_of_a_frozen_host_finds_a_leader_on_a_new_one() {
+    let outcome = simulate(|cluster| {
+        let (mut cx, new) = (context(), HostId(HOSTS));
+        bank::create("first".into(), false, 0, &mut cx).unwrap();
+        let (host, kind, lasts) = (HostId(0), Kind::Pause, SECOND * 50);
+        cluster.inject(Fault { host, kind, lasts });
+        world::sleep(SECOND);
+        cluster.invite(new, Invitation::Add).unwrap();
+        world::sleep(SECOND * 2);
+        let mut later = context();
+        let is_on_new_host = |name: &String| {
+            bank::create(name.clone().into(), false, 0, &mut later).unwrap();
+            cluster.status().servers.pop().unwrap().leader == Some(new)
+        };
+        let name = (0..20).map(|it| it.to_string()).find(is_on_new_host);
+        bank::add(name.unwrap().into(), 1, &mut cx).map_err(|why| why.to_string())
+    });
+    assert_eq!(outcome, Ok(()));
+}

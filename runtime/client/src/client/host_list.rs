@@ -1,0 +1,71 @@
+//! A client's list of the cluster's hosts.
+//!
+//! Each host sends its own list when a client connects, and whenever that list changes. The client
+//! *follows* its home host, so that it sees one consistent view. But that host may be frozen or cut off
+//! while the cluster grows. Host ids count up, so the client adds the later hosts that any other one lists.
+
+use super::Client;
+use cmsl_base::identity::{HostId, HostInfo};
+use cmsl_base::sorted::{Sort, SortedMap};
+
+/// The origins of `Client::hosts`.
+#[derive(Default)]
+pub(super) struct HostLists {
+    /// The number of its first entries that come from the followed list.
+    followed: usize,
+    /// The latest list of each connected host that was not followed.
+    others: SortedMap<HostId, Vec<HostInfo>>,
+}
+
+impl HostLists {
+    pub(super) fn forget(&mut self, host: HostId) {
+        self.others.remove(&host);
+    }
+
+    fn later_than(&self, hosts: &[HostInfo]) -> Vec<HostInfo> {
+        let last = hosts.iter().map(|it| it.id).max();
+        let mut later = Vec::new();
+        for (sender, list) in &self.others {
+            // A host that was removed may still list itself.
+            let is_later = |it: &&HostInfo| Some(it.id) > last && it.id != *sender;
+            later.extend(list.iter().filter(is_later).cloned());
+        }
+        later.order_by_key(|it| it.id);
+        later.dedup_by_key(|it| it.id);
+        later
+    }
+}
+
+impl Client {
+    /// Whether the client takes its list of hosts from this host.
+    pub(super) fn follows(&self, host: HostId) -> bool {
+        let is_home_up = self.by_host.contains_key(&self.home)
+            && self.hosts.iter().any(|it| it.id == self.home && it.alive);
+        host == self.home || !is_home_up
+    }
+
+    /// Handles the list that a connected host has sent.
+    pub(super) fn hear_of_hosts(&mut self, from: HostId, hosts: Vec<HostInfo>) {
+        if self.follows(from) {
+            self.lists.forget(from);
+            return self.set_hosts(hosts);
+        }
+        self.lists.others.insert(from, hosts);
+        let (followed, known) =
+            (self.hosts.split_at_checked(self.lists.followed)).unwrap_or_default();
+        if self.lists.later_than(followed) != known {
+            self.set_hosts(followed.to_vec());
+        }
+    }
+
+    /// Replaces the followed list.
+    pub(super) fn set_hosts(&mut self, mut hosts: Vec<HostInfo>) {
+        self.lists.followed = hosts.len();
+        hosts.extend(self.lists.later_than(&hosts));
+        let ids = hosts.iter().map(|host| host.id).collect();
+        self.session.set_hosts(self.home, ids);
+        self.session.update_hosts(&hosts);
+        self.links.update_hosts(&hosts);
+        self.hosts = hosts;
+    }
+}
