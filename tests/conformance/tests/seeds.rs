@@ -360,3 +360,11 @@ fn deadlock_of_a_restarted_method_is_broken() {
                edited-timers,edited-condition,stops,restore,moves,full-disks,clock-resets,crashes,abandon";
     assert_mix_conforms(1_798_843_861_374, &mix.parse().unwrap());
 }
+
+/// In this run, a client outlives a restore, and a host that joins later leads one of its servers.
+#[test]
+#[ignore = "takes long"]
+fn old_client_learns_of_a_new_host() {
+    let mix = "protocols,nested,waiting,upgrade,edited-condition,restore,moves,full-disks";
+    assert_mix_conforms(1_798_924_551_163, &mix.parse().unwrap());
+}
