@@ -368,3 +368,12 @@ fn old_client_learns_of_a_new_host() {
     let mix = "protocols,nested,waiting,upgrade,edited-condition,restore,moves,full-disks";
     assert_mix_conforms(1_798_924_551_163, &mix.parse().unwrap());
 }
+
+/// In this run, a method continues after `kernel abandon` has removed its waiting call.
+#[test]
+#[ignore = "takes long"]
+fn cancelled_waiting_call_is_no_timeout() {
+    let mix =
+        "nested,callbacks,cycles,waiting,blobs,backlog,stops,restore,moves,clock-resets,abandon";
+    assert_mix_conforms(1_798_929_922_776, &mix.parse().unwrap());
+}

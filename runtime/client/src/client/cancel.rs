@@ -2,7 +2,7 @@
 
 use super::session::{Kind, Place};
 use super::{CallError, Client, Settled, Ticket, UnknownCall};
-use crate::call::queued::{Standing, WITHDRAW, about};
+use crate::call::queued::{ORPHAN, Standing, about};
 use crate::call::{CANCEL, Call};
 use crate::message::ServerRequest;
 use cmsl_base::clock::Time;
@@ -22,13 +22,19 @@ impl Client {
             if let Ok(Some((_, Ok(reply)))) = self.session.outcome(*ticket)
                 && let Some(Standing::Queued(number)) = Standing::of(&reply.body)
             {
-                *ticket = self.withdraw_queued((call.server, number));
+                *ticket = self.remove_queued((call.server, number));
                 withdrawn.push(*ticket);
             }
         }
         self.await_all(&withdrawn, self.clock.now() + PATIENCE);
-        let fate = |ticket| match self.session.outcome(ticket) {
+        let fate = |(ticket, call): (Ticket, &ServerRequest)| match self.session.outcome(ticket) {
             Ok(Some((_, Err(CallError::Never)))) => Settled::Never,
+            // The ticket of a waiting call fails in this way only if that call was removed.
+            Ok(Some((_, Err(CallError::ServerFailed(_)))))
+                if withdrawn.contains(&ticket) || is_queued(*call) =>
+            {
+                Settled::Never
+            }
             Ok(Some((_, Ok(reply)))) => match Standing::of(&reply.body) {
                 None => Settled::Executed(reply.clone()),
                 Some(Standing::Withdrawn) => Settled::Never,
@@ -36,13 +42,12 @@ impl Client {
             },
             _ => Settled::UnderWay,
         };
-        tickets.into_iter().map(fate).collect()
+        tickets.into_iter().zip(calls).map(fate).collect()
     }
 
     fn send_cancellation(&mut self, request: ServerRequest) -> Ticket {
-        let place = (request.server, request.id.sequence);
-        if UnknownCall::queued(place).request == request {
-            return self.withdraw_queued(place);
+        if is_queued(request) {
+            return self.remove_queued((request.server, request.id.sequence));
         }
         let (call, mut out) = (
             Call::encode(&self.chain, &[&CANCEL.to_le_bytes()]),
@@ -55,9 +60,10 @@ impl Client {
         ticket
     }
 
-    /// Returns the ticket for the outcome of the waiting call.
-    fn withdraw_queued(&mut self, place @ (server, number): Place) -> Ticket {
-        let (call, mut out) = (about(WITHDRAW, number), Vec::new());
+    /// Returns the ticket for the outcome of the waiting call. A withdrawal would pass for a timeout if the
+    /// method were replayed, so the call is removed as one whose caller has disappeared.
+    fn remove_queued(&mut self, place @ (server, number): Place) -> Ticket {
+        let (call, mut out) = (about(ORPHAN, number), Vec::new());
         self.session
             .invoke(server, Kind::Change, call, self.clock.now(), &mut out);
         self.send(&out);
@@ -70,4 +76,9 @@ impl Client {
             Ok((!tickets.iter().any(is_open)).then_some(()))
         });
     }
+}
+
+/// Whether the request stands for a call in a server's queue of waiting calls.
+fn is_queued(request: ServerRequest) -> bool {
+    UnknownCall::queued((request.server, request.id.sequence)).request == request
 }

@@ -88,7 +88,8 @@ pub(super) fn outcome_at(
     match answer {
         Ok(reply) => match Standing::of(&reply.body) {
             Some(Standing::Orphaned) => Err(CallError::ServerFailed(format!(
-                "{server} dropped the waiting call, because it had lost the connection to the caller"
+                "{server} dropped the waiting call, because it had lost the connection to the caller, \
+                 or an operator had abandoned that caller"
             ))),
             Some(Standing::Forgotten) => {
                 let why = format!("{server} no longer has the result of the waiting call");
