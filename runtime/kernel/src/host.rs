@@ -25,6 +25,7 @@ mod events;
 pub mod failure_detector;
 mod invariants;
 mod joining;
+mod lost_state;
 mod members;
 mod memory;
 mod moves;

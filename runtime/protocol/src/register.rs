@@ -91,7 +91,7 @@ pub struct Register {
     wanted: BTreeSet<ReplicaId>,
     /// The replicas whose hosts are reachable, once the driver has reported them.
     reachable: Option<BTreeSet<ReplicaId>>,
-    /// The members whose cells in memory have ended with their hosts.
+    /// The members whose hosts were replaced. Empty for a durable server.
     removed: BTreeSet<ReplicaId>,
     may_serve: MayServe,
     /// Whether this program's results count. During an upgrade, only those of the version on most hosts do.

@@ -29,9 +29,9 @@ enum Fate {
     Silent,
 }
 
-/// What callers and operators are told.
+/// The result of a call and the status report, taken after the faults.
 #[derive(Debug)]
-struct Seen {
+struct Observation {
     call: Result<(), String>,
     /// The server's line in `status`.
     status: String,
@@ -86,7 +86,7 @@ fn strike(cluster: &Cluster, fates: &[Fate]) {
     }
 }
 
-fn observe(kind: i32, tolerance: i32, fates: &'static [Fate]) -> Seen {
+fn observe(kind: i32, tolerance: i32, fates: &'static [Fate]) -> Observation {
     simulate(move |cluster| {
         let mut cx = context();
         bank::create_volatile_gauge(kind, tolerance, &mut cx).expect("all hosts are up");
@@ -97,7 +97,7 @@ fn observe(kind: i32, tolerance: i32, fates: &'static [Fate]) -> Seen {
         let status = cluster.status();
         let running = status.hosts.iter().filter(|it| it.alive);
         let text = status.to_text();
-        Seen {
+        Observation {
             call,
             status: text.lines().filter(|it| it.contains("gauge")).collect(),
             not_ready: running.filter_map(|it| status.lacks(it.id)).collect(),
@@ -106,22 +106,22 @@ fn observe(kind: i32, tolerance: i32, fates: &'static [Fate]) -> Seen {
 }
 
 /// Asserts for every protocol that `is_right` accepts what is seen.
-fn check(tolerance: i32, fates: &'static [Fate], is_right: fn(&Seen) -> bool) {
+fn check(tolerance: i32, fates: &'static [Fate], is_right: fn(&Observation) -> bool) {
     let all = (0..).zip(PROTOCOLS);
     let all = all.map(|(kind, protocol)| (protocol, observe(kind, tolerance, fates)));
     let wrong = Vec::from_iter(all.filter(|(_, seen)| !is_right(seen)));
     assert!(wrong.is_empty(), "after {fates:?}: {wrong:#?}");
 }
 
-fn has_recovered(seen: &Seen) -> bool {
+fn has_recovered(seen: &Observation) -> bool {
     seen.call.is_ok() && seen.status.contains("tolerates 1 now") && seen.not_ready.is_empty()
 }
 
-fn is_unavailable(seen: &Seen) -> bool {
+fn is_unavailable(seen: &Observation) -> bool {
     seen.call.as_ref().is_err_and(|it| !it.contains(LOST)) && !seen.status.contains(LOST)
 }
 
-fn is_lost(seen: &Seen) -> bool {
+fn is_lost(seen: &Observation) -> bool {
     let is_refused = seen.call.as_ref().is_err_and(|it| it.contains(LOST));
     is_refused && seen.status.contains(LOST) && seen.not_ready.is_empty()
 }

@@ -18,7 +18,7 @@ pub const TICK: u64 = READ_ONLY - 8;
 /// Reserved method number: removes a call from the queue unless it has run. Its number follows.
 pub const WITHDRAW: u64 = READ_ONLY - 9;
 
-/// Reserved method number: like [`WITHDRAW`], for a call whose caller has disappeared.
+/// Reserved method number: like [`WITHDRAW`], for a call whose caller has disappeared or was abandoned.
 pub const ORPHAN: u64 = READ_ONLY - 10;
 
 /// Reserved method number: asks for the outcome of the queued call whose number follows. A replica
@@ -46,7 +46,7 @@ pub enum Standing {
     Queued(u64),
     /// The call was withdrawn by its caller, and never ran.
     Withdrawn,
-    /// The call was removed because its caller had disappeared, and never ran.
+    /// The call was removed because its caller had disappeared or was abandoned, and never ran.
     Orphaned,
     /// The call has left the queue, and its outcome is no longer stored.
     Forgotten,

@@ -12,26 +12,26 @@ use std::time::Duration;
 const PATIENCE: Duration = Duration::from_secs(2);
 
 impl Client {
-    /// Refuses the calls that have not begun, and withdraws those that wait for a condition. Returns the
+    /// Refuses the calls that have not begun, and removes those that wait for a condition. Returns the
     /// fate of each. The calls must be in ascending order, and the client must have no other work.
     pub fn cancel(&mut self, calls: &[ServerRequest]) -> Vec<Settled> {
         let mut tickets = Vec::from_iter(calls.iter().map(|call| self.send_cancellation(*call)));
         self.await_all(&tickets, self.clock.now() + PATIENCE);
-        let mut withdrawn = Vec::new();
+        let mut removed = Vec::new();
         for (ticket, call) in tickets.iter_mut().zip(calls) {
             if let Ok(Some((_, Ok(reply)))) = self.session.outcome(*ticket)
                 && let Some(Standing::Queued(number)) = Standing::of(&reply.body)
             {
                 *ticket = self.remove_queued((call.server, number));
-                withdrawn.push(*ticket);
+                removed.push(*ticket);
             }
         }
-        self.await_all(&withdrawn, self.clock.now() + PATIENCE);
+        self.await_all(&removed, self.clock.now() + PATIENCE);
         let fate = |(ticket, call): (Ticket, &ServerRequest)| match self.session.outcome(ticket) {
             Ok(Some((_, Err(CallError::Never)))) => Settled::Never,
             // The ticket of a waiting call fails in this way only if that call was removed.
             Ok(Some((_, Err(CallError::ServerFailed(_)))))
-                if withdrawn.contains(&ticket) || is_queued(*call) =>
+                if removed.contains(&ticket) || is_queued(*call) =>
             {
                 Settled::Never
             }
@@ -60,8 +60,8 @@ impl Client {
         ticket
     }
 
-    /// Returns the ticket for the outcome of the waiting call. A withdrawal would pass for a timeout if the
-    /// method were replayed, so the call is removed as one whose caller has disappeared.
+    /// Returns the ticket for the outcome of the waiting call. The call is removed as an orphan, because
+    /// a withdrawal would raise `timeout_expired` if the method were replayed.
     fn remove_queued(&mut self, place @ (server, number): Place) -> Ticket {
         let (call, mut out) = (about(ORPHAN, number), Vec::new());
         self.session

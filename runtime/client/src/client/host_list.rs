@@ -8,10 +8,10 @@ use super::Client;
 use cmsl_base::identity::{HostId, HostInfo};
 use cmsl_base::sorted::{Sort, SortedMap};
 
-/// The origins of `Client::hosts`.
+/// The lists from which `Client::hosts` is built.
 #[derive(Default)]
 pub(super) struct HostLists {
-    /// The number of its first entries that come from the followed list.
+    /// The number of leading entries of `Client::hosts` that come from the followed list.
     followed: usize,
     /// The latest list of each connected host that was not followed.
     others: SortedMap<HostId, Vec<HostInfo>>,
@@ -22,6 +22,7 @@ impl HostLists {
         self.others.remove(&host);
     }
 
+    /// Returns the hosts in the other lists whose ids exceed all ids in `hosts`.
     fn later_than(&self, hosts: &[HostInfo]) -> Vec<HostInfo> {
         let last = hosts.iter().map(|it| it.id).max();
         let mut later = Vec::new();

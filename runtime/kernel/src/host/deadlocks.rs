@@ -140,8 +140,8 @@ impl Host {
         );
         if deadlock.victim.is_none() {
             return format!(
-                "{cycle}. Their protocols cannot refuse any of these calls. `kernel abandon` ends a method, \
-                 but the call that it waits for still runs"
+                "{cycle}. Their protocols cannot refuse any of these calls. Run `kernel abandon`, and then \
+                 check the servers: the call that the abandoned method waits for still runs"
             );
         }
         let refused = format!("{cycle}. The call to {} {NOT_RUN}", title(deadlock.server));

@@ -203,7 +203,7 @@ impl Host {
             };
         }
         match members.get(host) {
-            None if members.was_given(host) => Stranger::Gone,
+            None if members.is_removed(host) => Stranger::Gone,
             Some(member) if !member.address.is_empty() => Stranger::Other,
             None | Some(_) => Stranger::New,
         }

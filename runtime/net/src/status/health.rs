@@ -1,5 +1,4 @@
-//! Whether a server that has a quorum also does its work: blocked methods and failing timers. And
-//! whether one without a quorum can ever return.
+//! The problems of a server that its quorum does not show: blocked methods, failing timers and lost state.
 
 use super::{Availability, ClusterStatus, Running, ServerView};
 use cmsl_base::identity::{HostId, ServerId};

@@ -82,7 +82,7 @@ pub(super) struct Epochs {
     /// The replicas whose hosts are reachable. `None` until the driver reports them; all hosts
     /// count as reachable until then.
     pub reachable: Option<BTreeSet<ReplicaId>>,
-    /// The members whose state in memory has ended with their hosts.
+    /// The members whose hosts were replaced. Empty for a durable server.
     pub removed: BTreeSet<ReplicaId>,
     heard: SortedMap<ReplicaId, (Heartbeat, Time)>,
     /// Excluded replicas, each with the time at which its exclusion ends.

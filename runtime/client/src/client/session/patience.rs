@@ -9,9 +9,10 @@ use std::time::Duration;
 /// If the gap between two ticks is longer than this, the program was busy with other work instead
 /// of waiting for replies. Such a gap does not count toward timeouts.
 const IDLE_GAP: Duration = Duration::from_millis(500);
-/// Maximum time between two ticks of a program that waits for replies. A longer wait would pass for
-/// such a gap, and so would never end in a timeout.
+/// Maximum time between two ticks of a program that waits for replies. A longer wait would count as
+/// an idle gap, so the timeouts would be extended forever.
 pub(super) const WAIT_MAX: Duration = Duration::from_millis(400);
+const _: () = assert!(WAIT_MAX.as_millis() < IDLE_GAP.as_millis());
 
 /// Returns the error message for a caller whose timeout has expired.
 pub(super) fn no_response(server: ServerId, waited: Duration) -> String {
