@@ -209,10 +209,18 @@ impl Scene {
         self.cluster.wait_until_connected();
     }
 
-    /// Stops the clients, and waits until all replicas have the same state.
+    /// Stops the clients, and waits until all replicas have the same state and vote. A replica that has
+    /// lost records votes again only after it has heard from all others, so the next fault must wait.
     pub fn wait_until_caught_up(&mut self) {
         self.unload();
-        self.cluster.converged(self.server, self.hosts);
+        for server in [self.server, ServerId::DIRECTORY] {
+            self.cluster.converged(server, self.hosts);
+            until("the votes of all replicas", || {
+                let replicas = self.cluster.view(server)?.replicas;
+                let voters = replicas.iter().filter(|(_, it)| it.votes);
+                (voters.count() == self.hosts).then_some(())
+            });
+        }
     }
 
     /// Runs the final checks, and returns the number of answered requests.
