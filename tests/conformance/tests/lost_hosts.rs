@@ -168,9 +168,14 @@ fn silent_host_may_still_have_the_state() {
 fn register_is_not_lost_while_a_read_quorum_has_its_cells() {
     let of_five = observe(4, 1, &[Fate::Restarted, Fate::Replaced]);
     assert!(has_recovered(&of_five), "{of_five:#?}");
-    // The replaced host alone is a read quorum, and could give stale reads if it still ran.
+}
+
+/// The replaced host could give stale reads if it still ran, so the register never gets another epoch.
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn register_is_lost_if_a_read_quorum_is_replaced() {
     let of_three = observe(5, 0, &[Fate::Replaced]);
-    assert!(is_unavailable(&of_three), "{of_three:#?}");
+    assert!(is_lost(&of_three), "{of_three:#?}");
 }
 
 #[test]

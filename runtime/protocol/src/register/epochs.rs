@@ -73,13 +73,10 @@ impl Register {
         census
     }
 
-    /// Whether all members of the active epoch are reachable or removed, and too few still have its cells.
+    /// Whether all members of the active epoch are reachable or removed, and too few remain to seal it.
     pub(super) fn is_state_lost(&self) -> bool {
         let identity_of = |id| self.state_of(id).map(|hello| hello.identity);
-        let census = self.census(identity_of);
-        census.silent == 0
-            && census.sound < self.config.group.quorums().read
-            && !self.are_enough(identity_of)
+        self.census(identity_of).silent == 0 && !self.are_enough(identity_of)
     }
 
     /// Sends the directory the proposal that is due, once this replica's writes are durable.

@@ -125,7 +125,9 @@ impl Register {
 
     /// Returns the output that gives a client this answer, or a refusal unless the replica serves.
     fn respond(&self, id: RequestId, answer: Answer) -> Output {
-        let Some(epoch) = self.serving().filter(|_| self.config.group.base.is_some()) else {
+        let is_usable =
+            self.config.group.base.is_some() && (self.removed.is_empty() || !self.is_state_lost());
+        let Some(epoch) = self.serving().filter(|_| is_usable) else {
             return refused(id, self.refusal());
         };
         let response = Response {
