@@ -291,8 +291,7 @@ rules! {
     ///
     /// The hosts detect the deadlock, and refuse one of its calls. That call never runs, and raises
     /// `reentrant_call`. Unless the method catches the exception, it is rolled back, and its caller can try
-    /// again. Only a server with `protocol executive`, the default, can refuse a call that changes it. Other
-    /// deadlocks last until an operator abandons a method.
+    /// again.
     ///
     /// To rule deadlocks out, let calls go in one direction only. For example, a `teller` can call both
     /// accounts, which call nobody. The check considers classes, not individual servers, so it also reports

@@ -459,7 +459,12 @@ impl Protocol for Bft {
                 self.save_snapshot(Save::Concurrently, out);
             }
             Input::WantSnapshot => self.want_checkpoint(out),
-            Input::Decline { .. } | Input::ClusterVersion(_) => {}
+            Input::Decline { id, reply, awaited } => {
+                if let Some(decline) = awaited.and_then(|it| self.executor.decline(id, reply, it)) {
+                    self.state(Content::Decline(decline), out);
+                }
+            }
+            Input::ClusterVersion(_) => {}
             Input::Repair => self.repair(out),
             Input::TrimHistory => self.chain.compact(self.checkpoints.stable_index(), 0),
             Input::Tick => {

@@ -560,7 +560,7 @@ impl Protocol for Executive {
                     self.handle_executed(ticket, execution, out);
                 }
             }
-            Input::Decline { id, reply } => self.handle_decline(id, reply, out),
+            Input::Decline { id, reply, .. } => self.handle_decline(id, reply, out),
             Input::Journal { ticket, step } => {
                 self.note_step_of_read(ticket);
                 self.local_reads.note_step(ticket);

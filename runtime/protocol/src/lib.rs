@@ -45,6 +45,7 @@
 
 pub mod backoff;
 pub mod bft;
+mod declined;
 mod encoding;
 pub mod executive;
 mod interface;
@@ -58,4 +59,5 @@ mod sessions;
 mod stable;
 pub mod turns;
 
+pub use declined::Decline;
 pub use interface::*;

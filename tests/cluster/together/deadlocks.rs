@@ -7,7 +7,7 @@ use cmsl_harness::until;
 #[test]
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn exactly_one_call_of_a_cycle_is_refused_and_never_runs() {
-    for protocol in ["executive", "volatile"] {
+    for protocol in ["executive", "volatile", "logical", "timed"] {
         let bank = Bank::open(protocol);
         for ring in ["2 call", "3 call", "2 read", "3 future", "2 second"] {
             let said = bank.says(&format!("ring {ring}"));
@@ -57,7 +57,7 @@ fn wait_with_a_timeout_ends_by_itself() {
 #[test]
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn abandon_cancels_the_call_that_has_not_begun() {
-    for protocol in ["executive", "volatile"] {
+    for protocol in ["executive", "volatile", "logical"] {
         let bank = Bank::open(protocol);
         let ring = bank.begin("ring 2 patiently");
         bank.await_status("and calls account \"b\", which calls account \"a\": a cycle");
@@ -82,13 +82,12 @@ fn abandon_withdraws_a_waiting_call() {
 
 #[test]
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
-fn cycle_of_ordered_calls_is_reported() {
-    let bank = Bank::open("logical");
-    assert!(bank.says("ring 2 read").contains("was refused"));
-    let _ring = bank.begin("ring 2 call");
-    bank.await_log("Their protocols cannot refuse any of these calls");
-    bank.await_status(": a cycle");
-    assert!(bank.abandon("a").contains("has an unknown outcome"));
+fn refused_call_stays_refused_when_all_replicas_replay_the_log() {
+    let mut bank = Bank::open("logical");
+    assert!(bank.says("ring 2 call").contains("was refused"));
+    bank.0.kill_all();
+    bank.0.start_all(&FIRST);
+    assert_eq!(bank.says("total"), "300");
 }
 
 #[test]
@@ -137,9 +136,11 @@ fn cycle_through_a_call_from_cluster_version_3_is_broken() {
 #[test]
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn cycle_behind_full_queues_is_broken() {
-    let bank = Bank::open("executive");
-    assert!(bank.says("ring 2 flood").contains("was refused"));
-    assert_eq!(bank.says("total"), "300");
+    for protocol in ["executive", "logical"] {
+        let bank = Bank::open(protocol);
+        assert!(bank.says("ring 2 flood").contains("was refused"));
+        assert_eq!(bank.says("total"), "300");
+    }
 }
 
 #[test]

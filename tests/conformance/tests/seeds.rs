@@ -293,6 +293,14 @@ fn randomly_chosen_features_work_together() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn deadlocks_are_broken_where_all_replicas_execute() {
+    for mix in ["protocols,nested,cycles", "byzantine,nested,cycles"] {
+        assert_mix_conforms(1, &mix.parse().unwrap());
+    }
+}
+
+#[test]
 #[ignore = "takes long"]
 fn features_work_together_in_many_runs() {
     for seed in seeds(100) {

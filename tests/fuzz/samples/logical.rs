@@ -27,6 +27,7 @@ fn batch() -> Arc<Batch> {
         seed: 5,
         requests: vec![request],
         recorded_value: None,
+        declines: Vec::new(),
     })
 }
 

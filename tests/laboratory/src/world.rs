@@ -316,7 +316,8 @@ impl World {
                 }
                 Event::Decline { to, id } => {
                     let reply = Bytes::from(&b"declined"[..]);
-                    self.drive(to, Input::Decline { id, reply });
+                    let awaited = None;
+                    self.drive(to, Input::Decline { id, reply, awaited });
                 }
                 Event::Reply {
                     client,

@@ -1,6 +1,6 @@
 //! Shows a host which calls the running method of a replica is waiting for, and lets it end the wait.
 
-use super::{CallError, Client, Ticket};
+use super::{CallError, Client, Nested, Ticket};
 use crate::message::blocked::is_timer_refusal;
 use crate::message::{Awaited, ServerRequest};
 use cmsl_base::clock::Time;
@@ -47,6 +47,7 @@ pub struct Wait {
     pub is_unlimited: bool,
     /// The servers that the method may have changed through other calls.
     pub changed: Vec<ServerId>,
+    value: Option<u64>,
 }
 
 impl MethodProgress {
@@ -78,6 +79,11 @@ impl MethodProgress {
 
     pub fn wait(&self) -> Wait {
         self.0.lock().wait.clone()
+    }
+
+    /// Returns the index of the recorded value for which the method waits, where all replicas execute it.
+    pub fn awaited_value(&self) -> Option<u64> {
+        self.0.lock().wait.value
     }
 
     /// Makes the waits of the execution fail.
@@ -189,6 +195,7 @@ impl Client {
             changed: changed.map(|(server, _)| *server).collect(),
             // The other tickets are those of registers and the like, which never run a method for long.
             is_unlimited: has_no_timeout && pending.len() == tickets.len(),
+            value: self.nested.as_ref().and_then(Nested::needed_value),
             calls: pending.iter().map(|it| (it.server, it.obstacle)).collect(),
         };
     }

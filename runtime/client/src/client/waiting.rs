@@ -69,6 +69,7 @@ impl Client {
             return Ok(number);
         }
         self.flush_calls()?;
+        self.nested.iter_mut().for_each(Nested::expect_value);
         let sent = match &mut self.nested {
             Some(nested) if is_nested(ticket) => nested.sent(ticket),
             _ => Some(ticket),

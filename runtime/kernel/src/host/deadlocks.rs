@@ -6,6 +6,9 @@
 //! The reports need not be simultaneous. Each says that some calls are answered only after certain
 //! others, by their ids, and a cycle of such statements can never resolve itself. Safety does not depend on
 //! them either: the protocol refuses only a call that has not begun.
+//!
+//! The hosts of a Byzantine cluster exchange no reports. Each has a replica of every server, so it sees a
+//! whole cycle by itself, and a call is refused once t + 1 hosts have chosen it.
 
 mod graph;
 
@@ -51,7 +54,7 @@ impl Host {
         now: Time,
         effects: &mut Vec<Effect>,
     ) -> Result<(), Fatal> {
-        if self.upgrade.active < WAITING_VERSION || self.byzantine.is_some() {
+        if self.upgrade.active < WAITING_VERSION {
             return Ok(());
         }
         self.report_blocked(now, effects);
@@ -102,10 +105,12 @@ impl Host {
             return;
         }
         let message = ToPeer::Blocked(methods.clone()).sent_by(self.sender());
+        let listens = |to: &&HostId| **to != me && self.detector.is_alive(**to);
         for &to in self
             .peers
             .keys()
-            .filter(|to| **to != me && self.detector.is_alive(**to))
+            .filter(|_| self.byzantine.is_none())
+            .filter(listens)
         {
             let message = message.clone();
             effects.push(Effect::Tell { to, message });
@@ -140,7 +145,7 @@ impl Host {
         );
         if deadlock.victim.is_none() {
             return format!(
-                "{cycle}. Their protocols cannot refuse any of these calls. Run `kernel abandon`, and then \
+                "{cycle}. None of these calls can be refused. Run `kernel abandon`, and then \
                  check the servers: the call that the abandoned method waits for still runs"
             );
         }

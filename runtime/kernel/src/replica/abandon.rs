@@ -70,6 +70,10 @@ impl Interrupts {
         self.is_cancelled && self.running_request() != self.abandoned
     }
 
+    pub(super) fn running_ticket(&self) -> Option<Ticket> {
+        self.running.map(|(ticket, _)| ticket)
+    }
+
     pub(super) fn running_request(&self) -> Option<RequestId> {
         self.running.map(|(_, id)| id)
     }

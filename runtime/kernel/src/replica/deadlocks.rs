@@ -8,13 +8,32 @@ use cmsl_base::clock::Time;
 use cmsl_base::identity::{RequestId, WAITING_VERSION};
 use cmsl_client::call::{CANCEL, Call, NEVER, SETTLE};
 use cmsl_client::message::{Awaited, Blocked, Refusal, ToClient};
-use cmsl_protocol::{Input, Request};
+use cmsl_protocol::{Bytes, Input, Request, Ticket};
 
 impl Replica {
-    /// Whether the protocol can refuse a request without running a method, which needs a single executor.
-    /// A command before the constructor's would make the server seem constructed.
+    /// Whether the protocol can refuse a request without running a method.
     fn can_decline(&self) -> bool {
-        !self.entry.all_execute() && self.entry.properties().has_log && self.state.committed > 0
+        if self.entry.all_execute() {
+            return self.awaited_value().is_some();
+        }
+        // A command before the constructor's would make the server seem constructed.
+        self.entry.properties().has_log && self.state.committed > 0
+    }
+
+    /// Returns the running execution and the recorded value for which it waits, where all replicas execute.
+    fn awaited_value(&self) -> Option<(Ticket, u64)> {
+        let ticket = self.executions.interrupts.running_ticket()?;
+        Some((ticket, self.executions.progress.awaited_value()?))
+    }
+
+    fn decline(
+        &mut self,
+        id: RequestId,
+        reply: Bytes,
+        cx: &mut HostContext<'_>,
+    ) -> Result<(), Fatal> {
+        let awaited = self.awaited_value();
+        self.step(Input::Decline { id, reply, awaited }, cx)
     }
 
     /// Describes the running method if it may be part of a deadlock.
@@ -26,15 +45,12 @@ impl Replica {
         let status = self.machine.status();
         // An uncommitted command may hold the answer to a call that seems to be held.
         let is_settled = self.entry.all_execute() || status.committed >= status.voted;
-        if !(wait.is_unlimited && is_settled && status.serves && status.quorum_connected) {
+        let serves = status.serves || self.entry.is_voted();
+        if !(wait.is_unlimited && is_settled && serves && status.quorum_connected) {
             return None;
         }
-        let can_refuse = |id: RequestId| {
-            id != running.request
-                && (self.can_decline()
-                    || id.is_read()
-                    || (self.entry.all_execute() && self.requests.is_nested_read(id)))
-        };
+        let can_decline = self.can_decline();
+        let can_refuse = |id: RequestId| id != running.request && (can_decline || id.is_read());
         let requests = self
             .requests
             .unexecuted()
@@ -50,7 +66,7 @@ impl Replica {
             method: running.method,
             awaits: wait.calls,
             holds,
-            can_decline: self.can_decline(),
+            can_decline,
             changed: wait.changed,
         })
     }
@@ -62,18 +78,17 @@ impl Replica {
         why: &str,
         cx: &mut HostContext<'_>,
     ) -> Result<(), Fatal> {
-        self.alarms.deadlocks += 1;
+        // The host repeats its choice until the refusal is committed.
+        self.alarms.deadlocks += u64::from(self.alarms.victim.replace(id) != Some(id));
         self.warn(why.to_owned(), cx);
         let reply = [vec![1], cmsl_object::reentrant(why)].concat();
-        if self.can_decline() && !id.is_read() {
-            self.requests.expect(id, cx.now);
-            return self.step(
-                Input::Decline {
-                    id,
-                    reply: reply.into(),
-                },
-                cx,
-            );
+        if !id.is_read() {
+            // The method may have stopped waiting since it was reported.
+            if self.can_decline() {
+                self.requests.expect(id, cx.now);
+                self.decline(id, reply.into(), cx)?;
+            }
+            return Ok(());
         }
         let (request, receipt) = (self.named(id), None);
         self.answer(
@@ -88,7 +103,8 @@ impl Replica {
         Ok(())
     }
 
-    /// Takes a request if it is a `CANCEL`. Where all replicas execute, it becomes a `SETTLE` instead.
+    /// Takes a request if it is a `CANCEL`. Where all replicas execute, a call can be declined only while a
+    /// method waits, so the request also continues as a `SETTLE`.
     pub(super) fn take_cancellation(
         &mut self,
         client: ClientId,
@@ -100,20 +116,19 @@ impl Replica {
         if !is_cancellation {
             return Ok(false);
         }
-        let id = request.id;
+        let (id, never) = (request.id, Bytes::from([NEVER].as_slice()));
+        let can_decline =
+            self.can_decline() && cx.cluster_version >= WAITING_VERSION && !id.is_read();
         if self.entry.all_execute() {
+            if can_decline {
+                self.decline(id, never, cx)?;
+            }
             request.call = Call::encode(&[], &[&SETTLE.to_le_bytes()]).into();
             return Ok(false);
         }
-        if self.can_decline() && cx.cluster_version >= WAITING_VERSION && !id.is_read() {
+        if can_decline {
             self.requests.add(id, client, cx.now);
-            self.step(
-                Input::Decline {
-                    id,
-                    reply: [NEVER].as_slice().into(),
-                },
-                cx,
-            )?;
+            self.decline(id, never, cx)?;
         } else {
             let (request, why) = (self.named(id), Refusal::Forgotten);
             cx.effects

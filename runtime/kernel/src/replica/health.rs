@@ -4,6 +4,7 @@ use super::{HostContext, Replica};
 use crate::effect::Effect;
 use crate::monitoring::log::Level;
 use cmsl_base::clock::Time;
+use cmsl_base::identity::RequestId;
 use cmsl_base::sorted::SortedMap;
 use cmsl_net::status::{BLOCKED_AFTER, Health, Running};
 use std::time::Duration;
@@ -20,6 +21,8 @@ const OVERDUE_AFTER: Duration = Duration::from_secs(60);
 pub(super) struct Alarms {
     /// The number of calls that this replica has refused to break deadlocks.
     pub deadlocks: u64,
+    /// The latest of those calls.
+    pub victim: Option<RequestId>,
     /// Whether the running method has been logged as blocking the server.
     is_blocked: bool,
     /// The recent warnings, with their times.

@@ -20,8 +20,9 @@ pub(super) struct Requests {
     waiting: SortedMap<RequestId, (ClientId, Time)>,
     /// Clients that sent the same request earlier, such as other replicas of a calling server.
     also_waiting: SortedMap<RequestId, BTreeSet<ClientId>>,
-    /// The requests of other servers. Empty unless this server calls others.
-    nested: SortedMap<RequestId, Nested>,
+    /// The requests of other servers, each with whether its method has finished. Empty unless this
+    /// server calls others.
+    nested: SortedMap<RequestId, bool>,
     /// The request that is currently being passed to the state machine. If the state machine
     /// redirects it at once, the client is told that it was not accepted.
     pub arriving: Option<RequestId>,
@@ -32,12 +33,6 @@ pub(super) struct Requests {
     /// Details for the error message, if the latest request or execution is too large for a
     /// command.
     pub oversized: Option<Oversized>,
-}
-
-#[derive(Debug)]
-struct Nested {
-    is_read_only: bool,
-    is_executed: bool,
 }
 
 impl Requests {
@@ -54,19 +49,14 @@ impl Requests {
     pub fn unexecuted(&self) -> impl Iterator<Item = RequestId> {
         self.nested
             .iter()
-            .filter(|(_, it)| !it.is_executed)
+            .filter(|(_, is_executed)| !**is_executed)
             .map(|(id, _)| *id)
     }
 
     pub fn note_executed(&mut self, id: RequestId) {
-        if let Some(nested) = self.nested.get_mut(&id) {
-            nested.is_executed = true;
+        if let Some(is_executed) = self.nested.get_mut(&id) {
+            *is_executed = true;
         }
-    }
-
-    /// Whether this is another server's call of a read-only method.
-    pub fn is_nested_read(&self, id: RequestId) -> bool {
-        self.nested.get(&id).is_some_and(|it| it.is_read_only)
     }
 
     pub fn add(&mut self, id: RequestId, client: ClientId, now: Time) {
@@ -77,13 +67,16 @@ impl Requests {
         }
     }
 
-    /// Lets the answer to a request that has not arrived go to the client of its session.
+    /// Lets the answer to a request that has not arrived go to the clients of its session.
     pub fn expect(&mut self, id: RequestId, now: Time) {
         let mut waiting = self.waiting.iter();
         if !self.waiting.contains_key(&id)
-            && let Some((_, &(client, _))) = waiting.find(|(it, _)| it.session == id.session)
+            && let Some((first, &(last, _))) = waiting.find(|(it, _)| it.session == id.session)
         {
-            self.add(id, client, now);
+            let earlier = self.also_waiting.get(first).cloned().unwrap_or_default();
+            for client in earlier.into_iter().chain([last]) {
+                self.add(id, client, now);
+            }
         }
     }
 
@@ -119,11 +112,10 @@ impl Requests {
     }
 }
 
-/// Returns the method of a request for which another server may be waiting. Withdrawals and settlements
-/// have no chain.
-fn nested_method(request: &Request) -> Option<u64> {
-    let call = Call::decode(&request.call).ok()?;
-    Some(call.method()).filter(|it| !call.chain.is_empty() || [WITHDRAW, SETTLE].contains(it))
+/// Whether another server may be waiting for a request. Withdrawals and settlements have no chain.
+fn is_nested(request: &Request) -> bool {
+    Call::decode(&request.call)
+        .is_ok_and(|call| !call.chain.is_empty() || [WITHDRAW, SETTLE].contains(&call.method()))
 }
 
 /// Returns the constructor call of a server.
@@ -198,16 +190,8 @@ impl Replica {
         self.log_call(id, cx, |server| format!("received for {server}"));
         self.requests.oversized = Oversized::arguments(&request.call);
         self.requests.arriving = Some(id);
-        if self.class.may_block
-            && let Some(method) = nested_method(&request)
-        {
-            // In the caller's version of the program, other methods may be read-only.
-            let is_read_only =
-                is_read_only(method) && self.class.calls.iter().any(|(_, it)| *it == method);
-            self.requests.nested.entry(id).or_insert(Nested {
-                is_read_only,
-                is_executed: false,
-            });
+        if self.class.may_block && is_nested(&request) {
+            self.requests.nested.entry(id).or_default();
         }
         let input = self.input_for(request, bookmark, cx);
         self.step(input, cx)
@@ -233,6 +217,7 @@ impl Replica {
         self.log_call(id, cx, |server| format!("received for {server}"));
         self.requests.oversized = Oversized::arguments(&request.call);
         self.requests.signed = Some((id, client));
+        let is_nested = self.class.may_block && is_nested(&request);
         self.step(
             Input::Signed {
                 request,
@@ -243,6 +228,9 @@ impl Replica {
         )?;
         if self.requests.signed.take().is_some() {
             self.requests.add(id, client, cx.now);
+            if is_nested {
+                self.requests.nested.entry(id).or_default();
+            }
         }
         Ok(())
     }

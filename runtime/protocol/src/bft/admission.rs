@@ -22,8 +22,8 @@ use cmsl_base::identity::{Caller, PublicKey, Signature};
 /// A caller that is still waiting sends it again.
 const EXPIRY: Duration = Duration::from_secs(10);
 /// Maximum number of statements of one replica: two for the next recorded value, one each to abandon
-/// and to resume the method, and one for a checkpoint.
-const STATEMENTS_MAX: usize = 5;
+/// and to resume the method, one for a checkpoint, and one to decline a request.
+const STATEMENTS_MAX: usize = 6;
 
 /// One host's copy of a request from another server.
 #[derive(Debug, Clone, Copy)]
@@ -63,7 +63,8 @@ impl Bft {
         out: &mut Vec<Output>,
     ) {
         let id = request.id;
-        if let Some(outcome) = outcome_in(self.sessions(), &request) {
+        let declined = self.executor.declined.reply(id).map(Ok);
+        if let Some(outcome) = declined.or_else(|| outcome_in(self.sessions(), &request)) {
             return out.push(answer(id, outcome));
         }
         let constructor = self.config.constructor.as_ref();
@@ -339,6 +340,10 @@ impl Bft {
         if let Some((place, _)) = second.filter(|_| is_value(&content)) {
             self.statements.remove(place);
         }
+        // The correct hosts converge on one victim of a deadlock, so only the latest counts.
+        let is_decline = |content: &Content| matches!(content, Content::Decline(_));
+        self.statements
+            .retain(|it| !(is_decline(&content) && is_decline(&it.content)));
         let signature = self.sign(Subject::Statement(hash));
         self.statements.push(Statement {
             content,

@@ -8,7 +8,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use super::terms::Handover;
-use crate::{Endorsement, LogIndex, ReplicaId, Request, Step};
+use crate::{Decline, Endorsement, LogIndex, ReplicaId, Request, Step};
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{Configuration, Signature};
 use cmsl_base::wire::{Reader, Wire, WireError, Writer};
@@ -49,6 +49,8 @@ pub enum Content {
     Seal(u64, bool),
     /// Ends a sealed term.
     Handover(Arc<Handover>),
+    /// Answers a request without executing it, to break a deadlock.
+    Decline(Decline),
 }
 
 /// The evidence that an item is authentic.
@@ -142,6 +144,7 @@ impl Content {
             Self::Request(request) => request.call.len(),
             Self::Value(_, step) => step.recorded_values.len() + 16 * step.calls.len(),
             Self::Handover(handover) => handover.to_bytes().len(),
+            Self::Decline(decline) => decline.reply.len(),
             Self::Abandon(_) | Self::Resume(_) | Self::Checkpoint(_) | Self::Seal(..) => 0,
         }
     }
@@ -210,6 +213,7 @@ wire_enum!(Content, 2, "item" {
     4 => Resume(attempt),
     5 => Seal(term, is_final),
     6 => Handover(handover),
+    7 => Decline(decline),
 });
 wire_struct!(Step as Content, 18, { calls, session, recorded_values });
 

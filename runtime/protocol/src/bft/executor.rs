@@ -13,10 +13,11 @@ use super::entry::{Attempt, Content, Entry, ExecutionId};
 use super::message::Mark;
 use super::snapshot::{Executed, Snapshot};
 use super::terms::Handover;
+use crate::declined::Declined;
 use crate::sessions::{Answer, Eviction, Known, Sessions};
 use crate::{
-    Bytes, Execute, Execution, LogIndex, Mode, Output, Privilege, Refusal, ReplicaId, Request,
-    RequestId, Stamped, Step, Ticket,
+    Bytes, Decline, Execute, Execution, LogIndex, Mode, Output, Privilege, Refusal, ReplicaId,
+    Request, RequestId, Stamped, Step, Ticket,
 };
 use cmsl_base::clock::Time;
 use cmsl_base::random::Random;
@@ -49,6 +50,7 @@ pub(super) struct Executor {
     /// The committed values of each execution that has not finished.
     values: SortedMap<ExecutionId, Vec<Step>>,
     abandoned: BTreeSet<ExecutionId>,
+    pub declined: Declined,
     running: Option<Request>,
     ticket: Ticket,
     /// For each execution that has not finished, the number of attempts to abandon it that have ended.
@@ -97,6 +99,7 @@ impl Executor {
             backlog: (0, 0),
             values: SortedMap::new(),
             abandoned: BTreeSet::new(),
+            declined: Declined::default(),
             running: None,
             ticket: Ticket(0),
             attempts: SortedMap::new(),
@@ -145,6 +148,25 @@ impl Executor {
         self.cancel(out);
         self.suspended = Some(self.attempt(self.execution()));
         self.suspended
+    }
+
+    /// Returns the decline of a request that has not begun, while the method of `ticket` is running.
+    pub fn decline(
+        &self,
+        id: RequestId,
+        reply: Bytes,
+        (ticket, value): (Ticket, u64),
+    ) -> Option<Decline> {
+        let running = self.running.as_ref().filter(|_| ticket == self.ticket)?;
+        let decline = Decline {
+            execution: self.execution(),
+            value,
+            id,
+            reply,
+        };
+        self.declined
+            .may_decline(id, running.id, &self.executed.sessions)
+            .then_some(decline)
     }
 
     fn attempt(&self, execution: ExecutionId) -> Attempt {
@@ -221,7 +243,21 @@ impl Executor {
     pub fn is_next(&self, request: &Request, proposed: u64, config: &Config) -> bool {
         let before = self.frontier(request.id.session).max(proposed);
         (self.is_constructor_ordered || config.is_constructor(request))
-            && request.id.sequence - 1 <= before.max(request.acknowledged)
+            && self.follows(request, before)
+    }
+
+    /// Whether every request of the session between `before` and this one is acknowledged or declined.
+    fn follows(&self, request: &Request, before: u64) -> bool {
+        let (id, before) = (request.id, before.max(request.acknowledged));
+        id.sequence <= before
+            || id.sequence <= self.executed.sessions.next_after(id.session, before)
+    }
+
+    /// Whether the next recorded value of an unfinished execution has this index.
+    fn awaits_value(&self, execution: &ExecutionId, index: u64) -> bool {
+        *execution >= self.execution()
+            && self.values.get(execution).map_or(0, Vec::len) as u64 == index
+            && !self.abandoned.contains(execution)
     }
 
     /// Whether committing this statement would have an effect.
@@ -229,11 +265,12 @@ impl Executor {
         match statement {
             Content::Request(_) => false,
             Content::Value(execution, step) => {
-                let known = self.values.get(execution).map_or(0, Vec::len);
                 let index = Reader::new(&step.recorded_values).varint();
-                *execution >= self.execution()
-                    && index == Ok(known as u64)
-                    && !self.abandoned.contains(execution)
+                index.is_ok_and(|index| self.awaits_value(execution, index))
+            }
+            Content::Decline(decline) => {
+                self.awaits_value(&decline.execution, decline.value)
+                    && self.declined.reply(decline.id).is_none()
             }
             Content::Abandon(attempt @ (execution, _))
             | Content::Resume(attempt @ (execution, _)) => {
@@ -266,6 +303,7 @@ impl Executor {
                     }
                     self.values.entry(*execution).or_default().push(step);
                 }
+                Content::Decline(decline) => self.declined.commit(decline, out),
                 Content::Resume((execution, number)) => {
                     self.attempts.insert(*execution, number + 1);
                 }
@@ -347,7 +385,7 @@ impl Executor {
 
     fn begin(&mut self, entry: &Entry, request: &Request, config: &Config, out: &mut Vec<Output>) {
         let before = self.executed.sessions.executed(request.id.session);
-        let is_early = request.id.sequence.saturating_sub(1) > before.max(request.acknowledged)
+        let is_early = !self.follows(request, before)
             || !(self.executed.is_constructed || config.is_constructor(request));
         let early = is_early.then_some(Err(Refusal::Busy));
         if let Some(outcome) = self.outcome(request).or(early) {
@@ -421,6 +459,7 @@ impl Executor {
         executed
             .sessions
             .enter(id.0, &answer, limits, Eviction::Replies);
+        self.declined.end(id, &mut executed.sessions, limits);
         self.end_request(&request, Ok(answer.reply), out);
     }
 

@@ -100,9 +100,14 @@ pub enum Input<'a> {
     /// An operator abandons the method that is running for this request. Applies only when all
     /// replicas execute.
     Abandon(RequestId),
-    /// Gives a request this reply in place of its execution, unless that has begun. Protocols in which all
-    /// replicas execute ignore it.
-    Decline { id: RequestId, reply: crate::Bytes },
+    /// Gives a request this reply in place of its execution, unless that has begun.
+    Decline {
+        id: RequestId,
+        reply: crate::Bytes,
+        /// The running execution, and the index of a recorded value without which it cannot finish.
+        /// Protocols in which all replicas execute need it, and may drop the order without a response.
+        awaited: Option<(Ticket, u64)>,
+    },
     /// Replaces [`Input::Executed`] when the execution did not reproduce what release 0.2.0 stored
     /// for it, which means that the program's source code has changed. Nothing further is executed.
     Contradicted(Ticket),

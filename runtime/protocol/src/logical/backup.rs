@@ -92,6 +92,7 @@ impl Batch {
                 execution: RESTORE,
                 step,
             }),
+            declines: Vec::new(),
             ..*self
         }
     }

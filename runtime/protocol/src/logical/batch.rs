@@ -8,9 +8,9 @@
 use cmsl_base::wire_struct;
 use std::fmt;
 
-use crate::{LogIndex, ReplicaId, Request, Step};
+use crate::{Decline, LogIndex, ReplicaId, Request, Step};
 use cmsl_base::clock::Time;
-use cmsl_base::identity::VERSION_MAX;
+use cmsl_base::identity::{VERSION_MAX, WAITING_VERSION};
 use cmsl_base::wire::{Reader, Wire, WireError, Writer};
 
 /// A Lamport timestamp. Stamps increase along the history, even across epochs.
@@ -35,6 +35,10 @@ pub enum Rules {
 
 impl Rules {
     pub const FIRST_VERSION: Self = Self::Version(3);
+
+    pub(super) fn has_declines(self) -> bool {
+        matches!(self, Self::Version(WAITING_VERSION..))
+    }
 }
 
 /// Prefix of an encoded batch with the rules of version 3. For a later version, it stands twice and is
@@ -57,6 +61,8 @@ pub struct Batch {
     pub requests: Vec<Request>,
     /// A value recorded by the method that is running at the source.
     pub recorded_value: Option<RecordedValue>,
+    /// Requests that must not run. Only a batch of cluster version 4 or later has any.
+    pub declines: Vec<Decline>,
 }
 
 /// The result of a nondeterministic step of a method at one replica. Several replicas may send a
@@ -90,7 +96,8 @@ impl Batch {
         let recorded_value = self.recorded_value.iter().map(|recorded_value| {
             recorded_value.step.recorded_values.len() + 16 * recorded_value.step.calls.len()
         });
-        128 + calls.chain(recorded_value).sum::<usize>()
+        let declines = self.declines.iter().map(|it| it.reply.len() + 48);
+        128 + calls.chain(recorded_value).chain(declines).sum::<usize>()
     }
 }
 
@@ -135,6 +142,9 @@ impl Wire for Batch {
         self.seed.write(to);
         self.requests.write(to);
         self.recorded_value.write(to);
+        if self.rules.has_declines() {
+            self.declines.write(to);
+        }
     }
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
         let prefix = LogIndex(VERSIONED.into());
@@ -159,6 +169,10 @@ impl Wire for Batch {
             seed: from.value()?,
             requests: from.value()?,
             recorded_value: from.value()?,
+            declines: match rules.has_declines() {
+                true => from.value()?,
+                false => Vec::new(),
+            },
         })
     }
 }

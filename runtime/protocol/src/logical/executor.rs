@@ -21,10 +21,11 @@ use super::batch::{Batch, RecordedValue, Rules, Stamp};
 use super::hashes::Hashes;
 use super::snapshot::Executed;
 
+use crate::declined::Declined;
 use crate::sessions::{Answer, Eviction, Known};
 use crate::{
-    Bytes, EndedSessions, Execute, Execution, LogIndex, Mode, Output, Refusal, Request, RequestId,
-    Settings, Stamped, Step, Ticket, Verdict,
+    Bytes, Decline, EndedSessions, Execute, Execution, LogIndex, Mode, Output, Refusal, Request,
+    RequestId, Settings, Stamped, Step, Ticket, Verdict,
 };
 use cmsl_base::random::Random;
 use cmsl_base::wire::checksum_from;
@@ -55,6 +56,7 @@ pub(super) struct Executor {
     hash: u32,
     /// The recorded values chosen by the total order, for each execution that has not finished.
     recorded_values: SortedMap<(LogIndex, u64), Vec<Step>>,
+    pub declined: Declined,
     /// The value that the running method has recorded locally, until the total order delivers a
     /// value for that step.
     pub local_value: Option<RecordedValue>,
@@ -94,6 +96,7 @@ impl Executor {
             commands: VecDeque::new(),
             place: 0,
             recorded_values: SortedMap::new(),
+            declined: Declined::default(),
             local_value: None,
             reads: VecDeque::new(),
             read_bytes: 0,
@@ -192,9 +195,41 @@ impl Executor {
         (self.log_index().next(), self.place as u64)
     }
 
-    /// Queues the next delivered command, and handles its recorded value immediately.
+    /// Returns the decline of a request, if it would take effect now.
+    pub(super) fn decline(
+        &self,
+        id: RequestId,
+        reply: Bytes,
+        (ticket, value): (Ticket, u64),
+    ) -> Option<Decline> {
+        let running = self.running_command().filter(|_| ticket == self.ticket)?;
+        let decline = Decline {
+            execution: self.execution(),
+            value,
+            id,
+            reply,
+        };
+        let sessions = &self.executed.sessions;
+        (self.declined.may_decline(id, running, sessions) && self.is_before_its_value(&decline))
+            .then_some(decline)
+    }
+
+    fn is_before_its_value(&self, decline: &Decline) -> bool {
+        let execution = &decline.execution;
+        *execution >= self.execution()
+            && !self.abandoned.contains(execution)
+            && self.recorded_values.get(execution).map_or(0, Vec::len) as u64 == decline.value
+    }
+
+    /// Queues the next delivered command, and handles its declines and its recorded value immediately.
     pub(super) fn deliver(&mut self, batch: &Arc<Batch>, out: &mut Vec<Output>) {
         self.commands.push_back(Arc::clone(batch));
+        for decline in &batch.declines {
+            if self.is_before_its_value(decline) {
+                self.waiting.remove(&decline.id);
+                self.declined.commit(decline, out);
+            }
+        }
         let current = self.execution();
         let Some(recorded_value) = batch
             .recorded_value
@@ -298,18 +333,15 @@ impl Executor {
     /// Returns the outcome of a request that must not be executed, or `None` if it may be executed
     /// now.
     pub(super) fn lookup(&self, request: &Request) -> Option<Result<Bytes, Refusal>> {
-        match self
-            .executed
-            .sessions
-            .lookup(request.id, request.acknowledged)
-        {
+        let (sessions, id) = (&self.executed.sessions, request.id);
+        match sessions.lookup(id, request.acknowledged) {
             Known::Answered(reply) => Some(Ok(reply)),
             Known::Trimmed => Some(Err(Refusal::Trimmed)),
             Known::UnknownSession => Some(Err(Refusal::UnknownSession)),
             // A request that arrives before its predecessor is skipped, and the client retries it.
-            Known::New { executed } => (request.id.sequence
-                > executed.max(request.acknowledged) + 1)
-                .then_some(Err(Refusal::Busy)),
+            Known::New { executed } => (id.sequence
+                > sessions.next_after(id.session, executed.max(request.acknowledged)))
+            .then_some(Err(Refusal::Busy)),
         }
     }
 
@@ -418,11 +450,9 @@ impl Executor {
             Some(Running::Command(Request {
                 id, acknowledged, ..
             })) => {
-                let steps = self
-                    .recorded_values
-                    .remove(&self.execution())
-                    .unwrap_or_default();
-                let is_abandoned = self.abandoned.remove(&self.execution());
+                let ended = self.execution();
+                let steps = self.recorded_values.remove(&ended).unwrap_or_default();
+                let is_abandoned = self.abandoned.remove(&ended);
                 let eviction = if self.replays_legacy() {
                     Eviction::Sessions
                 } else {
@@ -452,12 +482,9 @@ impl Executor {
                     acknowledged,
                     reply: execution.reply,
                 };
-                self.executed.sessions.enter(
-                    self.log_index().next(),
-                    &answer,
-                    limits.sessions,
-                    eviction,
-                );
+                let sessions = &mut self.executed.sessions;
+                sessions.enter(ended.0, &answer, limits.sessions, eviction);
+                self.declined.end(ended, sessions, limits.sessions);
                 self.answer(id, Ok(answer.reply), out);
             }
         }

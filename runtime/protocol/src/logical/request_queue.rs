@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 use super::Logical;
 use super::batch::{Batch, RecordedValue, Rules, Stamp};
-use crate::{LogIndex, Output, Refusal, Request, Settings};
+use crate::{Bytes, Decline, LogIndex, Output, Refusal, Request, RequestId, Settings, Ticket};
 
 /// Once this many of a member's batches are undelivered, it stamps only full batches.
 const IN_FLIGHT_PARTIAL_MAX: usize = 2;
@@ -37,6 +37,8 @@ pub(super) struct RequestQueue {
     /// The last recorded value that was stamped: its execution, and its index within that
     /// execution.
     recorded_value: Option<((LogIndex, u64), Option<usize>)>,
+    /// Declines for the next batch. They are dropped with their epoch, because the driver repeats them.
+    declines: Vec<Decline>,
     /// Reads that are waiting for the next confirmation round.
     unasked: Vec<Request>,
     /// The last stamp held when the current confirmation round started, and the reads of that
@@ -71,6 +73,7 @@ impl RequestQueue {
         let asked = self.asked.take().into_iter().flat_map(|(_, reads)| reads);
         self.unasked.splice(..0, asked);
         (self.epoch, self.recorded_value) = (epoch, None);
+        self.declines.clear();
     }
 
     /// Takes the requests for the next batch. Returns none if too many batches are in flight.
@@ -113,6 +116,28 @@ impl Logical {
         }
     }
 
+    /// Queues a decline, unless this member's earlier one for the request is still on its way.
+    pub(super) fn handle_decline(
+        &mut self,
+        id: RequestId,
+        reply: Bytes,
+        awaited: Option<(Ticket, u64)>,
+    ) {
+        let mut stamped = self
+            .request_queue
+            .stamped
+            .iter()
+            .flat_map(|it| &it.declines);
+        if let Some(awaited) = awaited
+            && self.member.is_some()
+            && Rules::Version(self.version).has_declines()
+            && !stamped.any(|it| it.id == id)
+        {
+            let decline = self.executor.decline(id, reply, awaited);
+            self.request_queue.declines.extend(decline);
+        }
+    }
+
     pub(super) fn is_state_lost(&self) -> bool {
         self.store.epoch == 0 && self.epochs.is_lost(&self.heartbeat())
     }
@@ -136,9 +161,9 @@ impl Logical {
         } else {
             // `Busy` means that earlier requests of the session have not been executed. They may
             // still be in flight, so this request is queued anyway.
-            let known = self
-                .executor
-                .lookup(&request)
+            let declined = self.executor.declined.reply(id).map(Ok);
+            let known = declined
+                .or_else(|| self.executor.lookup(&request))
                 .filter(|known| !id.is_read() && *known != Err(Refusal::Busy));
             known.or(is_full.then_some(Err(Refusal::Busy)))
         };
@@ -205,7 +230,8 @@ impl Logical {
         } else {
             Vec::new()
         };
-        if requests.is_empty() && recorded_value.is_none() {
+        let declines = std::mem::take(&mut self.request_queue.declines);
+        if requests.is_empty() && recorded_value.is_none() && declines.is_empty() {
             return false;
         }
         let now = self.ageing.clock(self.now);
@@ -220,6 +246,7 @@ impl Logical {
             seed: self.random.bits(),
             requests,
             recorded_value,
+            declines,
         });
         self.executor.first_own.get_or_insert(batch.stamp);
         member.send(&batch);

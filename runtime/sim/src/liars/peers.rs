@@ -314,6 +314,10 @@ impl Forger<'_> {
                 step.recorded_values = altered(&step.recorded_values).into();
                 Subject::Statement(item.content.hash())
             }
+            Content::Decline(decline) => {
+                decline.id.sequence += 1;
+                Subject::Statement(item.content.hash())
+            }
             Content::Seal(_, is_final) => {
                 *is_final = !*is_final;
                 Subject::Statement(item.content.hash())

@@ -92,14 +92,10 @@ pub(super) fn choose(accounts: &[Account], mix: &Ingredients, random: &mut Rando
     let mut at = random.below(IDLE as u64) as usize;
     let (mut route, mut chain) = (vec![Hop(pick(&ways, random), at)], vec![at]);
     while route.len() < HOPS_MAX && !random.one_in(4) {
-        let may_call = |to: &usize| *to != at && may_call(accounts, mix, &chain, *to);
+        let may_call = |to: &usize| *to != at && may_call(mix, &chain, *to);
         let callees = Vec::from_iter((0..IDLE).filter(may_call));
         let mut ways = ways_at(accounts[at].class, mix);
         ways.retain(|it| !callees.is_empty() || !(it.is_call() || *it == Way::Read));
-        // A waiting call is never refused either, so its callers must be able to refuse theirs.
-        if mix.has(Ingredient::Cycles) && !chain.iter().all(|it| accounts[*it].is_executive()) {
-            ways.retain(|it| *it != Way::Wait);
-        }
         let Hop(last, _) = route[route.len() - 1];
         ways.extend((last.is_call() || last.is_timer()).then_some(Way::Raise));
         let way = pick(&ways, random);
@@ -139,15 +135,10 @@ fn ways_at(class: Class, mix: &Ingredients) -> Vec<Way> {
     enabled.flat_map(|(_, ways)| ways).copied().collect()
 }
 
-/// Only an `executive` server can refuse a call to break a deadlock. A chain therefore enters the
-/// other servers in ascending order, so that no cycle consists only of calls to them.
-fn may_call(accounts: &[Account], mix: &Ingredients, chain: &[usize], to: usize) -> bool {
+/// Without `Cycles`, a chain enters the servers in ascending order, so that no two wait for each other.
+fn may_call(mix: &Ingredients, chain: &[usize], to: usize) -> bool {
     if chain.contains(&to) {
         return mix.has(Ingredient::Callbacks);
     }
-    if !mix.has(Ingredient::Cycles) {
-        return chain.iter().all(|it| *it < to);
-    }
-    let is_in_order = |it: &usize| *it < to || accounts[*it].is_executive();
-    accounts[to].is_executive() || chain.iter().all(is_in_order)
+    mix.has(Ingredient::Cycles) || chain.iter().all(|it| *it < to)
 }

@@ -18,6 +18,8 @@ pub(super) struct Ordered {
     taken: usize,
     /// Whether the method is waiting for other servers to produce the next value.
     waits: bool,
+    /// Whether the method will record the result of its current wait. Implied by `waits`.
+    needs_value: bool,
 }
 
 impl Nested {
@@ -39,7 +41,7 @@ impl Nested {
         let Some(ordered) = &mut self.ordered else {
             return Ok(self.next_replayed());
         };
-        ordered.waits = false;
+        (ordered.waits, ordered.needs_value) = (false, false);
         let index = ordered.taken;
         let Some(step) = self.gate.drawn(index) else {
             return Ok(None);
@@ -53,7 +55,7 @@ impl Nested {
         self.numbers.renew(&calls);
         self.ordered = Some(Ordered {
             taken: index + 1,
-            waits: false,
+            ..Ordered::default()
         });
         self.fresh.clear();
         self.fresh_bytes = 0;
@@ -99,8 +101,21 @@ impl Nested {
 
     pub(super) fn begin_to_wait(&mut self) {
         if let Some(ordered) = &mut self.ordered {
-            ordered.waits = true;
+            (ordered.waits, ordered.needs_value) = (true, true);
         }
+    }
+
+    /// Notes that the method will record a value after a wait that other replicas cannot cut short.
+    pub(in crate::client) fn expect_value(&mut self) {
+        if let Some(ordered) = &mut self.ordered {
+            ordered.needs_value = true;
+        }
+    }
+
+    /// Returns the index of the recorded value without which no replica can finish the method.
+    pub(in crate::client) fn needed_value(&self) -> Option<u64> {
+        let ordered = self.ordered.filter(|it| it.needs_value)?;
+        Some(ordered.taken as u64)
     }
 
     /// Whether the next recorded value has been ordered.

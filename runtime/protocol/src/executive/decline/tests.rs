@@ -9,6 +9,7 @@ use cmsl_base::wire::Wire;
 
 fn decline(bench: &mut Harness, sequence: u64) -> Vec<Output> {
     bench.step(Input::Decline {
+        awaited: None,
         id: id(sequence),
         reply: bytes("no"),
     })

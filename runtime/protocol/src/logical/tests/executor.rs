@@ -9,8 +9,8 @@ use crate::logical::hashes::Hashes;
 use crate::logical::snapshot::Executed;
 use crate::logical::{Batch, Mark, RecordedValue, Rules};
 use crate::{
-    Bytes, Execute, Execution, LogIndex, Mode, Output, Refusal, ReplicaId, Request, RequestId,
-    Settings, Step, Ticket, Verdict,
+    Bytes, Decline, Execute, Execution, LogIndex, Mode, Output, Refusal, ReplicaId, Request,
+    RequestId, Settings, Step, Ticket, Verdict,
 };
 use std::sync::Arc;
 
@@ -47,12 +47,22 @@ fn deliver_as(
     sequences: &[u64],
     recorded_value: Option<RecordedValue>,
 ) -> Vec<Output> {
+    let batch = batch(executor, rules, sequences, recorded_value);
+    deliver_batch(executor, batch)
+}
+
+fn batch(
+    executor: &Executor,
+    rules: Rules,
+    sequences: &[u64],
+    recorded_value: Option<RecordedValue>,
+) -> Batch {
     let request = |sequence: &u64| Request {
         id: id(*sequence),
         acknowledged: 0,
         call: Bytes::default(),
     };
-    let batch = Batch {
+    Batch {
         stamp: stamp(executor.delivered().0 + 1, 1),
         build: BUILD + u64::from(rules == Rules::Legacy),
         rules,
@@ -60,7 +70,11 @@ fn deliver_as(
         seed: 1,
         requests: sequences.iter().map(request).collect(),
         recorded_value,
-    };
+        declines: Vec::new(),
+    }
+}
+
+fn deliver_batch(executor: &mut Executor, batch: Batch) -> Vec<Output> {
     let mut out = Vec::new();
     executor.deliver(&Arc::new(batch), &mut out);
     executor.run(|_| true, &mut out);
@@ -130,6 +144,74 @@ fn first_ordered_recorded_value_wins_and_its_calls_keep_their_numbers() {
         *executor.executed.journal.tell(id(2)).unwrap().last,
         [(4, 1)].into()
     );
+}
+
+/// Delivers a decline that is valid while the first execution waits for its first value.
+fn decline(executor: &mut Executor, sequence: u64) -> Vec<Output> {
+    let mut batch = batch(executor, Rules::Version(4), &[], None);
+    batch.declines.push(Decline {
+        execution: (LogIndex(1), 0),
+        value: 0,
+        id: id(sequence),
+        reply: [5].into(),
+    });
+    deliver_batch(executor, batch)
+}
+
+fn executed(outputs: &[Output]) -> Option<RequestId> {
+    outputs.iter().find_map(|output| match output {
+        Output::Execute(execute) => Some(execute.id),
+        _ => None,
+    })
+}
+
+#[test]
+fn request_that_is_declined_before_the_awaited_value_never_runs() {
+    let mut executor = Executor::new(BUILD, Executed::default());
+    deliver(&mut executor, &[1, 2, 3], None);
+    let (id, reply) = (id(2), Bytes::from([5]));
+    assert_eq!(decline(&mut executor, 2), [Output::Reply { id, reply }]);
+    assert_eq!(decline(&mut executor, 2), []);
+    assert_eq!(executor.executed, Executed::default());
+    deliver(&mut executor, &[], Some(step(0, 10)));
+    assert_eq!(executed(&end_first(&mut executor)), Some(self::id(3)));
+}
+
+#[test]
+fn decline_after_the_awaited_value_is_ignored_by_fast_and_slow_replicas() {
+    for abandons in [false, true] {
+        let mut slow = Executor::new(BUILD, Executed::default());
+        deliver(&mut slow, &[1, 2], None);
+        let mut fast = slow.clone();
+        let value = if abandons {
+            Step::default()
+        } else {
+            step(0, 10)
+        };
+        deliver(&mut slow, &[], Some(value));
+        assert_eq!(decline(&mut slow, 2), []);
+        assert_eq!(slow.declined.reply(id(2)), None);
+
+        deliver(&mut fast, &[], Some(step(0, 10)));
+        assert_eq!(executed(&end_first(&mut fast)), Some(id(2)));
+        assert_eq!(decline(&mut fast, 2), []);
+    }
+}
+
+#[test]
+fn only_a_request_that_has_not_begun_can_be_declined() {
+    let mut executor = Executor::new(BUILD, Executed::default());
+    deliver(&mut executor, &[1, 2], None);
+    end_first(&mut executor);
+    let can_decline = |sequence, awaited| {
+        let decline = executor.decline(id(sequence), Bytes::default(), awaited);
+        decline.is_some()
+    };
+    assert_eq!(
+        [1, 2, 3].map(|it| can_decline(it, (Ticket(2), 0))),
+        [false, false, true]
+    );
+    assert!(!can_decline(3, (Ticket(1), 0)) && !can_decline(3, (Ticket(2), 1)));
 }
 
 #[test]
