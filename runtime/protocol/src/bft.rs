@@ -460,6 +460,7 @@ impl Protocol for Bft {
             }
             Input::WantSnapshot => self.want_checkpoint(out),
             Input::Decline { id, reply, awaited } => {
+                out.extend(self.executor.declined.earlier_reply(id, self.sessions()));
                 if let Some(decline) = awaited.and_then(|it| self.executor.decline(id, reply, it)) {
                     self.state(Content::Decline(decline), out);
                 }

@@ -39,6 +39,16 @@ impl Declined {
         self.0.get(&id).map(|(_, reply)| Bytes::clone(reply))
     }
 
+    /// Returns the reply of a request that has been declined or executed. A caller that holds the request
+    /// back cannot ask for it, so each repetition of the order to decline it gets this reply.
+    pub fn earlier_reply(&self, id: RequestId, sessions: &Sessions) -> Option<Output> {
+        let reply = match sessions.lookup(id, 0) {
+            Known::Answered(reply) => reply,
+            _ => self.reply(id)?,
+        };
+        Some(Output::Reply { id, reply })
+    }
+
     /// Whether a request has neither begun nor been answered, while the method of `running` waits.
     pub fn may_decline(&self, id: RequestId, running: RequestId, sessions: &Sessions) -> bool {
         id != running

@@ -403,7 +403,7 @@ impl Protocol for Logical {
                 self.ageing.offset = offset;
                 self.ageing.skew = skew * u32::from(self.config.is_timed);
             }
-            Input::Decline { id, reply, awaited } => self.handle_decline(id, reply, awaited),
+            Input::Decline { id, reply, awaited } => self.handle_decline(id, reply, awaited, out),
             Input::Abandon(id) => self.handle_abandon(id, out),
             Input::Contradicted(ticket) => self.executor.contradicted(ticket, out),
             Input::Members { replica_ids } => self.epochs.wanted = replica_ids,

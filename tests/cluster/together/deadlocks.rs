@@ -145,6 +145,14 @@ fn cycle_behind_full_queues_is_broken() {
 
 #[test]
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn cycle_is_broken_although_other_callers_fill_the_queue() {
+    let bank = Bank::open("executive");
+    assert_eq!(bank.says("crowded flood"), "refused");
+    assert_eq!(bank.says("total"), "300");
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn abandon_does_not_cancel_the_calls_of_later_methods() {
     let bank = Bank::open("executive");
     assert_eq!(bank.says("pay a b call"), "");

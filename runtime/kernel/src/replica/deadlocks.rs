@@ -10,6 +10,11 @@ use cmsl_client::call::{CANCEL, Call, NEVER, SETTLE};
 use cmsl_client::message::{Awaited, Blocked, Refusal, ToClient};
 use cmsl_protocol::{Bytes, Input, Request, Ticket};
 
+/// Returns the reply that raises `reentrant_call`.
+fn refusal(why: &str) -> Vec<u8> {
+    [vec![1], cmsl_object::reentrant(why)].concat()
+}
+
 impl Replica {
     /// Whether the protocol can refuse a request without running a method.
     fn can_decline(&self) -> bool {
@@ -53,7 +58,8 @@ impl Replica {
         let can_refuse = |id: RequestId| id != running.request && (can_decline || id.is_read());
         let requests = self
             .requests
-            .unexecuted()
+            .unexecuted(self.executions.interrupts.running_ticket())
+            .into_iter()
             .map(|id| (Awaited::Request(id), can_refuse(id)));
         let queued = self
             .attendant
@@ -78,18 +84,17 @@ impl Replica {
         why: &str,
         cx: &mut HostContext<'_>,
     ) -> Result<(), Fatal> {
-        // The host repeats its choice until the refusal is committed.
-        self.alarms.deadlocks += u64::from(self.alarms.victim.replace(id) != Some(id));
-        self.warn(why.to_owned(), cx);
-        let reply = [vec![1], cmsl_object::reentrant(why)].concat();
-        if !id.is_read() {
-            // The method may have stopped waiting since it was reported.
-            if self.can_decline() {
-                self.requests.expect(id, cx.now);
-                self.decline(id, reply.into(), cx)?;
-            }
+        // The method may have stopped waiting since it was reported.
+        if !id.is_read() && !self.can_decline() {
             return Ok(());
         }
+        let reply = refusal(why);
+        self.alarms.victim = Some((id, why.to_owned()));
+        self.requests.expect(id, cx.now);
+        if !id.is_read() {
+            return self.decline(id, reply.into(), cx);
+        }
+        self.report_refusal(id, &reply, cx);
         let (request, receipt) = (self.named(id), None);
         self.answer(
             id,
@@ -101,6 +106,17 @@ impl Replica {
             cx,
         );
         Ok(())
+    }
+
+    /// Logs and counts a deadlock if this is the first reply that refuses its victim.
+    pub(super) fn report_refusal(&mut self, id: RequestId, reply: &[u8], cx: &mut HostContext<'_>) {
+        if let Some((_, why)) = self.alarms.victim.take_if(|(victim, _)| *victim == id)
+            && reply == refusal(&why)
+            && self.alarms.refused.replace(id) != Some(id)
+        {
+            self.alarms.deadlocks += 1;
+            self.warn(why, cx);
+        }
     }
 
     /// Takes a request if it is a `CANCEL`. Where all replicas execute, a call can be declined only while a

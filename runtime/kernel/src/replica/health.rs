@@ -22,7 +22,9 @@ pub(super) struct Alarms {
     /// The number of calls that this replica has refused to break deadlocks.
     pub deadlocks: u64,
     /// The latest of those calls.
-    pub victim: Option<RequestId>,
+    pub refused: Option<RequestId>,
+    /// The call whose refusal is not committed yet, and the message of its deadlock.
+    pub victim: Option<(RequestId, String)>,
     /// Whether the running method has been logged as blocking the server.
     is_blocked: bool,
     /// The recent warnings, with their times.

@@ -105,6 +105,7 @@ impl Replica {
                 Output::Reply { id, reply } if self.answer_question(id, &reply, cx) => {}
                 Output::Reply { id, reply } => {
                     self.attendant.ticks.note_answer(id, cx.now);
+                    self.report_refusal(id, &reply, cx);
                     let request = ServerRequest { server, id };
                     let message = ToClient::Reply {
                         request,

@@ -10,8 +10,11 @@ use cmsl_base::identity::{Caller, HostId, ServerId};
 use cmsl_base::sorted::SortedMap;
 use cmsl_client::call::{Call, SETTLE, is_read_only, queued::WITHDRAW};
 use cmsl_client::message::{Bookmark, Refusal, ServerRequest, ToClient};
-use cmsl_protocol::{Endorsement, Input, Request, RequestId};
+use cmsl_protocol::{Endorsement, Input, Request, RequestId, Ticket};
 use std::collections::BTreeSet;
+
+/// Maximum number of one client's requests that are remembered after they have found no room.
+const TURNED_AWAY_MAX: usize = 1024;
 
 /// The unanswered requests of one replica.
 #[derive(Debug, Default)]
@@ -23,6 +26,10 @@ pub(super) struct Requests {
     /// The requests of other servers, each with whether its method has finished. Empty unless this
     /// server calls others.
     nested: SortedMap<RequestId, bool>,
+    /// The requests of other servers that have found no room during the execution `turned_away_by`. They
+    /// cannot run before it ends either, so they can be part of a deadlock.
+    turned_away: SortedMap<ClientId, BTreeSet<RequestId>>,
+    turned_away_by: Option<Ticket>,
     /// The request that is currently being passed to the state machine. If the state machine
     /// redirects it at once, the client is told that it was not accepted.
     pub arriving: Option<RequestId>,
@@ -45,15 +52,37 @@ impl Requests {
         self.waiting.get(&id).map(|(client, _)| *client)
     }
 
-    /// Returns the requests of other servers whose methods have not finished.
-    pub fn unexecuted(&self) -> impl Iterator<Item = RequestId> {
-        self.nested
-            .iter()
-            .filter(|(_, is_executed)| !**is_executed)
-            .map(|(id, _)| *id)
+    /// Returns the requests of other servers whose methods have not finished, during this execution.
+    pub fn unexecuted(&self, running: Option<Ticket>) -> BTreeSet<RequestId> {
+        let queued = self.nested.iter().filter(|(_, is_executed)| !**is_executed);
+        let turned_away = self.turned_away.values().flatten();
+        let turned_away = turned_away.filter(|_| running == self.turned_away_by);
+        queued
+            .map(|(id, _)| id)
+            .chain(turned_away)
+            .copied()
+            .collect()
+    }
+
+    /// Remembers a request of another server if this response says that it has found no room.
+    fn note_response(&mut self, client: ClientId, response: &ToClient, running: Option<Ticket>) {
+        if let ToClient::Unknown { request } = response
+            && running.is_some()
+            && self.nested.contains_key(&request.id)
+        {
+            if std::mem::replace(&mut self.turned_away_by, running) != running {
+                self.turned_away.clear();
+            }
+            let requests = self.turned_away.entry(client).or_default();
+            requests.insert(request.id);
+            if requests.len() > TURNED_AWAY_MAX {
+                requests.pop_last();
+            }
+        }
     }
 
     pub fn note_executed(&mut self, id: RequestId) {
+        self.turned_away.clear();
         if let Some(is_executed) = self.nested.get_mut(&id) {
             *is_executed = true;
         }
@@ -69,14 +98,16 @@ impl Requests {
 
     /// Lets the answer to a request that has not arrived go to the clients of its session.
     pub fn expect(&mut self, id: RequestId, now: Time) {
-        let mut waiting = self.waiting.iter();
-        if !self.waiting.contains_key(&id)
-            && let Some((first, &(last, _))) = waiting.find(|(it, _)| it.session == id.session)
-        {
-            let earlier = self.also_waiting.get(first).cloned().unwrap_or_default();
-            for client in earlier.into_iter().chain([last]) {
-                self.add(id, client, now);
-            }
+        let is_related = |other: &RequestId| other.session == id.session;
+        let last = self.waiting.iter().filter(|(it, _)| is_related(it));
+        let mut clients = BTreeSet::from_iter(last.map(|(_, (client, _))| *client));
+        let earlier = self.also_waiting.iter().filter(|(it, _)| is_related(it));
+        clients.extend(earlier.flat_map(|(_, clients)| clients));
+        let turned_away = self.turned_away.iter();
+        let turned_away = turned_away.filter(|(_, requests)| requests.iter().any(is_related));
+        clients.extend(turned_away.map(|(client, _)| client));
+        for client in clients {
+            self.add(id, client, now);
         }
     }
 
@@ -93,6 +124,7 @@ impl Requests {
 
     pub fn forget(&mut self, client: ClientId) {
         self.waiting.retain(|_, (waiting, _)| *waiting != client);
+        self.turned_away.remove(&client);
         self.also_waiting.retain(|_, others| {
             others.remove(&client);
             !others.is_empty()
@@ -217,7 +249,9 @@ impl Replica {
         self.log_call(id, cx, |server| format!("received for {server}"));
         self.requests.oversized = Oversized::arguments(&request.call);
         self.requests.signed = Some((id, client));
-        let is_nested = self.class.may_block && is_nested(&request);
+        if self.class.may_block && is_nested(&request) {
+            self.requests.nested.entry(id).or_default();
+        }
         self.step(
             Input::Signed {
                 request,
@@ -228,9 +262,6 @@ impl Replica {
         )?;
         if self.requests.signed.take().is_some() {
             self.requests.add(id, client, cx.now);
-            if is_nested {
-                self.requests.nested.entry(id).or_default();
-            }
         }
         Ok(())
     }
@@ -327,13 +358,20 @@ impl Replica {
         cx: &mut HostContext<'_>,
     ) {
         self.add_receipt(id, &mut message);
+        let running = self.executions.interrupts.running_ticket();
         if let Some((_, to)) = self.requests.signed.take_if(|(signed, _)| *signed == id) {
             let is_reply = matches!(message, ToClient::Reply { .. });
+            self.requests.note_response(to, &message, running);
             let message = message.clone();
             cx.effects.push(Effect::ToClient { to, message });
             if !is_reply {
+                if !self.requests.waiting.contains_key(&id) {
+                    self.requests.nested.remove(&id);
+                }
                 return;
             }
+        } else if let Some(to) = self.requests.caller(id) {
+            self.requests.note_response(to, &message, running);
         }
         self.requests.nested.remove(&id);
         for to in self.requests.also_waiting.remove(&id).into_iter().flatten() {

@@ -463,6 +463,8 @@ impl Executor {
                 self.hash = hash(self.hash, &execution);
                 if is_too_large && steps.is_empty() {
                     out.push(Output::Undo);
+                    self.declined
+                        .end(ended, &mut self.executed.sessions, limits.sessions);
                     return self.answer(id, Err(Refusal::TooLarge), out);
                 }
                 out.push(Output::DiscardUndo);

@@ -10,11 +10,13 @@
 //! hold it. The read runs once that batch has been executed and all members have confirmed the
 //! epoch after the read arrived.
 
+use cmsl_base::sorted::SortedMap;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
 use super::Logical;
 use super::batch::{Batch, RecordedValue, Rules, Stamp};
+use crate::declined::Declined;
 use crate::{Bytes, Decline, LogIndex, Output, Refusal, Request, RequestId, Settings, Ticket};
 
 /// Once this many of a member's batches are undelivered, it stamps only full batches.
@@ -38,7 +40,7 @@ pub(super) struct RequestQueue {
     /// execution.
     recorded_value: Option<((LogIndex, u64), Option<usize>)>,
     /// Declines for the next batch. They are dropped with their epoch, because the driver repeats them.
-    declines: Vec<Decline>,
+    declines: SortedMap<RequestId, Decline>,
     /// Reads that are waiting for the next confirmation round.
     unasked: Vec<Request>,
     /// The last stamp held when the current confirmation round started, and the reads of that
@@ -101,6 +103,16 @@ impl RequestQueue {
         requests
     }
 
+    /// Takes the declines that are still needed. Returns none while earlier ones are in flight.
+    fn declines(&mut self, declined: &Declined) -> Vec<Decline> {
+        if self.declines.is_empty() || self.stamped.iter().any(|it| !it.declines.is_empty()) {
+            return Vec::new();
+        }
+        let all = std::mem::take(&mut self.declines).into_iter();
+        let needed = all.filter(|(id, _)| declined.reply(*id).is_none());
+        needed.map(|(_, decline)| decline).collect()
+    }
+
     /// Returns the recorded value to stamp, unless it has already been stamped in this epoch.
     fn recorded_value(&mut self, local_value: Option<&RecordedValue>) -> Option<RecordedValue> {
         let recorded_value = local_value?;
@@ -116,25 +128,22 @@ impl Logical {
         }
     }
 
-    /// Queues a decline, unless this member's earlier one for the request is still on its way.
     pub(super) fn handle_decline(
         &mut self,
         id: RequestId,
         reply: Bytes,
         awaited: Option<(Ticket, u64)>,
+        out: &mut Vec<Output>,
     ) {
-        let mut stamped = self
-            .request_queue
-            .stamped
-            .iter()
-            .flat_map(|it| &it.declines);
-        if let Some(awaited) = awaited
-            && self.member.is_some()
+        let sessions = &self.executor.executed.sessions;
+        if let Some(earlier) = self.executor.declined.earlier_reply(id, sessions) {
+            self.executor.waiting.remove(&id);
+            out.push(earlier);
+        } else if self.member.is_some()
             && Rules::Version(self.version).has_declines()
-            && !stamped.any(|it| it.id == id)
+            && let Some(decline) = awaited.and_then(|it| self.executor.decline(id, reply, it))
         {
-            let decline = self.executor.decline(id, reply, awaited);
-            self.request_queue.declines.extend(decline);
+            self.request_queue.declines.insert(id, decline);
         }
     }
 
@@ -230,7 +239,7 @@ impl Logical {
         } else {
             Vec::new()
         };
-        let declines = std::mem::take(&mut self.request_queue.declines);
+        let declines = self.request_queue.declines(&self.executor.declined);
         if requests.is_empty() && recorded_value.is_none() && declines.is_empty() {
             return false;
         }

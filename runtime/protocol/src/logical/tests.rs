@@ -3,6 +3,7 @@
 mod abandon;
 mod backup;
 mod damage;
+mod decline;
 mod epoch;
 mod executor;
 mod link;
