@@ -152,24 +152,34 @@ impl Bft {
         let (id, acknowledged) = (request.id, request.acknowledged);
         let pending = self.pool.get(Key::Request(id));
         let pending = pending.and_then(|pending| pending.item.content.request());
-        if pending.is_some_and(|pending| self.executor.is_next(pending, 0, &self.config)) {
+        // Further copies matter only if they acknowledge a predecessor that will never arrive. Verifying
+        // them all would let a caller that resends many requests overload the hosts.
+        let sequence = id.sequence.saturating_sub(1);
+        let predecessor = Key::Request(RequestId { sequence, ..id });
+        let can_run = |pending| {
+            self.pool.get(predecessor).is_some() || self.executor.is_next(pending, 0, &self.config)
+        };
+        if pending.is_some_and(can_run) {
             return Ok(());
         }
         let call = Hash::of(&request.call);
         let subject = Subject::Request(id, acknowledged, call);
         let copies = &mut self.peers.entry(replica_id).or_default().copies;
-        if copies.len() >= self.config.settings.waiting_max
-            || !self
-                .notary
-                .verify_replica(&self.configuration, subject, (replica_id, signature))
-        {
-            return Err(Refusal::Busy);
-        }
         let witness = Witness {
             replica_id,
             acknowledged,
             signature,
         };
+        let is_repeated = |known: &RequestCopy| known.call == call && known.witness == witness;
+        let is_valid = || {
+            self.notary
+                .verify_replica(&self.configuration, subject, (replica_id, signature))
+        };
+        if copies.len() >= self.config.settings.waiting_max
+            || !(copies.get(&id).is_some_and(is_repeated) || is_valid())
+        {
+            return Err(Refusal::Busy);
+        }
         let since = self.now;
         copies.insert(
             id,
