@@ -326,7 +326,9 @@ fn method_is_abandoned_only_if_all_hosts_agree() {
     converge(&hosts);
     let endless = begin(&hosts.client_key(), "forward 1000");
     await_method(&hosts, "forward");
-    hosts.operate(&ORIGINAL, "abandon relay --key");
+    until("its call", || (says(&hosts, "get") == "3").then_some(()));
+    let said = hosts.operate(&ORIGINAL, "abandon relay --key");
+    assert!(said.contains("it may have changed server"), "{said}");
     assert!(output_of(endless).contains("abandoned"));
     assert_eq!(says(&hosts, "forward 0"), "executed");
     assert_eq!(says(&hosts, "forwarded"), "2");

@@ -64,6 +64,7 @@ fn abandon_cancels_the_call_that_has_not_begun() {
         let said = bank.abandon("a");
         assert_eq!([output_of(ring), bank.says("total")], ["failed", "300"]);
         assert!(said.contains("was cancelled, and will never run"), "{said}");
+        assert!(said.contains("it may have changed server"), "{said}");
     }
 }
 
@@ -131,6 +132,20 @@ fn cycle_through_a_call_from_cluster_version_3_is_broken() {
         [bank.says("open"), output_of(asking)],
         ["", "reentrant_call"]
     );
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn finalizing_breaks_a_cycle_that_has_formed() {
+    let mut bank = Bank(CompiledCluster::prepare(3));
+    bank.0.set_variable("CMSL_FINALIZE_SECONDS", "never");
+    bank.0.start_all(&FIRST);
+    assert_eq!(bank.says("create logical"), "");
+    let ring = bank.begin("ring 2 call");
+    bank.await_status("a cycle; `kernel finalize` lets the hosts break it");
+    bank.kernel("finalize");
+    assert!(output_of(ring).contains("was refused"));
+    assert_eq!(bank.says("total"), "300");
 }
 
 #[test]

@@ -7,6 +7,7 @@ use cmsl_base::clock::Time;
 use cmsl_base::identity::{RequestId, ServerId};
 use cmsl_base::mutex::Mutex;
 use cmsl_base::sorted::SortedMap;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -27,7 +28,9 @@ struct State {
     wait: Wait,
     /// The number of the method's calls that may change each server.
     changes: SortedMap<ServerId, usize>,
-    /// The ticket of the first such call.
+    /// The servers that an interrupted execution of the same request may have changed.
+    changed_earlier: Vec<ServerId>,
+    /// The ticket of the method's first call that may change a server.
     first_ticket: Option<Ticket>,
     /// Whether that call was refused to break a deadlock of the running timer.
     is_first_refused: bool,
@@ -35,6 +38,13 @@ struct State {
     is_abandoned: bool,
     marks_ahead: usize,
     unanswered: Vec<ServerRequest>,
+}
+
+impl State {
+    fn ever_changed(&self) -> Vec<ServerId> {
+        let all = self.changes.keys().chain(&self.changed_earlier).copied();
+        Vec::from_iter(BTreeSet::from_iter(all).into_iter().take(CHANGED_MAX))
+    }
 }
 
 /// The current wait of a method.
@@ -51,12 +61,13 @@ pub struct Wait {
 }
 
 impl MethodProgress {
-    /// Starts an execution. It inherits the unanswered calls of an interrupted one for the same request.
+    /// Starts an execution. It inherits the calls of an interrupted one for the same request.
     pub fn begin(&self, request: RequestId) {
         let (mut state, request) = (self.0.lock(), Some(request));
         let earlier = std::mem::take(&mut *state);
         state.request = request;
         if earlier.request == request {
+            state.changed_earlier = earlier.ever_changed();
             state.unanswered = earlier.unanswered;
         }
     }
@@ -65,6 +76,7 @@ impl MethodProgress {
         let mut state = self.0.lock();
         (state.changes, state.first_ticket) = (SortedMap::new(), None);
         state.is_first_refused = false;
+        state.changed_earlier.clear();
         state.unanswered.clear();
     }
 
@@ -120,14 +132,14 @@ impl MethodProgress {
         self.0.lock().first_ticket
     }
 
-    /// Returns some of the servers that the method has called to change them.
+    /// Returns some of the servers that the method has called to change them, also before it was interrupted.
     pub fn called_servers(&self) -> Vec<ServerId> {
-        self.0.lock().changes.keys().copied().collect()
+        self.0.lock().ever_changed()
     }
 
     /// Whether the condition holds for all servers that the method may have changed.
     pub fn has_changed_only(&self, condition: impl Fn(ServerId) -> bool) -> bool {
-        let servers = self.called_servers();
+        let servers = Vec::from_iter(self.0.lock().changes.keys().copied());
         servers.len() < CHANGED_MAX && servers.into_iter().all(condition)
     }
 
@@ -179,7 +191,7 @@ impl Client {
     }
 
     fn show_wait(&self, progress: &MethodProgress, tickets: &[Ticket], has_no_timeout: bool) {
-        let tickets = std::collections::BTreeSet::from_iter(tickets.iter().copied());
+        let tickets = BTreeSet::from_iter(tickets.iter().copied());
         let pending = self
             .session
             .pending_calls(&|ticket| tickets.contains(&ticket));

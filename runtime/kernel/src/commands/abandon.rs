@@ -159,23 +159,31 @@ fn tell_hosts(
     status: &ClusterStatus,
     order: &ToKernel,
 ) -> Result<String, CommandError> {
-    let (mut refusals, report) = (0, std::cell::Cell::new(String::new()));
+    let (mut refusals, mut reports) = (0, Vec::new());
     for host in status.hosts.iter().filter(|host| host.alive) {
+        let report = std::cell::Cell::new(None);
         let answer = Link::to_host(host, access, "abandon").and_then(|mut link| {
             link.ask(order, ANSWER, |message| match message {
                 ToClient::Working { .. } => Some(true),
-                ToClient::Answer { answer, .. } if status.byzantine.is_none() => {
-                    report.set(String::from_utf8_lossy(&answer).into_owned());
+                ToClient::Answer { answer, .. } => {
+                    report.set(Some(String::from_utf8_lossy(&answer).into_owned()));
                     None
                 }
                 ToClient::Refused { .. } => Some(false),
                 _ => None,
             })
         });
+        reports.extend(report.take());
         refusals += usize::from(matches!(answer, Ok(false)));
     }
     if refusals > liars(status) {
         return Err(CommandError::NotAllowed);
     }
-    Ok(report.take())
+    let copies = |report: &&String| reports.iter().filter(|it| it == report).count();
+    let credible = reports.iter().filter(|it| copies(it) > liars(status));
+    // A lagging replica has seen only some of the method's calls.
+    Ok(credible
+        .max_by_key(|it| it.len())
+        .cloned()
+        .unwrap_or_default())
 }

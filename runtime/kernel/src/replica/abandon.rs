@@ -34,6 +34,8 @@ pub(super) struct Interrupts {
     /// An operator's last order. Not set for a modifying call that all replicas execute, because they
     /// must agree on abandoning it.
     order: Option<(RequestId, AbandonTarget)>,
+    /// Where all replicas execute, the request of the last order that was logged.
+    logged: Option<RequestId>,
     /// The request whose execution has been interrupted for an order, or must not start.
     abandoned: Option<RequestId>,
     /// The last request that was abandoned while it waited for another version of the program.
@@ -148,7 +150,9 @@ impl Replica {
         let is_running = self.executions.interrupts.running_request() == Some(id);
         let is_interrupted = self.versions.interrupted().is_some();
         if self.entry.all_execute() && !id.is_read() {
-            if is_running || is_interrupted {
+            let is_new = self.executions.interrupts.logged != Some(id);
+            if (is_running || is_interrupted) && is_new {
+                self.executions.interrupts.logged = Some(id);
                 self.note_order(id, cx);
             }
             return self.step(Input::Abandon(id), cx);

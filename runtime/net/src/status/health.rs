@@ -9,6 +9,8 @@ use std::time::Duration;
 pub const BLOCKED_AFTER: Duration = Duration::from_secs(10);
 /// The same for methods that wait for each other.
 const CYCLE_AFTER: Duration = Duration::from_secs(2);
+/// The end of the description of a blockage whose calls form a cycle.
+pub(super) const CYCLE: &str = ": a cycle";
 
 /// The failures that one replica knows of.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -96,7 +98,7 @@ impl ClusterStatus {
             });
             text.push_str(&callee.title());
         }
-        text.extend(is_cycle.then_some(": a cycle"));
+        text.extend(is_cycle.then_some(CYCLE));
         (is_cycle || running.age >= BLOCKED_AFTER).then_some(text)
     }
 }

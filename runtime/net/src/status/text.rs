@@ -1,10 +1,11 @@
 //! Renders the status of a cluster as text.
 
+use super::health::CYCLE;
 use super::{
     Availability, ClusterStatus, HostView, ReplicaStatus, Running, ServerView, hex, size_text,
 };
 use crate::transport::Carrier;
-use cmsl_base::identity::{HostId, HostInfo, Reads};
+use cmsl_base::identity::{HostId, HostInfo, Reads, WAITING_VERSION};
 use cmsl_base::replication::Quorum;
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -316,9 +317,13 @@ fn render_server(status: &ClusterStatus, view: &ServerView, width: usize, text: 
 
 /// Returns the lines about a blocked method and about timers that do not work.
 fn problems(status: &ClusterStatus, view: &ServerView) -> String {
-    let blocked = status
-        .blockage(view)
-        .map(|why| format!("blocked: {why}; see `kernel abandon`"));
+    let blocked = status.blockage(view).map(|why| {
+        let breaks_cycles = status.cluster_version() >= Some(WAITING_VERSION);
+        match why.ends_with(CYCLE) && !breaks_cycles {
+            true => format!("blocked: {why}; `kernel finalize` lets the hosts break it"),
+            false => format!("blocked: {why}; see `kernel abandon`"),
+        }
+    });
     let lines = blocked.iter().chain(status.timer_problems(view));
     lines.flat_map(|line| ["    ", line, "\n"]).collect()
 }
