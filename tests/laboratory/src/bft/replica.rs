@@ -14,6 +14,8 @@ pub(super) struct Replica {
     pub state: u8,
     /// Whether methods never return.
     pub is_blocked: bool,
+    /// The replies and refusals so far.
+    pub answers: Vec<Output>,
     machine: Bft,
     disk: Recovered,
     /// The writes that a crash would lose.
@@ -35,6 +37,7 @@ impl Replica {
             config,
             state: 1,
             is_blocked: false,
+            answers: Vec::new(),
             machine,
             disk,
             unsynced: Vec::new(),
@@ -119,6 +122,9 @@ impl Replica {
                     write_sequence: Some(number),
                     ..
                 } => self.unsynced.push((number, Vec::new())),
+                answer @ (Output::Reply { .. } | Output::Refused { .. }) => {
+                    self.answers.push(answer)
+                }
                 _ => {}
             }
         }

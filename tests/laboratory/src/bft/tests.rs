@@ -5,6 +5,7 @@ use cmsl_runtime::protocol::bft::{
     Body, Certificate, Content, Entry, Item, Notary, Payload, Position, Proof, Proposal, Rank,
     Subject, View, Witness,
 };
+use cmsl_runtime::protocol::{Output, Ticket};
 
 /// Returns a run in which the adversary leads the first view.
 fn world() -> World {
@@ -354,4 +355,55 @@ fn invented_signatures_do_not_displace_those_of_a_certificate() {
     let signatures = manifest_of(&mut world, id).0.signatures;
     let are_real = signatures.iter().all(|(id, _)| id.0 < REPLICAS);
     assert!(are_real && signatures.len() > 2, "{signatures:?}");
+}
+
+#[test]
+fn request_is_declined_by_two_hosts_and_each_repeated_order_gets_the_reply() {
+    let mut world = world_of_four();
+    (world.replicas.iter_mut()).for_each(|it| it.is_blocked = true);
+    world.request().unwrap();
+    let id = RequestId {
+        sequence: 5,
+        ..world.requests[0].0.id
+    };
+    let mut order = |at: usize| {
+        (0..20).for_each(|_| world.round(None).unwrap());
+        world.replicas[at].answers.clear();
+        let (reply, awaited) = ([7].into(), Some((Ticket(1), 0)));
+        let order = Input::Decline { id, reply, awaited };
+        world.give(at, order).unwrap();
+        world.replicas[at].answers.clone()
+    };
+    assert_eq!([order(0), order(0), order(1)], [[], [], []]);
+    let reply = [7].into();
+    assert_eq!(order(2), [Output::Reply { id, reply }]);
+}
+
+/// A copy with a wrong signature is refused only if it is verified.
+#[test]
+fn surplus_copies_of_pipelined_calls_are_not_verified() {
+    let mut world = world();
+    let mut is_refused = |sequence, host, is_signed: bool| {
+        let session = Caller::Server.session(0, 1);
+        let mut request = Request {
+            id: RequestId { session, sequence },
+            acknowledged: 0,
+            call: [u8::from(is_signed)].into(),
+        };
+        let endorsement = Endorsement::new(&signer(host), world.cluster, SERVER, &request);
+        request.call = [1].into();
+        let input = Input::Signed {
+            request,
+            endorsement,
+            is_direct: true,
+        };
+        world.give(0, input).unwrap();
+        world.replicas[0].answers.pop().is_some()
+    };
+    for (sequence, host) in [(1, 1), (1, 2), (2, 1), (2, 2), (4, 1), (4, 2)] {
+        assert!(!is_refused(sequence, host, true));
+    }
+    assert!(!is_refused(2, 3, false));
+    // This copy might acknowledge the missing predecessor.
+    assert!(is_refused(4, 3, false));
 }
