@@ -109,7 +109,8 @@ impl Simulation {
     }
 
     /// Returns the server and the log index of each replica that is moving, or is behind another because
-    /// of a move. `moved` collects the servers that a move has affected. The directory counts as affected.
+    /// of a move. `moved` collects the servers that a move has affected. The directory counts as affected,
+    /// and so does a blob store, whose upload epochs the hosts end by themselves.
     fn unsettled_replicas(&mut self, moved: &mut BTreeSet<ServerId>) -> Vec<(ServerId, u64)> {
         let hosts = self.hosts.iter_mut();
         let statuses: Vec<_> = hosts
@@ -126,6 +127,9 @@ impl Simulation {
             let is_agreed = *placed.entry(about.server).or_insert(&about.hosts) == &about.hosts;
             if !about.coming.is_empty() || !is_agreed {
                 moving.insert(about.server);
+            }
+            if about.class == cmsl_object::BLOB_STORE.name {
+                moved.insert(about.server);
             }
         }
         let replicas = statuses.iter().flat_map(|it| &it.replicas);

@@ -344,6 +344,15 @@ fn directory_command_in_flight_is_no_disagreement() {
     assert_mix_conforms(1_798_867_905_912, &mix.parse().unwrap());
 }
 
+/// In this run, the final check begins just after a host has ended an upload epoch.
+#[test]
+#[ignore = "takes long"]
+fn blob_command_in_flight_is_no_disagreement() {
+    let mix = "protocols,nested,callbacks,timers,blobs,upgrade,edited-timers,edited-condition,moves,\
+               crashes,abandon";
+    assert_mix_conforms(1_798_939_306_700, &mix.parse().unwrap());
+}
+
 /// In this run, all hosts lose power just after a call was refused, and a replica of its caller repeats it.
 #[test]
 #[ignore = "takes long"]
