@@ -353,6 +353,15 @@ fn blob_command_in_flight_is_no_disagreement() {
     assert_mix_conforms(1_798_939_306_700, &mix.parse().unwrap());
 }
 
+/// In this run, the operator abandons a call that is being refused for a lack of disk space.
+#[test]
+#[ignore = "takes long"]
+fn abandoned_refusal_leaves_its_request_id_unused() {
+    let mix = "protocols,nested,cycles,waiting,timers,request-ids,busy-caller,restore,moves,\
+               full-disks,clock-resets,crashes,abandon";
+    assert_mix_conforms(1_798_941_013_843, &mix.parse().unwrap());
+}
+
 /// In this run, all hosts lose power just after a call was refused, and a replica of its caller repeats it.
 #[test]
 #[ignore = "takes long"]

@@ -6,7 +6,7 @@
 
 use super::{Job, Outcome};
 use cmsl_base::identity::{RequestId, ServerId, WAITING_VERSION};
-use cmsl_client::call::{Call, queued::TICK};
+use cmsl_client::call::{Call, REFUSE, queued::TICK};
 use cmsl_client::message::ServerRequest;
 use cmsl_client::{MethodProgress, Nested, Settled};
 use cmsl_object::Execution;
@@ -33,6 +33,12 @@ impl Job {
         self.cancel(unanswered);
         let bytes = Arc::clone(&self.call);
         let call = Call::decode(&bytes).ok();
+        // A refusal stands in for a call. Stored under the request id, it would pass for another call.
+        if let Some(refusal) = call.as_ref().filter(|it| it.method() == REFUSE)
+            && self.environment.format_version >= WAITING_VERSION
+        {
+            return cmsl_object::refused(self.service.as_mut(), refusal);
+        }
         self.environment.request_id = call.as_ref().and_then(|call| call.request_id);
         let body = call.map_or(&[][..], |call| call.body);
         let progress = self
