@@ -59,6 +59,15 @@ impl CompiledCluster {
         Self(Hosts::new(count))
     }
 
+    /// Four hosts of a Byzantine cluster.
+    pub fn byzantine(program: &Path) -> Self {
+        Self(Hosts::byzantine(program, &[]))
+    }
+
+    fn is_byzantine(&self) -> bool {
+        self.operator_key().exists()
+    }
+
     /// Three hosts of the original program, with its servers under this protocol.
     pub fn with_servers(protocol: &str) -> Self {
         let mut hosts = Self::prepare(3);
@@ -80,7 +89,10 @@ impl CompiledCluster {
     pub fn client_of(&self, program: &Path, words: &str) -> Command {
         let mut command = Command::new(program);
         command.args(words.split(' '));
-        command.env("CMSL_CLUSTER", self.address_list());
+        match self.is_byzantine() {
+            true => command.env("CMSL_CLUSTER", self.client_key()),
+            false => command.env("CMSL_CLUSTER", self.address_list()),
+        };
         command
     }
 
@@ -98,11 +110,14 @@ impl CompiledCluster {
         until(expected, || (self.says(words) == expected).then_some(()));
     }
 
-    /// Runs `kernel WORDS --data …` for the first host.
+    /// Runs `kernel WORDS` with the operator key, or else with the first host's data folder.
     pub fn operate(&self, program: &Path, words: &str) -> Outcome {
         let mut command = Command::new(program);
         command.arg("kernel").args(words.split(' '));
-        command.arg("--data").arg(self.data(0));
+        match self.is_byzantine() {
+            true => command.arg("--key").arg(self.operator_key()),
+            false => command.arg("--data").arg(self.data(0)),
+        };
         run(command)
     }
 
@@ -117,7 +132,10 @@ impl CompiledCluster {
     }
 
     pub fn status(&self) -> ClusterStatus {
-        until("status", || status::ask(&self.addresses).ok())
+        match self.is_byzantine() {
+            true => crate::byzantine::status(self),
+            false => until("status", || status::ask(&self.addresses).ok()),
+        }
     }
 
     pub fn view(&self, class: &str) -> ServerView {

@@ -1,5 +1,6 @@
 //! Deadlocks, timers, waiting calls and backups in the program `together.cmsl`, where they meet other features.
 
+mod abandon;
 mod backups;
 mod deadlocks;
 mod timers;
@@ -29,13 +30,18 @@ static SECOND: LazyLock<PathBuf> = LazyLock::new(|| {
     built("edited-together/together.cmsl", &lines.join("\n"))
 });
 
-/// Three hosts with the accounts `a`, `b` and `c`, which hold 300 in total.
+/// A cluster with the accounts `a`, `b` and `c`, which hold 300 in total.
 struct Bank(CompiledCluster);
 
 impl Bank {
     fn open(protocol: &str) -> Self {
-        let mut bank = Self(CompiledCluster::prepare(3));
-        bank.0.start_all(&FIRST);
+        let bank = Self(if protocol == "byzantine" {
+            CompiledCluster::byzantine(&FIRST)
+        } else {
+            let mut hosts = CompiledCluster::prepare(3);
+            hosts.start_all(&FIRST);
+            hosts
+        });
         assert_eq!(bank.says(&format!("create {protocol}")), "");
         bank
     }

@@ -54,9 +54,9 @@ pub const REFRESH: u64 = read_only(READ_ONLY - 7);
 /// Reserved method number: sets the server's budget for request ids. The number of MiB follows.
 pub const SET_REQUEST_IDS: u64 = READ_ONLY - 12;
 
-/// Reserved method number: like `SETTLE`, but it overtakes the queue of a server that is running a method.
-/// Needs cluster version 4.
-pub const CANCEL: u64 = READ_ONLY - 25;
+/// The argument with which a `SETTLE` overtakes the queue of a server that is running a method. Needs cluster
+/// version 4.
+pub const CANCEL: &[u8] = b"cancel";
 
 /// The largest budget for request ids. Every snapshot of the server contains its request ids.
 pub const REQUEST_ID_MIB_MAX: u64 = 1024;
@@ -84,7 +84,6 @@ pub fn is_reserved_method(number: u64) -> bool {
             queued::WITHDRAW,
             queued::AWAIT,
             queued::DROP_TIMERS,
-            CANCEL,
             SET_REQUEST_IDS,
         ]
         .contains(&number)

@@ -10,6 +10,7 @@ mod agenda;
 mod background;
 mod backup;
 mod blank;
+mod cancellations;
 mod class;
 mod deadlocks;
 mod execution;
@@ -71,7 +72,7 @@ use crate::host::failure_detector::FailureDetector;
 use crate::host::stopping::Stopping;
 use crate::monitoring::counters::Counters;
 use cmsl_base::clock::Time;
-use cmsl_base::identity::{Caller, HostId, ServerId};
+use cmsl_base::identity::{Caller, HostId, RequestId, ServerId};
 use cmsl_base::random::Random;
 use cmsl_base::wire::Part;
 use cmsl_client::Connector;
@@ -131,6 +132,7 @@ enum InternalInput {
     Durable(cmsl_protocol::WriteSequence),
     MayServe(MayServe),
     Construct,
+    Cancel(RequestId),
 }
 
 /// One replica of one server.
@@ -298,6 +300,7 @@ impl Replica {
                 InternalInput::Durable(write_sequence) => Input::Durable { write_sequence },
                 InternalInput::MayServe(may_serve) => Input::MayServe(may_serve),
                 InternalInput::Construct => Input::Request(self.construct()),
+                InternalInput::Cancel(id) => self.cancellation(id),
             };
             self.step_machine(input, cx);
             self.distribute(cx, &mut inner);

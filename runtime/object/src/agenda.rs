@@ -152,6 +152,11 @@ impl Agenda {
             .map(|call| call.number)
     }
 
+    /// Returns the server that has made each waiting call, if a server has.
+    pub fn calling_servers(&self) -> impl Iterator<Item = ServerId> {
+        self.waiting().filter_map(|call| call.chain.last().copied())
+    }
+
     /// Returns the number of calls that have left the queue.
     pub fn finished_count(&self) -> i64 {
         self.calls_finished

@@ -428,6 +428,16 @@ impl Bft {
 }
 
 impl Protocol for Bft {
+    fn queued_requests(&self) -> Vec<&Request> {
+        let pending = self
+            .pool
+            .iter()
+            .filter_map(|(_, it)| it.item.content.request());
+        let all = self.executor.requests().chain(pending);
+        all.filter(|it| self.executor.declined.is_open(it.id, self.sessions()))
+            .collect()
+    }
+
     fn step(&mut self, input: Input<'_>, now: Time, out: &mut Vec<Output>) {
         self.now = self.now.max(now);
         let first = out.len();

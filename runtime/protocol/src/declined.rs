@@ -49,12 +49,27 @@ impl Declined {
         Some(Output::Reply { id, reply })
     }
 
-    /// Whether a request has neither begun nor been answered, while the method of `running` waits.
-    pub fn may_decline(&self, id: RequestId, running: RequestId, sessions: &Sessions) -> bool {
-        id != running
-            && !id.is_read()
+    /// Whether a request has been neither executed nor declined.
+    pub fn is_open(&self, id: RequestId, sessions: &Sessions) -> bool {
+        !id.is_read()
             && !self.0.contains_key(&id)
             && matches!(sessions.lookup(id, 0), Known::New { .. })
+    }
+
+    /// Returns the decline of a request that has neither begun nor been answered, while the method of
+    /// `running` waits for a recorded value.
+    pub fn propose(
+        &self,
+        (id, reply): (RequestId, Bytes),
+        (running, execution, value): (RequestId, ExecutionId, u64),
+        sessions: &Sessions,
+    ) -> Option<Decline> {
+        (id != running && self.is_open(id, sessions)).then_some(Decline {
+            execution,
+            value,
+            id,
+            reply,
+        })
     }
 
     /// Adds a decline that was committed before its value, and answers the request. The first one counts.

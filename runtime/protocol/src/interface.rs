@@ -102,6 +102,12 @@ pub trait Protocol: Any + Send {
         CommitPoint::default()
     }
 
+    /// Returns the requests that this replica has accepted, and neither finished nor declined. Only a protocol
+    /// whose replicas all execute must implement it.
+    fn queued_requests(&self) -> Vec<&Request> {
+        Vec::new()
+    }
+
     /// Returns, for each session, the highest sequence number that this replica has executed or
     /// voted for. Only a protocol whose replicas accept requests from each other must implement it.
     fn sessions_seen(&self) -> SortedMap<u128, u64> {

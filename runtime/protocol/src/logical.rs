@@ -88,7 +88,7 @@ use super::recovered::{Damaged, Recovered};
 use super::stable::Stable;
 use super::{
     BackupPoint, Capture, CommitPoint, Footprint, Input, LogCapture, LogIndex, MayServe, Output,
-    PACKET_BYTES_MAX, Position, Protocol, ReplicaId, Status,
+    PACKET_BYTES_MAX, Position, Protocol, ReplicaId, Request, Status,
 };
 use cmsl_base::clock::Time;
 use cmsl_base::identity::Caller;
@@ -350,6 +350,17 @@ impl Logical {
 }
 
 impl Protocol for Logical {
+    fn queued_requests(&self) -> Vec<&Request> {
+        let executor = &self.executor;
+        let all = executor.requests().chain(self.request_queue.writes());
+        all.filter(|it| {
+            executor
+                .declined
+                .is_open(it.id, &executor.executed.sessions)
+        })
+        .collect()
+    }
+
     fn step(&mut self, input: Input<'_>, now: Time, out: &mut Vec<Output>) {
         self.now = self.now.max(now);
         match input {

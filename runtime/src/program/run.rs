@@ -223,8 +223,12 @@ fn kernel(program: &'static Program, arguments: &[String]) -> i32 {
             "kernel abandon",
             commands::abandon_timers(&cluster, &server).map(line),
         ),
-        Command::Abandon { server, cluster } => {
-            let summary = commands::abandon(&cluster, &server);
+        Command::Abandon {
+            server,
+            cluster,
+            uncancellable,
+        } => {
+            let summary = commands::abandon(&cluster, &server, uncancellable);
             finish("kernel abandon", summary.map(line))
         }
         Command::ResetClock(cluster) => {

@@ -56,33 +56,6 @@ fn wait_with_a_timeout_ends_by_itself() {
 
 #[test]
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
-fn abandon_cancels_the_call_that_has_not_begun() {
-    for protocol in ["executive", "volatile", "logical"] {
-        let bank = Bank::open(protocol);
-        let ring = bank.begin("ring 2 patiently");
-        bank.await_status("and calls account \"b\", which calls account \"a\": a cycle");
-        let said = bank.abandon("a");
-        assert_eq!([output_of(ring), bank.says("total")], ["failed", "300"]);
-        assert!(said.contains("was cancelled, and will never run"), "{said}");
-        assert!(said.contains("it may have changed server"), "{said}");
-    }
-}
-
-#[test]
-#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
-fn abandon_withdraws_a_waiting_call() {
-    let bank = Bank::open("logical");
-    let waiting = bank.begin("pay b a queue");
-    bank.await_log("is blocked: pay has run for");
-    bank.await_status("blocked: pay has run for");
-    let said = bank.abandon("b");
-    assert!(said.contains("was cancelled"), "{said}");
-    assert!(output_of(waiting).contains("abandoned"));
-    bank.await_log("is no longer blocked");
-}
-
-#[test]
-#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn refused_call_stays_refused_when_all_replicas_replay_the_log() {
     let mut bank = Bank::open("logical");
     assert!(bank.says("ring 2 call").contains("was refused"));
@@ -168,31 +141,6 @@ fn cycle_is_broken_although_other_callers_fill_the_queue() {
 
 #[test]
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
-fn abandon_does_not_cancel_the_calls_of_later_methods() {
-    let bank = Bank::open("executive");
-    assert_eq!(bank.says("pay a b call"), "");
-    let spinning = bank.begin("spin a invoke");
-    bank.await_status("runs spin");
-    bank.abandon("a");
-    assert!(output_of(spinning).contains("abandoned"));
-    assert_eq!([bank.says("pay a b call"), bank.says("get b")], ["", "102"]);
-}
-
-#[test]
-#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
-fn abandoning_a_woken_call_keeps_the_calls_of_the_method_that_woke_it() {
-    let bank = Bank::open("executive");
-    let _woken = bank.begin("spin_when_open");
-    bank.await_status("waiting calls: 1");
-    let waker = bank.begin("post_and_open");
-    bank.await_status("runs spin_when_open");
-    bank.abandon("a");
-    assert_eq!(output_of(waker), "");
-    assert_eq!([bank.says("pay a b call"), bank.says("get b")], ["", "102"]);
-}
-
-#[test]
-#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn answered_call_is_not_shown_as_a_wait() {
     let bank = Bank::open("executive");
     let _spinning = bank.begin("spin a call");
@@ -240,16 +188,4 @@ fn periodic_timer_whose_call_is_refused_keeps_its_run() {
     };
     // The timer is cancelled before its second period.
     until("a repetition", || failures().filter(|it| *it > 1));
-}
-
-#[test]
-#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
-fn abandon_succeeds_although_the_next_call_of_the_batch_is_endless() {
-    let bank = Bank::open("logical");
-    let _spinning = bank.begin("spin_thrice");
-    for _ in 0..3 {
-        bank.await_status("runs spin");
-        assert!(bank.abandon("a").contains("was abandoned"));
-    }
-    assert_eq!(bank.says("total"), "300");
 }

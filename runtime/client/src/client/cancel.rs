@@ -3,12 +3,11 @@
 use super::session::{Kind, Place};
 use super::{CallError, Client, Settled, Ticket, UnknownCall};
 use crate::call::queued::{ORPHAN, Standing, about};
-use crate::call::{CANCEL, Call};
+use crate::call::{CANCEL, Call, SETTLE};
 use crate::message::ServerRequest;
-use cmsl_base::clock::Time;
 use std::time::Duration;
 
-/// Time for which each of the two rounds waits for the called servers.
+/// Time without any answer after which the remaining calls count as unknown.
 const PATIENCE: Duration = Duration::from_secs(2);
 
 impl Client {
@@ -16,7 +15,7 @@ impl Client {
     /// fate of each. The calls must be in ascending order, and the client must have no other work.
     pub fn cancel(&mut self, calls: &[ServerRequest]) -> Vec<Settled> {
         let mut tickets = Vec::from_iter(calls.iter().map(|call| self.send_cancellation(*call)));
-        self.await_all(&tickets, self.clock.now() + PATIENCE);
+        self.await_all(&tickets);
         let mut removed = Vec::new();
         for (ticket, call) in tickets.iter_mut().zip(calls) {
             if let Ok(Some((_, Ok(reply)))) = self.session.outcome(*ticket)
@@ -26,7 +25,7 @@ impl Client {
                 removed.push(*ticket);
             }
         }
-        self.await_all(&removed, self.clock.now() + PATIENCE);
+        self.await_all(&removed);
         let fate = |(ticket, call): (Ticket, &ServerRequest)| match self.session.outcome(ticket) {
             Ok(Some((_, Err(CallError::Never)))) => Settled::Never,
             // The ticket of a waiting call fails in this way only if that call was removed.
@@ -50,7 +49,7 @@ impl Client {
             return self.remove_queued((request.server, request.id.sequence));
         }
         let (call, mut out) = (
-            Call::encode(&self.chain, &[&CANCEL.to_le_bytes()]),
+            Call::encode(&self.chain, &[&SETTLE.to_le_bytes(), CANCEL]),
             Vec::new(),
         );
         let ticket = self
@@ -70,11 +69,18 @@ impl Client {
         self.await_queued(place)
     }
 
-    fn await_all(&mut self, tickets: &[Ticket], deadline: Time) {
-        let _ = self.drive_until(Some(deadline), |client| {
-            let is_open = |ticket: &Ticket| matches!(client.session.outcome(*ticket), Ok(None));
-            Ok((!tickets.iter().any(is_open)).then_some(()))
-        });
+    fn await_all(&mut self, tickets: &[Ticket]) {
+        let count_open = |client: &Self| {
+            let is_open = |ticket: &&Ticket| matches!(client.session.outcome(**ticket), Ok(None));
+            tickets.iter().filter(is_open).count()
+        };
+        let mut open = count_open(self);
+        while open > 0 {
+            let fewer = self.drive_until(Some(self.clock.now() + PATIENCE), |client| {
+                Ok(Some(count_open(client)).filter(|it| *it < open))
+            });
+            open = fewer.ok().flatten().unwrap_or(0);
+        }
     }
 }
 

@@ -3,23 +3,42 @@
 use crate::admin::link::Link;
 use crate::admin::wait::{UNNAMED, methods};
 use crate::commands::CommandError;
-use cmsl_base::identity::{ServerId, WAITING_VERSION, is_own_session};
+use cmsl_base::identity::{RequestId, ServerId, WAITING_VERSION, is_own_session};
+use cmsl_base::sorted::SortedMap;
 use cmsl_client::call::queued::DROP_TIMERS;
 use cmsl_client::contact::Contact;
 use cmsl_client::message::{ServerRequest, ToClient, ToKernel};
 use cmsl_client::world::{self, Clock};
-use cmsl_net::status::{Availability, ClusterStatus, ServerView};
+use cmsl_net::status::{Availability, ClusterStatus, Health, Running, ServerView};
 use cmsl_net::transport::Access;
+use std::time::Duration;
 
 use crate::commands::polling::{
     ANSWER, POLL_INTERVAL, TIMEOUT, call_server, liars, named, status_of,
 };
 
+/// Time for which another method must keep a call from being cancelled, before the command refuses.
+const OBSTACLE_LASTS: Duration = Duration::from_secs(1);
+
+/// What to do with a method if one of its calls has not begun, and cannot be cancelled.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Uncancellable {
+    /// Leave the method running.
+    Refuse,
+    /// Abandon the method, although the call may run afterwards.
+    LetRun,
+}
+
 /// Abandons the method that has blocked a server the longest, and waits until the server resumes.
 ///
 /// # Errors
-/// Fails if there is no such method, or if it does not stop in time.
-pub fn abandon(cluster: &Contact, name: &str) -> Result<String, CommandError> {
+/// Fails if there is no such method, if `uncancellable` forbids abandoning it, or if it does not stop in time.
+pub fn abandon(
+    cluster: &Contact,
+    name: &str,
+    uncancellable: Uncancellable,
+) -> Result<String, CommandError> {
     let access = cluster.access();
     let status = status_of(cluster, &access)?;
     let view = named(&status, name)?;
@@ -31,6 +50,19 @@ pub fn abandon(cluster: &Contact, name: &str) -> Result<String, CommandError> {
         UNNAMED => "a method",
         name => name,
     };
+    let earlier = obstacles(&status, server, method.request);
+    if uncancellable == Uncancellable::Refuse && !earlier.is_empty() {
+        world::sleep(OBSTACLE_LASTS);
+        let latest = status_of(cluster, &access)?;
+        let mut lasting = obstacles(&latest, server, method.request).into_iter();
+        if let Some((_, other)) = lasting.find(|(request, _)| earlier.contains_key(request)) {
+            return Err(CommandError::Refused(format!(
+                "{name} of {title} was not abandoned, because one of its calls waits behind {other} and cannot \
+                 be cancelled. Wait for that method, or abandon it first. With --force, the call may run after \
+                 the rollback"
+            )));
+        }
+    }
     let sequel = match is_own_session(method.request.session) && view.about.protocol.all_execute() {
         true => {
             " Unless it has made such changes, it runs again within 5 minutes; deploy a corrected program before then."
@@ -83,6 +115,72 @@ pub fn abandon(cluster: &Contact, name: &str) -> Result<String, CommandError> {
     Err(CommandError::MethodDidNotStop {
         method: name.to_owned(),
         server: title,
+    })
+}
+
+/// Returns the methods of available servers that keep calls of a server's method from being cancelled, each
+/// with its name.
+fn obstacles(
+    status: &ClusterStatus,
+    server: ServerId,
+    id: RequestId,
+) -> SortedMap<ServerRequest, String> {
+    let own = Vec::from_iter(
+        status
+            .server(server)
+            .into_iter()
+            .flat_map(|view| running(status, view)),
+    );
+    let is_interrupted = status.server(server).is_some_and(|view| {
+        view.replicas
+            .iter()
+            .any(|(_, it)| it.interrupted.as_ref().is_some_and(|it| it.request == id))
+    });
+    // Other queued calls belong to methods that have finished. An interrupted method may have called any server.
+    let has_called = |callee: ServerId| {
+        let mut own = own.iter().filter(|(method, _)| method.request == id);
+        is_interrupted
+            || own.any(|(method, health)| {
+                method.calls.contains(&callee) || health.called.contains(&callee)
+            })
+    };
+    let mut found = SortedMap::new();
+    for view in &status.servers {
+        let callee = view.about.server;
+        if view.availability == Availability::Unavailable || !has_called(callee) {
+            continue;
+        }
+        let holding =
+            running(status, view).filter(|(_, it)| it.uncancellable_callers.contains(&server));
+        let holding = Vec::from_iter(holding.map(|(method, _)| method));
+        for method in &holding {
+            if holding
+                .iter()
+                .filter(|it| it.request == method.request)
+                .count()
+                > liars(status)
+            {
+                let request = ServerRequest {
+                    server: callee,
+                    id: method.request,
+                };
+                found.insert(request, format!("{} of {}", method.method, view.title()));
+            }
+        }
+    }
+    found
+}
+
+/// Returns the running method of each replica that has reported its health.
+fn running<'a>(
+    status: &'a ClusterStatus,
+    view: &'a ServerView,
+) -> impl Iterator<Item = (&'a Running, &'a Health)> {
+    let replicas = view.replicas.iter();
+    replicas.filter_map(|(host, it)| {
+        it.running
+            .as_ref()
+            .zip(status.health(*host, view.about.server))
     })
 }
 

@@ -496,9 +496,10 @@ fn maintenance() -> [Command; 4] {
     let abandon = cluster_command(
         "abandon",
         "Abort the method that blocks a server",
-        "BIN kernel abandon SERVER (--data FOLDER | --cluster CLUSTER | --key FILE) [--timers]",
+        "BIN kernel abandon SERVER (--data FOLDER | --cluster CLUSTER | --key FILE) [--force | --timers]",
     )
     .arg(server())
+    .arg(switch("force", "Abort it even if one of its calls cannot be cancelled").conflicts_with("timers"))
     .arg(switch(
         "timers",
         "Instead remove the due timers that this program cannot run",

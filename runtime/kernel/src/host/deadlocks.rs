@@ -104,16 +104,13 @@ impl Host {
         if methods.is_empty() && !self.seen.deadlocks.reports.contains_key(&me) {
             return;
         }
-        let message = ToPeer::Blocked(methods.clone()).sent_by(self.sender());
-        let listens = |to: &&HostId| **to != me && self.detector.is_alive(**to);
-        for &to in self
-            .peers
-            .keys()
-            .filter(|_| self.byzantine.is_none())
-            .filter(listens)
-        {
-            let message = message.clone();
-            effects.push(Effect::Tell { to, message });
+        if self.byzantine.is_none() {
+            let message = ToPeer::Blocked(methods.clone()).sent_by(self.sender());
+            let listens = |to: &&HostId| **to != me && self.detector.is_alive(**to);
+            for &to in self.peers.keys().filter(listens) {
+                let message = message.clone();
+                effects.push(Effect::Tell { to, message });
+            }
         }
         self.seen.deadlocks.heard(me, methods, now);
     }
@@ -145,8 +142,8 @@ impl Host {
         );
         if deadlock.victim.is_none() {
             return format!(
-                "{cycle}. None of these calls can be refused. Run `kernel abandon`, and then \
-                 check the servers: the call that the abandoned method waits for still runs"
+                "{cycle}. None of these calls can be refused. Run `kernel abandon --force`, and \
+                 then check the servers: the call that the abandoned method waits for may still run"
             );
         }
         let refused = format!("{cycle}. The call to {} {NOT_RUN}", title(deadlock.server));

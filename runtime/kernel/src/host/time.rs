@@ -96,7 +96,7 @@ impl Host {
                 replica.watch_time(cx);
                 replica.watch_method(cx);
                 replica.abandon_if_reached(cx);
-                Ok(())
+                replica.repeat_cancellations(cx)
             })
         })
     }

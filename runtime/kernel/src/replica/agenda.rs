@@ -266,17 +266,26 @@ impl Replica {
         {
             self.ping_callers(cx);
             self.vouch_for_callers(cx);
-            // The two requests about a number share a session.
             let is_current = cx.cluster_version >= WAITING_VERSION;
             for number in self.orphans(cx) {
-                let sequence = 1 + u64::from(is_current);
-                self.send_to_self(number, sequence..=sequence, about(ORPHAN, number), cx)?;
+                self.remove_orphan(number, cx)?;
             }
             for number in self.unknown_numbers().into_iter().filter(|_| is_current) {
                 self.send_to_self(number, 1..=1, about(AWAIT, number), cx)?;
             }
         }
         self.tick_if_due(cx)
+    }
+
+    /// Asks for the removal of a waiting call.
+    pub(super) fn remove_orphan(
+        &mut self,
+        number: u64,
+        cx: &mut HostContext<'_>,
+    ) -> Result<(), Fatal> {
+        // From cluster version 4 on, the first request of the session is the `AWAIT` for this number.
+        let sequence = 1 + u64::from(cx.cluster_version >= WAITING_VERSION);
+        self.send_to_self(number, sequence..=sequence, about(ORPHAN, number), cx)
     }
 
     /// Tells the replica that attends which callers are connected to this one. A caller that is busy does

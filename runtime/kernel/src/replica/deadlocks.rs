@@ -1,14 +1,12 @@
 //! A replica's part in breaking deadlocks: it describes its waiting method, and refuses calls that are
 //! queued behind that method.
 
-use super::{ClientId, HostContext, Replica};
-use crate::effect::to_client;
+use super::{HostContext, Replica};
 use crate::fatal::Fatal;
 use cmsl_base::clock::Time;
-use cmsl_base::identity::{RequestId, WAITING_VERSION};
-use cmsl_client::call::{CANCEL, Call, NEVER, SETTLE};
-use cmsl_client::message::{Awaited, Blocked, Refusal, ToClient};
-use cmsl_protocol::{Bytes, Input, Request, Ticket};
+use cmsl_base::identity::RequestId;
+use cmsl_client::message::{Awaited, Blocked, ToClient};
+use cmsl_protocol::{Bytes, Input, Ticket};
 
 /// Returns the reply that raises `reentrant_call`.
 fn refusal(why: &str) -> Vec<u8> {
@@ -17,7 +15,7 @@ fn refusal(why: &str) -> Vec<u8> {
 
 impl Replica {
     /// Whether the protocol can refuse a request without running a method.
-    fn can_decline(&self) -> bool {
+    pub(super) fn can_decline(&self) -> bool {
         if self.entry.all_execute() {
             return self.awaited_value().is_some();
         }
@@ -31,14 +29,10 @@ impl Replica {
         Some((ticket, self.executions.progress.awaited_value()?))
     }
 
-    fn decline(
-        &mut self,
-        id: RequestId,
-        reply: Bytes,
-        cx: &mut HostContext<'_>,
-    ) -> Result<(), Fatal> {
+    /// Returns the input that answers a request without running it.
+    pub(super) fn decline(&self, id: RequestId, reply: Bytes) -> Input<'static> {
         let awaited = self.awaited_value();
-        self.step(Input::Decline { id, reply, awaited }, cx)
+        Input::Decline { id, reply, awaited }
     }
 
     /// Describes the running method if it may be part of a deadlock.
@@ -90,9 +84,9 @@ impl Replica {
         }
         let reply = refusal(why);
         self.alarms.victim = Some((id, why.to_owned()));
-        self.requests.expect(id, cx.now);
+        self.requests.add_session_clients(id, cx.now);
         if !id.is_read() {
-            return self.decline(id, reply.into(), cx);
+            return self.step(self.decline(id, reply.into()), cx);
         }
         self.report_refusal(id, &reply, cx);
         let (request, receipt) = (self.named(id), None);
@@ -117,39 +111,5 @@ impl Replica {
             self.alarms.deadlocks += 1;
             self.warn(why, cx);
         }
-    }
-
-    /// Takes a request if it is a `CANCEL`. Where all replicas execute, a call can be declined only while a
-    /// method waits, so the request also continues as a `SETTLE`.
-    pub(super) fn take_cancellation(
-        &mut self,
-        client: ClientId,
-        request: &mut Request,
-        cx: &mut HostContext<'_>,
-    ) -> Result<bool, Fatal> {
-        let is_cancellation = request.call.ends_with(&CANCEL.to_le_bytes())
-            && Call::decode(&request.call).is_ok_and(|call| call.method() == CANCEL);
-        if !is_cancellation {
-            return Ok(false);
-        }
-        let (id, never) = (request.id, Bytes::from([NEVER].as_slice()));
-        let can_decline =
-            self.can_decline() && cx.cluster_version >= WAITING_VERSION && !id.is_read();
-        if self.entry.all_execute() {
-            if can_decline {
-                self.decline(id, never, cx)?;
-            }
-            request.call = Call::encode(&[], &[&SETTLE.to_le_bytes()]).into();
-            return Ok(false);
-        }
-        if can_decline {
-            self.requests.add(id, client, cx.now);
-            self.decline(id, never, cx)?;
-        } else {
-            let (request, why) = (self.named(id), Refusal::Forgotten);
-            cx.effects
-                .push(to_client(client, ToClient::Refused { request, why }));
-        }
-        Ok(true)
     }
 }

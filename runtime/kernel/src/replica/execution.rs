@@ -208,7 +208,7 @@ impl Replica {
             inline: !may_block && self.executions.quickness.proved(method),
             caller: self.requests.caller(id),
             journal: None,
-            may_cancel: cx.cluster_version >= WAITING_VERSION && !self.entry.is_voted(),
+            may_cancel: cx.cluster_version >= WAITING_VERSION,
             cancellations: Vec::new(),
             calls_rust: self.class.calls_rust,
             is_voted: self.entry.is_voted(),

@@ -106,6 +106,10 @@ impl Replica {
         health.deadlocks = self.alarms.deadlocks;
         health.woken_call = self.watched.activity.woken_call();
         health.is_state_lost = !self.entry.durable && self.machine.status().is_state_lost;
+        if self.executions.interrupts.running_ticket().is_some() {
+            health.called = self.executions.progress.called_servers();
+            health.uncancellable_callers = self.uncancellable_callers();
+        }
         let Some(agenda) = &self.attendant.agenda else {
             return health;
         };

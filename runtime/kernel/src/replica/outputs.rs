@@ -106,6 +106,7 @@ impl Replica {
                 Output::Reply { id, reply } => {
                     self.attendant.ticks.note_answer(id, cx.now);
                     self.report_refusal(id, &reply, cx);
+                    self.end_cancellation(id, inner);
                     let request = ServerRequest { server, id };
                     let message = ToClient::Reply {
                         request,

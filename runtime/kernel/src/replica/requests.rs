@@ -1,5 +1,6 @@
 //! The requests that clients have sent to a replica: admitting them, and sending the responses.
 
+use super::cancellations::Cancellations;
 use super::oversized::Oversized;
 use super::{ClientId, HostContext, Replica};
 use crate::directory::Entry;
@@ -26,6 +27,7 @@ pub(super) struct Requests {
     /// The requests of other servers, each with whether its method has finished. Empty unless this
     /// server calls others.
     nested: SortedMap<RequestId, bool>,
+    pub cancellations: Cancellations,
     /// The requests of other servers that have found no room during the execution `turned_away_by`. They
     /// cannot run before it ends either, so they can be part of a deadlock.
     turned_away: SortedMap<ClientId, BTreeSet<RequestId>>,
@@ -97,7 +99,7 @@ impl Requests {
     }
 
     /// Lets the answer to a request that has not arrived go to the clients of its session.
-    pub fn expect(&mut self, id: RequestId, now: Time) {
+    pub fn add_session_clients(&mut self, id: RequestId, now: Time) {
         let is_related = |other: &RequestId| other.session == id.session;
         let last = self.waiting.iter().filter(|(it, _)| is_related(it));
         let mut clients = BTreeSet::from_iter(last.map(|(_, (client, _))| *client));
@@ -125,6 +127,7 @@ impl Requests {
     pub fn forget(&mut self, client: ClientId) {
         self.waiting.retain(|_, (waiting, _)| *waiting != client);
         self.turned_away.remove(&client);
+        self.cancellations.forget(client);
         self.also_waiting.retain(|_, others| {
             others.remove(&client);
             !others.is_empty()
@@ -183,12 +186,12 @@ impl Replica {
     pub(crate) fn request(
         &mut self,
         client: ClientId,
-        mut request: Request,
+        request: Request,
         bookmark: Bookmark,
         cx: &mut HostContext<'_>,
     ) -> Result<(), Fatal> {
         let id = request.id;
-        if self.take_cancellation(client, &mut request, cx)? {
+        if self.take_cancellation(client, &request, cx)? {
             return Ok(());
         }
         let has_log = self.entry.protocol.policy().properties().has_log;

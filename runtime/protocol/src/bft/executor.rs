@@ -158,15 +158,14 @@ impl Executor {
         (ticket, value): (Ticket, u64),
     ) -> Option<Decline> {
         let running = self.running.as_ref().filter(|_| ticket == self.ticket)?;
-        let decline = Decline {
-            execution: self.execution(),
-            value,
-            id,
-            reply,
-        };
+        let wait = (running.id, self.execution(), value);
         self.declined
-            .may_decline(id, running.id, &self.executed.sessions)
-            .then_some(decline)
+            .propose((id, reply), wait, &self.executed.sessions)
+    }
+
+    /// Returns the requests of the entries that are committed but not executed.
+    pub fn requests(&self) -> impl Iterator<Item = &Request> {
+        self.entries.iter().flat_map(Entry::requests)
     }
 
     fn attempt(&self, execution: ExecutionId) -> Attempt {

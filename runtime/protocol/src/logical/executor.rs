@@ -195,6 +195,11 @@ impl Executor {
         (self.log_index().next(), self.place as u64)
     }
 
+    /// Returns the requests of the commands that are delivered but not yet executed.
+    pub(super) fn requests(&self) -> impl Iterator<Item = &Request> {
+        self.commands.iter().flat_map(|batch| &batch.requests)
+    }
+
     /// Returns the decline of a request, if it would take effect now.
     pub(super) fn decline(
         &self,
@@ -203,15 +208,11 @@ impl Executor {
         (ticket, value): (Ticket, u64),
     ) -> Option<Decline> {
         let running = self.running_command().filter(|_| ticket == self.ticket)?;
-        let decline = Decline {
-            execution: self.execution(),
-            value,
-            id,
-            reply,
-        };
-        let sessions = &self.executed.sessions;
-        (self.declined.may_decline(id, running, sessions) && self.is_before_its_value(&decline))
-            .then_some(decline)
+        let wait = (running, self.execution(), value);
+        let decline = self
+            .declined
+            .propose((id, reply), wait, &self.executed.sessions);
+        decline.filter(|it| self.is_before_its_value(it))
     }
 
     fn is_before_its_value(&self, decline: &Decline) -> bool {

@@ -58,6 +58,14 @@ impl RequestQueue {
         }
     }
 
+    /// Returns the writes that are not delivered yet.
+    pub(super) fn writes(&self) -> impl Iterator<Item = &Request> {
+        self.stamped
+            .iter()
+            .flat_map(|batch| &batch.requests)
+            .chain(&self.unstamped)
+    }
+
     /// Removes a delivered batch from the queue, if this member stamped it.
     pub(super) fn delivered(&mut self, stamp: Stamp) {
         self.stamped.pop_front_if(|own| own.stamp == stamp);

@@ -5,8 +5,8 @@ use crate::operator::{Operator, SECOND, Step};
 use crate::protocols::Takeover;
 use crate::versions::Version;
 use cmsl_runtime::identity::{HostId, Reads};
-use cmsl_runtime::kernel::commands::abandon;
 use cmsl_runtime::kernel::commands::rollback::{Confirmation, rollback as roll_back};
+use cmsl_runtime::kernel::commands::{Uncancellable, abandon};
 use cmsl_runtime::sim::Kind;
 use cmsl_runtime::world;
 
@@ -50,7 +50,9 @@ pub(super) fn abandon_interrupted(operator: &Operator) {
     let mut replicas = status.servers.iter().flat_map(|view| &view.replicas);
     if replicas.any(|(_, replica)| replica.interrupted.is_some()) {
         let contact = operator.cluster.contact();
-        let said = contact.and_then(|it| abandon(&it, RELAY).map_err(|why| why.to_string()));
+        let said = contact.and_then(|it| {
+            abandon(&it, RELAY, Uncancellable::LetRun).map_err(|why| why.to_string())
+        });
         operator.note(format!("kernel abandon: {said:?}"));
         said.iter()
             .for_each(|_| operator.count("interrupted method is abandoned"));

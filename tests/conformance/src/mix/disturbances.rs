@@ -8,7 +8,7 @@ use super::ingredients::Ingredient;
 use super::route::pick;
 use crate::episodes::clocks::{HOUR, set_all};
 use crate::operator::{Operator, SECOND};
-use cmsl_runtime::kernel::commands::{self, CommandError};
+use cmsl_runtime::kernel::commands::{self, CommandError, Uncancellable};
 use cmsl_runtime::sim::Kind;
 use cmsl_runtime::status::DiskSpace;
 use cmsl_runtime::world;
@@ -85,15 +85,28 @@ fn abandon_methods(operator: &mut Operator, bank: &Bank) {
     for _ in 0..8 {
         let account = operator.random.below(IDLE as u64) as usize;
         if bank.accounts[account].is_executive() {
-            let _ = abandon(operator, bank, account);
+            let uncancellable = pick(
+                &[Uncancellable::Refuse, Uncancellable::LetRun],
+                &mut operator.random,
+            );
+            let _ = abandon(operator, bank, account, uncancellable);
         }
         operator.pause(SECOND / 2);
     }
 }
 
-pub(super) fn abandon(operator: &Operator, bank: &Bank, account: usize) -> Result<String, String> {
+pub(super) fn abandon(
+    operator: &Operator,
+    bank: &Bank,
+    account: usize,
+    uncancellable: Uncancellable,
+) -> Result<String, String> {
     let begun = operator.cluster.elapsed();
-    let said = commands::abandon(&operator.cluster.contact()?, &bank.accounts[account].name);
+    let said = commands::abandon(
+        &operator.cluster.contact()?,
+        &bank.accounts[account].name,
+        uncancellable,
+    );
     if !matches!(said, Err(CommandError::NothingToAbandon { .. })) {
         operator.note(format!("kernel abandon account{account}: {said:?}"));
         operator.count("kernel abandon");

@@ -7,6 +7,7 @@ use super::ingredients::Ingredient;
 use super::route::{Hop, Way};
 use super::teller::Teller;
 use crate::operator::{Operator, SECOND, Step};
+use cmsl_runtime::kernel::commands::Uncancellable;
 use cmsl_runtime::status::Running;
 use cmsl_runtime::world;
 
@@ -85,9 +86,10 @@ fn busy_caller(operator: &Operator, bank: &Bank) -> Step {
     }
 }
 
-/// A method is abandoned while its call is queued behind a slow method. That call must never run.
+/// A method is abandoned while its call is queued behind a slow method. Either the command refuses, or that
+/// call never runs.
 fn abandon_with_queued_call(operator: &Operator, bank: &Bank) -> Step {
-    if !bank.accounts[IDLE].is_executive() || !bank.accounts[0].is_executive() {
+    if !bank.accounts[0].is_executive() {
         return Ok(());
     }
     let send = |coin| {
@@ -110,7 +112,7 @@ fn abandon_with_queued_call(operator: &Operator, bank: &Bank) -> Step {
     world::sleep(SECOND * 2);
     let callee = bank.accounts[IDLE].server;
     let is_cancelled = running(operator, bank, 0).is_some_and(|it| it.calls.contains(&callee))
-        && abandon(operator, bank, 0).is_ok()
+        && abandon(operator, bank, 0, Uncancellable::Refuse).is_ok()
         && before.is_some()
         && blocker() == before;
     slow.join(operator, "a slow method")?;

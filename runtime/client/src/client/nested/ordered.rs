@@ -16,10 +16,16 @@ use cmsl_protocol::Step;
 pub(super) struct Ordered {
     /// Number of recorded values consumed.
     taken: usize,
-    /// Whether the method is waiting for other servers to produce the next value.
-    waits: bool,
-    /// Whether the method will record the result of its current wait. Implied by `waits`.
-    needs_value: bool,
+    /// The wait whose result is the next value.
+    wait: Option<Wait>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Wait {
+    /// The wait also ends when another replica's value is ordered.
+    Overtakable,
+    /// The wait ends only when this replica has observed the value.
+    Local,
 }
 
 impl Nested {
@@ -41,7 +47,7 @@ impl Nested {
         let Some(ordered) = &mut self.ordered else {
             return Ok(self.next_replayed());
         };
-        (ordered.waits, ordered.needs_value) = (false, false);
+        ordered.wait = None;
         let index = ordered.taken;
         let Some(step) = self.gate.drawn(index) else {
             return Ok(None);
@@ -55,7 +61,7 @@ impl Nested {
         self.numbers.renew(&calls);
         self.ordered = Some(Ordered {
             taken: index + 1,
-            ..Ordered::default()
+            wait: None,
         });
         self.fresh.clear();
         self.fresh_bytes = 0;
@@ -101,20 +107,20 @@ impl Nested {
 
     pub(super) fn begin_to_wait(&mut self) {
         if let Some(ordered) = &mut self.ordered {
-            (ordered.waits, ordered.needs_value) = (true, true);
+            ordered.wait = Some(Wait::Overtakable);
         }
     }
 
     /// Notes that the method will record a value after a wait that other replicas cannot cut short.
     pub(in crate::client) fn expect_value(&mut self) {
         if let Some(ordered) = &mut self.ordered {
-            ordered.needs_value = true;
+            ordered.wait.get_or_insert(Wait::Local);
         }
     }
 
     /// Returns the index of the recorded value without which no replica can finish the method.
     pub(in crate::client) fn needed_value(&self) -> Option<u64> {
-        let ordered = self.ordered.filter(|it| it.needs_value)?;
+        let ordered = self.ordered.filter(|it| it.wait.is_some())?;
         Some(ordered.taken as u64)
     }
 
@@ -126,7 +132,9 @@ impl Nested {
 
     /// Whether the value that the method is waiting for has already been ordered.
     pub(super) fn is_overtaken(&self) -> bool {
-        self.ordered.is_some_and(|ordered| ordered.waits) && self.has_ordered_value()
+        self.ordered
+            .is_some_and(|it| it.wait == Some(Wait::Overtakable))
+            && self.has_ordered_value()
     }
 
     /// Ends the method. Proposes an empty value to get the numbers of its last calls into the

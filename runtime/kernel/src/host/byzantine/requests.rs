@@ -143,7 +143,11 @@ impl Host {
             return Ok(());
         }
         let is_direct = key == Some(&endorsement.key);
+        let is_own = is_direct && endorsement.key == byzantine.signer.key();
         self.with_replica(server, now, effects, |replica, cx| {
+            if is_own {
+                replica.heed_own_host(to, &request, cx)?;
+            }
             replica.signed_request(to, request, endorsement, is_direct, cx)
         })
     }

@@ -1,0 +1,141 @@
+//! Cancels the calls that an abandoned method of another server has made to this one.
+//!
+//! A cancellation is a `SETTLE` under the id of the call. Under `executive` it is declined at once. Where all
+//! replicas execute, a call can be declined only while a method waits, so the `SETTLE` is also queued, and
+//! the replica keeps trying.
+//!
+//! In a Byzantine cluster, a replica heeds only its own host, which has a replica of the abandoned method
+//! too. The cancellation takes effect once t + 1 hosts have asked for it.
+
+use super::{ClientId, HostContext, InternalInput, Replica};
+use crate::effect::to_client;
+use crate::fatal::Fatal;
+use cmsl_base::identity::{RequestId, ServerId, WAITING_VERSION};
+use cmsl_base::sorted::SortedMap;
+use cmsl_client::call::queued::{ORPHAN, number_in};
+use cmsl_client::call::{CANCEL, Call, NEVER, SETTLE};
+use cmsl_client::message::{Refusal, ToClient};
+use cmsl_protocol::{Input, Request};
+use std::collections::{BTreeSet, VecDeque};
+
+/// The cancellations that have not taken effect, each with the client that asks for it.
+#[derive(Debug, Default)]
+pub(super) struct Cancellations {
+    requests: SortedMap<RequestId, ClientId>,
+    /// The numbers of waiting calls. Only a Byzantine replica removes them itself.
+    waiting: SortedMap<u64, ClientId>,
+}
+
+impl Cancellations {
+    pub fn forget(&mut self, client: ClientId) {
+        self.requests.retain(|_, it| *it != client);
+        self.waiting.retain(|_, it| *it != client);
+    }
+}
+
+fn is_cancellation(request: &Request) -> bool {
+    request.call.ends_with(CANCEL)
+        && Call::decode(&request.call).is_ok_and(|call| call.method() == SETTLE)
+}
+
+impl Replica {
+    /// Handles a request if it is a cancellation. Returns whether it must not be queued.
+    pub(super) fn take_cancellation(
+        &mut self,
+        client: ClientId,
+        request: &Request,
+        cx: &mut HostContext<'_>,
+    ) -> Result<bool, Fatal> {
+        if !is_cancellation(request) {
+            return Ok(false);
+        }
+        let id = request.id;
+        let is_valid = cx.cluster_version >= WAITING_VERSION && !id.is_read();
+        if self.entry.all_execute() {
+            if is_valid {
+                self.requests.cancellations.requests.insert(id, client);
+                let next = self.next_cancellation().filter(|_| self.entry.is_voted());
+                self.step(self.cancellation(next.unwrap_or(id)), cx)?;
+            }
+            return Ok(false);
+        }
+        if is_valid && self.can_decline() {
+            self.requests.add(id, client, cx.now);
+            self.step(self.cancellation(id), cx)?;
+        } else {
+            let (request, why) = (self.named(id), Refusal::Forgotten);
+            cx.effects
+                .push(to_client(client, ToClient::Refused { request, why }));
+        }
+        Ok(true)
+    }
+
+    /// Notes the cancellations among the requests that a Byzantine host has signed itself.
+    pub(crate) fn heed_own_host(
+        &mut self,
+        client: ClientId,
+        request: &Request,
+        cx: &mut HostContext<'_>,
+    ) -> Result<(), Fatal> {
+        // Each host sends an `ORPHAN` in a session of its own, so those copies never match.
+        let orphan = Call::decode(&request.call)
+            .ok()
+            .filter(|it| it.method() == ORPHAN);
+        if let Some(number) = orphan.and_then(|it| number_in(it.body)) {
+            self.requests.cancellations.waiting.insert(number, client);
+            return self.remove_orphan(number, cx);
+        }
+        self.take_cancellation(client, request, cx).map(drop)
+    }
+
+    pub(super) fn cancellation(&self, id: RequestId) -> Input<'static> {
+        self.decline(id, [NEVER].as_slice().into())
+    }
+
+    /// A Byzantine replica signs one decline at a time, so all hosts must choose the same.
+    fn next_cancellation(&self) -> Option<RequestId> {
+        let running = self.executions.interrupts.running_request();
+        let mut requests = self.requests.cancellations.requests.keys().copied();
+        requests.find(|id| Some(*id) != running)
+    }
+
+    /// Notes that a request has got its reply.
+    pub(super) fn end_cancellation(&mut self, id: RequestId, inner: &mut VecDeque<InternalInput>) {
+        if self.requests.cancellations.requests.remove(&id).is_some() && self.entry.is_voted() {
+            inner.extend(self.next_cancellation().map(InternalInput::Cancel));
+        }
+    }
+
+    /// Called at each heartbeat.
+    pub(crate) fn repeat_cancellations(&mut self, cx: &mut HostContext<'_>) -> Result<(), Fatal> {
+        let Cancellations { requests, waiting } = &mut self.requests.cancellations;
+        let agenda = self.attendant.agenda.as_ref();
+        waiting.retain(|number, _| agenda.is_none_or(|it| it.outcome(*number).is_none()));
+        let numbers = Vec::from_iter(waiting.keys().copied());
+        let ids = match self.entry.is_voted() {
+            true => Vec::from_iter(self.next_cancellation()),
+            false => Vec::from_iter(requests.keys().copied()),
+        };
+        for id in ids {
+            self.step(self.cancellation(id), cx)?;
+        }
+        numbers
+            .into_iter()
+            .try_for_each(|it| self.remove_orphan(it, cx))
+    }
+
+    /// Returns the servers with calls that have not begun, and that cannot be cancelled while the current
+    /// method runs. That method may wake a waiting call, and a replica that is ahead may have finished it.
+    pub(super) fn uncancellable_callers(&self) -> Vec<ServerId> {
+        let agenda = self.attendant.agenda.iter();
+        let mut callers = BTreeSet::from_iter(agenda.flat_map(|it| it.calling_servers()));
+        if !self.can_decline() {
+            let running = self.executions.interrupts.running_request();
+            let queued = self.machine.queued_requests().into_iter();
+            let queued = queued.filter(|it| Some(it.id) != running && !is_cancellation(it));
+            callers
+                .extend(queued.filter_map(|it| Call::decode(&it.call).ok()?.chain.last().copied()));
+        }
+        callers.into_iter().collect()
+    }
+}

@@ -1,0 +1,167 @@
+//! `kernel abandon`, and the calls that the abandoned method has made.
+
+use super::{Bank, FIRST};
+use crate::compiled::output_of;
+use cmsl_runtime::client::Settled;
+use cmsl_runtime::contact::Contact;
+use cmsl_runtime::message::ServerRequest;
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn abandon_cancels_the_call_that_has_not_begun() {
+    for protocol in ["executive", "volatile", "logical"] {
+        let bank = Bank::open(protocol);
+        let ring = bank.begin("ring 2 patiently");
+        bank.await_status("and calls account \"b\", which calls account \"a\": a cycle");
+        let said = bank.abandon("a");
+        assert_eq!([output_of(ring), bank.says("total")], ["failed", "300"]);
+        assert!(said.contains("was cancelled, and will never run"), "{said}");
+        assert!(said.contains("it may have changed server"), "{said}");
+    }
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn abandon_withdraws_a_waiting_call() {
+    let bank = Bank::open("logical");
+    let waiting = bank.begin("pay b a queue");
+    bank.await_log("is blocked: pay has run for");
+    bank.await_status("blocked: pay has run for");
+    let said = bank.abandon("b");
+    assert!(said.contains("was cancelled"), "{said}");
+    assert!(output_of(waiting).contains("abandoned"));
+    bank.await_log("is no longer blocked");
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn abandon_does_not_cancel_the_calls_of_later_methods() {
+    let bank = Bank::open("executive");
+    assert_eq!(bank.says("pay a b call"), "");
+    let spinning = bank.begin("spin a invoke");
+    bank.await_status("runs spin");
+    bank.abandon("a");
+    assert!(output_of(spinning).contains("abandoned"));
+    assert_eq!([bank.says("pay a b call"), bank.says("get b")], ["", "102"]);
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn abandoning_a_woken_call_keeps_the_calls_of_the_method_that_woke_it() {
+    let bank = Bank::open("executive");
+    let _woken = bank.begin("spin_when_open");
+    bank.await_status("waiting calls: 1");
+    let waker = bank.begin("post_and_open");
+    bank.await_status("runs spin_when_open");
+    bank.abandon("a");
+    assert_eq!(output_of(waker), "");
+    assert_eq!([bank.says("pay a b call"), bank.says("get b")], ["", "102"]);
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn abandon_succeeds_although_the_next_call_of_the_batch_is_endless() {
+    let bank = Bank::open("logical");
+    let _spinning = bank.begin("spin_thrice");
+    for _ in 0..3 {
+        bank.await_status("runs spin");
+        assert!(bank.abandon("a").contains("was abandoned"));
+    }
+    assert_eq!(bank.says("total"), "300");
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn byzantine_abandon_cancels_queued_and_waiting_calls() {
+    let bank = Bank::open("byzantine");
+    let waiting = bank.begin("queue_at b c");
+    bank.await_status("waiting calls: 1");
+    let sending = bank.begin("send a b 120");
+    bank.await_status("blocked: send has run for");
+    let said = bank.abandon("a");
+    assert!(
+        said.contains("120 of its 120 unanswered calls were cancelled"),
+        "{said}"
+    );
+    let said = bank.abandon("b");
+    assert!(said.contains("was cancelled, and will never run"), "{said}");
+    for caller in [sending, waiting] {
+        assert!(output_of(caller).contains("abandoned"));
+    }
+    assert_eq!(
+        [
+            bank.says("total"),
+            bank.says("send a b 1"),
+            bank.says("get b")
+        ],
+        ["300", "", "101"]
+    );
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn abandon_refuses_while_a_call_is_queued_behind_a_method_that_computes() {
+    for protocol in ["logical", "byzantine"] {
+        let bank = Bank::open(protocol);
+        let _spinning = bank.begin("spin b alone");
+        bank.await_status("runs spin");
+        let sending = bank.begin("send a b 1");
+        bank.await_status("blocked: send has run for");
+        let refusal = bank
+            .0
+            .operate(&FIRST, "abandon a")
+            .expect_status(125)
+            .stderr;
+        assert!(
+            refusal.contains("behind spin of account \"b\""),
+            "{refusal}"
+        );
+        bank.abandon("b");
+        assert_eq!([output_of(sending), bank.says("total")], ["", "300"]);
+    }
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn abandon_needs_force_while_a_running_method_could_wake_its_call() {
+    let bank = Bank::open("executive");
+    let waiting = bank.begin("queue_at a b");
+    bank.await_status("waiting calls: 1");
+    let _spinning = bank.begin("spin b alone");
+    bank.await_status("runs spin");
+    let refusal = bank
+        .0
+        .operate(&FIRST, "abandon a")
+        .expect_status(125)
+        .stderr;
+    assert!(refusal.contains("--force"), "{refusal}");
+    assert!(bank.kernel("abandon a --force").contains("may still run"));
+    assert!(output_of(waiting).contains("abandoned"));
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn byzantine_replica_cancels_only_for_its_own_host() {
+    let bank = Bank::open("byzantine");
+    let _waiting = bank.begin("queue_at b a");
+    bank.await_status("waiting calls: 1");
+    let status = bank.0.status();
+    let b = status
+        .servers
+        .iter()
+        .find(|it| it.title() == "account \"b\"");
+    let server = b.unwrap().about.server;
+    let contact = Contact::named(bank.0.client_key().to_str().unwrap()).unwrap();
+    let open = cmsl_runtime::call::method("void open()");
+    let outcome = contact.connector().with(|client| {
+        let ticket = client.invoke(server, open, &[])?;
+        let id = client.last_request(server).unwrap();
+        bank.await_status("blocked: queue_at has run for");
+        let fates = contact
+            .connector()
+            .with(|other| Ok(other.cancel(&[ServerRequest { server, id }])))?;
+        bank.says("open");
+        Ok((fates, client.reply(ticket)?.raised))
+    });
+    assert_eq!(outcome.unwrap(), (vec![Settled::UnderWay], false));
+}
