@@ -110,15 +110,26 @@ impl CompiledCluster {
         until(expected, || (self.says(words) == expected).then_some(()));
     }
 
-    /// Runs `kernel WORDS` with the operator key, or else with the first host's data folder.
+    pub fn restart_all(&mut self, program: &Path) {
+        match self.is_byzantine() {
+            true => (0..self.addresses.len()).for_each(|host| self.0.run(host, program)),
+            false => self.start_all(program),
+        }
+    }
+
     pub fn operate(&self, program: &Path, words: &str) -> Outcome {
+        run(self.operator(program, words))
+    }
+
+    /// The command `kernel WORDS` with the operator key, or else with the first host's data folder.
+    pub fn operator(&self, program: &Path, words: &str) -> Command {
         let mut command = Command::new(program);
         command.arg("kernel").args(words.split(' '));
         match self.is_byzantine() {
             true => command.arg("--key").arg(self.operator_key()),
             false => command.arg("--data").arg(self.data(0)),
         };
-        run(command)
+        command
     }
 
     /// Abandons the method that blocks a server, and returns the report. A fail-over cancels the method, and

@@ -56,7 +56,7 @@ pub use bookmarks::Bookmarks;
 pub use connector::{Connector, Reached};
 pub use methods::{Batch, Executed, Methods, offer_methods};
 pub use nested::{Gate, Nested};
-pub use progress::{MethodProgress, Wait};
+pub use progress::{CHANGED_MAX, MethodProgress, Wait};
 pub use session::Place;
 pub use task::Progress;
 pub use unknown::{Settled, UnknownCall};

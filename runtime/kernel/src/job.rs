@@ -11,6 +11,7 @@ mod gate;
 mod offline;
 mod replay;
 
+pub(crate) use abandon::Cancelling;
 pub use gate::StepGate;
 pub(crate) use offline::{Offline, StoredCall};
 
@@ -66,8 +67,8 @@ pub struct Job {
     pub(crate) shortage: Option<Shortage>,
     /// The most memory that the host can spare for the call.
     pub(crate) spare_bytes: u64,
-    /// Whether other servers can cancel the calls of the method if it is abandoned.
-    pub(crate) may_cancel: bool,
+    /// `None` if other servers cannot cancel the calls of an abandoned method.
+    pub(crate) cancelling: Option<Cancelling>,
     /// A line about each of those calls.
     pub(crate) cancellations: Vec<String>,
 }

@@ -72,7 +72,7 @@ use crate::host::failure_detector::FailureDetector;
 use crate::host::stopping::Stopping;
 use crate::monitoring::counters::Counters;
 use cmsl_base::clock::Time;
-use cmsl_base::identity::{Caller, HostId, RequestId, ServerId};
+use cmsl_base::identity::{Caller, HostId, ServerId};
 use cmsl_base::random::Random;
 use cmsl_base::wire::Part;
 use cmsl_client::Connector;
@@ -132,7 +132,7 @@ enum InternalInput {
     Durable(cmsl_protocol::WriteSequence),
     MayServe(MayServe),
     Construct,
-    Cancel(RequestId),
+    Cancel,
 }
 
 /// One replica of one server.
@@ -300,7 +300,7 @@ impl Replica {
                 InternalInput::Durable(write_sequence) => Input::Durable { write_sequence },
                 InternalInput::MayServe(may_serve) => Input::MayServe(may_serve),
                 InternalInput::Construct => Input::Request(self.construct()),
-                InternalInput::Cancel(id) => self.cancellation(id),
+                InternalInput::Cancel => self.cancellation(self.next_cancellations()),
             };
             self.step_machine(input, cx);
             self.distribute(cx, &mut inner);

@@ -469,10 +469,14 @@ impl Protocol for Bft {
                 self.save_snapshot(Save::Concurrently, out);
             }
             Input::WantSnapshot => self.want_checkpoint(out),
-            Input::Decline { id, reply, awaited } => {
-                out.extend(self.executor.declined.earlier_reply(id, self.sessions()));
-                if let Some(decline) = awaited.and_then(|it| self.executor.decline(id, reply, it)) {
-                    self.state(Content::Decline(decline), out);
+            Input::Decline {
+                ids,
+                reply,
+                awaited,
+            } => self.handle_decline(&ids, &reply, awaited, out),
+            Input::SentCalls(sent) => {
+                if let Some(attempt) = self.executor.attempt_at(sent.id) {
+                    self.state(Content::SentCalls(attempt, sent), out);
                 }
             }
             Input::ClusterVersion(_) => {}

@@ -560,7 +560,9 @@ impl Protocol for Executive {
                     self.handle_executed(ticket, execution, out);
                 }
             }
-            Input::Decline { id, reply, .. } => self.handle_decline(id, reply, out),
+            Input::Decline { ids, reply, .. } => ids
+                .into_iter()
+                .for_each(|id| self.handle_decline(id, reply.clone(), out)),
             Input::Journal { ticket, step } => {
                 self.note_step_of_read(ticket);
                 self.local_reads.note_step(ticket);
@@ -599,6 +601,7 @@ impl Protocol for Executive {
             | Input::Clock { .. }
             | Input::ClusterVersion(_)
             | Input::Abandon(_)
+            | Input::SentCalls(_)
             | Input::Contradicted(_) => {}
         }
         self.step_down_if_required(out);

@@ -414,7 +414,14 @@ impl Protocol for Logical {
                 self.ageing.offset = offset;
                 self.ageing.skew = skew * u32::from(self.config.is_timed);
             }
-            Input::Decline { id, reply, awaited } => self.handle_decline(id, reply, awaited, out),
+            Input::Decline {
+                ids,
+                reply,
+                awaited,
+            } => ids
+                .into_iter()
+                .for_each(|id| self.handle_decline(id, Arc::clone(&reply), awaited, out)),
+            Input::SentCalls(sent) => self.handle_sent_calls(sent),
             Input::Abandon(id) => self.handle_abandon(id, out),
             Input::Contradicted(ticket) => self.executor.contradicted(ticket, out),
             Input::Members { replica_ids } => self.epochs.wanted = replica_ids,

@@ -2,9 +2,31 @@
 
 use super::{Bank, FIRST};
 use crate::compiled::output_of;
+use cmsl_harness::{Process, until};
 use cmsl_runtime::client::Settled;
 use cmsl_runtime::contact::Contact;
 use cmsl_runtime::message::ServerRequest;
+use cmsl_runtime::status::Health;
+
+/// Whether the condition holds for some server at all replicas that are running a method.
+fn all_replicas(bank: &Bank, condition: fn(&Health) -> bool) -> bool {
+    let status = bank.0.status();
+    status.servers.iter().any(|view| {
+        let running = Vec::from_iter(view.replicas.iter().filter(|(_, it)| it.running.is_some()));
+        let holds = |host| {
+            status
+                .health(host, view.about.server)
+                .is_some_and(condition)
+        };
+        running.len() > 1 && running.iter().all(|(host, _)| holds(*host))
+    })
+}
+
+fn await_replicas(bank: &Bank, condition: fn(&Health) -> bool) {
+    until("the replicas", || {
+        all_replicas(bank, condition).then_some(())
+    });
+}
 
 #[test]
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
@@ -85,6 +107,7 @@ fn byzantine_abandon_cancels_queued_and_waiting_calls() {
     );
     let said = bank.abandon("b");
     assert!(said.contains("was cancelled, and will never run"), "{said}");
+    assert!(!said.contains("may have changed"), "{said}");
     for caller in [sending, waiting] {
         assert!(output_of(caller).contains("abandoned"));
     }
@@ -106,7 +129,7 @@ fn abandon_refuses_while_a_call_is_queued_behind_a_method_that_computes() {
         let _spinning = bank.begin("spin b alone");
         bank.await_status("runs spin");
         let sending = bank.begin("send a b 1");
-        bank.await_status("blocked: send has run for");
+        await_replicas(&bank, |it| !it.uncancellable_callers.is_empty());
         let refusal = bank
             .0
             .operate(&FIRST, "abandon a")
@@ -157,11 +180,56 @@ fn byzantine_replica_cancels_only_for_its_own_host() {
         let ticket = client.invoke(server, open, &[])?;
         let id = client.last_request(server).unwrap();
         bank.await_status("blocked: queue_at has run for");
-        let fates = contact
-            .connector()
-            .with(|other| Ok(other.cancel(&[ServerRequest { server, id }])))?;
+        let fates = contact.connector().with(|other| {
+            Ok(other.cancel(
+                &[ServerRequest { server, id }],
+                std::time::Duration::from_secs(2),
+            ))
+        })?;
         bank.says("open");
         Ok((fates, client.reply(ticket)?.raised))
     });
     assert_eq!(outcome.unwrap(), (vec![Settled::UnderWay], false));
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn abandon_refuses_behind_short_methods_and_after_calls_to_many_servers() {
+    let bank = Bank::open("logical");
+    let _busy = bank.begin("busy");
+    bank.await_status("runs work");
+    let _sending = bank.begin("send_late");
+    bank.await_status("waiting calls: 1");
+    await_replicas(&bank, |it| !it.uncancellable_callers.is_empty());
+    let refusal = bank
+        .0
+        .operate(&FIRST, "abandon a")
+        .expect_status(125)
+        .stderr;
+    assert!(
+        refusal.contains("behind work of account \"b\""),
+        "{refusal}"
+    );
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn replicas_know_the_calls_of_an_abandoned_method_after_a_restart() {
+    for protocol in ["logical", "byzantine"] {
+        let mut bank = Bank::open(protocol);
+        // The cancellation cannot succeed, which leaves time to kill the hosts.
+        let _spinning = bank.begin("spin b alone");
+        bank.await_status("runs spin");
+        let _sending = bank.begin("send a b 1");
+        await_replicas(&bank, |it| !it.uncancellable_callers.is_empty());
+        let _command = Process::spawn(&mut bank.0.operator(&FIRST, "abandon a --force"));
+        until("the abandonment", || {
+            (all_replicas(&bank, |it| it.is_cancelling) || bank.0.logs().contains("is abandoned"))
+                .then_some(())
+        });
+        bank.0.kill_all();
+        bank.0.restart_all(&FIRST);
+        bank.await_log("has an unknown outcome, and may still run");
+        bank.await_log("it may have changed server");
+    }
 }

@@ -317,7 +317,14 @@ impl World {
                 Event::Decline { to, id } => {
                     let reply = Bytes::from(&b"declined"[..]);
                     let awaited = None;
-                    self.drive(to, Input::Decline { id, reply, awaited });
+                    self.drive(
+                        to,
+                        Input::Decline {
+                            ids: vec![id],
+                            reply,
+                            awaited,
+                        },
+                    );
                 }
                 Event::Reply {
                     client,

@@ -7,15 +7,13 @@ use crate::call::{CANCEL, Call, SETTLE};
 use crate::message::ServerRequest;
 use std::time::Duration;
 
-/// Time without any answer after which the remaining calls count as unknown.
-const PATIENCE: Duration = Duration::from_secs(2);
-
 impl Client {
     /// Refuses the calls that have not begun, and removes those that wait for a condition. Returns the
-    /// fate of each. The calls must be in ascending order, and the client must have no other work.
-    pub fn cancel(&mut self, calls: &[ServerRequest]) -> Vec<Settled> {
+    /// fate of each. The calls must be in ascending order, and the client must have no other work. The remaining
+    /// calls count as unknown once none has been answered for `patience`.
+    pub fn cancel(&mut self, calls: &[ServerRequest], patience: Duration) -> Vec<Settled> {
         let mut tickets = Vec::from_iter(calls.iter().map(|call| self.send_cancellation(*call)));
-        self.await_all(&tickets);
+        self.await_all(&tickets, patience);
         let mut removed = Vec::new();
         for (ticket, call) in tickets.iter_mut().zip(calls) {
             if let Ok(Some((_, Ok(reply)))) = self.session.outcome(*ticket)
@@ -25,7 +23,7 @@ impl Client {
                 removed.push(*ticket);
             }
         }
-        self.await_all(&removed);
+        self.await_all(&removed, patience);
         let fate = |(ticket, call): (Ticket, &ServerRequest)| match self.session.outcome(ticket) {
             Ok(Some((_, Err(CallError::Never)))) => Settled::Never,
             // The ticket of a waiting call fails in this way only if that call was removed.
@@ -69,14 +67,14 @@ impl Client {
         self.await_queued(place)
     }
 
-    fn await_all(&mut self, tickets: &[Ticket]) {
+    fn await_all(&mut self, tickets: &[Ticket], patience: Duration) {
         let count_open = |client: &Self| {
             let is_open = |ticket: &&Ticket| matches!(client.session.outcome(**ticket), Ok(None));
             tickets.iter().filter(is_open).count()
         };
         let mut open = count_open(self);
         while open > 0 {
-            let fewer = self.drive_until(Some(self.clock.now() + PATIENCE), |client| {
+            let fewer = self.drive_until(Some(self.clock.now() + patience), |client| {
                 Ok(Some(count_open(client)).filter(|it| *it < open))
             });
             open = fewer.ok().flatten().unwrap_or(0);

@@ -263,7 +263,10 @@ impl Connector {
     /// Starts a timer or a waiting call as a further method of the command. If it changes another server,
     /// the journal records `mark`.
     pub fn begin_method(&self, mark: u64) {
-        self.progress.iter().for_each(MethodProgress::begin_method);
+        let is_alone = !self.is_nested_and(Nested::is_at_all_replicas);
+        self.progress
+            .iter()
+            .for_each(|it| it.begin_method(is_alone));
         let Some(nested) = &self.nested else {
             return;
         };

@@ -493,6 +493,13 @@ impl Client {
             nested.renew_expired(&mut self.session);
         }
         let ticket = nested.call(server, kind, bytes)?;
+        if let Some(progress) = &self.progress {
+            let call = nested
+                .calls
+                .last()
+                .filter(|it| nested.ordered.is_some() && it.number.is_some());
+            progress.note_call(call.map(|it| it.identity.request));
+        }
         let waiting = nested.calls.len() - nested.unsent;
         if nested.replay.is_empty()
             && (waiting > UNSENT_MAX || nested.unsent_bytes > UNSENT_BYTES_MAX)

@@ -1,8 +1,11 @@
 //! Shows a host which calls the running method of a replica is waiting for, and lets it end the wait.
 
+mod calls;
+
 use super::{CallError, Client, Nested, Ticket};
 use crate::message::blocked::is_timer_refusal;
 use crate::message::{Awaited, ServerRequest};
+use calls::Calls;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{RequestId, ServerId};
 use cmsl_base::mutex::Mutex;
@@ -16,7 +19,7 @@ const SHOWN_AFTER: Duration = Duration::from_millis(20);
 /// Interval at which the calls of a wait are looked up again. A read that is resent gets another id.
 const SHOWN_AGAIN: Duration = Duration::from_millis(100);
 /// Maximum number of changed servers that are remembered.
-const CHANGED_MAX: usize = 16;
+pub const CHANGED_MAX: usize = 16;
 
 /// Shared by a replica and the thread that runs its method.
 #[derive(Clone, Default)]
@@ -28,22 +31,28 @@ struct State {
     wait: Wait,
     /// The number of the method's calls that may change each server.
     changes: SortedMap<ServerId, usize>,
-    /// The servers that an interrupted execution of the same request may have changed.
-    changed_earlier: Vec<ServerId>,
+    /// The calls of all methods of this execution.
+    calls: Calls,
+    /// The calls of the interrupted execution of the same request that has got furthest.
+    earlier: Calls,
     /// The ticket of the method's first call that may change a server.
     first_ticket: Option<Ticket>,
     /// Whether that call was refused to break a deadlock of the running timer.
     is_first_refused: bool,
     is_interrupted: bool,
     is_abandoned: bool,
+    is_cancelling: bool,
     marks_ahead: usize,
+    /// The calls that were unanswered when executions of this request were interrupted.
     unanswered: Vec<ServerRequest>,
 }
 
 impl State {
-    fn ever_changed(&self) -> Vec<ServerId> {
-        let all = self.changes.keys().chain(&self.changed_earlier).copied();
-        Vec::from_iter(BTreeSet::from_iter(all).into_iter().take(CHANGED_MAX))
+    fn furthest(&self) -> &Calls {
+        match self.calls.count >= self.earlier.count {
+            true => &self.calls,
+            false => &self.earlier,
+        }
     }
 }
 
@@ -67,17 +76,63 @@ impl MethodProgress {
         let earlier = std::mem::take(&mut *state);
         state.request = request;
         if earlier.request == request {
-            state.changed_earlier = earlier.ever_changed();
             state.unanswered = earlier.unanswered;
+            let changed = &earlier.earlier.changed | &earlier.calls.changed;
+            let furthest = std::cmp::max_by_key(earlier.earlier, earlier.calls, |it| it.count);
+            state.earlier = Calls {
+                changed,
+                ..furthest
+            };
         }
     }
 
-    pub(super) fn begin_method(&self) {
+    /// Describes the calls of a method that all replicas execute, for [`MethodProgress::inherit`].
+    pub fn sent_calls(&self) -> Vec<u8> {
+        self.0.lock().furthest().encode()
+    }
+
+    /// Takes over the calls of an execution that got further, on another replica or before a restart.
+    /// Returns whether it did.
+    pub fn inherit(&self, sent_calls: &[u8]) -> bool {
+        let mut state = self.0.lock();
+        let Some(calls) = Calls::decode(sent_calls).filter(|it| it.count > state.earlier.count)
+        else {
+            return false;
+        };
+        state.unanswered = calls.unanswered.iter().copied().collect();
+        state.earlier = calls;
+        true
+    }
+
+    /// Notes a nested call. `shared` is its id if all replicas make it.
+    pub(super) fn note_call(&self, shared: Option<ServerRequest>) {
+        let calls = &mut self.0.lock().calls;
+        calls.count += 1;
+        calls.unanswered.extend(shared);
+    }
+
+    pub(super) fn note_outcome(&self, call: ServerRequest) {
+        self.0.lock().calls.unanswered.remove(&call);
+    }
+
+    pub fn set_cancelling(&self, is_cancelling: bool) {
+        self.0.lock().is_cancelling = is_cancelling;
+    }
+
+    pub fn is_cancelling(&self) -> bool {
+        self.0.lock().is_cancelling
+    }
+
+    /// Begins a further method of the execution. `is_alone` is whether it can be abandoned without the earlier ones.
+    pub(super) fn begin_method(&self, is_alone: bool) {
         let mut state = self.0.lock();
         (state.changes, state.first_ticket) = (SortedMap::new(), None);
         state.is_first_refused = false;
-        state.changed_earlier.clear();
-        state.unanswered.clear();
+        if is_alone {
+            state.calls.changed.clear();
+            state.earlier.changed.clear();
+            state.unanswered.clear();
+        }
     }
 
     pub fn set_marks_ahead(&self, count: usize) {
@@ -132,9 +187,22 @@ impl MethodProgress {
         self.0.lock().first_ticket
     }
 
-    /// Returns some of the servers that the method has called to change them, also before it was interrupted.
+    /// Returns up to [`CHANGED_MAX`] servers that the method has called to change them, also before it was
+    /// interrupted.
     pub fn called_servers(&self) -> Vec<ServerId> {
-        self.0.lock().ever_changed()
+        let state = self.0.lock();
+        state
+            .calls
+            .changed
+            .union(&state.earlier.changed)
+            .copied()
+            .take(CHANGED_MAX)
+            .collect()
+    }
+
+    /// Returns the number of journaled calls of the whole execution.
+    pub fn call_count(&self) -> u64 {
+        self.0.lock().furthest().count
     }
 
     /// Whether the condition holds for all servers that the method may have changed.
@@ -157,6 +225,7 @@ impl MethodProgress {
     pub(super) fn note_change(&self, server: ServerId, ticket: Ticket) {
         let mut state = self.0.lock();
         state.first_ticket.get_or_insert(ticket);
+        state.calls.note_change(server);
         if state.changes.len() < CHANGED_MAX || state.changes.contains_key(&server) {
             *state.changes.entry(server).or_default() += 1;
         }

@@ -4,7 +4,7 @@ use crate::admin::link::Link;
 use crate::admin::wait::{UNNAMED, methods};
 use crate::commands::CommandError;
 use cmsl_base::identity::{RequestId, ServerId, WAITING_VERSION, is_own_session};
-use cmsl_base::sorted::SortedMap;
+use cmsl_client::CHANGED_MAX;
 use cmsl_client::call::queued::DROP_TIMERS;
 use cmsl_client::contact::Contact;
 use cmsl_client::message::{ServerRequest, ToClient, ToKernel};
@@ -17,7 +17,7 @@ use crate::commands::polling::{
     ANSWER, POLL_INTERVAL, TIMEOUT, call_server, liars, named, status_of,
 };
 
-/// Time for which another method must keep a call from being cancelled, before the command refuses.
+/// Time for which other methods must keep a call from being cancelled, before the command refuses.
 const OBSTACLE_LASTS: Duration = Duration::from_secs(1);
 
 /// What to do with a method if one of its calls has not begun, and cannot be cancelled.
@@ -50,22 +50,20 @@ pub fn abandon(
         UNNAMED => "a method",
         name => name,
     };
-    let earlier = obstacles(&status, server, method.request);
-    if uncancellable == Uncancellable::Refuse && !earlier.is_empty() {
-        world::sleep(OBSTACLE_LASTS);
-        let latest = status_of(cluster, &access)?;
-        let mut lasting = obstacles(&latest, server, method.request).into_iter();
-        if let Some((_, other)) = lasting.find(|(request, _)| earlier.contains_key(request)) {
-            return Err(CommandError::Refused(format!(
-                "{name} of {title} was not abandoned, because one of its calls waits behind {other} and cannot \
-                 be cancelled. Wait for that method, or abandon it first. With --force, the call may run after \
-                 the rollback"
-            )));
-        }
+    if uncancellable == Uncancellable::Refuse
+        && status.cluster_version() >= Some(WAITING_VERSION)
+        && let Some(other) = lasting_obstacle(cluster, &status, server, method.request)?
+    {
+        return Err(CommandError::Refused(format!(
+            "{name} of {title} was not abandoned, because one of its calls waits behind {other} and cannot \
+             be cancelled. Wait for that method, or abandon it first. With --force, the call may run after \
+             the rollback"
+        )));
     }
     let sequel = match is_own_session(method.request.session) && view.about.protocol.all_execute() {
         true => {
-            " Unless it has made such changes, it runs again within 5 minutes; deploy a corrected program before then."
+            " Unless it has called a method that may change another server, it runs again within 5 minutes; deploy a \
+             corrected program before then."
         }
         false => "",
     };
@@ -75,13 +73,29 @@ pub fn abandon(
     };
     let order = order_for(&status, request);
     let clock = Clock::here();
-    let deadline = clock.now() + TIMEOUT;
+    let (mut deadline, mut failure) = (clock.now() + TIMEOUT, None);
     // Resend in each round: a replica may not have been a member yet, or may have missed the
     // message.
     while clock.now() < deadline {
         tell_hosts(&access, &status, &order)?;
         world::sleep(POLL_INTERVAL);
-        let latest = status_of(cluster, &access)?;
+        // The hosts may be restarting, and then go on with the abandonment.
+        let latest = status_of(cluster, &access);
+        failure = latest.as_ref().err().map(ToString::to_string);
+        let Ok(latest) = latest else {
+            continue;
+        };
+        let replicas = latest
+            .server(server)
+            .into_iter()
+            .flat_map(|it| running(&latest, it));
+        if replicas
+            .filter(|(it, health)| it.request == request.id && health.is_cancelling)
+            .count()
+            > liars(&status)
+        {
+            deadline = clock.now() + TIMEOUT;
+        }
         let Some(latest) = latest.server(server) else {
             let directory = latest.server(ServerId::DIRECTORY);
             if directory.is_none_or(|it| it.availability == Availability::Unavailable) {
@@ -101,6 +115,11 @@ pub fn abandon(
             ));
         }
     }
+    if let Some(why) = failure {
+        return Err(CommandError::Refused(format!(
+            "{name} of {title} may have been abandoned; the logs of the hosts will tell: {why}"
+        )));
+    }
     if status.byzantine.is_some() {
         return Err(CommandError::Refused(format!(
             "{name} of {title} was not abandoned, because all hosts must run it and agree; check `kernel status`"
@@ -118,57 +137,51 @@ pub fn abandon(
     })
 }
 
-/// Returns the methods of available servers that keep calls of a server's method from being cancelled, each
-/// with its name.
-fn obstacles(
+/// Returns the name of an obstacle, if there is one whenever the command looks.
+fn lasting_obstacle(
+    cluster: &Contact,
     status: &ClusterStatus,
     server: ServerId,
     id: RequestId,
-) -> SortedMap<ServerRequest, String> {
-    let own = Vec::from_iter(
-        status
-            .server(server)
-            .into_iter()
-            .flat_map(|view| running(status, view)),
-    );
-    let is_interrupted = status.server(server).is_some_and(|view| {
-        view.replicas
-            .iter()
-            .any(|(_, it)| it.interrupted.as_ref().is_some_and(|it| it.request == id))
-    });
-    // Other queued calls belong to methods that have finished. An interrupted method may have called any server.
-    let has_called = |callee: ServerId| {
-        let mut own = own.iter().filter(|(method, _)| method.request == id);
-        is_interrupted
-            || own.any(|(method, health)| {
-                method.calls.contains(&callee) || health.called.contains(&callee)
-            })
-    };
-    let mut found = SortedMap::new();
-    for view in &status.servers {
-        let callee = view.about.server;
-        if view.availability == Availability::Unavailable || !has_called(callee) {
-            continue;
-        }
-        let holding =
-            running(status, view).filter(|(_, it)| it.uncancellable_callers.contains(&server));
-        let holding = Vec::from_iter(holding.map(|(method, _)| method));
-        for method in &holding {
-            if holding
-                .iter()
-                .filter(|it| it.request == method.request)
-                .count()
-                > liars(status)
-            {
-                let request = ServerRequest {
-                    server: callee,
-                    id: method.request,
-                };
-                found.insert(request, format!("{} of {}", method.method, view.title()));
-            }
-        }
+) -> Result<Option<String>, CommandError> {
+    let (clock, access) = (Clock::here(), cluster.access());
+    let deadline = clock.now() + OBSTACLE_LASTS;
+    let mut found = obstacle(status, server, id);
+    while found.is_some() && clock.now() < deadline {
+        world::sleep(POLL_INTERVAL);
+        found = obstacle(&status_of(cluster, &access)?, server, id);
     }
-    found
+    Ok(found)
+}
+
+/// Returns the name of a method of an available server that keeps a call of another method from being cancelled.
+fn obstacle(status: &ClusterStatus, server: ServerId, id: RequestId) -> Option<String> {
+    let view = status.server(server)?;
+    let own = Vec::from_iter(running(status, view).filter(|(method, _)| method.request == id));
+    let mut interrupted = view
+        .replicas
+        .iter()
+        .filter_map(|(_, it)| it.interrupted.as_ref());
+    let is_interrupted = interrupted.any(|it| it.request == id);
+    // Other queued calls belong to methods that have finished. An interrupted method may have called any server.
+    let has_called = |callee: &ServerId| {
+        let names = |(method, health): &(&Running, &Health)| {
+            method.calls.contains(callee)
+                || health.called.contains(callee)
+                || health.called.len() >= CHANGED_MAX
+        };
+        is_interrupted || own.iter().any(names)
+    };
+    let callees = status
+        .servers
+        .iter()
+        .filter(|it| it.availability != Availability::Unavailable && has_called(&it.about.server));
+    callees.into_iter().find_map(|callee| {
+        let mut holding =
+            running(status, callee).filter(|(_, it)| it.uncancellable_callers.contains(&server));
+        let (method, _) = holding.nth(liars(status))?;
+        Some(format!("{} of {}", method.method, callee.title()))
+    })
 }
 
 /// Returns the running method of each replica that has reported its health.

@@ -99,6 +99,9 @@ pub(crate) fn named<'a>(
     }
     match found[..] {
         [view] => Ok(view),
+        [] if status.server(ServerId::DIRECTORY).is_none() => Err(CommandError::Refused(format!(
+            "cannot look up {name}, because too few hosts have answered; check `kernel status`"
+        ))),
         [] => Err(CommandError::NoSuchServer(name.to_owned())),
         _ => Err(CommandError::AmbiguousServer(name.to_owned())),
     }

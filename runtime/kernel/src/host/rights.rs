@@ -113,8 +113,12 @@ impl Host {
         }
         // The client could mark any method as read-only, so only this host's program is believed.
         let is_known = |method| replica.class.calls.iter().any(|(_, it)| *it == method);
-        call.map(|call| call.method()).is_some_and(|method| {
-            [SETTLE, REFRESH].contains(&method) || (is_read_only(method) && is_known(method))
+        call.is_some_and(|call| {
+            let method = call.method();
+            // With an argument, `SETTLE` would be a cancellation.
+            call.body == SETTLE.to_le_bytes()
+                || method == REFRESH
+                || (is_read_only(method) && is_known(method))
         })
     }
 }

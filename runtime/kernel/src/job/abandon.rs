@@ -8,12 +8,32 @@ use super::{Job, Outcome};
 use cmsl_base::identity::{RequestId, ServerId, WAITING_VERSION};
 use cmsl_client::call::{Call, REFUSE, queued::TICK};
 use cmsl_client::message::ServerRequest;
-use cmsl_client::{MethodProgress, Nested, Settled};
+use cmsl_client::{CHANGED_MAX, MethodProgress, Nested, Settled};
 use cmsl_object::Execution;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Maximum number of calls that a report names.
 const REPORTED_MAX: usize = 100;
+
+/// How the calls of an abandoned method became known.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Cancelling {
+    /// This replica has just made them.
+    AtOnce,
+    /// The log has them. The hosts may be restarting.
+    FromLog,
+}
+
+impl Cancelling {
+    /// Returns the time for which a called server may be silent.
+    fn patience(self) -> Duration {
+        Duration::from_secs(match self {
+            Self::AtOnce => 2,
+            Self::FromLog => 10,
+        })
+    }
+}
 
 impl Job {
     /// Returns the execution that takes the place of the method, which has not started or has been undone.
@@ -78,22 +98,25 @@ impl Job {
         execution
     }
 
-    fn cancel(&mut self, mut unanswered: Vec<ServerRequest>) {
+    fn cancel(&mut self, unanswered: Vec<ServerRequest>) {
         let Some(connector) = &self.environment.connector else {
             return;
         };
-        unanswered.retain(|call| {
+        let Some(progress) = connector.progress() else {
+            return;
+        };
+        let mut calls = progress.to_cancel(unanswered);
+        calls.retain(|call| {
             call.server != ServerId::DIRECTORY && call.id != RequestId::construction(call.server)
         });
-        let calls = connector
-            .progress()
-            .map_or_else(Vec::new, |it| it.to_cancel(unanswered));
         let mut fates = Vec::new();
-        if !calls.is_empty() && self.may_cancel {
+        if let Some(cancelling) = self.cancelling.filter(|_| !calls.is_empty()) {
             let connector = connector.separate().for_chain(&[self.server]);
+            progress.set_cancelling(true);
             fates = connector
-                .with(|client| Ok(client.cancel(&calls)))
+                .with(|client| Ok(client.cancel(&calls, cancelling.patience())))
                 .unwrap_or_default();
+            progress.set_cancelling(false);
         }
         let line = |(index, ServerRequest { server, id }): (usize, &ServerRequest)| {
             let fate = match fates.get(index) {
@@ -110,24 +133,24 @@ impl Job {
             .take(REPORTED_MAX)
             .map(line)
             .collect();
+        let cancelled = fates.iter().filter(|it| **it == Settled::Never).count();
         if calls.len() > REPORTED_MAX {
-            let cancelled = fates.iter().filter(|it| **it == Settled::Never).count();
             self.cancellations.push(format!(
                 "in all, {cancelled} of its {} unanswered calls were cancelled",
                 calls.len()
             ));
         }
-        let called = connector
-            .progress()
-            .map_or_else(Vec::new, MethodProgress::called_servers);
-        let called = Vec::from_iter(called.iter().map(ToString::to_string)).join(", ");
-        if !called.is_empty()
-            && connector
-                .progress()
-                .is_some_and(MethodProgress::is_abandoned)
-        {
+        let called = progress.called_servers();
+        let has_cancelled_all = cancelled > 0 && cancelled as u64 == progress.call_count();
+        if progress.is_abandoned() && !called.is_empty() && !has_cancelled_all {
+            let names = Vec::from_iter(called.iter().map(ToString::to_string)).join(", ");
+            let more = if called.len() < CHANGED_MAX {
+                ""
+            } else {
+                " and further servers"
+            };
             self.cancellations.push(format!(
-                "apart from cancelled calls, it may have changed {called}"
+                "apart from cancelled calls, it may have changed {names}{more}"
             ));
         }
     }

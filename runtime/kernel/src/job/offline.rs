@@ -97,7 +97,7 @@ impl Offline {
             interrupt: interrupt.clone(),
             shortage: None,
             spare_bytes: u64::MAX,
-            may_cancel: false,
+            cancelling: None,
             cancellations: Vec::new(),
         };
         let mut finished = job.run();

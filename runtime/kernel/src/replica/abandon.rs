@@ -6,10 +6,11 @@
 use super::{HostContext, Replica};
 use crate::effect::Effect;
 use crate::fatal::Fatal;
-use cmsl_base::identity::RequestId;
+use cmsl_base::identity::{RequestId, WAITING_VERSION};
+use cmsl_base::sorted::SortedMap;
 use cmsl_object::Service;
 use cmsl_object::limits::Interrupt;
-use cmsl_protocol::{Execute, Input, Ticket};
+use cmsl_protocol::{Bytes, Execute, Input, SentCalls, Ticket};
 use std::collections::BTreeSet;
 
 /// The method that an operator abandons, among those of one request.
@@ -40,6 +41,8 @@ pub(super) struct Interrupts {
     abandoned: Option<RequestId>,
     /// The last request that was abandoned while it waited for another version of the program.
     unreplayable: Option<RequestId>,
+    /// The calls that the log has for methods that have not finished.
+    sent_calls: SortedMap<RequestId, Bytes>,
     /// The last abandoned request that had unanswered calls, and a line about each.
     report: Option<(RequestId, String)>,
 }
@@ -56,6 +59,14 @@ impl Interrupts {
         }
         self.cancelled.retain(|later| *later > ticket);
         self.interrupt.clone()
+    }
+
+    pub(super) fn note_sent_calls(&mut self, sent: SentCalls) {
+        self.sent_calls.insert(sent.id, sent.calls);
+    }
+
+    pub(super) fn sent_calls(&self, id: RequestId) -> Option<&[u8]> {
+        self.sent_calls.get(&id).map(|calls| &**calls)
     }
 
     /// Lets the next execution run until it reaches the method that the order names.
@@ -81,6 +92,9 @@ impl Interrupts {
     }
 
     pub(super) fn end(&mut self) {
+        if let Some(id) = self.running_request().filter(|_| !self.is_cancelled) {
+            self.sent_calls.remove(&id);
+        }
         self.running = None;
         self.interrupt.clear();
     }
@@ -154,6 +168,10 @@ impl Replica {
             if (is_running || is_interrupted) && is_new {
                 self.executions.interrupts.logged = Some(id);
                 self.note_order(id, cx);
+            }
+            if is_running && self.class.may_block && cx.cluster_version >= WAITING_VERSION {
+                let calls = self.executions.progress.sent_calls().into();
+                self.step(Input::SentCalls(SentCalls { id, calls }), cx)?;
             }
             return self.step(Input::Abandon(id), cx);
         }

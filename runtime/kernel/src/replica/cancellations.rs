@@ -15,7 +15,7 @@ use cmsl_base::sorted::SortedMap;
 use cmsl_client::call::queued::{ORPHAN, number_in};
 use cmsl_client::call::{CANCEL, Call, NEVER, SETTLE};
 use cmsl_client::message::{Refusal, ToClient};
-use cmsl_protocol::{Input, Request};
+use cmsl_protocol::{DECLINES_MAX, Input, Request};
 use std::collections::{BTreeSet, VecDeque};
 
 /// The cancellations that have not taken effect, each with the client that asks for it.
@@ -54,14 +54,19 @@ impl Replica {
         if self.entry.all_execute() {
             if is_valid {
                 self.requests.cancellations.requests.insert(id, client);
-                let next = self.next_cancellation().filter(|_| self.entry.is_voted());
-                self.step(self.cancellation(next.unwrap_or(id)), cx)?;
+                let ids = match self.entry.is_voted() {
+                    true => self.next_cancellations(),
+                    false => vec![id],
+                };
+                if ids.contains(&id) {
+                    self.step(self.cancellation(ids), cx)?;
+                }
             }
             return Ok(false);
         }
         if is_valid && self.can_decline() {
             self.requests.add(id, client, cx.now);
-            self.step(self.cancellation(id), cx)?;
+            self.step(self.cancellation(vec![id]), cx)?;
         } else {
             let (request, why) = (self.named(id), Refusal::Forgotten);
             cx.effects
@@ -88,21 +93,34 @@ impl Replica {
         self.take_cancellation(client, request, cx).map(drop)
     }
 
-    pub(super) fn cancellation(&self, id: RequestId) -> Input<'static> {
-        self.decline(id, [NEVER].as_slice().into())
+    pub(super) fn cancellation(&self, ids: Vec<RequestId>) -> Input<'static> {
+        self.decline(ids, [NEVER].as_slice().into())
     }
 
-    /// A Byzantine replica signs one decline at a time, so all hosts must choose the same.
-    fn next_cancellation(&self) -> Option<RequestId> {
-        let running = self.executions.interrupts.running_request();
-        let mut requests = self.requests.cancellations.requests.keys().copied();
-        requests.find(|id| Some(*id) != running)
+    /// A Byzantine replica signs only a few declines at a time, so all hosts must choose the same.
+    pub(super) fn next_cancellations(&self) -> Vec<RequestId> {
+        let count = if self.entry.is_voted() {
+            DECLINES_MAX
+        } else {
+            usize::MAX
+        };
+        self.requests
+            .cancellations
+            .requests
+            .keys()
+            .copied()
+            .take(count)
+            .collect()
     }
 
-    /// Notes that a request has got its reply.
+    /// Notes that a request has been answered or refused. After a refusal, the client asks again.
     pub(super) fn end_cancellation(&mut self, id: RequestId, inner: &mut VecDeque<InternalInput>) {
-        if self.requests.cancellations.requests.remove(&id).is_some() && self.entry.is_voted() {
-            inner.extend(self.next_cancellation().map(InternalInput::Cancel));
+        let was_pending = self.requests.cancellations.requests.remove(&id).is_some();
+        if was_pending
+            && self.entry.is_voted()
+            && !inner.iter().any(|it| matches!(it, InternalInput::Cancel))
+        {
+            inner.push_back(InternalInput::Cancel);
         }
     }
 
@@ -112,12 +130,8 @@ impl Replica {
         let agenda = self.attendant.agenda.as_ref();
         waiting.retain(|number, _| agenda.is_none_or(|it| it.outcome(*number).is_none()));
         let numbers = Vec::from_iter(waiting.keys().copied());
-        let ids = match self.entry.is_voted() {
-            true => Vec::from_iter(self.next_cancellation()),
-            false => Vec::from_iter(requests.keys().copied()),
-        };
-        for id in ids {
-            self.step(self.cancellation(id), cx)?;
+        if !requests.is_empty() {
+            self.step(self.cancellation(self.next_cancellations()), cx)?;
         }
         numbers
             .into_iter()

@@ -29,10 +29,14 @@ impl Replica {
         Some((ticket, self.executions.progress.awaited_value()?))
     }
 
-    /// Returns the input that answers a request without running it.
-    pub(super) fn decline(&self, id: RequestId, reply: Bytes) -> Input<'static> {
+    /// Returns the input that answers requests without running them.
+    pub(super) fn decline(&self, ids: Vec<RequestId>, reply: Bytes) -> Input<'static> {
         let awaited = self.awaited_value();
-        Input::Decline { id, reply, awaited }
+        Input::Decline {
+            ids,
+            reply,
+            awaited,
+        }
     }
 
     /// Describes the running method if it may be part of a deadlock.
@@ -86,7 +90,7 @@ impl Replica {
         self.alarms.victim = Some((id, why.to_owned()));
         self.requests.add_session_clients(id, cx.now);
         if !id.is_read() {
-            return self.step(self.decline(id, reply.into()), cx);
+            return self.step(self.decline(vec![id], reply.into()), cx);
         }
         self.report_refusal(id, &reply, cx);
         let (request, receipt) = (self.named(id), None);

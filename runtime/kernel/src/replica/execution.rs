@@ -5,7 +5,9 @@ use super::oversized::Oversized;
 use super::{BackgroundTask, HostContext, InternalInput, Replica};
 use crate::effect::Effect;
 use crate::fatal::Fatal;
-use crate::job::{Finished, Job, Journal, Outcome, Quickness, StepGate, format_version, not_run};
+use crate::job::{
+    Cancelling, Finished, Job, Journal, Outcome, Quickness, StepGate, format_version, not_run,
+};
 use cmsl_base::identity::{HostId, ServerId, WAITING_VERSION};
 use cmsl_base::sorted::SortedMap;
 use cmsl_client::call::{Call, queued::TICK};
@@ -172,7 +174,12 @@ impl Replica {
         if mode == Some(Mode::Abandoned) || self.executions.interrupts.is_abandoned(id) {
             self.executions.progress.abandon();
         }
+        let mut cancelling = (cx.cluster_version >= WAITING_VERSION).then_some(Cancelling::AtOnce);
         if mode == Some(Mode::Abandoned) {
+            let sent_calls = self.executions.interrupts.sent_calls(id);
+            if sent_calls.is_some_and(|it| self.executions.progress.inherit(it)) {
+                cancelling = Some(Cancelling::FromLog);
+            }
             interrupt.raise();
             if method == TICK {
                 self.pause_timers(cx);
@@ -208,7 +215,7 @@ impl Replica {
             inline: !may_block && self.executions.quickness.proved(method),
             caller: self.requests.caller(id),
             journal: None,
-            may_cancel: cx.cluster_version >= WAITING_VERSION,
+            cancelling,
             cancellations: Vec::new(),
             calls_rust: self.class.calls_rust,
             is_voted: self.entry.is_voted(),
@@ -300,6 +307,8 @@ impl Replica {
         self.watched.ends();
         self.note_unblocked(method.as_ref(), cx);
         let is_discarded = self.executions.interrupts.is_discarded();
+        // A snapshot keeps later restarts from cancelling the calls again.
+        let wants_snapshot = self.entry.all_execute() && !finished.cancellations.is_empty();
         if let Some(id) = self.executions.interrupts.running_request() {
             self.local_reads
                 .note_time(id, finished.service.time_of_read());
@@ -337,6 +346,9 @@ impl Replica {
             _ => self.log_timer_warnings(cx),
         }
         self.bound_replay(took, cx)?;
+        if wants_snapshot {
+            self.step(Input::WantSnapshot, cx)?;
+        }
         self.step(Input::Executed { ticket, execution }, cx)
     }
 }

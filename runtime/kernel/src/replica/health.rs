@@ -108,6 +108,7 @@ impl Replica {
         health.is_state_lost = !self.entry.durable && self.machine.status().is_state_lost;
         if self.executions.interrupts.running_ticket().is_some() {
             health.called = self.executions.progress.called_servers();
+            health.is_cancelling = self.executions.progress.is_cancelling();
             health.uncancellable_callers = self.uncancellable_callers();
         }
         let Some(agenda) = &self.attendant.agenda else {

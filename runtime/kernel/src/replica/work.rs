@@ -87,6 +87,7 @@ impl Work {
             | Output::Wrong { .. }
             | Output::Repaired { .. }
             | Output::ValueRecorded { .. }
+            | Output::SentCalls(_)
             | Output::Persist { .. }
             | Output::SaveSnapshot { .. }
             | Output::Journaled { .. }

@@ -28,13 +28,15 @@ pub struct Health {
     pub woken_call: Option<u64>,
     /// Whether the server is not durable and has lost its state. A host without a replica can know this too.
     pub is_state_lost: bool,
-    /// Some of the servers that the running method has called to change them.
+    /// The first servers that the running method has called to change them.
     pub called: Vec<ServerId>,
+    /// Whether the running method has been abandoned, and its calls are being cancelled.
+    pub is_cancelling: bool,
     /// The servers with calls that have not begun, and that cannot be cancelled while the method runs.
     pub uncancellable_callers: Vec<ServerId>,
 }
 
-wire_struct!(Health, 8, { timer_failures as Varint, suspended_timers as Varint, timer_problems, deadlocks as Varint, woken_call, is_state_lost, called, uncancellable_callers });
+wire_struct!(Health, 9, { timer_failures as Varint, suspended_timers as Varint, timer_problems, deadlocks as Varint, woken_call, is_state_lost, called, is_cancelling, uncancellable_callers });
 
 impl ClusterStatus {
     /// Returns the number of hosts whose word alone does not count.

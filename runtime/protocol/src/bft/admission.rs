@@ -14,7 +14,10 @@ use super::executor::{answer, outcome_in};
 use super::message::Payload;
 use super::pool::{Key, Pending};
 use super::signing::Subject;
-use crate::{Endorsement, Output, Privilege, Refusal, ReplicaId, Request, RequestId};
+use crate::{
+    Bytes, DECLINES_MAX, Endorsement, Output, Privilege, Refusal, ReplicaId, Request, RequestId,
+    Ticket,
+};
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{Caller, PublicKey, Signature};
 
@@ -22,8 +25,8 @@ use cmsl_base::identity::{Caller, PublicKey, Signature};
 /// A caller that is still waiting sends it again.
 const EXPIRY: Duration = Duration::from_secs(10);
 /// Maximum number of statements of one replica: two for the next recorded value, one each to abandon
-/// and to resume the method, one for a checkpoint, and one to decline a request.
-const STATEMENTS_MAX: usize = 6;
+/// and to resume the method, one for its calls, one for a checkpoint, and those that decline requests.
+const STATEMENTS_MAX: usize = 6 + DECLINES_MAX;
 
 /// One host's copy of a request from another server.
 #[derive(Debug, Clone, Copy)]
@@ -336,9 +339,48 @@ impl Bft {
 
     /// Signs a statement, and asks the other replicas to do the same.
     pub(super) fn state(&mut self, content: Content, out: &mut Vec<Output>) {
+        if self.add_statement(content) {
+            self.send_statements(out);
+            self.match_statements();
+        }
+    }
+
+    /// Signs the declines of these requests. The correct hosts converge on one victim of a deadlock, so
+    /// earlier declines are withdrawn.
+    pub(super) fn handle_decline(
+        &mut self,
+        ids: &[RequestId],
+        reply: &Bytes,
+        awaited: Option<(Ticket, u64)>,
+        out: &mut Vec<Output>,
+    ) {
+        let mut declines = Vec::new();
+        for &id in ids.iter().take(DECLINES_MAX) {
+            out.extend(self.executor.declined.earlier_reply(id, self.sessions()));
+            let decline = awaited.and_then(|it| self.executor.decline(id, Bytes::clone(reply), it));
+            declines.extend(decline.map(Content::Decline));
+        }
+        if declines.is_empty() {
+            return;
+        }
+        self.statements.retain(|it| {
+            !matches!(it.content, Content::Decline(_)) || declines.contains(&it.content)
+        });
+        let mut has_news = false;
+        for decline in declines {
+            has_news |= self.add_statement(decline);
+        }
+        if has_news {
+            self.send_statements(out);
+            self.match_statements();
+        }
+    }
+
+    /// Signs a statement. Returns whether it is new and can have an effect.
+    fn add_statement(&mut self, content: Content) -> bool {
         let hash = content.hash();
         if !self.executor.awaits(&content) || self.statements.iter().any(|it| it.hash == hash) {
-            return;
+            return false;
         }
         self.statements
             .retain(|it| self.executor.awaits(&it.content));
@@ -350,18 +392,16 @@ impl Bft {
         if let Some((place, _)) = second.filter(|_| is_value(&content)) {
             self.statements.remove(place);
         }
-        // The correct hosts converge on one victim of a deadlock, so only the latest counts.
-        let is_decline = |content: &Content| matches!(content, Content::Decline(_));
+        let is_sent_calls = |content: &Content| matches!(content, Content::SentCalls(..));
         self.statements
-            .retain(|it| !(is_decline(&content) && is_decline(&it.content)));
+            .retain(|it| !(is_sent_calls(&content) && is_sent_calls(&it.content)));
         let signature = self.sign(Subject::Statement(hash));
         self.statements.push(Statement {
             content,
             hash,
             signature,
         });
-        self.send_statements(out);
-        self.match_statements();
+        true
     }
 
     pub(super) fn send_statements(&mut self, out: &mut Vec<Output>) {

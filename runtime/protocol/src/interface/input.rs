@@ -100,9 +100,12 @@ pub enum Input<'a> {
     /// An operator abandons the method that is running for this request. Applies only when all
     /// replicas execute.
     Abandon(RequestId),
-    /// Gives a request this reply in place of its execution, unless that has begun.
+    /// Logs the calls of a method that is about to be abandoned. It may be dropped without a response.
+    SentCalls(crate::SentCalls),
+    /// Gives requests this reply in place of their execution, unless that has begun. Under `bft` it replaces
+    /// the previous order, and only the first [`crate::DECLINES_MAX`] requests count.
     Decline {
-        id: RequestId,
+        ids: Vec<RequestId>,
         reply: crate::Bytes,
         /// The running execution, and the index of a recorded value without which it cannot finish.
         /// Protocols in which all replicas execute need it, and may drop the order without a response.

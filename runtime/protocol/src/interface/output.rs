@@ -118,6 +118,8 @@ pub enum Output {
     /// Run a call on the service's live state, then deliver [`Input::Executed`]. At most one
     /// execution is outstanding.
     Execute(Execute),
+    /// The log has the calls of a method that may be abandoned later in the log.
+    SentCalls(crate::SentCalls),
     /// The next recorded value that all replicas must use. It may arrive before the method needs
     /// it, or even before the method has started.
     ValueRecorded {

@@ -93,6 +93,7 @@ impl Batch {
                 step,
             }),
             declines: Vec::new(),
+            sent_calls: None,
             ..*self
         }
     }

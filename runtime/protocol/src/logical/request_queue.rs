@@ -17,7 +17,9 @@ use std::sync::Arc;
 use super::Logical;
 use super::batch::{Batch, RecordedValue, Rules, Stamp};
 use crate::declined::Declined;
-use crate::{Bytes, Decline, LogIndex, Output, Refusal, Request, RequestId, Settings, Ticket};
+use crate::{
+    Bytes, Decline, LogIndex, Output, Refusal, Request, RequestId, SentCalls, Settings, Ticket,
+};
 
 /// Once this many of a member's batches are undelivered, it stamps only full batches.
 const IN_FLIGHT_PARTIAL_MAX: usize = 2;
@@ -41,6 +43,7 @@ pub(super) struct RequestQueue {
     recorded_value: Option<((LogIndex, u64), Option<usize>)>,
     /// Declines for the next batch. They are dropped with their epoch, because the driver repeats them.
     declines: SortedMap<RequestId, Decline>,
+    sent_calls: Option<SentCalls>,
     /// Reads that are waiting for the next confirmation round.
     unasked: Vec<Request>,
     /// The last stamp held when the current confirmation round started, and the reads of that
@@ -75,6 +78,7 @@ impl RequestQueue {
     /// reads are queued again.
     fn begin(&mut self, epoch: u64) {
         for batch in std::mem::take(&mut self.stamped).iter().rev() {
+            self.sent_calls = self.sent_calls.take().or_else(|| batch.sent_calls.clone());
             for request in batch.requests.iter().rev() {
                 self.bytes += request.call.len();
                 self.unstamped.push_front(request.clone());
@@ -152,6 +156,14 @@ impl Logical {
             && let Some(decline) = awaited.and_then(|it| self.executor.decline(id, reply, it))
         {
             self.request_queue.declines.insert(id, decline);
+        }
+    }
+
+    pub(super) fn handle_sent_calls(&mut self, sent: SentCalls) {
+        let is_running =
+            self.executor.running_command() == Some(sent.id) && !self.executor.is_abandoned();
+        if is_running && self.member.is_some() && Rules::Version(self.version).has_declines() {
+            self.request_queue.sent_calls = Some(sent);
         }
     }
 
@@ -248,7 +260,12 @@ impl Logical {
             Vec::new()
         };
         let declines = self.request_queue.declines(&self.executor.declined);
-        if requests.is_empty() && recorded_value.is_none() && declines.is_empty() {
+        let sent_calls = self.request_queue.sent_calls.take();
+        if requests.is_empty()
+            && recorded_value.is_none()
+            && declines.is_empty()
+            && sent_calls.is_none()
+        {
             return false;
         }
         let now = self.ageing.clock(self.now);
@@ -264,6 +281,7 @@ impl Logical {
             requests,
             recorded_value,
             declines,
+            sent_calls,
         });
         self.executor.first_own.get_or_insert(batch.stamp);
         member.send(&batch);

@@ -89,9 +89,6 @@ fn busy_caller(operator: &Operator, bank: &Bank) -> Step {
 /// A method is abandoned while its call is queued behind a slow method. Either the command refuses, or that
 /// call never runs.
 fn abandon_with_queued_call(operator: &Operator, bank: &Bank) -> Step {
-    if !bank.accounts[0].is_executive() {
-        return Ok(());
-    }
     let send = |coin| {
         bank.spawn(move |bank| {
             Teller::new(bank).send(coin);

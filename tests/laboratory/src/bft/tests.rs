@@ -370,7 +370,11 @@ fn request_is_declined_by_two_hosts_and_each_repeated_order_gets_the_reply() {
         (0..20).for_each(|_| world.round(None).unwrap());
         world.replicas[at].answers.clear();
         let (reply, awaited) = ([7].into(), Some((Ticket(1), 0)));
-        let order = Input::Decline { id, reply, awaited };
+        let order = Input::Decline {
+            ids: vec![id],
+            reply,
+            awaited,
+        };
         world.give(at, order).unwrap();
         world.replicas[at].answers.clone()
     };

@@ -36,6 +36,10 @@ impl Nested {
         Nested { ordered, ..self }
     }
 
+    pub(in crate::client) fn is_at_all_replicas(&self) -> bool {
+        self.ordered.is_some()
+    }
+
     /// Whether a local failure would make this replica diverge from the others.
     pub(in crate::client) fn must_not_fail(&self) -> bool {
         self.ordered.is_some() && !self.is_closed()

@@ -10,7 +10,7 @@ use cmsl_base::wire::Wire;
 fn decline(bench: &mut Harness, sequence: u64) -> Vec<Output> {
     bench.step(Input::Decline {
         awaited: None,
-        id: id(sequence),
+        ids: vec![id(sequence)],
         reply: bytes("no"),
     })
 }

@@ -8,7 +8,7 @@ const VICTIM: RequestId = RequestId { sequence: 9, ..ID };
 
 fn order(pair: &Pair, member: usize, reply: u8) -> Input<'static> {
     Input::Decline {
-        id: VICTIM,
+        ids: vec![VICTIM],
         reply: [reply].into(),
         awaited: Some((pair.begun[member][0].0, 0)),
     }

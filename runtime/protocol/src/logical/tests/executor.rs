@@ -71,6 +71,7 @@ fn batch(
         requests: sequences.iter().map(request).collect(),
         recorded_value,
         declines: Vec::new(),
+        sent_calls: None,
     }
 }
 
