@@ -147,6 +147,8 @@ pub struct Bft {
     expiries: Expiries,
     /// The time at which the replica last stopped a method in order to abandon it.
     suspended_since: Time,
+    /// The calls of the methods that the replica has stopped since its stored snapshot.
+    sent_calls: SortedMap<entry::Attempt, crate::SentCalls>,
     /// Time of the next tick requested from the driver.
     wake: Time,
     garbage: u64,
@@ -210,6 +212,7 @@ impl Bft {
             last_beat: Time::ZERO,
             next_audit: now,
             suspended_since: now,
+            sent_calls: SortedMap::new(),
             expiries: Expiries::default(),
             wake: Time::NEVER,
             garbage: 0,
@@ -474,11 +477,7 @@ impl Protocol for Bft {
                 reply,
                 awaited,
             } => self.handle_decline(&ids, &reply, awaited, out),
-            Input::SentCalls(sent) => {
-                if let Some(attempt) = self.executor.attempt_at(sent.id) {
-                    self.state(Content::SentCalls(attempt, sent), out);
-                }
-            }
+            Input::SentCalls(sent) => self.save_sent_calls(sent),
             Input::ClusterVersion(_) => {}
             Input::Repair => self.repair(out),
             Input::TrimHistory => self.chain.compact(self.checkpoints.stable_index(), 0),

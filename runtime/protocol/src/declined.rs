@@ -33,8 +33,8 @@ wire_struct!(Decline, 28, { execution, value, id, reply });
 /// Maximum number of requests that a Byzantine replica tries to decline at once.
 pub const DECLINES_MAX: usize = 64;
 
-/// The calls that a method has made, which must be declined if it is abandoned. They are logged before the
-/// abandonment, because a replica that restarts does not run the method again. They change no state.
+/// The calls that a method has made, which must be declined if it is abandoned. Each replica logs them when
+/// it stops the method, because it will not run that method again after a restart. They change no state.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SentCalls {
     /// The request of the method.

@@ -200,6 +200,13 @@ impl Logical {
             config,
         };
         replica.read_storage(recovered, out)?;
+        // A member holds its own list of calls before it acknowledges the abandonment, which may be delivered first.
+        let held = replica
+            .store
+            .held
+            .values()
+            .filter_map(|batch| batch.sent_calls.clone());
+        out.extend(held.map(Output::SentCalls));
         let is_blank = recovered.snapshot.is_none() && recovered.records.is_empty();
         let (storage, active) = (replica.config.storage, &replica.epochs.group.active);
         let is_first =

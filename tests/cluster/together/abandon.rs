@@ -220,7 +220,7 @@ fn replicas_know_the_calls_of_an_abandoned_method_after_a_restart() {
         // The cancellation cannot succeed, which leaves time to kill the hosts.
         let _spinning = bank.begin("spin b alone");
         bank.await_status("runs spin");
-        let _sending = bank.begin("send a b 1");
+        let _sending = bank.begin("drip");
         await_replicas(&bank, |it| !it.uncancellable_callers.is_empty());
         let _command = Process::spawn(&mut bank.0.operator(&FIRST, "abandon a --force"));
         until("the abandonment", || {

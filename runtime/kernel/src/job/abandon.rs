@@ -141,13 +141,15 @@ impl Job {
             ));
         }
         let called = progress.called_servers();
-        let has_cancelled_all = cancelled > 0 && cancelled as u64 == progress.call_count();
+        let has_cancelled_all = cancelled > 0
+            && cancelled as u64 == progress.call_count()
+            && !connector.has_unused_values();
         if progress.is_abandoned() && !called.is_empty() && !has_cancelled_all {
             let names = Vec::from_iter(called.iter().map(ToString::to_string)).join(", ");
             let more = if called.len() < CHANGED_MAX {
                 ""
             } else {
-                " and further servers"
+                ", and perhaps further servers"
             };
             self.cancellations.push(format!(
                 "apart from cancelled calls, it may have changed {names}{more}"

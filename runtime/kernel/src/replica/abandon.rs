@@ -3,15 +3,17 @@
 //! One execution runs a call and the waiting calls that it wakes. Those that have finished may have changed
 //! other servers, so a new leader replays them before it carries out an operator's order.
 
-use super::{HostContext, Replica};
+use super::{HostContext, InternalInput, Replica};
 use crate::effect::Effect;
 use crate::fatal::Fatal;
 use cmsl_base::identity::{RequestId, WAITING_VERSION};
-use cmsl_base::sorted::SortedMap;
 use cmsl_object::Service;
 use cmsl_object::limits::Interrupt;
-use cmsl_protocol::{Bytes, Execute, Input, SentCalls, Ticket};
-use std::collections::BTreeSet;
+use cmsl_protocol::{Execute, Input, SentCalls, Ticket};
+use std::collections::{BTreeSet, VecDeque};
+
+/// Maximum number of lists of calls that are kept for methods that have not finished.
+const SENT_CALLS_MAX: usize = 256;
 
 /// The method that an operator abandons, among those of one request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,8 +43,8 @@ pub(super) struct Interrupts {
     abandoned: Option<RequestId>,
     /// The last request that was abandoned while it waited for another version of the program.
     unreplayable: Option<RequestId>,
-    /// The calls that the log has for methods that have not finished.
-    sent_calls: SortedMap<RequestId, Bytes>,
+    /// The latest lists of calls in the log. Each replica that stops a method may add one.
+    sent_calls: VecDeque<SentCalls>,
     /// The last abandoned request that had unanswered calls, and a line about each.
     report: Option<(RequestId, String)>,
 }
@@ -62,11 +64,17 @@ impl Interrupts {
     }
 
     pub(super) fn note_sent_calls(&mut self, sent: SentCalls) {
-        self.sent_calls.insert(sent.id, sent.calls);
+        if self.sent_calls.len() == SENT_CALLS_MAX {
+            self.sent_calls.pop_front();
+        }
+        self.sent_calls.push_back(sent);
     }
 
-    pub(super) fn sent_calls(&self, id: RequestId) -> Option<&[u8]> {
-        self.sent_calls.get(&id).map(|calls| &**calls)
+    pub(super) fn sent_calls(&self, id: RequestId) -> impl Iterator<Item = &[u8]> {
+        self.sent_calls
+            .iter()
+            .filter(move |it| it.id == id)
+            .map(|it| &*it.calls)
     }
 
     /// Lets the next execution run until it reaches the method that the order names.
@@ -93,7 +101,7 @@ impl Interrupts {
 
     pub(super) fn end(&mut self) {
         if let Some(id) = self.running_request().filter(|_| !self.is_cancelled) {
-            self.sent_calls.remove(&id);
+            self.sent_calls.retain(|it| it.id != id);
         }
         self.running = None;
         self.interrupt.clear();
@@ -127,6 +135,23 @@ impl Replica {
         } else {
             self.executions.interrupts.cancelled.insert(ticket);
         }
+    }
+
+    /// Returns the calls of an execution that has just been cancelled, if all replicas execute it. It can send
+    /// no further ones.
+    pub(super) fn calls_of_cancelled(
+        &self,
+        ticket: Ticket,
+        cx: &HostContext<'_>,
+    ) -> Option<InternalInput> {
+        let (running, id) = self.executions.interrupts.running?;
+        let is_logged = self.entry.all_execute()
+            && self.class.may_block
+            && cx.cluster_version >= WAITING_VERSION;
+        (is_logged && running == ticket && !id.is_read()).then(|| {
+            let calls = self.executions.progress.sent_calls().into();
+            InternalInput::SentCalls(SentCalls { id, calls })
+        })
     }
 
     /// Logs what has become of the calls of an abandoned method, and keeps it for the operator's command.
@@ -168,10 +193,6 @@ impl Replica {
             if (is_running || is_interrupted) && is_new {
                 self.executions.interrupts.logged = Some(id);
                 self.note_order(id, cx);
-            }
-            if is_running && self.class.may_block && cx.cluster_version >= WAITING_VERSION {
-                let calls = self.executions.progress.sent_calls().into();
-                self.step(Input::SentCalls(SentCalls { id, calls }), cx)?;
             }
             return self.step(Input::Abandon(id), cx);
         }

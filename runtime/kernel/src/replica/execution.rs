@@ -176,9 +176,10 @@ impl Replica {
         }
         let mut cancelling = (cx.cluster_version >= WAITING_VERSION).then_some(Cancelling::AtOnce);
         if mode == Some(Mode::Abandoned) {
-            let sent_calls = self.executions.interrupts.sent_calls(id);
-            if sent_calls.is_some_and(|it| self.executions.progress.inherit(it)) {
-                cancelling = Some(Cancelling::FromLog);
+            for calls in self.executions.interrupts.sent_calls(id) {
+                if self.executions.progress.inherit(calls) {
+                    cancelling = Some(Cancelling::FromLog);
+                }
             }
             interrupt.raise();
             if method == TICK {

@@ -102,7 +102,10 @@ impl Replica {
                         .for_each(StepGate::open);
                 }
                 Output::SentCalls(sent) => self.executions.interrupts.note_sent_calls(sent),
-                Output::Cancel { ticket } => self.cancel(ticket),
+                Output::Cancel { ticket } => {
+                    self.cancel(ticket);
+                    inner.extend(self.calls_of_cancelled(ticket, cx));
+                }
                 Output::Reply { id, reply } if self.answer_question(id, &reply, cx) => {}
                 Output::Reply { id, reply } => {
                     self.attendant.ticks.note_answer(id, cx.now);

@@ -25,8 +25,8 @@ use cmsl_base::identity::{Caller, PublicKey, Signature};
 /// A caller that is still waiting sends it again.
 const EXPIRY: Duration = Duration::from_secs(10);
 /// Maximum number of statements of one replica: two for the next recorded value, one each to abandon
-/// and to resume the method, one for its calls, one for a checkpoint, and those that decline requests.
-const STATEMENTS_MAX: usize = 6 + DECLINES_MAX;
+/// and to resume the method, one for a checkpoint, and those that decline requests.
+const STATEMENTS_MAX: usize = 5 + DECLINES_MAX;
 
 /// One host's copy of a request from another server.
 #[derive(Debug, Clone, Copy)]
@@ -392,9 +392,6 @@ impl Bft {
         if let Some((place, _)) = second.filter(|_| is_value(&content)) {
             self.statements.remove(place);
         }
-        let is_sent_calls = |content: &Content| matches!(content, Content::SentCalls(..));
-        self.statements
-            .retain(|it| !(is_sent_calls(&content) && is_sent_calls(&it.content)));
         let signature = self.sign(Subject::Statement(hash));
         self.statements.push(Statement {
             content,

@@ -8,7 +8,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use super::terms::Handover;
-use crate::{Decline, Endorsement, LogIndex, ReplicaId, Request, SentCalls, Step};
+use crate::{Decline, Endorsement, LogIndex, ReplicaId, Request, Step};
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{Configuration, Signature};
 use cmsl_base::wire::{Reader, Wire, WireError, Writer};
@@ -51,8 +51,6 @@ pub enum Content {
     Handover(Arc<Handover>),
     /// Answers a request without executing it, to break a deadlock or to cancel it.
     Decline(Decline),
-    /// The calls of a method at the start of an attempt to abandon it.
-    SentCalls(Attempt, SentCalls),
 }
 
 /// The evidence that an item is authentic.
@@ -147,7 +145,6 @@ impl Content {
             Self::Value(_, step) => step.recorded_values.len() + 16 * step.calls.len(),
             Self::Handover(handover) => handover.to_bytes().len(),
             Self::Decline(decline) => decline.reply.len(),
-            Self::SentCalls(_, sent) => sent.calls.len(),
             Self::Abandon(_) | Self::Resume(_) | Self::Checkpoint(_) | Self::Seal(..) => 0,
         }
     }
@@ -217,7 +214,6 @@ wire_enum!(Content, 2, "item" {
     5 => Seal(term, is_final),
     6 => Handover(handover),
     7 => Decline(decline),
-    8 => SentCalls(attempt, sent),
 });
 wire_struct!(Step as Content, 18, { calls, session, recorded_values });
 

@@ -55,8 +55,6 @@ pub(super) struct Executor {
     ticket: Ticket,
     /// For each execution that has not finished, the number of attempts to abandon it that have ended.
     attempts: SortedMap<ExecutionId, u64>,
-    /// The latest attempt for which the calls of the method are committed.
-    calls_logged: Option<Attempt>,
     /// The latest attempt for which this replica has stopped a method.
     pub suspended: Option<Attempt>,
     pub last: LastCheckpoint,
@@ -105,7 +103,6 @@ impl Executor {
             running: None,
             ticket: Ticket(0),
             attempts: SortedMap::new(),
-            calls_logged: None,
             suspended: None,
             taking: None,
             taken: None,
@@ -144,16 +141,13 @@ impl Executor {
     /// Stops the method of this request until it is abandoned or resumed. Returns `None` if it was
     /// not running.
     pub fn suspend(&mut self, id: RequestId, out: &mut Vec<Output>) -> Option<Attempt> {
-        self.suspended = Some(self.attempt_at(id)?);
-        self.cancel(out);
-        self.suspended
-    }
-
-    /// Returns the current attempt to abandon the method of this request, if it is running.
-    pub fn attempt_at(&self, id: RequestId) -> Option<Attempt> {
         let is_running = self.running.as_ref().is_some_and(|it| it.id == id);
-        (is_running && !self.abandoned.contains(&self.execution()))
-            .then(|| self.attempt(self.execution()))
+        if !is_running || self.abandoned.contains(&self.execution()) {
+            return None;
+        }
+        self.cancel(out);
+        self.suspended = Some(self.attempt(self.execution()));
+        self.suspended
     }
 
     /// Returns the decline of a request that has not begun, while the method of `ticket` is running.
@@ -283,9 +277,6 @@ impl Executor {
                     && !self.abandoned.contains(execution)
                     && *attempt == self.attempt(*execution)
             }
-            Content::SentCalls(attempt, _) => {
-                Some(*attempt) > self.calls_logged && self.awaits(&Content::Abandon(*attempt))
-            }
             Content::Checkpoint(after) => {
                 *after >= self.last.index && Some(*after) > self.last.requested
             }
@@ -312,10 +303,6 @@ impl Executor {
                     self.values.entry(*execution).or_default().push(step);
                 }
                 Content::Decline(decline) => self.declined.commit(decline, out),
-                Content::SentCalls(attempt, sent) => {
-                    self.calls_logged = Some(*attempt);
-                    out.push(Output::SentCalls(sent.clone()));
-                }
                 Content::Resume((execution, number)) => {
                     self.attempts.insert(*execution, number + 1);
                 }

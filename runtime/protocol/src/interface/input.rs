@@ -100,7 +100,8 @@ pub enum Input<'a> {
     /// An operator abandons the method that is running for this request. Applies only when all
     /// replicas execute.
     Abandon(RequestId),
-    /// Logs the calls of a method that is about to be abandoned. It may be dropped without a response.
+    /// The calls of the method that [`crate::Output::Cancel`] has just stopped. They are logged if it was stopped in
+    /// order to be abandoned.
     SentCalls(crate::SentCalls),
     /// Gives requests this reply in place of their execution, unless that has begun. Under `bft` it replaces
     /// the previous order, and only the first [`crate::DECLINES_MAX`] requests count.

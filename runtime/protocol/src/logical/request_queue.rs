@@ -160,9 +160,10 @@ impl Logical {
     }
 
     pub(super) fn handle_sent_calls(&mut self, sent: SentCalls) {
-        let is_running =
-            self.executor.running_command() == Some(sent.id) && !self.executor.is_abandoned();
-        if is_running && self.member.is_some() && Rules::Version(self.version).has_declines() {
+        if self.executor.is_suspended
+            && self.member.is_some()
+            && Rules::Version(self.version).has_declines()
+        {
             self.request_queue.sent_calls = Some(sent);
         }
     }

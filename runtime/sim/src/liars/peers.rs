@@ -318,10 +318,6 @@ impl Forger<'_> {
                 decline.id.sequence += 1;
                 Subject::Statement(item.content.hash())
             }
-            Content::SentCalls(_, sent) => {
-                sent.calls = altered(&sent.calls).into();
-                Subject::Statement(item.content.hash())
-            }
             Content::Seal(_, is_final) => {
                 *is_final = !*is_final;
                 Subject::Statement(item.content.hash())

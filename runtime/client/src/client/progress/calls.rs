@@ -7,7 +7,7 @@ use cmsl_base::wire::Wire;
 use cmsl_base::wire_struct;
 use std::collections::BTreeSet;
 
-/// Maximum number of ranges of calls that are logged.
+/// Beyond this number of ranges, a range also covers the answered calls between unanswered ones.
 const RANGES_MAX: usize = 1024;
 
 struct Encoded {
@@ -39,12 +39,18 @@ impl Calls {
     pub fn encode(&self) -> Vec<u8> {
         let mut ranges: Vec<(ServerRequest, u64)> = Vec::new();
         for call in &self.unanswered {
+            let is_full = ranges.len() >= RANGES_MAX;
             match ranges.last_mut() {
                 Some((first, length)) if after(*first, *length) == *call => *length += 1,
+                Some((first, length))
+                    if is_full
+                        && (first.server, first.id.session) == (call.server, call.id.session) =>
+                {
+                    *length = call.id.sequence - first.id.sequence + 1;
+                }
                 _ => ranges.push((*call, 1)),
             }
         }
-        ranges.truncate(RANGES_MAX);
         let (count, changed) = (self.count, self.changed.iter().copied().collect());
         Encoded {
             count,
@@ -85,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn consecutive_calls_are_encoded_as_one_range() {
+    fn encoding_is_small_and_omits_no_call() {
         let call = |server, sequence| ServerRequest {
             server: ServerId(server),
             id: RequestId {
@@ -104,6 +110,18 @@ mod tests {
         calls.unanswered.extend([call(1, 5002), call(2, 5003)]);
         let bytes = calls.encode();
         assert!(bytes.len() < 200);
-        assert_eq!(Calls::decode(&bytes), Some(calls));
+        assert_eq!(Calls::decode(&bytes).as_ref(), Some(&calls));
+
+        calls
+            .unanswered
+            .extend((1..=5000).map(|number| call(3, 2 * number)));
+        let bytes = calls.encode();
+        assert!(bytes.len() < 50 * RANGES_MAX);
+        assert!(
+            Calls::decode(&bytes)
+                .unwrap()
+                .unanswered
+                .is_superset(&calls.unanswered)
+        );
     }
 }
