@@ -308,8 +308,8 @@ fn peers() -> Vec<Vec<u8>> {
         .collect()
 }
 
-fn waits() -> [ToPeer<'static>; 2] {
-    use cmsl_runtime::message::{Awaited, Blocked};
+fn waits() -> [ToPeer<'static>; 4] {
+    use cmsl_runtime::message::{Awaited, Blocked, CallRange, Search};
     let ServerRequest { server, id } = request();
     let blocked = Blocked {
         server,
@@ -320,9 +320,16 @@ fn waits() -> [ToPeer<'static>; 2] {
         changed: vec![server],
     };
     let numbers = vec![7];
+    let search = Search {
+        session: id.session,
+        began: Time::from_nanos(7),
+    };
+    let (first, last) = (request(), id.sequence + 2);
     [
         ToPeer::Blocked(vec![blocked]),
         ToPeer::Callers { server, numbers },
+        ToPeer::FindCalls(server, search),
+        ToPeer::FoundCalls(server, search, vec![CallRange { first, last }]),
     ]
 }
 

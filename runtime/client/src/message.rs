@@ -12,7 +12,7 @@ mod clock;
 mod digest;
 mod piece;
 
-pub use blocked::{Awaited, Blocked};
+pub use blocked::{Awaited, Blocked, CallRange, Search};
 pub use bookmark::{Bookmark, Receipt};
 pub use clock::ClockReport;
 pub use digest::{Digest, StateMark};
@@ -391,6 +391,10 @@ pub enum ToPeer<'a> {
     },
     /// All of the sender's methods that may be part of a deadlock. Needs cluster version 4.
     Blocked(Vec<Blocked>),
+    /// Asks for the calls that an abandoned method of this server may have made. Needs cluster version 4.
+    FindCalls(ServerId, Search),
+    /// The answer to `FindCalls`, from all of the sender's replicas.
+    FoundCalls(ServerId, Search, Vec<CallRange>),
 }
 
 /// The periodic message in which a host reports its own state to all other hosts.
@@ -469,6 +473,8 @@ impl<'a> ToPeer<'a> {
             Self::Memory(space, capacity) => tagged!(to, 9, &space, &capacity),
             Self::Callers { server, numbers } => tagged!(to, 10, &server, &numbers),
             Self::Blocked(methods) => tagged!(to, 11, &methods),
+            Self::FindCalls(server, search) => tagged!(to, 12, &server, &search),
+            Self::FoundCalls(server, search, found) => tagged!(to, 13, &server, &search, &found),
         }
     }
 
@@ -513,6 +519,8 @@ impl<'a> ToPeer<'a> {
                 numbers: from.value()?,
             },
             11 => Self::Blocked(from.value()?),
+            12 => Self::FindCalls(from.value()?, from.value()?),
+            13 => Self::FoundCalls(from.value()?, from.value()?, from.value()?),
             _ => return Err(WireError::BadTag("peer message")),
         };
         from.finish()?;

@@ -7,6 +7,7 @@
 //! "The directory" is the replicated list of servers and their hosts, and its state is the
 //! *catalogue*. The core acts only on the committed catalogue.
 
+mod abandoned;
 mod backup;
 mod balance;
 mod balancing;
@@ -399,6 +400,7 @@ impl Host {
             self.tend_damage(now, effects)?;
             self.notice(&attended, now, effects);
             self.tend_deadlocks(now, effects)?;
+            self.tend_searches(effects);
             self.tend_clocks(&attended, now, effects)?;
             self.tend_space(&attended, now, effects)?;
             self.tend_leaders(&attended, now, effects)?;

@@ -133,7 +133,6 @@ enum InternalInput {
     MayServe(MayServe),
     Construct,
     Cancel,
-    SentCalls(cmsl_protocol::SentCalls),
 }
 
 /// One replica of one server.
@@ -301,7 +300,6 @@ impl Replica {
                 InternalInput::Durable(write_sequence) => Input::Durable { write_sequence },
                 InternalInput::MayServe(may_serve) => Input::MayServe(may_serve),
                 InternalInput::Construct => Input::Request(self.construct()),
-                InternalInput::SentCalls(sent) => Input::SentCalls(sent),
                 InternalInput::Cancel => self.cancellation(self.next_cancellations()),
             };
             self.step_machine(input, cx);

@@ -147,8 +147,6 @@ pub struct Bft {
     expiries: Expiries,
     /// The time at which the replica last stopped a method in order to abandon it.
     suspended_since: Time,
-    /// The calls of the methods that the replica has stopped since its stored snapshot.
-    sent_calls: SortedMap<entry::Attempt, crate::SentCalls>,
     /// Time of the next tick requested from the driver.
     wake: Time,
     garbage: u64,
@@ -212,7 +210,6 @@ impl Bft {
             last_beat: Time::ZERO,
             next_audit: now,
             suspended_since: now,
-            sent_calls: SortedMap::new(),
             expiries: Expiries::default(),
             wake: Time::NEVER,
             garbage: 0,
@@ -441,6 +438,14 @@ impl Protocol for Bft {
             .collect()
     }
 
+    fn unacknowledged(&self) -> Vec<RequestId> {
+        // A single faulty host can add requests to the pool, so those do not count.
+        let entries = self.chain.after(self.executor.index());
+        let logged = entries.chain(self.chain.held()).flat_map(Entry::requests);
+        let ids = logged.map(|it| it.id);
+        ids.chain(self.sessions().unacknowledged()).collect()
+    }
+
     fn step(&mut self, input: Input<'_>, now: Time, out: &mut Vec<Output>) {
         self.now = self.now.max(now);
         let first = out.len();
@@ -477,7 +482,6 @@ impl Protocol for Bft {
                 reply,
                 awaited,
             } => self.handle_decline(&ids, &reply, awaited, out),
-            Input::SentCalls(sent) => self.save_sent_calls(sent),
             Input::ClusterVersion(_) => {}
             Input::Repair => self.repair(out),
             Input::TrimHistory => self.chain.compact(self.checkpoints.stable_index(), 0),

@@ -33,18 +33,6 @@ wire_struct!(Decline, 28, { execution, value, id, reply });
 /// Maximum number of requests that a Byzantine replica tries to decline at once.
 pub const DECLINES_MAX: usize = 64;
 
-/// The calls that a method has made, which must be declined if it is abandoned. Each replica logs them when
-/// it stops the method, because it will not run that method again after a restart. They change no state.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SentCalls {
-    /// The request of the method.
-    pub id: RequestId,
-    /// Opaque to the protocol.
-    pub calls: Bytes,
-}
-
-wire_struct!(SentCalls, 18, { id, calls });
-
 /// The committed declines that are not in the session table yet.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Declined(SortedMap<RequestId, (ExecutionId, Bytes)>);

@@ -144,7 +144,7 @@ use super::sessions::Sessions;
 use super::stable::Stable;
 use crate::{
     BackupPoint, Bytes, Capture, CommitPoint, Footprint, Input, Leadership, LogCapture, LogIndex,
-    MayServe, Output, Position, Protocol, ReplicaId, Status,
+    MayServe, Output, Position, Protocol, ReplicaId, RequestId, Status,
 };
 use cmsl_base::clock::Time;
 use cmsl_base::identity::Caller;
@@ -543,6 +543,15 @@ impl Protocol for Executive {
         self.election.forget_echoes();
     }
 
+    fn unacknowledged(&self) -> Vec<RequestId> {
+        let voted = self.prev_vote.values().flat_map(|it| &it.command.entries);
+        let ids = voted.map(|it| it.id).chain(self.executor.request_ids());
+        let interrupted = self.journal.open().map(|it| it.id);
+        ids.chain(interrupted)
+            .chain(self.sessions.unacknowledged())
+            .collect()
+    }
+
     fn step(&mut self, input: Input<'_>, now: Time, out: &mut Vec<Output>) {
         self.now = self.now.max(now);
         let ticked = matches!(input, Input::Tick);
@@ -601,7 +610,6 @@ impl Protocol for Executive {
             | Input::Clock { .. }
             | Input::ClusterVersion(_)
             | Input::Abandon(_)
-            | Input::SentCalls(_)
             | Input::Contradicted(_) => {}
         }
         self.step_down_if_required(out);

@@ -108,6 +108,12 @@ pub trait Protocol: Any + Send {
         Vec::new()
     }
 
+    /// Returns the requests that this replica has accepted, and whose callers have not acknowledged a reply.
+    /// It may also name acknowledged ones, and any of them several times.
+    fn unacknowledged(&self) -> Vec<RequestId> {
+        Vec::new()
+    }
+
     /// Returns, for each session, the highest sequence number that this replica has executed or
     /// voted for. Only a protocol whose replicas accept requests from each other must implement it.
     fn sessions_seen(&self) -> SortedMap<u128, u64> {

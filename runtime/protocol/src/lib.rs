@@ -59,5 +59,5 @@ mod sessions;
 mod stable;
 pub mod turns;
 
-pub use declined::{DECLINES_MAX, Decline, SentCalls};
+pub use declined::{DECLINES_MAX, Decline};
 pub use interface::*;

@@ -88,7 +88,7 @@ use super::recovered::{Damaged, Recovered};
 use super::stable::Stable;
 use super::{
     BackupPoint, Capture, CommitPoint, Footprint, Input, LogCapture, LogIndex, MayServe, Output,
-    PACKET_BYTES_MAX, Position, Protocol, ReplicaId, Request, Status,
+    PACKET_BYTES_MAX, Position, Protocol, ReplicaId, Request, RequestId, Status,
 };
 use cmsl_base::clock::Time;
 use cmsl_base::identity::Caller;
@@ -200,13 +200,6 @@ impl Logical {
             config,
         };
         replica.read_storage(recovered, out)?;
-        // A member holds its own list of calls before it acknowledges the abandonment, which may be delivered first.
-        let held = replica
-            .store
-            .held
-            .values()
-            .filter_map(|batch| batch.sent_calls.clone());
-        out.extend(held.map(Output::SentCalls));
         let is_blank = recovered.snapshot.is_none() && recovered.records.is_empty();
         let (storage, active) = (replica.config.storage, &replica.epochs.group.active);
         let is_first =
@@ -368,6 +361,14 @@ impl Protocol for Logical {
         .collect()
     }
 
+    fn unacknowledged(&self) -> Vec<RequestId> {
+        let held = self.store.held.values().flat_map(|batch| &batch.requests);
+        let queued = self.executor.requests().chain(self.request_queue.writes());
+        let ids = held.chain(queued).map(|it| it.id);
+        ids.chain(self.executor.executed.sessions.unacknowledged())
+            .collect()
+    }
+
     fn step(&mut self, input: Input<'_>, now: Time, out: &mut Vec<Output>) {
         self.now = self.now.max(now);
         match input {
@@ -428,7 +429,6 @@ impl Protocol for Logical {
             } => ids
                 .into_iter()
                 .for_each(|id| self.handle_decline(id, Arc::clone(&reply), awaited, out)),
-            Input::SentCalls(sent) => self.handle_sent_calls(sent),
             Input::Abandon(id) => self.handle_abandon(id, out),
             Input::Contradicted(ticket) => self.executor.contradicted(ticket, out),
             Input::Members { replica_ids } => self.epochs.wanted = replica_ids,

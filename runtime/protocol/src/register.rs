@@ -259,7 +259,6 @@ impl Protocol for Register {
             | Input::Clock { .. }
             | Input::ClusterVersion(_)
             | Input::Abandon(_)
-            | Input::SentCalls(_)
             | Input::Decline { .. }
             | Input::HandOverTo(_)
             | Input::Move { .. }

@@ -202,6 +202,16 @@ impl Sessions {
         self.sessions.iter().map(|(id, it)| (*id, it.executed))
     }
 
+    /// Returns the requests that have stored replies, and the last one executed in each session.
+    pub fn unacknowledged(&self) -> impl Iterator<Item = RequestId> {
+        self.sessions.iter().flat_map(|(&session, it)| {
+            let replies = it.replies.iter().map(|(sequence, _)| *sequence);
+            replies
+                .chain((it.executed > 0).then_some(it.executed))
+                .map(move |sequence| RequestId { session, sequence })
+        })
+    }
+
     /// Returns a generation above that of every session of this kind that the table has seen. The
     /// exception is a server's own session, which stays in use while it is the newest.
     #[must_use]

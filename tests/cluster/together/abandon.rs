@@ -233,3 +233,27 @@ fn replicas_know_the_calls_of_an_abandoned_method_after_a_restart() {
         bank.await_log("it may have changed server");
     }
 }
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn abandon_cancels_the_calls_that_a_replay_has_not_reached() {
+    for protocol in ["logical", "byzantine"] {
+        let mut bank = Bank::open(protocol);
+        let _waiting = bank.begin("queue_at b c");
+        bank.await_status("waiting calls: 1");
+        let _sending = bank.begin("send_after_pause");
+        until("the deposits", || {
+            let status = bank.0.status();
+            let mut replicas = status.servers.iter().flat_map(|it| &it.replicas);
+            replicas.any(|(_, it)| it.waiting >= 40).then_some(())
+        });
+        bank.await_status("blocked: send_after_pause has run for");
+        bank.0.kill_all();
+        bank.0.restart_all(&FIRST);
+        bank.await_status("runs send_after_pause");
+        let said = bank.abandon("a");
+        bank.abandon("b");
+        assert_eq!(bank.says("total"), "300", "{said}");
+        assert!(!said.contains("may "), "{said}");
+    }
+}

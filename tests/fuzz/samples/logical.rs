@@ -28,7 +28,6 @@ fn batch() -> Arc<Batch> {
         requests: vec![request],
         recorded_value: None,
         declines: Vec::new(),
-        sent_calls: None,
     })
 }
 

@@ -1,11 +1,10 @@
 //! Shows a host which calls the running method of a replica is waiting for, and lets it end the wait.
 
-mod calls;
+mod search;
 
 use super::{CallError, Client, Nested, Ticket};
 use crate::message::blocked::is_timer_refusal;
 use crate::message::{Awaited, ServerRequest};
-use calls::Calls;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{RequestId, ServerId};
 use cmsl_base::mutex::Mutex;
@@ -42,9 +41,28 @@ struct State {
     is_interrupted: bool,
     is_abandoned: bool,
     is_cancelling: bool,
+    search: search::Searching,
     marks_ahead: usize,
     /// The calls that were unanswered when executions of this request were interrupted.
     unanswered: Vec<ServerRequest>,
+}
+
+#[derive(Default)]
+struct Calls {
+    /// The number of calls so far. It tells which of two executions of a method has got further.
+    count: u64,
+    /// At most `CHANGED_MAX` servers that the calls may change.
+    changed: BTreeSet<ServerId>,
+    /// Where all replicas execute, the sequence number of the last call to each server.
+    last: SortedMap<ServerId, u64>,
+}
+
+impl Calls {
+    fn note_change(&mut self, server: ServerId) {
+        if self.changed.len() < CHANGED_MAX {
+            self.changed.insert(server);
+        }
+    }
 }
 
 impl State {
@@ -86,33 +104,13 @@ impl MethodProgress {
         }
     }
 
-    /// Describes the calls of a method that all replicas execute, for [`MethodProgress::inherit`].
-    pub fn sent_calls(&self) -> Vec<u8> {
-        self.0.lock().furthest().encode()
-    }
-
-    /// Takes over the calls of an execution that got further, on another replica or before a restart.
-    /// Returns whether it did.
-    pub fn inherit(&self, sent_calls: &[u8]) -> bool {
-        let mut state = self.0.lock();
-        let Some(calls) = Calls::decode(sent_calls).filter(|it| it.count > state.earlier.count)
-        else {
-            return false;
-        };
-        state.unanswered = calls.unanswered.iter().copied().collect();
-        state.earlier = calls;
-        true
-    }
-
     /// Notes a nested call. `shared` is its id if all replicas make it.
     pub(super) fn note_call(&self, shared: Option<ServerRequest>) {
         let calls = &mut self.0.lock().calls;
         calls.count += 1;
-        calls.unanswered.extend(shared);
-    }
-
-    pub(super) fn note_outcome(&self, call: ServerRequest) {
-        self.0.lock().calls.unanswered.remove(&call);
+        calls
+            .last
+            .extend(shared.map(|it| (it.server, it.id.sequence)));
     }
 
     pub fn set_cancelling(&self, is_cancelling: bool) {
@@ -200,6 +198,11 @@ impl MethodProgress {
             .collect()
     }
 
+    /// Whether this replica has made the call, where all replicas execute.
+    pub fn has_made(&self, call: ServerRequest) -> bool {
+        self.0.lock().furthest().last.get(&call.server) >= Some(&call.id.sequence)
+    }
+
     /// Returns the number of journaled calls of the whole execution.
     pub fn call_count(&self) -> u64 {
         self.0.lock().furthest().count
@@ -220,6 +223,11 @@ impl MethodProgress {
     pub(super) fn note_exception(&self, ticket: Ticket, reply: &[u8]) {
         let mut state = self.0.lock();
         state.is_first_refused |= state.first_ticket == Some(ticket) && is_timer_refusal(reply);
+    }
+
+    /// Notes a server that another execution of the method has called.
+    pub fn note_called(&self, server: ServerId) {
+        self.0.lock().calls.note_change(server);
     }
 
     pub(super) fn note_change(&self, server: ServerId, ticket: Ticket) {

@@ -1,5 +1,7 @@
-//! The reports from which hosts detect deadlocks.
+//! The reports from which hosts detect deadlocks, and find the calls of an abandoned method.
 
+use super::ServerRequest;
+use cmsl_base::clock::Time;
 use cmsl_base::identity::{RequestId, ServerId};
 use cmsl_base::{wire_enum, wire_struct};
 
@@ -30,6 +32,35 @@ pub struct Blocked {
     pub changed: Vec<ServerId>,
 }
 
+/// A search for the calls of a session, in any of its generations.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Search {
+    pub session: u128,
+    /// Distinguishes the searches for one session.
+    pub began: Time,
+}
+
+wire_struct!(Search, 17, { session, began });
+
+/// Consecutive requests of one session to one server.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct CallRange {
+    pub first: ServerRequest,
+    /// The sequence number of the last request.
+    pub last: u64,
+}
+
+impl CallRange {
+    pub fn calls(self) -> impl Iterator<Item = ServerRequest> {
+        let ServerRequest { server, id } = self.first;
+        (id.sequence..=self.last).map(move |sequence| ServerRequest {
+            server,
+            id: RequestId { sequence, ..id },
+        })
+    }
+}
+
+wire_struct!(CallRange, ServerRequest::BYTES_MIN + 8, { first, last });
 wire_enum!(Awaited, 9, "awaited call" { 0 => Request(id), 1 => Queued(number), 2 => Behind(first, sequence), });
 wire_struct!(Blocked, 13, { server, method, awaits, holds, can_decline, changed });
 

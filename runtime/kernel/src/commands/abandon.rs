@@ -11,6 +11,7 @@ use cmsl_client::message::{ServerRequest, ToClient, ToKernel};
 use cmsl_client::world::{self, Clock};
 use cmsl_net::status::{Availability, ClusterStatus, Health, Running, ServerView};
 use cmsl_net::transport::Access;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::commands::polling::{
@@ -19,6 +20,9 @@ use crate::commands::polling::{
 
 /// Time for which other methods must keep a call from being cancelled, before the command refuses.
 const OBSTACLE_LASTS: Duration = Duration::from_secs(1);
+
+/// Maximum number of lines that are read from the report of a host.
+const LINES_MAX: usize = 128;
 
 /// What to do with a method if one of its calls has not begun, and cannot be cancelled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,7 +59,7 @@ pub fn abandon(
         && let Some(other) = lasting_obstacle(cluster, &status, server, method.request)?
     {
         return Err(CommandError::Refused(format!(
-            "{name} of {title} was not abandoned, because one of its calls waits behind {other} and cannot \
+            "{name} of {title} was not abandoned, because a call that it may have made waits behind {other} and cannot \
              be cancelled. Wait for that method, or abandon it first. With --force, the call may run after \
              the rollback"
         )));
@@ -74,10 +78,11 @@ pub fn abandon(
     let order = order_for(&status, request);
     let clock = Clock::here();
     let (mut deadline, mut failure) = (clock.now() + TIMEOUT, None);
+    let mut hosts = status.clone();
     // Resend in each round: a replica may not have been a member yet, or may have missed the
     // message.
     while clock.now() < deadline {
-        tell_hosts(&access, &status, &order)?;
+        tell_hosts(&access, &hosts, &order)?;
         world::sleep(POLL_INTERVAL);
         // The hosts may be restarting, and then go on with the abandonment.
         let latest = status_of(cluster, &access);
@@ -85,6 +90,7 @@ pub fn abandon(
         let Ok(latest) = latest else {
             continue;
         };
+        hosts.clone_from(&latest);
         let replicas = latest
             .server(server)
             .into_iter()
@@ -107,7 +113,7 @@ pub fn abandon(
         let has_gone_on =
             latest.issued > view.issued || runs_same_batch(view, latest) || request.id.is_read();
         if has_gone_on && methods(latest).all(|other| other.request != request.id) {
-            let calls = tell_hosts(&access, &status, &order)?;
+            let calls = tell_hosts(&access, &hosts, &order)?;
             let calls = String::from_iter(calls.lines().flat_map(|line| ["\n  ", line]));
             return Ok(format!(
                 "{name} of {title} was abandoned, unless it had just finished. Its changes to other \
@@ -163,14 +169,16 @@ fn obstacle(status: &ClusterStatus, server: ServerId, id: RequestId) -> Option<S
         .iter()
         .filter_map(|(_, it)| it.interrupted.as_ref());
     let is_interrupted = interrupted.any(|it| it.request == id);
-    // Other queued calls belong to methods that have finished. An interrupted method may have called any server.
+    // Other queued calls belong to methods that have finished. An interrupted method may have called any server,
+    // and so may one that all replicas execute, since they do not know its calls from before a restart.
+    let is_unknown = is_interrupted || view.about.protocol.all_execute();
     let has_called = |callee: &ServerId| {
         let names = |(method, health): &(&Running, &Health)| {
             method.calls.contains(callee)
                 || health.called.contains(callee)
                 || health.called.len() >= CHANGED_MAX
         };
-        is_interrupted || own.iter().any(names)
+        is_unknown || own.iter().any(names)
     };
     let callees = status
         .servers
@@ -290,11 +298,38 @@ fn tell_hosts(
     if refusals > liars(status) {
         return Err(CommandError::NotAllowed);
     }
-    let copies = |report: &&String| reports.iter().filter(|it| it == report).count();
-    let credible = reports.iter().filter(|it| copies(it) > liars(status));
-    // A lagging replica has seen only some of the method's calls.
-    Ok(credible
-        .max_by_key(|it| it.len())
-        .cloned()
-        .unwrap_or_default())
+    Ok(credible(&reports, liars(status)))
+}
+
+/// Returns the longest report, without the lines that could all come from liars. The replicas stop a method at
+/// different points, so their reports differ.
+fn credible(reports: &[String], liars: usize) -> String {
+    let is_confirmed = |line: &&str| {
+        let confirming = reports
+            .iter()
+            .filter(|it| it.lines().any(|own| own == *line));
+        confirming.count() > liars
+    };
+    let confirmed = |report: &String| {
+        let mut seen = BTreeSet::new();
+        let lines = report.lines().take(LINES_MAX).filter(|it| seen.insert(*it));
+        Vec::from_iter(lines.filter(is_confirmed)).join("\n")
+    };
+    let longest = reports.iter().map(confirmed).max_by_key(String::len);
+    longest.unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn report_has_the_lines_that_a_correct_host_confirms() {
+        let reports = [
+            "a\nall 2\nchanged",
+            "a\nall 3\nchanged",
+            "lie\nlie\na\na\na\na\na\na",
+        ];
+        assert_eq!(credible(&reports.map(str::to_owned), 1), "a\nchanged");
+    }
 }

@@ -46,6 +46,8 @@ impl Host {
             | ToPeer::Removed
             | ToPeer::Callers { .. }
             | ToPeer::Blocked(_)
+            | ToPeer::FindCalls(..)
+            | ToPeer::FoundCalls(..)
             | ToPeer::State(_)
                 if is_byzantine => {}
             ToPeer::Directory(signed) if is_byzantine => {
@@ -60,6 +62,8 @@ impl Host {
             | ToPeer::Memory(..)
             | ToPeer::Callers { .. }
             | ToPeer::Blocked(_)
+            | ToPeer::FindCalls(..)
+            | ToPeer::FoundCalls(..)
             | ToPeer::State(_)
                 if !belongs => {}
             ToPeer::Group { .. } if self.space.is_disk_behind() => {}
@@ -67,6 +71,12 @@ impl Host {
             ToPeer::State(mark) => self.compare(from, *mark, effects)?,
             ToPeer::Memory(space, capacity) => self.heard_memory(from, space, capacity),
             ToPeer::Blocked(methods) => self.seen.deadlocks.heard(from, methods, now),
+            ToPeer::FindCalls(server, search) => self.answer_search(from, server, search, effects),
+            ToPeer::FoundCalls(server, search, found) => {
+                if let Some(replica) = self.replicas.get(&server) {
+                    replica.progress().note_found(search, from, &found);
+                }
+            }
             ToPeer::Callers { server, numbers } => {
                 if let Some(replica) = self.replicas.get_mut(&server) {
                     replica.heard_of_callers(&numbers);

@@ -4,24 +4,24 @@
 //! servers that they are queued at. If the leader fails in between, its successor replays the method, for
 //! which those calls raise `server_failed`.
 
+mod report;
+
 use super::{Job, Outcome};
-use cmsl_base::identity::{RequestId, ServerId, WAITING_VERSION};
+use cmsl_base::identity::{Caller, RequestId, ServerId, WAITING_VERSION};
 use cmsl_client::call::{Call, REFUSE, queued::TICK};
 use cmsl_client::message::ServerRequest;
-use cmsl_client::{CHANGED_MAX, MethodProgress, Nested, Settled};
+use cmsl_client::{MethodProgress, Nested};
 use cmsl_object::Execution;
+use report::Report;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Maximum number of calls that a report names.
-const REPORTED_MAX: usize = 100;
-
-/// How the calls of an abandoned method became known.
+/// When the calls of an abandoned method are cancelled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Cancelling {
-    /// This replica has just made them.
+    /// This host has just received the operator's order.
     AtOnce,
-    /// The log has them. The hosts may be restarting.
+    /// It has found the order in the log. The hosts may be restarting.
     FromLog,
 }
 
@@ -38,19 +38,16 @@ impl Cancelling {
 impl Job {
     /// Returns the execution that takes the place of the method, which has not started or has been undone.
     pub(super) fn abandoned(&mut self) -> Execution {
-        let (begun, unanswered) = match self.journal.take() {
-            Some(journal) => {
-                let nested = Nested::begin(journal.told.map(|told| *told), 0, journal.gate);
-                nested.ok().map(|it| (it.marks(), it.unanswered(true)))
-            }
-            None => self
-                .environment
-                .connector
-                .as_ref()
-                .map(|it| (it.marks(), it.unanswered(true))),
-        }
-        .unwrap_or_default();
-        self.cancel(unanswered);
+        let nested = self.journal.take().and_then(|journal| {
+            let session = Caller::Server.session(self.server.0, self.environment.seed);
+            Nested::begin(journal.told.map(|told| *told), session, journal.gate).ok()
+        });
+        let (begun, unanswered) = match (&nested, &self.environment.connector) {
+            (Some(nested), _) => (nested.marks(), nested.unanswered(true)),
+            (None, Some(connector)) => (connector.marks(), connector.unanswered(true)),
+            (None, None) => Default::default(),
+        };
+        self.cancel(unanswered, nested.filter(|_| self.is_deterministic()));
         let bytes = Arc::clone(&self.call);
         let call = Call::decode(&bytes).ok();
         // A refusal stands in for a call. Stored under the request id, it would pass for another call.
@@ -94,11 +91,15 @@ impl Job {
             self.service.undo();
             return self.abandoned();
         }
-        self.cancel(connector.map_or_else(Vec::new, |it| it.unanswered(false)));
+        self.cancel(
+            connector.map_or_else(Vec::new, |it| it.unanswered(false)),
+            None,
+        );
         execution
     }
 
-    fn cancel(&mut self, unanswered: Vec<ServerRequest>) {
+    /// Cancels the calls of the method, if it was abandoned. `shared` is its journal if all replicas execute it.
+    fn cancel(&mut self, unanswered: Vec<ServerRequest>, shared: Option<Nested>) {
         let Some(connector) = &self.environment.connector else {
             return;
         };
@@ -106,54 +107,43 @@ impl Job {
             return;
         };
         let mut calls = progress.to_cancel(unanswered);
-        calls.retain(|call| {
-            call.server != ServerId::DIRECTORY && call.id != RequestId::construction(call.server)
-        });
-        let mut fates = Vec::new();
-        if let Some(cancelling) = self.cancelling.filter(|_| !calls.is_empty()) {
-            let connector = connector.separate().for_chain(&[self.server]);
-            progress.set_cancelling(true);
-            fates = connector
-                .with(|client| Ok(client.cancel(&calls, cancelling.patience())))
-                .unwrap_or_default();
-            progress.set_cancelling(false);
+        if !progress.is_abandoned() {
+            return;
         }
-        let line = |(index, ServerRequest { server, id }): (usize, &ServerRequest)| {
-            let fate = match fates.get(index) {
-                Some(Settled::Never) => "was cancelled, and will never run",
-                Some(Settled::Executed(reply)) if reply.raised => "had raised an exception",
-                Some(Settled::Executed(_)) => "was executed",
-                _ => "has an unknown outcome, and may still run",
+        let patience = self.cancelling.map(Cancelling::patience);
+        let canceller = connector.separate().for_chain(&[self.server]);
+        let mut report = Report::new(progress.call_count());
+        progress.set_cancelling(true);
+        loop {
+            calls.retain(is_cancellable);
+            let fates = patience
+                .filter(|_| !calls.is_empty())
+                .and_then(|it| canceller.with(|client| Ok(client.cancel(&calls, it))).ok());
+            report.add(&calls, fates.unwrap_or_default());
+            let Some((nested, patience)) = shared.as_ref().zip(patience) else {
+                break;
             };
-            format!("its call {id} to {server} {fate}")
-        };
-        self.cancellations = calls
-            .iter()
-            .enumerate()
-            .take(REPORTED_MAX)
-            .map(line)
-            .collect();
-        let cancelled = fates.iter().filter(|it| **it == Settled::Never).count();
-        if calls.len() > REPORTED_MAX {
-            self.cancellations.push(format!(
-                "in all, {cancelled} of its {} unanswered calls were cancelled",
-                calls.len()
-            ));
-        }
-        let called = progress.called_servers();
-        let has_cancelled_all = cancelled > 0
-            && cancelled as u64 == progress.call_count()
-            && !connector.has_unused_values();
-        if progress.is_abandoned() && !called.is_empty() && !has_cancelled_all {
-            let names = Vec::from_iter(called.iter().map(ToString::to_string)).join(", ");
-            let more = if called.len() < CHANGED_MAX {
-                ""
-            } else {
-                ", and perhaps further servers"
+            // The search is repeated, because a replica that was ahead sends further calls as the queues drain.
+            let (found, is_complete) = progress.search(nested.session(), patience);
+            let is_new = |call: &ServerRequest| {
+                is_cancellable(call)
+                    && nested.owns(*call)
+                    && !progress.has_made(*call)
+                    && !report.has(call)
             };
-            self.cancellations.push(format!(
-                "apart from cancelled calls, it may have changed {names}{more}"
-            ));
+            calls = Vec::from_iter(found.into_iter().filter(is_new));
+            calls.iter().for_each(|it| progress.note_called(it.server));
+            report.note_search(calls.len(), is_complete);
+            if calls.is_empty() {
+                break;
+            }
         }
+        progress.set_cancelling(false);
+        self.cancellations =
+            report.lines(&progress.called_servers(), connector.has_unused_values());
     }
+}
+
+fn is_cancellable(call: &ServerRequest) -> bool {
+    call.server != ServerId::DIRECTORY && call.id != RequestId::construction(call.server)
 }

@@ -3,17 +3,14 @@
 //! One execution runs a call and the waiting calls that it wakes. Those that have finished may have changed
 //! other servers, so a new leader replays them before it carries out an operator's order.
 
-use super::{HostContext, InternalInput, Replica};
+use super::{HostContext, Replica};
 use crate::effect::Effect;
 use crate::fatal::Fatal;
-use cmsl_base::identity::{RequestId, WAITING_VERSION};
+use cmsl_base::identity::RequestId;
 use cmsl_object::Service;
 use cmsl_object::limits::Interrupt;
-use cmsl_protocol::{Execute, Input, SentCalls, Ticket};
-use std::collections::{BTreeSet, VecDeque};
-
-/// Maximum number of lists of calls that are kept for methods that have not finished.
-const SENT_CALLS_MAX: usize = 256;
+use cmsl_protocol::{Execute, Input, Ticket};
+use std::collections::BTreeSet;
 
 /// The method that an operator abandons, among those of one request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,8 +40,6 @@ pub(super) struct Interrupts {
     abandoned: Option<RequestId>,
     /// The last request that was abandoned while it waited for another version of the program.
     unreplayable: Option<RequestId>,
-    /// The latest lists of calls in the log. Each replica that stops a method may add one.
-    sent_calls: VecDeque<SentCalls>,
     /// The last abandoned request that had unanswered calls, and a line about each.
     report: Option<(RequestId, String)>,
 }
@@ -63,18 +58,8 @@ impl Interrupts {
         self.interrupt.clone()
     }
 
-    pub(super) fn note_sent_calls(&mut self, sent: SentCalls) {
-        if self.sent_calls.len() == SENT_CALLS_MAX {
-            self.sent_calls.pop_front();
-        }
-        self.sent_calls.push_back(sent);
-    }
-
-    pub(super) fn sent_calls(&self, id: RequestId) -> impl Iterator<Item = &[u8]> {
-        self.sent_calls
-            .iter()
-            .filter(move |it| it.id == id)
-            .map(|it| &*it.calls)
+    pub(super) fn has_logged_order(&self, id: RequestId) -> bool {
+        self.logged == Some(id)
     }
 
     /// Lets the next execution run until it reaches the method that the order names.
@@ -100,9 +85,6 @@ impl Interrupts {
     }
 
     pub(super) fn end(&mut self) {
-        if let Some(id) = self.running_request().filter(|_| !self.is_cancelled) {
-            self.sent_calls.retain(|it| it.id != id);
-        }
         self.running = None;
         self.interrupt.clear();
     }
@@ -135,23 +117,6 @@ impl Replica {
         } else {
             self.executions.interrupts.cancelled.insert(ticket);
         }
-    }
-
-    /// Returns the calls of an execution that has just been cancelled, if all replicas execute it. It can send
-    /// no further ones.
-    pub(super) fn calls_of_cancelled(
-        &self,
-        ticket: Ticket,
-        cx: &HostContext<'_>,
-    ) -> Option<InternalInput> {
-        let (running, id) = self.executions.interrupts.running?;
-        let is_logged = self.entry.all_execute()
-            && self.class.may_block
-            && cx.cluster_version >= WAITING_VERSION;
-        (is_logged && running == ticket && !id.is_read()).then(|| {
-            let calls = self.executions.progress.sent_calls().into();
-            InternalInput::SentCalls(SentCalls { id, calls })
-        })
     }
 
     /// Logs what has become of the calls of an abandoned method, and keeps it for the operator's command.

@@ -10,11 +10,12 @@
 use super::{ClientId, HostContext, InternalInput, Replica};
 use crate::effect::to_client;
 use crate::fatal::Fatal;
-use cmsl_base::identity::{RequestId, ServerId, WAITING_VERSION};
+use cmsl_base::identity::{Caller, RequestId, ServerId, WAITING_VERSION, random_bits_of};
 use cmsl_base::sorted::SortedMap;
+use cmsl_client::MethodProgress;
 use cmsl_client::call::queued::{ORPHAN, number_in};
 use cmsl_client::call::{CANCEL, Call, NEVER, SETTLE};
-use cmsl_client::message::{Refusal, ToClient};
+use cmsl_client::message::{CallRange, Refusal, ServerRequest, ToClient};
 use cmsl_protocol::{DECLINES_MAX, Input, Request};
 use std::collections::{BTreeSet, VecDeque};
 
@@ -136,6 +137,25 @@ impl Replica {
         numbers
             .into_iter()
             .try_for_each(|it| self.remove_orphan(it, cx))
+    }
+
+    /// Returns the requests of a session, in any of its generations, that this replica has or has had.
+    pub(crate) fn calls_of(&self, session: u128) -> Vec<CallRange> {
+        let identity = |session| (Caller::of(session), random_bits_of(session));
+        let mut ids = self.machine.unacknowledged();
+        ids.retain(|it| identity(it.session) == identity(session) && !it.is_read());
+        ids.sort_unstable();
+        let (server, sessions) = (self.entry.id, ids.chunk_by(|a, b| a.session == b.session));
+        let range = |ids: &[RequestId]| {
+            let (id, last) = (*ids.first()?, ids.last()?.sequence);
+            let first = ServerRequest { server, id };
+            Some(CallRange { first, last })
+        };
+        sessions.filter_map(range).collect()
+    }
+
+    pub(crate) fn progress(&self) -> &MethodProgress {
+        &self.executions.progress
     }
 
     /// Returns the servers with calls that have not begun, and that cannot be cancelled while the current

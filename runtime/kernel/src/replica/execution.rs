@@ -176,11 +176,8 @@ impl Replica {
         }
         let mut cancelling = (cx.cluster_version >= WAITING_VERSION).then_some(Cancelling::AtOnce);
         if mode == Some(Mode::Abandoned) {
-            for calls in self.executions.interrupts.sent_calls(id) {
-                if self.executions.progress.inherit(calls) {
-                    cancelling = Some(Cancelling::FromLog);
-                }
-            }
+            let is_late = !self.executions.interrupts.has_logged_order(id);
+            cancelling = cancelling.map(|it| if is_late { Cancelling::FromLog } else { it });
             interrupt.raise();
             if method == TICK {
                 self.pause_timers(cx);

@@ -101,11 +101,7 @@ impl Replica {
                         .into_iter()
                         .for_each(StepGate::open);
                 }
-                Output::SentCalls(sent) => self.executions.interrupts.note_sent_calls(sent),
-                Output::Cancel { ticket } => {
-                    self.cancel(ticket);
-                    inner.extend(self.calls_of_cancelled(ticket, cx));
-                }
+                Output::Cancel { ticket } => self.cancel(ticket),
                 Output::Reply { id, reply } if self.answer_question(id, &reply, cx) => {}
                 Output::Reply { id, reply } => {
                     self.attendant.ticks.note_answer(id, cx.now);
@@ -123,7 +119,6 @@ impl Replica {
                     if why == cmsl_protocol::Refusal::Trimmed {
                         self.attendant.ticks.note_answer(id, cx.now);
                     }
-                    self.end_cancellation(id, inner);
                     let message = self.refusal(id, why);
                     self.answer(id, message, cx);
                 }

@@ -87,7 +87,6 @@ impl Work {
             | Output::Wrong { .. }
             | Output::Repaired { .. }
             | Output::ValueRecorded { .. }
-            | Output::SentCalls(_)
             | Output::Persist { .. }
             | Output::SaveSnapshot { .. }
             | Output::Journaled { .. }

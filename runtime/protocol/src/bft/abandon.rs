@@ -7,9 +7,8 @@
 
 use std::time::Duration;
 
-use super::storage::Record;
 use super::{Bft, Content, Deferred};
-use crate::{Output, RequestId, SentCalls};
+use crate::{Output, RequestId};
 
 /// Time for which a replica waits for the promises of the others.
 const ATTEMPT_LASTS: Duration = Duration::from_secs(5);
@@ -21,15 +20,6 @@ impl Bft {
             (self.voting.suspended, self.suspended_since) = (Some(attempt), self.now);
             self.save_voting();
             self.stable.hold(Deferred::Abandon(attempt));
-        }
-    }
-
-    /// Stores the calls of the stopped method. The replicas stop at different points, so each keeps its own
-    /// list. It is durable before this replica votes for the abandonment.
-    pub(super) fn save_sent_calls(&mut self, sent: SentCalls) {
-        if let Some(attempt) = self.executor.suspension() {
-            self.stable.write(&Record::SentCalls(attempt, sent.clone()));
-            self.sent_calls.insert(attempt, sent);
         }
     }
 

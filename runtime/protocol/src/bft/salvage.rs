@@ -144,7 +144,6 @@ impl Pool {
                 Record::Voting(voting) => self
                     .certificates
                     .extend(voting.high.map(|it| (voting.epoch, it))),
-                Record::SentCalls(..) => {}
                 Record::Committed(position) => self.claimed = self.claimed.max(position.index),
                 Record::Acceptor(acceptor) => {
                     for state in acceptor.states() {

@@ -10,7 +10,7 @@ use super::entry::{Attempt, Entry, Position};
 use super::message::{Certificate, View};
 use super::snapshot::Encoded;
 use crate::backoff::Acceptor;
-use crate::{Damaged, Output, Recovered, SentCalls};
+use crate::{Damaged, Output, Recovered};
 use cmsl_base::wire::{Part, Wire, WireError};
 use cmsl_base::{wire_enum, wire_struct};
 
@@ -42,8 +42,6 @@ pub enum Record {
     Committed(Position),
     /// Replaces the earlier promises under `protocol backoff`.
     Acceptor(Acceptor),
-    /// The calls of the method that was stopped for this attempt. Needs cluster version 4.
-    SentCalls(Attempt, SentCalls),
 }
 
 /// The order of a snapshot and later writes.
@@ -95,13 +93,6 @@ impl Bft {
         rest.push(Record::Committed(self.chain.tip()));
         let acceptor = || Record::Acceptor(self.rounds.acceptor.clone());
         rest.extend(self.config.has_terms.then(acceptor));
-        self.sent_calls
-            .retain(|((index, _), _), _| *index > log_index);
-        rest.extend(
-            self.sent_calls
-                .iter()
-                .map(|(attempt, sent)| Record::SentCalls(*attempt, sent.clone())),
-        );
         let mut snapshot = stable.body.with(&stable.checkpoint);
         snapshot.push(rest.to_bytes().into());
         let write_sequence = (save == Save::First).then(|| {
@@ -143,10 +134,6 @@ impl Bft {
                     self.rounds.acceptor = it
                 }
                 Record::Voting(_) | Record::Acceptor(_) => {}
-                Record::SentCalls(attempt, sent) => {
-                    out.push(Output::SentCalls(sent.clone()));
-                    self.sent_calls.insert(attempt, sent);
-                }
                 Record::Committed(position) => committed = committed.max(position),
             }
         }
@@ -201,5 +188,4 @@ wire_enum!(Record, 12, "bft record" {
     0xa1 => Voting(voting),
     0xa2 => Committed(position),
     0xa3 => Acceptor(acceptor),
-    0xa4 => SentCalls(attempt, sent),
 });

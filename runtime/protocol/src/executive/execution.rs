@@ -77,6 +77,13 @@ pub(super) enum Decision {
 }
 
 impl Executor {
+    /// Returns the requests that are queued, running or in the next command.
+    pub(super) fn request_ids(&self) -> impl Iterator<Item = RequestId> {
+        let running = self.executing.iter().map(|it| it.request.id);
+        let finished = self.batch.iter().map(|it| it.id);
+        self.request_queue.ids().chain(running).chain(finished)
+    }
+
     /// Returns the number of queued requests.
     pub(super) fn waiting(&self) -> usize {
         self.request_queue.len()

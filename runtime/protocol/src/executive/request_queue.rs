@@ -53,6 +53,11 @@ impl RequestQueue {
         self.count
     }
 
+    pub fn ids(&self) -> impl Iterator<Item = RequestId> {
+        let requests = self.waiting.values().flat_map(|it| it.requests.values());
+        requests.map(|it| it.id)
+    }
+
     /// Returns the total size of the waiting calls.
     #[must_use]
     pub fn bytes(&self) -> usize {

@@ -100,9 +100,6 @@ pub enum Input<'a> {
     /// An operator abandons the method that is running for this request. Applies only when all
     /// replicas execute.
     Abandon(RequestId),
-    /// The calls of the method that [`crate::Output::Cancel`] has just stopped. They are logged if it was stopped in
-    /// order to be abandoned.
-    SentCalls(crate::SentCalls),
     /// Gives requests this reply in place of their execution, unless that has begun. Under `bft` it replaces
     /// the previous order, and only the first [`crate::DECLINES_MAX`] requests count.
     Decline {

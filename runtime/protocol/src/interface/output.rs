@@ -118,8 +118,6 @@ pub enum Output {
     /// Run a call on the service's live state, then deliver [`Input::Executed`]. At most one
     /// execution is outstanding.
     Execute(Execute),
-    /// The log has these calls of a method, which may have been abandoned.
-    SentCalls(crate::SentCalls),
     /// The next recorded value that all replicas must use. It may arrive before the method needs
     /// it, or even before the method has started.
     ValueRecorded {

@@ -93,7 +93,6 @@ impl Batch {
                 step,
             }),
             declines: Vec::new(),
-            sent_calls: None,
             ..*self
         }
     }

@@ -8,7 +8,7 @@
 use cmsl_base::wire_struct;
 use std::fmt;
 
-use crate::{Decline, LogIndex, ReplicaId, Request, SentCalls, Step};
+use crate::{Decline, LogIndex, ReplicaId, Request, Step};
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{VERSION_MAX, WAITING_VERSION};
 use cmsl_base::wire::{Reader, Wire, WireError, Writer};
@@ -63,8 +63,6 @@ pub struct Batch {
     pub recorded_value: Option<RecordedValue>,
     /// Requests that must not run. Only a batch of cluster version 4 or later has any.
     pub declines: Vec<Decline>,
-    /// The calls of a method that is being abandoned. Also from cluster version 4 on.
-    pub sent_calls: Option<SentCalls>,
 }
 
 /// The result of a nondeterministic step of a method at one replica. Several replicas may send a
@@ -99,12 +97,7 @@ impl Batch {
             recorded_value.step.recorded_values.len() + 16 * recorded_value.step.calls.len()
         });
         let declines = self.declines.iter().map(|it| it.reply.len() + 48);
-        let sent_calls = self.sent_calls.iter().map(|it| it.calls.len());
-        128 + calls
-            .chain(recorded_value)
-            .chain(declines)
-            .chain(sent_calls)
-            .sum::<usize>()
+        128 + calls.chain(recorded_value).chain(declines).sum::<usize>()
     }
 }
 
@@ -151,7 +144,6 @@ impl Wire for Batch {
         self.recorded_value.write(to);
         if self.rules.has_declines() {
             self.declines.write(to);
-            self.sent_calls.write(to);
         }
     }
     fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
@@ -180,10 +172,6 @@ impl Wire for Batch {
             declines: match rules.has_declines() {
                 true => from.value()?,
                 false => Vec::new(),
-            },
-            sent_calls: match rules.has_declines() {
-                true => from.value()?,
-                false => None,
             },
         })
     }

@@ -225,7 +225,6 @@ impl Executor {
     /// Queues the next delivered command, and handles its declines and its recorded value immediately.
     pub(super) fn deliver(&mut self, batch: &Arc<Batch>, out: &mut Vec<Output>) {
         self.commands.push_back(Arc::clone(batch));
-        out.extend(batch.sent_calls.clone().map(Output::SentCalls));
         for decline in &batch.declines {
             if self.is_before_its_value(decline) {
                 self.waiting.remove(&decline.id);

@@ -17,9 +17,7 @@ use std::sync::Arc;
 use super::Logical;
 use super::batch::{Batch, RecordedValue, Rules, Stamp};
 use crate::declined::Declined;
-use crate::{
-    Bytes, Decline, LogIndex, Output, Refusal, Request, RequestId, SentCalls, Settings, Ticket,
-};
+use crate::{Bytes, Decline, LogIndex, Output, Refusal, Request, RequestId, Settings, Ticket};
 
 /// Once this many of a member's batches are undelivered, it stamps only full batches.
 const IN_FLIGHT_PARTIAL_MAX: usize = 2;
@@ -43,7 +41,6 @@ pub(super) struct RequestQueue {
     recorded_value: Option<((LogIndex, u64), Option<usize>)>,
     /// Declines for the next batch. They are dropped with their epoch, because the driver repeats them.
     declines: SortedMap<RequestId, Decline>,
-    sent_calls: Option<SentCalls>,
     /// Reads that are waiting for the next confirmation round.
     unasked: Vec<Request>,
     /// The last stamp held when the current confirmation round started, and the reads of that
@@ -78,7 +75,6 @@ impl RequestQueue {
     /// reads are queued again.
     fn begin(&mut self, epoch: u64) {
         for batch in std::mem::take(&mut self.stamped).iter().rev() {
-            self.sent_calls = self.sent_calls.take().or_else(|| batch.sent_calls.clone());
             for request in batch.requests.iter().rev() {
                 self.bytes += request.call.len();
                 self.unstamped.push_front(request.clone());
@@ -156,15 +152,6 @@ impl Logical {
             && let Some(decline) = awaited.and_then(|it| self.executor.decline(id, reply, it))
         {
             self.request_queue.declines.insert(id, decline);
-        }
-    }
-
-    pub(super) fn handle_sent_calls(&mut self, sent: SentCalls) {
-        if self.executor.is_suspended
-            && self.member.is_some()
-            && Rules::Version(self.version).has_declines()
-        {
-            self.request_queue.sent_calls = Some(sent);
         }
     }
 
@@ -261,12 +248,7 @@ impl Logical {
             Vec::new()
         };
         let declines = self.request_queue.declines(&self.executor.declined);
-        let sent_calls = self.request_queue.sent_calls.take();
-        if requests.is_empty()
-            && recorded_value.is_none()
-            && declines.is_empty()
-            && sent_calls.is_none()
-        {
+        if requests.is_empty() && recorded_value.is_none() && declines.is_empty() {
             return false;
         }
         let now = self.ageing.clock(self.now);
@@ -282,7 +264,6 @@ impl Logical {
             requests,
             recorded_value,
             declines,
-            sent_calls,
         });
         self.executor.first_own.get_or_insert(batch.stamp);
         member.send(&batch);

@@ -130,6 +130,16 @@ impl Nested {
             .collect()
     }
 
+    /// Returns the session in which the execution makes its calls.
+    pub fn session(&self) -> u128 {
+        self.numbers.session
+    }
+
+    /// Whether a call of that session belongs to this execution, and not to an earlier one.
+    pub fn owns(&self, call: ServerRequest) -> bool {
+        call.id.sequence > self.numbers.journaled(call.server.0)
+    }
+
     /// Returns all marks in the journal, including those that this execution has not reached.
     pub fn marks(&self) -> Vec<u64> {
         let mark = |value: &RecordedValue| match value {

@@ -70,6 +70,11 @@ impl Numbers {
         }
     }
 
+    /// Returns the journal's last sequence number for a server.
+    pub(super) fn journaled(&self, server: u64) -> u64 {
+        self.last.get(&server).copied().unwrap_or(0)
+    }
+
     fn latest(&self, key: u64) -> u64 {
         let latest = self.used.get(&key).or_else(|| self.last.get(&key));
         latest.copied().unwrap_or(0)

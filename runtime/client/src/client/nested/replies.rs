@@ -102,14 +102,6 @@ impl Client {
         let nested = unknown(self.nested.as_mut())?;
         nested.replied(ticket, &outcome);
         let request = unknown(nested.call_of(ticket))?.1.identity.request;
-        if let Some(progress) = self
-            .progress
-            .as_ref()
-            .filter(|_| nested.is_at_all_replicas())
-            && !matches!(outcome, Err(CallError::OutcomeUnknown { .. }))
-        {
-            progress.note_outcome(request);
-        }
         if outcome.is_ok() && !self.session.has_call_before(request) {
             nested.note_completed(ticket, &mut self.session.completed);
         }

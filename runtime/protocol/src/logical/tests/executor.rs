@@ -71,7 +71,6 @@ fn batch(
         requests: sequences.iter().map(request).collect(),
         recorded_value,
         declines: Vec::new(),
-        sent_calls: None,
     }
 }
 
