@@ -257,3 +257,21 @@ fn abandon_cancels_the_calls_that_a_replay_has_not_reached() {
         assert!(!said.contains("may "), "{said}");
     }
 }
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn abandon_spares_the_queued_call_of_a_finished_method() {
+    for protocol in ["executive", "logical", "byzantine"] {
+        let bank = Bank::open(protocol);
+        let _waiting = bank.begin("queue_at b c");
+        bank.await_status("waiting calls: 1");
+        assert_eq!(bank.says("post"), "");
+        let _sending = bank.begin("send a b 3");
+        bank.await_status("blocked: send has run for");
+        let said = bank.abandon("a");
+        assert_eq!(said.matches("was cancelled").count(), 3, "{said}");
+        bank.abandon("b");
+        bank.await_output("get b", "101");
+        assert_eq!(bank.says("total"), "301");
+    }
+}

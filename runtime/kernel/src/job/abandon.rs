@@ -111,11 +111,11 @@ impl Job {
             return;
         }
         let patience = self.cancelling.map(Cancelling::patience);
-        let canceller = connector.separate().for_chain(&[self.server]);
         let mut report = Report::new(progress.call_count());
         progress.set_cancelling(true);
         loop {
             calls.retain(is_cancellable);
+            let canceller = connector.separate().for_chain(&[self.server]);
             let fates = patience
                 .filter(|_| !calls.is_empty())
                 .and_then(|it| canceller.with(|client| Ok(client.cancel(&calls, it))).ok());
