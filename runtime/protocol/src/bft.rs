@@ -66,6 +66,7 @@ use self::rounds::Rounds;
 use self::snapshot::Executed;
 use self::storage::Save;
 use self::view::{Round, Watch};
+use super::replays::Replays;
 use super::stable::Stable;
 use super::{
     Audit, Authority, Bytes, Damaged, Footprint, Input, Leadership, LogIndex, MayServe, Output,
@@ -147,6 +148,11 @@ pub struct Bft {
     expiries: Expiries,
     /// The time at which the replica last stopped a method in order to abandon it.
     suspended_since: Time,
+    replays: Replays,
+    /// The last slow method that this replica has finished. Persistent.
+    finished: Option<crate::Finished>,
+    /// The cluster version.
+    version: u16,
     /// Time of the next tick requested from the driver.
     wake: Time,
     garbage: u64,
@@ -160,6 +166,7 @@ enum Deferred {
     Enter(u64, View),
     Epoch(u64),
     Abandon(Attempt),
+    Executed(crate::Ticket),
     /// The number is a term.
     Report(u64),
     Answer(RequestId, Bytes),
@@ -210,6 +217,9 @@ impl Bft {
             last_beat: Time::ZERO,
             next_audit: now,
             suspended_since: now,
+            replays: Replays::default(),
+            finished: None,
+            version: cmsl_base::identity::VERSION_MIN,
             expiries: Expiries::default(),
             wake: Time::NEVER,
             garbage: 0,
@@ -340,6 +350,11 @@ impl Bft {
                 self.send_progress(false, out);
             }
             Deferred::Enter(of, entered) if (of, entered) == (epoch, view) => self.send_report(out),
+            Deferred::Executed(ticket) => {
+                if let Some(execution) = self.replays.release(ticket) {
+                    self.executor.end(ticket, execution, &self.config, out);
+                }
+            }
             Deferred::Abandon(attempt) => self.state(Content::Abandon(attempt), out),
             Deferred::Epoch(of) => self.durable_epoch = of,
             Deferred::Report(term) => self.send_holdings(term, out),
@@ -364,6 +379,7 @@ impl Bft {
             self.propose(out);
             self.vote(out);
         }
+        self.replays.note_running(self.executor.ticket, self.now);
         self.stable.end_step(self.now, out);
         let due = if self.checkpoints.is_hashing() {
             self.now
@@ -459,9 +475,7 @@ impl Protocol for Bft {
                 endorsement,
                 is_direct,
             } => self.handle_request(request, endorsement, is_direct, out),
-            Input::Executed { ticket, execution } => {
-                self.executor.end(ticket, execution, &self.config, out);
-            }
+            Input::Executed { ticket, execution } => self.handle_executed(ticket, execution, out),
             Input::Journal { ticket, step } if self.executor.is_running(ticket) => {
                 self.state(Content::Value(self.executor.execution(), step), out);
             }
@@ -482,7 +496,7 @@ impl Protocol for Bft {
                 reply,
                 awaited,
             } => self.handle_decline(&ids, &reply, awaited, out),
-            Input::ClusterVersion(_) => {}
+            Input::ClusterVersion(version) => self.version = version,
             Input::Repair => self.repair(out),
             Input::TrimHistory => self.chain.compact(self.checkpoints.stable_index(), 0),
             Input::Tick => {

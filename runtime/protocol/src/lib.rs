@@ -54,6 +54,7 @@ pub mod logical;
 mod offered;
 mod recovered;
 pub mod register;
+mod replays;
 pub mod salvage;
 mod sessions;
 mod stable;
@@ -61,3 +62,4 @@ pub mod turns;
 
 pub use declined::{DECLINES_MAX, Decline};
 pub use interface::*;
+pub use replays::Finished;

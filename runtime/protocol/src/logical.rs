@@ -85,6 +85,7 @@ use self::store::Store;
 use self::watch::Awaited;
 use super::offered::Offered;
 use super::recovered::{Damaged, Recovered};
+use super::replays::Replays;
 use super::stable::Stable;
 use super::{
     BackupPoint, Capture, CommitPoint, Footprint, Input, LogCapture, LogIndex, MayServe, Output,
@@ -115,6 +116,7 @@ pub struct Logical {
     donation: Option<Donation>,
     request_queue: RequestQueue,
     executor: Executor,
+    replays: Replays,
     learner: Learner,
     offered: Offered,
     /// Log index of the last snapshot whose write this replica tracks until it is durable.
@@ -156,6 +158,8 @@ enum Pending {
     Trusted,
     /// Mark the snapshot at this log index as saved.
     Saved(LogIndex),
+    /// End the execution, which is recorded as finished.
+    Executed(crate::Ticket),
 }
 
 impl Logical {
@@ -184,6 +188,7 @@ impl Logical {
             donation: None,
             request_queue: RequestQueue::default(),
             executor: Executor::new(config.build, Executed::default()),
+            replays: Replays::default(),
             learner: Learner::default(),
             offered: Offered::default(),
             saving: LogIndex(0),
@@ -200,6 +205,7 @@ impl Logical {
             config,
         };
         replica.read_storage(recovered, out)?;
+        replica.replays.recovered = replica.store.length();
         let is_blank = recovered.snapshot.is_none() && recovered.records.is_empty();
         let (storage, active) = (replica.config.storage, &replica.epochs.group.active);
         let is_first =
@@ -241,9 +247,11 @@ impl Logical {
         match numbered.0 {
             _ if self.config.storage == Storage::Volatile => {}
             Record::Delivered(_) | Record::Adopted(_) => self.stable.write_lazily(&numbered),
-            Record::Held(_) | Record::Learnt(_) | Record::PendingCut { .. } | Record::Cut(_) => {
-                self.stable.write(&numbered)
-            }
+            Record::Held(_)
+            | Record::Learnt(_)
+            | Record::PendingCut { .. }
+            | Record::Cut(_)
+            | Record::Finished(_) => self.stable.write(&numbered),
         }
         self.store.apply(numbered.0);
     }
@@ -299,6 +307,12 @@ impl Logical {
             Pending::Installed(donor, epoch) => self.send([donor], &Message::Installed(epoch), out),
             Pending::Trusted => out.push(Output::Votes { again: true }),
             Pending::Saved(number) => self.saved = number,
+            Pending::Executed(ticket) => {
+                if let Some(execution) = self.replays.release(ticket) {
+                    self.executor
+                        .end(ticket, execution, &self.config.settings, out);
+                }
+            }
         }
     }
 
@@ -318,6 +332,7 @@ impl Logical {
         self.confirm_reads();
         self.plan_snapshot();
         self.executor.run(|stamp| self.ageing.has_aged(stamp), out);
+        self.replays.note_running(self.executor.ticket, self.now);
         let mut due = self.beat.min(self.ageing.due());
         if let Some(member) = &mut self.member {
             member.flush(self.executor.executed.mark, self.now, out);
@@ -380,10 +395,7 @@ impl Protocol for Logical {
             },
             Input::Request(request) => self.handle_request(request, out),
             Input::LocalRead { request, after } => self.handle_local_read(request, after, out),
-            Input::Executed { ticket, execution } => {
-                self.executor
-                    .end(ticket, execution, &self.config.settings, out)
-            }
+            Input::Executed { ticket, execution } => self.handle_executed(ticket, execution, out),
             Input::Journal { ticket, step } => self.executor.recorded_value(ticket, step, out),
             Input::Durable { write_sequence } => self.stable.durable(write_sequence, self.now),
             Input::SnapshotTaken {

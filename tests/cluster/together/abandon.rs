@@ -275,3 +275,39 @@ fn abandon_spares_the_queued_call_of_a_finished_method() {
         assert_eq!(bank.says("total"), "301");
     }
 }
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn abandon_does_not_undo_a_finished_method_during_its_replay() {
+    for protocol in ["logical", "byzantine"] {
+        let mut bank = Bank::open(protocol);
+        assert_eq!(bank.says("deposit_slowly"), "");
+        bank.0.kill_all();
+        bank.0.restart_all(&FIRST);
+        let mut reading = bank.begin("get a");
+        until("the end of the replay", || {
+            bank.0.operate(&FIRST, "abandon a");
+            (!reading.is_running()).then_some(())
+        });
+        assert_eq!(output_of(reading), "101");
+    }
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn abandon_needs_force_while_a_failed_replica_may_have_finished_the_method() {
+    let mut bank = Bank::open("logical");
+    let spinning = bank.begin("spin a alone");
+    bank.await_status("runs spin");
+    // The command uses the first host's data folder.
+    let hosts = bank.0.view("account").about.hosts;
+    bank.0.kill(hosts.iter().max().unwrap().0.into());
+    let refusal = bank
+        .0
+        .operate(&FIRST, "abandon a")
+        .expect_status(125)
+        .stderr;
+    assert!(refusal.contains("may have finished it"), "{refusal}");
+    assert!(bank.kernel("abandon a --force").contains("was abandoned"));
+    assert!(output_of(spinning).contains("abandoned"));
+}

@@ -24,13 +24,13 @@ const OBSTACLE_LASTS: Duration = Duration::from_secs(1);
 /// Maximum number of lines that are read from the report of a host.
 const LINES_MAX: usize = 128;
 
-/// What to do with a method if one of its calls has not begun, and cannot be cancelled.
+/// What to do with a method if one of its calls cannot be cancelled, or if a failed replica may have finished it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Uncancellable {
     /// Leave the method running.
     Refuse,
-    /// Abandon the method, although the call may run afterwards.
+    /// Abandon the method anyway.
     LetRun,
 }
 
@@ -54,10 +54,19 @@ pub fn abandon(
         UNNAMED => "a method",
         name => name,
     };
-    if uncancellable == Uncancellable::Refuse
-        && status.cluster_version() >= Some(WAITING_VERSION)
-        && let Some(other) = lasting_obstacle(cluster, &status, server, method.request)?
-    {
+    let is_guarded =
+        uncancellable == Uncancellable::Refuse && status.cluster_version() >= Some(WAITING_VERSION);
+    let may_have_finished = view.about.protocol.all_execute()
+        && status.byzantine.is_none()
+        && !method.request.is_read()
+        && view.replicas.len() < view.about.hosts.len();
+    if is_guarded && may_have_finished {
+        return Err(CommandError::Refused(format!(
+            "{name} of {title} was not abandoned, because a replica that does not answer may have finished it \
+             and replied. Start the host of that replica. If the method can never finish, use --force"
+        )));
+    }
+    if is_guarded && let Some(other) = lasting_obstacle(cluster, &status, server, method.request)? {
         return Err(CommandError::Refused(format!(
             "{name} of {title} was not abandoned, because a call that it may have made waits behind {other} and cannot \
              be cancelled. Wait for that method, or abandon it first. With --force, the call may run after \

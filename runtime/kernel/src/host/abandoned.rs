@@ -34,11 +34,13 @@ impl Host {
                 effects.push(Effect::Tell { to, message });
                 is_waiting = true;
             }
-            if !is_waiting
-                && (self.byzantine.is_some() || self.has_majorities(&silent))
-                && let Some(found) = self.find_calls(search)
-            {
+            let mut has_own = answered.contains(&me);
+            if !has_own && let Some(found) = self.find_calls(search) {
                 progress.note_found(search, me, &found);
+                has_own = true;
+            }
+            if has_own && !is_waiting && (self.byzantine.is_some() || self.has_majorities(&silent))
+            {
                 progress.end_search(search);
             }
         }

@@ -119,6 +119,7 @@ impl Replica {
                     if why == cmsl_protocol::Refusal::Trimmed {
                         self.attendant.ticks.note_answer(id, cx.now);
                     }
+                    self.end_cancellation(id, inner);
                     let message = self.refusal(id, why);
                     self.answer(id, message, cx);
                 }

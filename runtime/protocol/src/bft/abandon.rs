@@ -7,8 +7,9 @@
 
 use std::time::Duration;
 
+use super::storage::Record;
 use super::{Bft, Content, Deferred};
-use crate::{Output, RequestId};
+use crate::{Execution, Output, RequestId, Ticket};
 
 /// Time for which a replica waits for the promises of the others.
 const ATTEMPT_LASTS: Duration = Duration::from_secs(5);
@@ -16,10 +17,39 @@ const ATTEMPT_LASTS: Duration = Duration::from_secs(5);
 impl Bft {
     /// Stops the method of a request, and promises not to finish it once that is durable.
     pub(super) fn suspend(&mut self, id: RequestId, out: &mut Vec<Output>) {
-        if let Some(attempt) = self.executor.suspend(id, out) {
+        let (execution, has_successor) = (self.executor.execution(), self.executor.has_successor());
+        if self
+            .replays
+            .may_abandon(self.finished, execution, has_successor, self.now)
+            && let Some(attempt) = self.executor.suspend(id, out)
+        {
             (self.voting.suspended, self.suspended_since) = (Some(attempt), self.now);
             self.save_voting();
             self.stable.hold(Deferred::Abandon(attempt));
+        }
+    }
+
+    /// Ends an execution, at once or when it is stored as finished.
+    pub(super) fn handle_executed(
+        &mut self,
+        ticket: Ticket,
+        execution: Execution,
+        out: &mut Vec<Output>,
+    ) {
+        let record = self.replays.record(
+            self.finished,
+            self.executor.execution(),
+            self.version,
+            self.now,
+        );
+        match record.filter(|_| self.executor.is_running(ticket)) {
+            Some(finished) => {
+                self.finished = Some(finished);
+                self.stable.write(&Record::Finished(finished));
+                self.replays.hold(ticket, execution);
+                self.stable.hold(Deferred::Executed(ticket));
+            }
+            None => self.executor.end(ticket, execution, &self.config, out),
         }
     }
 

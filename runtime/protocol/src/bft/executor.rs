@@ -52,7 +52,8 @@ pub(super) struct Executor {
     abandoned: BTreeSet<ExecutionId>,
     pub declined: Declined,
     running: Option<Request>,
-    ticket: Ticket,
+    /// The ticket of the latest execution.
+    pub ticket: Ticket,
     /// For each execution that has not finished, the number of attempts to abandon it that have ended.
     attempts: SortedMap<ExecutionId, u64>,
     /// The latest attempt for which this replica has stopped a method.
@@ -198,6 +199,11 @@ impl Executor {
     /// faulty leader could otherwise fill memory and disk with old requests while a method runs.
     pub fn is_overloaded(&self, config: &Config) -> bool {
         self.entry_bytes > 2 * config.settings.waiting_bytes_max
+    }
+
+    /// Whether the log has a recorded value of an execution after the current one.
+    pub fn has_successor(&self) -> bool {
+        self.values.keys().next_back() > Some(&self.execution())
     }
 
     pub fn is_running(&self, ticket: Ticket) -> bool {

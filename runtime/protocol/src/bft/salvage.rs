@@ -144,6 +144,7 @@ impl Pool {
                 Record::Voting(voting) => self
                     .certificates
                     .extend(voting.high.map(|it| (voting.epoch, it))),
+                Record::Finished(_) => {}
                 Record::Committed(position) => self.claimed = self.claimed.max(position.index),
                 Record::Acceptor(acceptor) => {
                     for state in acceptor.states() {

@@ -10,7 +10,7 @@ use super::entry::{Attempt, Entry, Position};
 use super::message::{Certificate, View};
 use super::snapshot::Encoded;
 use crate::backoff::Acceptor;
-use crate::{Damaged, Output, Recovered};
+use crate::{Damaged, Finished, Output, Recovered};
 use cmsl_base::wire::{Part, Wire, WireError};
 use cmsl_base::{wire_enum, wire_struct};
 
@@ -42,6 +42,8 @@ pub enum Record {
     Committed(Position),
     /// Replaces the earlier promises under `protocol backoff`.
     Acceptor(Acceptor),
+    /// A slow method has finished on this replica.
+    Finished(Finished),
 }
 
 /// The order of a snapshot and later writes.
@@ -93,6 +95,7 @@ impl Bft {
         rest.push(Record::Committed(self.chain.tip()));
         let acceptor = || Record::Acceptor(self.rounds.acceptor.clone());
         rest.extend(self.config.has_terms.then(acceptor));
+        rest.extend(self.finished.map(Record::Finished));
         let mut snapshot = stable.body.with(&stable.checkpoint);
         snapshot.push(rest.to_bytes().into());
         let write_sequence = (save == Save::First).then(|| {
@@ -134,6 +137,7 @@ impl Bft {
                     self.rounds.acceptor = it
                 }
                 Record::Voting(_) | Record::Acceptor(_) => {}
+                Record::Finished(finished) => self.finished = self.finished.max(Some(finished)),
                 Record::Committed(position) => committed = committed.max(position),
             }
         }
@@ -147,6 +151,8 @@ impl Bft {
                 self.deliver(&entry, out);
             }
         }
+        let logged = self.chain.held().map(|it| it.position().index).max();
+        self.replays.recovered = logged.unwrap_or_default().max(self.chain.tip().index);
         self.executor.suspended = self.voting.suspended;
         self.watch.wish = self.voting.view;
         self.durable_lock = self.voting.high.as_ref().map(|high| high.rank);
@@ -188,4 +194,5 @@ wire_enum!(Record, 12, "bft record" {
     0xa1 => Voting(voting),
     0xa2 => Committed(position),
     0xa3 => Acceptor(acceptor),
+    0xa4 => Finished(finished),
 });

@@ -7,18 +7,58 @@
 //! have suspended the execution. If any member has finished the method instead, the others resume
 //! it.
 
-use super::Logical;
 use super::batch::RecordedValue;
 use super::epoch::Heartbeat;
-use crate::{Output, RequestId};
+use super::store::Record;
+use super::{Logical, Pending};
+use crate::{Execution, Output, RequestId, Ticket};
 
 impl Logical {
     /// Handles an operator's order to abandon the method of request `id`.
     pub(super) fn handle_abandon(&mut self, id: RequestId, out: &mut Vec<Output>) {
         let is_running = self.executor.running_command() == Some(id);
-        if self.member.is_some() && is_running && !self.executor.is_abandoned() {
+        if self.member.is_some() && is_running && self.may_suspend() {
             self.executor.suspend(out);
             self.send_heartbeat(out);
+        }
+    }
+
+    fn may_suspend(&self) -> bool {
+        let (executor, stored) = (&self.executor, self.store.finished);
+        executor.running_command().is_some()
+            && !executor.is_abandoned()
+            && self.replays.may_abandon(
+                stored,
+                executor.execution(),
+                executor.has_successor(),
+                self.now,
+            )
+    }
+
+    /// Ends an execution, at once or when it is stored as finished.
+    pub(super) fn handle_executed(
+        &mut self,
+        ticket: Ticket,
+        execution: Execution,
+        out: &mut Vec<Output>,
+    ) {
+        let executor = &self.executor;
+        let is_command = executor.running_command().is_some() && ticket == executor.ticket;
+        let record = self.replays.record(
+            self.store.finished,
+            executor.execution(),
+            self.version,
+            self.now,
+        );
+        match record.filter(|_| is_command) {
+            Some(finished) => {
+                self.write(Record::Finished(finished));
+                self.replays.hold(ticket, execution);
+                self.stable.hold(Pending::Executed(ticket));
+            }
+            None => self
+                .executor
+                .end(ticket, execution, &self.config.settings, out),
         }
     }
 
@@ -64,10 +104,7 @@ impl Logical {
             if heard.clone().all(has_suspended) {
                 self.executor.local_value = Some(RecordedValue::abandonment(execution));
             }
-        } else if heard.clone().any(has_suspended)
-            && self.executor.running_command().is_some()
-            && !self.executor.is_abandoned()
-        {
+        } else if heard.clone().any(has_suspended) && self.may_suspend() {
             self.executor.suspend(out);
         }
     }

@@ -66,7 +66,8 @@ pub(super) struct Executor {
     /// Total size of the calls in `reads`.
     pub read_bytes: usize,
     running: Option<Running>,
-    ticket: Ticket,
+    /// The ticket of the latest execution.
+    pub ticket: Ticket,
     /// Total size of the commands and their deltas since the last snapshot.
     pub bytes: usize,
     /// Whether to take a snapshot at the next boundary between commands.
@@ -138,6 +139,11 @@ impl Executor {
 
     pub(super) fn is_abandoned(&self) -> bool {
         self.abandoned.contains(&self.execution())
+    }
+
+    /// Whether the log has a recorded value of an execution after the current one.
+    pub(super) fn has_successor(&self) -> bool {
+        self.recorded_values.keys().next_back() > Some(&self.execution())
     }
 
     /// Cancels the current execution, and does not restart it until it is abandoned or resumed.
@@ -283,8 +289,7 @@ impl Executor {
                 // If the history has a value from a later method, then the original run of this
                 // method finished without recording this value. A legacy replay that does record it
                 // has diverged.
-                let had_ended = self.recorded_values.keys().next_back() > Some(&execution);
-                if self.local_value.is_some() && had_ended && self.replays_legacy() {
+                if self.local_value.is_some() && self.has_successor() && self.replays_legacy() {
                     self.contradicted(ticket, out);
                 }
             }

@@ -15,7 +15,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use super::batch::{Batch, Stamp};
-use crate::LogIndex;
+use crate::{Finished, LogIndex};
 
 /// One change to the store. On stable storage, each record is followed by its serial number.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -38,6 +38,8 @@ pub enum Record {
     /// The replica has delivered the cut of this epoch, and holds the epoch from now on. 0 means no
     /// epoch.
     Adopted(u64),
+    /// A slow method has finished on this replica.
+    Finished(Finished),
 }
 
 /// A stored cut. None of it may be delivered before its epoch is active.
@@ -62,6 +64,7 @@ pub(super) struct Store {
     pub last: Stamp,
     pub held: SortedMap<Stamp, Arc<Batch>>,
     pub pending_cut: Option<PendingCut>,
+    pub finished: Option<Finished>,
 }
 
 impl PendingCut {
@@ -113,6 +116,7 @@ impl Store {
                 self.held.clear();
                 self.epoch = epoch;
             }
+            Record::Finished(finished) => self.finished = Some(finished),
         }
     }
 
@@ -183,6 +187,7 @@ impl Store {
             "all commands after a snapshot must be in memory"
         );
         let mut records = vec![Record::Adopted(self.epoch)];
+        records.extend(self.finished.map(Record::Finished));
         records.extend(self.after(number).cloned().map(Record::Learnt));
         records.extend(self.held.values().cloned().map(Record::Held));
         if let Some(PendingCut {
@@ -220,4 +225,5 @@ wire_enum!(Record, 4, "record" {
     0x83 => PendingCut { epoch, count },
     0x84 => Cut(batch),
     0x85 => Adopted(epoch),
+    0x86 => Finished(finished),
 });
