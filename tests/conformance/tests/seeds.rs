@@ -403,3 +403,11 @@ fn cancelled_waiting_call_is_no_timeout() {
         "nested,callbacks,cycles,waiting,blobs,backlog,stops,restore,moves,clock-resets,abandon";
     assert_mix_conforms(1_798_929_922_776, &mix.parse().unwrap());
 }
+
+/// In this run, the lying host reports cluster version 3.
+#[test]
+#[ignore = "takes long"]
+fn liar_does_not_disable_the_checks_of_abandon() {
+    let mix = "byzantine,waiting,timers,crashes,abandon".parse().unwrap();
+    assert_mix_conforms(1_798_958_892_779, &mix);
+}

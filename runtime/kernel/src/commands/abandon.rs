@@ -54,8 +54,10 @@ pub fn abandon(
         UNNAMED => "a method",
         name => name,
     };
+    // A host that lags or lies must not disable the checks by reporting an earlier version.
+    let mut versions = status.answered.iter().map(|(_, it)| it.versions.active);
     let is_guarded =
-        uncancellable == Uncancellable::Refuse && status.cluster_version() >= Some(WAITING_VERSION);
+        uncancellable == Uncancellable::Refuse && versions.any(|it| it >= WAITING_VERSION);
     let may_have_finished = view.about.protocol.all_execute()
         && status.byzantine.is_none()
         && !method.request.is_read()
