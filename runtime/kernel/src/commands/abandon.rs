@@ -24,7 +24,8 @@ const OBSTACLE_LASTS: Duration = Duration::from_secs(1);
 /// Maximum number of lines that are read from the report of a host.
 const LINES_MAX: usize = 128;
 
-/// What to do with a method if one of its calls cannot be cancelled, or if a failed replica may have finished it.
+/// The policy for an unsafe abandonment: a call of the method cannot be cancelled, or a failed replica may have
+/// finished the method.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Uncancellable {

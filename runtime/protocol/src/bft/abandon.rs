@@ -1,4 +1,4 @@
-//! Abandoning a method that does not finish.
+//! Abandoning a method that does not finish, and storing the end of a slow one so that its replay is spared.
 //!
 //! If a single correct replica finishes a method, a client may accept its reply, because the faulty
 //! replicas can supply the rest. A method is therefore abandoned only if *all* replicas have promised

@@ -1,4 +1,4 @@
-//! Abandoning a method that does not terminate.
+//! Abandoning a method that does not terminate, and storing the end of a slow one so that its replay is spared.
 //!
 //! All replicas must agree on whether a method has run, so a method is abandoned by committing a
 //! special recorded value to the log. However, a member that has finished the method by then might
