@@ -7,6 +7,7 @@ use cmsl_net::transport::tcp::DO_NOT_WAIT;
 use cmsl_net::transport::{Closed, Established, QUEUE_BYTES_MAX, Stream, Tls, feed, sealed};
 use rustix::buffer::spare_capacity;
 use socket2::SockRef;
+use std::collections::VecDeque;
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::sync::Arc;
@@ -25,8 +26,8 @@ pub(super) struct Connection {
     buffer: Vec<u8>,
     /// Scratch buffer for decrypted bytes. Empty between uses.
     plain: Vec<u8>,
-    /// Bytes that the socket has not accepted yet.
-    unsent: Vec<u8>,
+    /// Bytes that the socket has not accepted yet. A `Vec` would move megabytes after each partial write.
+    unsent: VecDeque<u8>,
 }
 
 impl AsFd for Connection {
@@ -44,7 +45,7 @@ impl Connection {
             decoder: met.decoder,
             buffer: vec![0; READ_BYTES],
             plain: Vec::new(),
-            unsent: Vec::new(),
+            unsent: VecDeque::new(),
         }
     }
 
@@ -67,9 +68,13 @@ impl Connection {
     /// Frames that would grow the buffer beyond [`QUEUE_BYTES_MAX`] are dropped, as if the network
     /// had lost them.
     pub(super) fn send(&mut self, frames: &[u8]) -> Result<(), Closed> {
-        if self.is_sending() {
-            let sent = self.send_some(&self.unsent)?;
+        while self.is_sending() {
+            let (first, _) = self.unsent.as_slices();
+            let (sent, length) = (self.send_some(first)?, first.len());
             self.unsent.drain(..sent);
+            if sent < length {
+                break;
+            }
         }
         if frames.is_empty() || self.unsent.len() + frames.len() > QUEUE_BYTES_MAX {
             return Ok(());
@@ -82,7 +87,7 @@ impl Connection {
             self.send_some(&frames)?
         };
         let rest = frames.get(sent..).unwrap_or_default();
-        self.unsent.extend_from_slice(rest);
+        self.unsent.extend(rest);
         Ok(())
     }
 
