@@ -33,7 +33,7 @@ use super::backup::{BackupOptions, OldTokens, Rescue, Selection};
 use super::options::KernelOptions;
 use crate::commands::rollback::Confirmation;
 use crate::options::arguments::{self, NotRun, is_set, required, value, values};
-pub use abandon::{Uncancellable, abandon, abandon_timers};
+pub use abandon::{AbandonMode, abandon, abandon_timers};
 pub use blob::{BlobAction, BlobCommand, blob};
 use clap::ArgMatches;
 use cmsl_base::identity::{JoinState, Secret};
@@ -169,8 +169,8 @@ pub enum Command {
         server: String,
         /// The cluster of the server.
         cluster: Box<Contact>,
-        /// What to do if a call of the method cannot be cancelled.
-        uncancellable: Uncancellable,
+        /// What to do if abandoning the method is not safe.
+        mode: AbandonMode,
     },
     /// Remove the timers that the program cannot run, from the server with this name, class or id.
     AbandonTimers(String, Box<Contact>),
@@ -288,9 +288,9 @@ fn convert(program: &str, matches: &ArgMatches) -> Result<Command, String> {
         "abandon" => Command::Abandon {
             server: positional(matches, "SERVER")?.to_owned(),
             cluster: cluster(matches)?,
-            uncancellable: match is_set(matches, "force") {
-                true => Uncancellable::LetRun,
-                false => Uncancellable::Refuse,
+            mode: match is_set(matches, "force") {
+                true => AbandonMode::Force,
+                false => AbandonMode::Safe,
             },
         },
         "reset-clock" => Command::ResetClock(cluster(matches)?),

@@ -43,7 +43,7 @@ use cmsl_base::sorted::{Sort, SortedMap};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-pub use entry::{Attempt, Body, Content, Entry, ExecutionId, Hash, Item, Position, Proof, Witness};
+pub use entry::{Attempt, Body, Content, Entry, Hash, Item, Position, Proof, Witness};
 pub use message::{
     Certificate, Checkpoint, Manifest, Mark, Message, Payload, Progress, Proposal, Rank,
     Signatures, Summary, View, ViewChange,
@@ -452,6 +452,17 @@ impl Protocol for Bft {
         let all = self.executor.requests().chain(pending);
         all.filter(|it| self.executor.declined.is_open(it.id, self.sessions()))
             .collect()
+    }
+
+    fn may_be_replaying(&self) -> bool {
+        let (executor, stored) = (&self.executor, self.finished);
+        executor.is_running(executor.ticket)
+            && !executor.is_abandoned()
+            && (self.replays).may_have_finished(
+                stored,
+                executor.execution(),
+                executor.has_successor(),
+            )
     }
 
     fn unacknowledged(&self) -> Vec<RequestId> {

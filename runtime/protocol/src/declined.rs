@@ -8,12 +8,9 @@
 //! Until then the replies are kept here, and a replica that restarts finds them in its log again.
 
 use crate::sessions::{Known, SessionLimits, Sessions};
-use crate::{Bytes, LogIndex, Output, RequestId};
+use crate::{Bytes, ExecutionId, Output, RequestId};
 use cmsl_base::sorted::SortedMap;
 use cmsl_base::wire_struct;
-
-/// The log index of a command, and the position of a request within it.
-type ExecutionId = (LogIndex, u64);
 
 /// The order to answer a request without executing it.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -114,12 +114,21 @@ pub trait Protocol: Any + Send {
         Vec::new()
     }
 
+    /// Whether this replica runs a method that may have finished before, so that its caller may have a reply.
+    /// Only a protocol whose replicas all execute must implement it.
+    fn may_be_replaying(&self) -> bool {
+        false
+    }
+
     /// Returns, for each session, the highest sequence number that this replica has executed or
     /// voted for. Only a protocol whose replicas accept requests from each other must implement it.
     fn sessions_seen(&self) -> SortedMap<u128, u64> {
         SortedMap::new()
     }
 }
+
+/// Where all replicas execute: the log index of a command, and the position of a request within it.
+pub type ExecutionId = (LogIndex, u64);
 
 /// Immutable, reference-counted bytes.
 pub type Bytes = Arc<[u8]>;

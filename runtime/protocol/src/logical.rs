@@ -376,6 +376,17 @@ impl Protocol for Logical {
         .collect()
     }
 
+    fn may_be_replaying(&self) -> bool {
+        let (executor, stored) = (&self.executor, self.store.finished);
+        executor.running_command().is_some()
+            && !executor.is_abandoned()
+            && (self.replays).may_have_finished(
+                stored,
+                executor.execution(),
+                executor.has_successor(),
+            )
+    }
+
     fn unacknowledged(&self) -> Vec<RequestId> {
         let held = self.store.held.values().flat_map(|batch| &batch.requests);
         let queued = self.executor.requests().chain(self.request_queue.writes());

@@ -5,8 +5,11 @@
 //! let a quick one be abandoned in the time that its replay could take.
 //!
 //! The protection ends after a while, since `extern` code can make a replay endless.
+//!
+//! No ends were stored for commands from cluster version 3 or from a backup. Only an operator can tell whether
+//! those had finished.
 
-use crate::{Execution, LogIndex, Ticket};
+use crate::{Execution, ExecutionId, LogIndex, Ticket};
 use cmsl_base::clock::Time;
 use cmsl_base::identity::WAITING_VERSION;
 use cmsl_base::wire_struct;
@@ -19,18 +22,17 @@ const SLOWDOWN_MAX: u32 = 10;
 /// The time assumed for a method that has finished on another replica, or before a backup.
 const ASSUMED: Duration = Duration::from_secs(60);
 
-/// The log index of a command, and the position of a request within it.
-type ExecutionId = (LogIndex, u64);
-
-/// The last slow execution that a replica has finished. Stored from cluster version 4 on.
+/// The last slow execution that a replica has finished, or else its first one. Stored from cluster version 4 on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Finished {
     pub execution: ExecutionId,
     /// The longest time that this execution or an earlier one has taken.
     pub millis: u64,
+    /// The last command that may have finished before the replica began to store these records.
+    pub untracked: LogIndex,
 }
 
-wire_struct!(Finished, 3, { execution, millis as Varint });
+wire_struct!(Finished, 4, { execution, millis as Varint, untracked });
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Replays {
@@ -63,11 +65,20 @@ impl Replays {
         version: u16,
         now: Time,
     ) -> Option<Finished> {
-        let is_stored = stored.is_some_and(|it| it.execution >= execution);
-        let millis = u64::try_from(self.age(now).as_millis()).unwrap_or(u64::MAX);
-        let millis = stored.map_or(millis, |it| it.millis.max(millis));
-        (version >= WAITING_VERSION && self.age(now) >= SLOW && !is_stored)
-            .then_some(Finished { execution, millis })
+        let age = self.age(now);
+        let millis = u64::try_from(age.max(SLOW).as_millis()).unwrap_or(u64::MAX);
+        match stored {
+            Some(stored) => (age >= SLOW && execution > stored.execution).then(|| Finished {
+                execution,
+                millis: millis.max(stored.millis),
+                ..stored
+            }),
+            None => (version >= WAITING_VERSION).then(|| Finished {
+                execution,
+                millis,
+                untracked: self.recovered.max(execution.0),
+            }),
+        }
     }
 
     pub fn hold(&mut self, ticket: Ticket, execution: Execution) {
@@ -96,6 +107,19 @@ impl Replays {
         };
         self.age(now) >= first_run.saturating_mul(SLOWDOWN_MAX)
     }
+
+    /// Whether the running execution is known to have finished before, or the replica cannot tell.
+    pub fn may_have_finished(
+        &self,
+        stored: Option<Finished>,
+        execution: ExecutionId,
+        has_successor: bool,
+    ) -> bool {
+        let is_untracked = stored.is_none_or(|it| execution.0 <= it.untracked);
+        has_successor
+            || stored.is_some_and(|it| it.execution >= execution)
+            || (is_untracked && execution.0 <= self.recovered)
+    }
 }
 
 #[cfg(test)]
@@ -108,9 +132,10 @@ mod tests {
         let execution = |index| (LogIndex(index), 0);
         let mut replays = Replays::default();
         replays.note_running(Ticket(1), at(0));
-        assert_eq!(replays.record(None, execution(5), 4, at(99)), None);
         assert_eq!(replays.record(None, execution(5), 3, at(4000)), None);
-        let stored = replays.record(None, execution(5), 4, at(4000));
+        let first = replays.record(None, execution(1), 4, at(0));
+        assert_eq!(replays.record(first, execution(5), 4, at(99)), None);
+        let stored = replays.record(first, execution(5), 4, at(4000));
         assert_eq!(replays.record(stored, execution(5), 4, at(5000)), None);
 
         replays.recovered = LogIndex(6);
@@ -124,5 +149,23 @@ mod tests {
             assert_eq!([may(protected - 1), may(protected)], [false, true]);
         }
         assert!(replays.may_abandon(stored, execution(7), false, at(0)));
+    }
+
+    #[test]
+    fn commands_from_before_the_first_record_may_have_finished() {
+        let doubtful = |recovered, stored| {
+            let replays = Replays {
+                recovered: LogIndex(recovered),
+                ..Replays::default()
+            };
+            let is_doubtful =
+                |it: &u64| replays.may_have_finished(stored, (LogIndex(*it), 0), false);
+            let record = replays.record(stored, (LogIndex(1), 0), 4, Time::ZERO);
+            (Vec::from_iter((1..6).filter(is_doubtful)), record)
+        };
+        assert_eq!(doubtful(0, None).0, []);
+        let (restored, first) = doubtful(3, None);
+        assert_eq!(restored, [1, 2, 3]);
+        assert_eq!(doubtful(5, first), (vec![1, 2, 3], None));
     }
 }

@@ -226,9 +226,9 @@ fn kernel(program: &'static Program, arguments: &[String]) -> i32 {
         Command::Abandon {
             server,
             cluster,
-            uncancellable,
+            mode,
         } => {
-            let summary = commands::abandon(&cluster, &server, uncancellable);
+            let summary = commands::abandon(&cluster, &server, mode);
             finish("kernel abandon", summary.map(line))
         }
         Command::ResetClock(cluster) => {

@@ -1,7 +1,7 @@
 //! `kernel abandon`, and the calls that the abandoned method has made.
 
 use super::{Bank, FIRST};
-use crate::compiled::output_of;
+use crate::compiled::{CompiledCluster, output_of};
 use cmsl_harness::{Process, until};
 use cmsl_runtime::client::Settled;
 use cmsl_runtime::contact::Contact;
@@ -286,11 +286,44 @@ fn abandon_does_not_undo_a_finished_method_during_its_replay() {
         bank.0.restart_all(&FIRST);
         let mut reading = bank.begin("get a");
         until("the end of the replay", || {
-            bank.0.operate(&FIRST, "abandon a");
+            bank.0.operate(&FIRST, "abandon a --force");
             (!reading.is_running()).then_some(())
         });
         assert_eq!(output_of(reading), "101");
     }
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn abandon_needs_force_for_a_replay_under_cluster_version_3() {
+    let mut bank = Bank(CompiledCluster::prepare(3));
+    bank.0.set_variable("CMSL_FINALIZE_SECONDS", "never");
+    bank.0.start_all(&FIRST);
+    assert_eq!(bank.says("create logical"), "");
+    assert_eq!(bank.says("deposit_slowly"), "");
+    bank.0.kill_all();
+    bank.0.restart_all(&FIRST);
+    let mut reading = bank.begin("get a");
+    until("the end of the replay", || {
+        bank.0.operate(&FIRST, "abandon a");
+        (!reading.is_running()).then_some(())
+    });
+    assert_eq!(output_of(reading), "101");
+
+    let _spinning = bank.begin("spin a alone");
+    bank.await_status("runs spin");
+    bank.0.kill_all();
+    bank.0.restart_all(&FIRST);
+    bank.await_status("blocked: spin has run for");
+    bank.await_status("it is being replayed from the log");
+    let refusal = bank
+        .0
+        .operate(&FIRST, "abandon a")
+        .expect_status(125)
+        .stderr;
+    assert!(refusal.contains("may already have a reply"), "{refusal}");
+    assert!(bank.kernel("abandon a --force").contains("was abandoned"));
+    assert_eq!(bank.says("get a"), "101");
 }
 
 #[test]

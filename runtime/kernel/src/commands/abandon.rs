@@ -24,26 +24,21 @@ const OBSTACLE_LASTS: Duration = Duration::from_secs(1);
 /// Maximum number of lines that are read from the report of a host.
 const LINES_MAX: usize = 128;
 
-/// The policy for an unsafe abandonment: a call of the method cannot be cancelled, or a failed replica may have
-/// finished the method.
+/// What to do if the method may have finished already, or if one of its calls cannot be cancelled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum Uncancellable {
+pub enum AbandonMode {
     /// Leave the method running.
-    Refuse,
+    Safe,
     /// Abandon the method anyway.
-    LetRun,
+    Force,
 }
 
 /// Abandons the method that has blocked a server the longest, and waits until the server resumes.
 ///
 /// # Errors
-/// Fails if there is no such method, if `uncancellable` forbids abandoning it, or if it does not stop in time.
-pub fn abandon(
-    cluster: &Contact,
-    name: &str,
-    uncancellable: Uncancellable,
-) -> Result<String, CommandError> {
+/// Fails if there is no such method, if `mode` forbids abandoning it, or if it does not stop in time.
+pub fn abandon(cluster: &Contact, name: &str, mode: AbandonMode) -> Result<String, CommandError> {
     let access = cluster.access();
     let status = status_of(cluster, &access)?;
     let view = named(&status, name)?;
@@ -55,10 +50,26 @@ pub fn abandon(
         UNNAMED => "a method",
         name => name,
     };
+    let refuse_replay = |status: &ClusterStatus| {
+        let mut replicas = status
+            .server(server)
+            .into_iter()
+            .flat_map(|it| running(status, it));
+        let is_replay =
+            replicas.any(|(it, health)| it.request == method.request && health.may_be_replaying);
+        match is_replay && mode == AbandonMode::Safe {
+            true => Err(CommandError::Refused(format!(
+                "{name} of {title} is being replayed from the log, and its caller may already have a reply. \
+                 Abandoning it would undo that call, so wait for the replay to end. If the method can never \
+                 finish, use --force"
+            ))),
+            false => Ok(()),
+        }
+    };
+    refuse_replay(&status)?;
     // A host that lags or lies must not disable the checks by reporting an earlier version.
     let mut versions = status.answered.iter().map(|(_, it)| it.versions.active);
-    let is_guarded =
-        uncancellable == Uncancellable::Refuse && versions.any(|it| it >= WAITING_VERSION);
+    let is_guarded = mode == AbandonMode::Safe && versions.any(|it| it >= WAITING_VERSION);
     let may_have_finished = view.about.protocol.all_execute()
         && status.byzantine.is_none()
         && !method.request.is_read()
@@ -114,6 +125,7 @@ pub fn abandon(
         {
             deadline = clock.now() + TIMEOUT;
         }
+        refuse_replay(&latest)?;
         let Some(latest) = latest.server(server) else {
             let directory = latest.server(ServerId::DIRECTORY);
             if directory.is_none_or(|it| it.availability == Availability::Unavailable) {

@@ -499,7 +499,7 @@ fn maintenance() -> [Command; 4] {
         "BIN kernel abandon SERVER (--data FOLDER | --cluster CLUSTER | --key FILE) [--force | --timers]",
     )
     .arg(server())
-    .arg(switch("force", "Abort it even if a queued call may still run, or a failed replica may have finished it").conflicts_with("timers"))
+    .arg(switch("force", "Abort it even if a queued call may still run, or a replica may have finished it").conflicts_with("timers"))
     .arg(switch(
         "timers",
         "Instead remove the due timers that this program cannot run",

@@ -110,6 +110,7 @@ impl Replica {
             health.called = self.executions.progress.called_servers();
             health.is_cancelling = self.executions.progress.is_cancelling();
             health.uncancellable_callers = self.uncancellable_callers();
+            health.may_be_replaying = self.machine.may_be_replaying();
         }
         let Some(agenda) = &self.attendant.agenda else {
             return health;

@@ -34,9 +34,11 @@ pub struct Health {
     pub is_cancelling: bool,
     /// The servers with calls that have not begun, and that cannot be cancelled while the method runs.
     pub uncancellable_callers: Vec<ServerId>,
+    /// Whether the replica replays its log, and the running method may have finished before.
+    pub may_be_replaying: bool,
 }
 
-wire_struct!(Health, 9, { timer_failures as Varint, suspended_timers as Varint, timer_problems, deadlocks as Varint, woken_call, is_state_lost, called, is_cancelling, uncancellable_callers });
+wire_struct!(Health, 10, { timer_failures as Varint, suspended_timers as Varint, timer_problems, deadlocks as Varint, woken_call, is_state_lost, called, is_cancelling, uncancellable_callers, may_be_replaying });
 
 impl ClusterStatus {
     /// Returns the number of hosts whose word alone does not count.
@@ -74,6 +76,13 @@ impl ClusterStatus {
         problems.nth(self.liars()).unwrap_or_default()
     }
 
+    /// Whether a condition holds for the health of some correct replica of a server.
+    fn is_confirmed(&self, view: &ServerView, condition: fn(&Health) -> bool) -> bool {
+        let replicas = view.replicas.iter();
+        let reports = replicas.filter_map(|(host, _)| self.health(*host, view.about.server));
+        reports.filter(|it| condition(it)).count() > self.liars()
+    }
+
     fn running_for<'a>(&self, view: &'a ServerView, age: Duration) -> Option<&'a Running> {
         let running = view
             .replicas
@@ -105,6 +114,11 @@ impl ClusterStatus {
             text.push_str(&callee.title());
         }
         text.extend(is_cycle.then_some(CYCLE));
+        if self.is_confirmed(view, |it| it.is_cancelling) {
+            text.push_str("; it was abandoned, and its calls are being cancelled");
+        } else if self.is_confirmed(view, |it| it.may_be_replaying) {
+            text.push_str("; it is being replayed from the log");
+        }
         (is_cycle || running.age >= BLOCKED_AFTER).then_some(text)
     }
 }

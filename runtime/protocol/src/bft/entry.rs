@@ -8,7 +8,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use super::terms::Handover;
-use crate::{Decline, Endorsement, LogIndex, ReplicaId, Request, Step};
+use crate::{Decline, Endorsement, ExecutionId, LogIndex, ReplicaId, Request, Step};
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{Configuration, Signature};
 use cmsl_base::wire::{Reader, Wire, WireError, Writer};
@@ -25,9 +25,6 @@ pub struct Position {
     /// The hash of the entry.
     pub hash: Hash,
 }
-
-/// Identifies an execution: the log index of an entry, and the place of a request among its items.
-pub type ExecutionId = (LogIndex, u64);
 
 /// An attempt to abandon an execution. The number counts the earlier attempts.
 pub type Attempt = (ExecutionId, u64);

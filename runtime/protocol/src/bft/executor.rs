@@ -9,15 +9,15 @@ use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 use super::Config;
-use super::entry::{Attempt, Content, Entry, ExecutionId};
+use super::entry::{Attempt, Content, Entry};
 use super::message::Mark;
 use super::snapshot::{Executed, Snapshot};
 use super::terms::Handover;
 use crate::declined::Declined;
 use crate::sessions::{Answer, Eviction, Known, Sessions};
 use crate::{
-    Bytes, Decline, Execute, Execution, LogIndex, Mode, Output, Privilege, Refusal, ReplicaId,
-    Request, RequestId, Stamped, Step, Ticket,
+    Bytes, Decline, Execute, Execution, ExecutionId, LogIndex, Mode, Output, Privilege, Refusal,
+    ReplicaId, Request, RequestId, Stamped, Step, Ticket,
 };
 use cmsl_base::clock::Time;
 use cmsl_base::random::Random;
@@ -143,7 +143,7 @@ impl Executor {
     /// not running.
     pub fn suspend(&mut self, id: RequestId, out: &mut Vec<Output>) -> Option<Attempt> {
         let is_running = self.running.as_ref().is_some_and(|it| it.id == id);
-        if !is_running || self.abandoned.contains(&self.execution()) {
+        if !is_running || self.is_abandoned() {
             return None;
         }
         self.cancel(out);
@@ -204,6 +204,10 @@ impl Executor {
     /// Whether the log has a recorded value of an execution after the current one.
     pub fn has_successor(&self) -> bool {
         self.values.keys().next_back() > Some(&self.execution())
+    }
+
+    pub fn is_abandoned(&self) -> bool {
+        self.abandoned.contains(&self.execution())
     }
 
     pub fn is_running(&self, ticket: Ticket) -> bool {

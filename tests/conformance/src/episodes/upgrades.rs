@@ -6,7 +6,7 @@ use crate::protocols::Takeover;
 use crate::versions::Version;
 use cmsl_runtime::identity::{HostId, Reads};
 use cmsl_runtime::kernel::commands::rollback::{Confirmation, rollback as roll_back};
-use cmsl_runtime::kernel::commands::{Uncancellable, abandon};
+use cmsl_runtime::kernel::commands::{AbandonMode, abandon};
 use cmsl_runtime::sim::Kind;
 use cmsl_runtime::world;
 
@@ -50,9 +50,8 @@ pub(super) fn abandon_interrupted(operator: &Operator) {
     let mut replicas = status.servers.iter().flat_map(|view| &view.replicas);
     if replicas.any(|(_, replica)| replica.interrupted.is_some()) {
         let contact = operator.cluster.contact();
-        let said = contact.and_then(|it| {
-            abandon(&it, RELAY, Uncancellable::LetRun).map_err(|why| why.to_string())
-        });
+        let said = contact
+            .and_then(|it| abandon(&it, RELAY, AbandonMode::Force).map_err(|why| why.to_string()));
         operator.note(format!("kernel abandon: {said:?}"));
         said.iter()
             .for_each(|_| operator.count("interrupted method is abandoned"));

@@ -8,7 +8,7 @@ use super::ingredients::Ingredient;
 use super::route::pick;
 use crate::episodes::clocks::{HOUR, set_all};
 use crate::operator::{Operator, SECOND};
-use cmsl_runtime::kernel::commands::{self, CommandError, Uncancellable};
+use cmsl_runtime::kernel::commands::{self, AbandonMode, CommandError};
 use cmsl_runtime::sim::Kind;
 use cmsl_runtime::status::DiskSpace;
 use cmsl_runtime::world;
@@ -85,11 +85,11 @@ fn abandon_methods(operator: &mut Operator, bank: &Bank) {
     for _ in 0..8 {
         let account = operator.random.below(IDLE as u64) as usize;
         if bank.accounts[account].is_executive() {
-            let uncancellable = pick(
-                &[Uncancellable::Refuse, Uncancellable::LetRun],
+            let mode = pick(
+                &[AbandonMode::Safe, AbandonMode::Force],
                 &mut operator.random,
             );
-            let _ = abandon(operator, bank, account, uncancellable);
+            let _ = abandon(operator, bank, account, mode);
         }
         operator.pause(SECOND / 2);
     }
@@ -99,13 +99,13 @@ pub(super) fn abandon(
     operator: &Operator,
     bank: &Bank,
     account: usize,
-    uncancellable: Uncancellable,
+    mode: AbandonMode,
 ) -> Result<String, String> {
     let begun = operator.cluster.elapsed();
     let said = commands::abandon(
         &operator.cluster.contact()?,
         &bank.accounts[account].name,
-        uncancellable,
+        mode,
     );
     if !matches!(said, Err(CommandError::NothingToAbandon { .. })) {
         operator.note(format!("kernel abandon account{account}: {said:?}"));

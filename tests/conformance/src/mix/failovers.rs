@@ -11,7 +11,7 @@ use super::{Bank, Task};
 use crate::episodes::upgrades::restart;
 use crate::operator::{Operator, SECOND, Step};
 use crate::versions::Version;
-use cmsl_runtime::kernel::commands::Uncancellable;
+use cmsl_runtime::kernel::commands::AbandonMode;
 use cmsl_runtime::sim::Kind;
 use cmsl_runtime::world;
 
@@ -90,7 +90,7 @@ fn abandon_woken_call(
     let leader = leader.ok_or_else(|| "the account has no leader".to_owned())?;
     let assistant = operator.assistant();
     let command =
-        bank.spawn(move |bank| Ok(abandon(&assistant, bank, 0, Uncancellable::LetRun).map(drop)?));
+        bank.spawn(move |bank| Ok(abandon(&assistant, bank, 0, AbandonMode::Force).map(drop)?));
     // A sleeping method takes up to 100 ms to notice the order.
     world::sleep(operator.random.between(SECOND / 50, SECOND / 25));
     operator.inject(leader, Kind::Crash, SECOND * 3);

@@ -7,7 +7,7 @@ use super::ingredients::Ingredient;
 use super::route::{Hop, Way};
 use super::teller::Teller;
 use crate::operator::{Operator, SECOND, Step};
-use cmsl_runtime::kernel::commands::Uncancellable;
+use cmsl_runtime::kernel::commands::AbandonMode;
 use cmsl_runtime::status::Running;
 use cmsl_runtime::world;
 
@@ -109,7 +109,7 @@ fn abandon_with_queued_call(operator: &Operator, bank: &Bank) -> Step {
     world::sleep(SECOND * 2);
     let callee = bank.accounts[IDLE].server;
     let is_cancelled = running(operator, bank, 0).is_some_and(|it| it.calls.contains(&callee))
-        && abandon(operator, bank, 0, Uncancellable::Refuse).is_ok()
+        && abandon(operator, bank, 0, AbandonMode::Safe).is_ok()
         && before.is_some()
         && blocker() == before;
     slow.join(operator, "a slow method")?;

@@ -10,7 +10,7 @@ use crate::episodes::byzantine::switch_to;
 use crate::episodes::upgrades::restart;
 use crate::operator::{Operator, SECOND, Step};
 use crate::versions::Version;
-use cmsl_runtime::kernel::commands::Uncancellable;
+use cmsl_runtime::kernel::commands::AbandonMode;
 use cmsl_runtime::status::ReplicaStatus;
 use cmsl_runtime::world;
 
@@ -117,7 +117,7 @@ pub(super) fn unblock(operator: &mut Operator, bank: &Bank) {
             .iter()
             .filter(|it| bank.accounts[**it].is_executive());
         if let Some(account) = executive.next().filter(|_| bank.has(Ingredient::Abandon)) {
-            let _ = abandon(operator, bank, *account, Uncancellable::LetRun);
+            let _ = abandon(operator, bank, *account, AbandonMode::Force);
             continue;
         }
         operator.count("previous version unblocks a server");

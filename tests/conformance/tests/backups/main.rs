@@ -9,7 +9,7 @@ use bench::{
 use cmsl_runtime::identity::HostId;
 use cmsl_runtime::kernel::backup::MemoryBackup;
 use cmsl_runtime::kernel::capture::{self, Answer};
-use cmsl_runtime::kernel::commands::{Uncancellable, abandon};
+use cmsl_runtime::kernel::commands::{AbandonMode, abandon};
 use cmsl_runtime::message::{ToClient, ToKernel};
 use cmsl_runtime::object::Program;
 use cmsl_runtime::random::Random;
@@ -243,7 +243,7 @@ fn class_that_no_longer_calls_servers_leaves_its_open_method_alone() {
             bench.cluster.start(host);
         }
         world::sleep(SECOND * 5);
-        let report = abandon(&bench.cluster.contact()?, "d", Uncancellable::Refuse)
+        let report = abandon(&bench.cluster.contact()?, "d", AbandonMode::Safe)
             .map_err(|why| why.to_string())?;
         expect(&report, report.contains("to server 2 was executed"), true)
     });
