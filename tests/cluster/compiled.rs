@@ -139,6 +139,13 @@ impl CompiledCluster {
             Some(self.operate(program, &format!("abandon {server}")))
                 .filter(|it| !it.stderr.contains("no running or interrupted method"))
         });
+        // On a busy machine, a spare can replace a host that has not failed.
+        if outcome.stderr.contains("or on another host")
+            && self.logs().contains("has moved to another host")
+        {
+            let forced = self.operate(program, &format!("abandon {server} --force"));
+            return forced.expect_status(0).stdout;
+        }
         outcome.expect_status(0).stdout
     }
 

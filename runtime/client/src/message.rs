@@ -127,7 +127,8 @@ pub enum ToKernel {
     Abandon {
         request: ServerRequest,
     },
-    /// Like `Abandon`, but spares the other methods that run for the request. Needs cluster version 4.
+    /// Like `Abandon`, but spares methods that have finished: the others that run for the request or, where all
+    /// replicas execute, this one if some replica may have finished it. Needs cluster version 4.
     AbandonMethod {
         request: ServerRequest,
         /// The number of a waiting call, or `None` for the request's own method or its timers.

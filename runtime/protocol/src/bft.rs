@@ -380,6 +380,7 @@ impl Bft {
             self.vote(out);
         }
         self.replays.note_running(self.executor.ticket, self.now);
+        self.note_recovery();
         self.stable.end_step(self.now, out);
         let due = if self.checkpoints.is_hashing() {
             self.now
@@ -454,7 +455,7 @@ impl Protocol for Bft {
             .collect()
     }
 
-    fn may_be_replaying(&self) -> bool {
+    fn may_have_finished(&self) -> bool {
         let (executor, stored) = (&self.executor, self.finished);
         executor.is_running(executor.ticket)
             && !executor.is_abandoned()
@@ -463,6 +464,10 @@ impl Protocol for Bft {
                 executor.execution(),
                 executor.has_successor(),
             )
+    }
+
+    fn awaits_evidence(&self) -> bool {
+        self.replays.is_recovering(self.now)
     }
 
     fn unacknowledged(&self) -> Vec<RequestId> {

@@ -114,9 +114,14 @@ pub trait Protocol: Any + Send {
         Vec::new()
     }
 
-    /// Whether this replica runs a method that may have finished before, so that its caller may have a reply.
-    /// Only a protocol whose replicas all execute must implement it.
-    fn may_be_replaying(&self) -> bool {
+    /// Whether the running method may have finished before, here or on another replica, so that its caller may have
+    /// a reply. Only a protocol whose replicas all execute must implement this and the next function.
+    fn may_have_finished(&self) -> bool {
+        false
+    }
+
+    /// Whether the answer of [`may_have_finished`](Self::may_have_finished) has to wait for other replicas.
+    fn awaits_evidence(&self) -> bool {
         false
     }
 

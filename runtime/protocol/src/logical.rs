@@ -117,6 +117,10 @@ pub struct Logical {
     request_queue: RequestQueue,
     executor: Executor,
     replays: Replays,
+    /// Whether this replica began without its predecessor's storage, and has not been a member yet.
+    is_newcomer: bool,
+    /// The replicas that are members or are meant to be.
+    present: BTreeSet<ReplicaId>,
     learner: Learner,
     offered: Offered,
     /// Log index of the last snapshot whose write this replica tracks until it is durable.
@@ -189,6 +193,8 @@ impl Logical {
             request_queue: RequestQueue::default(),
             executor: Executor::new(config.build, Executed::default()),
             replays: Replays::default(),
+            is_newcomer: false,
+            present: BTreeSet::new(),
             learner: Learner::default(),
             offered: Offered::default(),
             saving: LogIndex(0),
@@ -222,6 +228,7 @@ impl Logical {
                 bootstraps || (is_first && matches!(storage, Storage::Whole | Storage::Copied));
             replica.write(Record::Adopted(u64::from(holds)));
         }
+        replica.is_newcomer = replica.store.finished.is_none() && replica.store.epoch == 0;
         // A replica that was created in this incarnation cannot have forgotten anything.
         if storage == Storage::Lost || (bootstraps && storage == Storage::Copied) {
             replica.trust_storage();
@@ -333,6 +340,9 @@ impl Logical {
         self.plan_snapshot();
         self.executor.run(|stamp| self.ageing.has_aged(stamp), out);
         self.replays.note_running(self.executor.ticket, self.now);
+        if self.member.is_none() {
+            self.replays.recovering = Some(self.now);
+        }
         let mut due = self.beat.min(self.ageing.due());
         if let Some(member) = &mut self.member {
             member.flush(self.executor.executed.mark, self.now, out);
@@ -376,15 +386,17 @@ impl Protocol for Logical {
         .collect()
     }
 
-    fn may_be_replaying(&self) -> bool {
-        let (executor, stored) = (&self.executor, self.store.finished);
-        executor.running_command().is_some()
-            && !executor.is_abandoned()
-            && (self.replays).may_have_finished(
-                stored,
-                executor.execution(),
-                executor.has_successor(),
-            )
+    fn may_have_finished(&self) -> bool {
+        self.is_newcomer || self.is_running_method_in_doubt()
+    }
+
+    fn awaits_evidence(&self) -> bool {
+        let mut others = self
+            .epochs
+            .wanted
+            .iter()
+            .filter(|id| **id != self.me.replica_id);
+        self.replays.is_recovering(self.now) || others.any(|id| self.epochs.other(*id).is_none())
     }
 
     fn unacknowledged(&self) -> Vec<RequestId> {
@@ -454,7 +466,10 @@ impl Protocol for Logical {
                 .for_each(|id| self.handle_decline(id, Arc::clone(&reply), awaited, out)),
             Input::Abandon(id) => self.handle_abandon(id, out),
             Input::Contradicted(ticket) => self.executor.contradicted(ticket, out),
-            Input::Members { replica_ids } => self.epochs.wanted = replica_ids,
+            Input::Members { replica_ids } => {
+                self.epochs.wanted = replica_ids;
+                self.note_departures();
+            }
             Input::Directory(record) => match Group::from_bytes(record) {
                 Ok(group) => self.handle_group(&group, out),
                 Err(_) => self.garbage += 1,

@@ -6,8 +6,8 @@
 //!
 //! The protection ends after a while, since `extern` code can make a replay endless.
 //!
-//! No ends were stored for commands from cluster version 3 or from a backup. Only an operator can tell whether
-//! those had finished.
+//! No ends were stored for commands from cluster version 3 or from a backup, and a replica that is replaced takes
+//! its records with it. Only an operator can tell whether such commands had finished.
 
 use crate::{Execution, ExecutionId, LogIndex, Ticket};
 use cmsl_base::clock::Time;
@@ -28,7 +28,7 @@ pub struct Finished {
     pub execution: ExecutionId,
     /// The longest time that this execution or an earlier one has taken.
     pub millis: u64,
-    /// The last command that may have finished before the replica began to store these records.
+    /// The last command that may have finished without a record that the server still has.
     pub untracked: LogIndex,
 }
 
@@ -36,8 +36,10 @@ wire_struct!(Finished, 4, { execution, millis as Varint, untracked });
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Replays {
-    /// The last command that an earlier process may have executed.
+    /// The last command that an earlier process, or a replica that has left, may have executed.
     pub recovered: LogIndex,
+    /// When the replica last lacked recorded values that an earlier process may have used.
+    pub recovering: Option<Time>,
     /// The latest execution, and when it began.
     running: Option<(Ticket, Time)>,
     /// A result that waits until the end of its execution is durable.
@@ -79,6 +81,11 @@ impl Replays {
                 untracked: self.recovered.max(execution.0),
             }),
         }
+    }
+
+    /// Whether the replay of a quick method may still be running, because it had to wait for its recorded values.
+    pub fn is_recovering(&self, now: Time) -> bool {
+        (self.recovering).is_some_and(|it| now.since(it) < SLOW * SLOWDOWN_MAX)
     }
 
     pub fn hold(&mut self, ticket: Ticket, execution: Execution) {
@@ -163,7 +170,7 @@ mod tests {
             let record = replays.record(stored, (LogIndex(1), 0), 4, Time::ZERO);
             (Vec::from_iter((1..6).filter(is_doubtful)), record)
         };
-        assert_eq!(doubtful(0, None).0, []);
+        assert!(doubtful(0, None).0.is_empty());
         let (restored, first) = doubtful(3, None);
         assert_eq!(restored, [1, 2, 3]);
         assert_eq!(doubtful(5, first), (vec![1, 2, 3], None));

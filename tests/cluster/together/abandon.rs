@@ -315,13 +315,13 @@ fn abandon_needs_force_for_a_replay_under_cluster_version_3() {
     bank.0.kill_all();
     bank.0.restart_all(&FIRST);
     bank.await_status("blocked: spin has run for");
-    bank.await_status("it is being replayed from the log");
+    bank.await_status("it may be a replay of a finished call");
     let refusal = bank
         .0
         .operate(&FIRST, "abandon a")
         .expect_status(125)
         .stderr;
-    assert!(refusal.contains("may already have a reply"), "{refusal}");
+    assert!(refusal.contains("may have finished it"), "{refusal}");
     assert!(bank.kernel("abandon a --force").contains("was abandoned"));
     assert_eq!(bank.says("get a"), "101");
 }
@@ -335,12 +335,20 @@ fn abandon_needs_force_while_a_failed_replica_may_have_finished_the_method() {
     // The command uses the first host's data folder.
     let hosts = bank.0.view("account").about.hosts;
     bank.0.kill(hosts.iter().max().unwrap().0.into());
-    let refusal = bank
-        .0
-        .operate(&FIRST, "abandon a")
-        .expect_status(125)
-        .stderr;
-    assert!(refusal.contains("may have finished it"), "{refusal}");
+    let expect_refusal = || {
+        let refusal = bank
+            .0
+            .operate(&FIRST, "abandon a")
+            .expect_status(125)
+            .stderr;
+        assert!(refusal.contains("may have finished it"), "{refusal}");
+    };
+    expect_refusal();
+    until("a spare to take its place", || {
+        let view = bank.0.view("account");
+        (view.about.hosts != hosts && view.replicas.len() == hosts.len()).then_some(())
+    });
+    expect_refusal();
     assert!(bank.kernel("abandon a --force").contains("was abandoned"));
     assert!(output_of(spinning).contains("abandoned"));
 }

@@ -18,7 +18,7 @@ use crate::commands::polling::{
     ANSWER, POLL_INTERVAL, TIMEOUT, call_server, liars, named, status_of,
 };
 
-/// Time for which other methods must keep a call from being cancelled, before the command refuses.
+/// Time for which a reason to refuse must last. Short methods and replays end sooner.
 const OBSTACLE_LASTS: Duration = Duration::from_secs(1);
 
 /// Maximum number of lines that are read from the report of a host.
@@ -50,37 +50,21 @@ pub fn abandon(cluster: &Contact, name: &str, mode: AbandonMode) -> Result<Strin
         UNNAMED => "a method",
         name => name,
     };
-    let refuse_replay = |status: &ClusterStatus| {
-        let mut replicas = status
-            .server(server)
-            .into_iter()
-            .flat_map(|it| running(status, it));
-        let is_replay =
-            replicas.any(|(it, health)| it.request == method.request && health.may_be_replaying);
-        match is_replay && mode == AbandonMode::Safe {
-            true => Err(CommandError::Refused(format!(
-                "{name} of {title} is being replayed from the log, and its caller may already have a reply. \
-                 Abandoning it would undo that call, so wait for the replay to end. If the method can never \
-                 finish, use --force"
-            ))),
-            false => Ok(()),
-        }
-    };
-    refuse_replay(&status)?;
     // A host that lags or lies must not disable the checks by reporting an earlier version.
     let mut versions = status.answered.iter().map(|(_, it)| it.versions.active);
     let is_guarded = mode == AbandonMode::Safe && versions.any(|it| it >= WAITING_VERSION);
-    let may_have_finished = view.about.protocol.all_execute()
-        && status.byzantine.is_none()
-        && !method.request.is_read()
-        && view.replicas.len() < view.about.hosts.len();
-    if is_guarded && may_have_finished {
-        return Err(CommandError::Refused(format!(
-            "{name} of {title} was not abandoned, because a replica that does not answer may have finished it \
-             and replied. Start the host of that replica. If the method can never finish, use --force"
-        )));
-    }
-    if is_guarded && let Some(other) = lasting_obstacle(cluster, &status, server, method.request)? {
+    let doubt = |status: &ClusterStatus| {
+        let view = status.server(server)?;
+        let why = doubt_about(status, view, is_guarded)
+            .filter(|_| mode == AbandonMode::Safe && !method.request.is_read())?;
+        Some(CommandError::Refused(format!(
+            "{name} of {title} was not abandoned, because {why}. If the method can never finish, use --force"
+        )))
+    };
+    lasting(cluster, &status, doubt)?.map_or(Ok(()), Err)?;
+    if is_guarded
+        && let Some(other) = lasting(cluster, &status, |it| obstacle(it, server, method.request))?
+    {
         return Err(CommandError::Refused(format!(
             "{name} of {title} was not abandoned, because a call that it may have made waits behind {other} and cannot \
              be cancelled. Wait for that method, or abandon it first. With --force, the call may run after \
@@ -98,14 +82,25 @@ pub fn abandon(cluster: &Contact, name: &str, mode: AbandonMode) -> Result<Strin
         server,
         id: method.request,
     };
-    let order = order_for(&status, request);
+    let order = match is_guarded
+        && view.about.protocol.all_execute()
+        && status.cluster_version() >= Some(WAITING_VERSION)
+    {
+        true => ToKernel::AbandonMethod {
+            request,
+            woken_call: None,
+        },
+        false => order_for(&status, request),
+    };
     let clock = Clock::here();
     let (mut deadline, mut failure) = (clock.now() + TIMEOUT, None);
     let mut hosts = status.clone();
     // Resend in each round: a replica may not have been a member yet, or may have missed the
     // message.
     while clock.now() < deadline {
-        tell_hosts(&access, &hosts, &order)?;
+        if doubt(&hosts).is_none() {
+            tell_hosts(&access, &hosts, &order)?;
+        }
         world::sleep(POLL_INTERVAL);
         // The hosts may be restarting, and then go on with the abandonment.
         let latest = status_of(cluster, &access);
@@ -125,7 +120,6 @@ pub fn abandon(cluster: &Contact, name: &str, mode: AbandonMode) -> Result<Strin
         {
             deadline = clock.now() + TIMEOUT;
         }
-        refuse_replay(&latest)?;
         let Some(latest) = latest.server(server) else {
             let directory = latest.server(ServerId::DIRECTORY);
             if directory.is_none_or(|it| it.availability == Availability::Unavailable) {
@@ -150,6 +144,7 @@ pub fn abandon(cluster: &Contact, name: &str, mode: AbandonMode) -> Result<Strin
             "{name} of {title} may have been abandoned; the logs of the hosts will tell: {why}"
         )));
     }
+    doubt(&hosts).map_or(Ok(()), Err)?;
     if status.byzantine.is_some() {
         return Err(CommandError::Refused(format!(
             "{name} of {title} was not abandoned, because all hosts must run it and agree; check `kernel status`"
@@ -167,19 +162,39 @@ pub fn abandon(cluster: &Contact, name: &str, mode: AbandonMode) -> Result<Strin
     })
 }
 
-/// Returns the name of an obstacle, if there is one whenever the command looks.
-fn lasting_obstacle(
+/// Explains why the caller of a server's running method may already have a reply, which abandoning would undo.
+fn doubt_about(status: &ClusterStatus, view: &ServerView, needs_all: bool) -> Option<&'static str> {
+    let mut reports =
+        (view.replicas.iter()).filter_map(|(host, _)| status.health(*host, view.about.server));
+    // A Byzantine method is abandoned only if all replicas agree.
+    let is_missing = view.about.protocol.all_execute()
+        && status.byzantine.is_none()
+        && view.replicas.len() < view.about.hosts.len();
+    if is_missing && needs_all {
+        Some(
+            "a replica that does not answer may have finished it and replied. Start the host of that replica",
+        )
+    } else if reports.any(|it| it.may_have_finished) {
+        Some(
+            "a replica may have finished it and replied, before a restart or on another host. Wait for it to end",
+        )
+    } else {
+        None
+    }
+}
+
+/// Returns a reason to refuse, if `find` has one whenever the command looks.
+fn lasting<T>(
     cluster: &Contact,
     status: &ClusterStatus,
-    server: ServerId,
-    id: RequestId,
-) -> Result<Option<String>, CommandError> {
+    find: impl Fn(&ClusterStatus) -> Option<T>,
+) -> Result<Option<T>, CommandError> {
     let (clock, access) = (Clock::here(), cluster.access());
     let deadline = clock.now() + OBSTACLE_LASTS;
-    let mut found = obstacle(status, server, id);
+    let mut found = find(status);
     while found.is_some() && clock.now() < deadline {
         world::sleep(POLL_INTERVAL);
-        found = obstacle(&status_of(cluster, &access)?, server, id);
+        found = find(&status_of(cluster, &access)?);
     }
     Ok(found)
 }

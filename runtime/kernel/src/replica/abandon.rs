@@ -154,6 +154,10 @@ impl Replica {
         let is_running = self.executions.interrupts.running_request() == Some(id);
         let is_interrupted = self.versions.interrupted().is_some();
         if self.entry.all_execute() && !id.is_read() {
+            let is_in_doubt = self.machine.may_have_finished() || self.machine.awaits_evidence();
+            if is_in_doubt && target != AbandonTarget::Any {
+                return Ok(());
+            }
             let is_new = self.executions.interrupts.logged != Some(id);
             if (is_running || is_interrupted) && is_new {
                 self.executions.interrupts.logged = Some(id);

@@ -110,8 +110,8 @@ impl Replica {
             health.called = self.executions.progress.called_servers();
             health.is_cancelling = self.executions.progress.is_cancelling();
             health.uncancellable_callers = self.uncancellable_callers();
-            health.may_be_replaying = self.machine.may_be_replaying();
         }
+        health.may_have_finished = self.machine.may_have_finished();
         let Some(agenda) = &self.attendant.agenda else {
             return health;
         };

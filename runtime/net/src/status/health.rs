@@ -34,11 +34,11 @@ pub struct Health {
     pub is_cancelling: bool,
     /// The servers with calls that have not begun, and that cannot be cancelled while the method runs.
     pub uncancellable_callers: Vec<ServerId>,
-    /// Whether the replica replays its log, and the running method may have finished before.
-    pub may_be_replaying: bool,
+    /// Whether the running method may have finished before a restart, or on another replica.
+    pub may_have_finished: bool,
 }
 
-wire_struct!(Health, 10, { timer_failures as Varint, suspended_timers as Varint, timer_problems, deadlocks as Varint, woken_call, is_state_lost, called, is_cancelling, uncancellable_callers, may_be_replaying });
+wire_struct!(Health, 10, { timer_failures as Varint, suspended_timers as Varint, timer_problems, deadlocks as Varint, woken_call, is_state_lost, called, is_cancelling, uncancellable_callers, may_have_finished });
 
 impl ClusterStatus {
     /// Returns the number of hosts whose word alone does not count.
@@ -116,8 +116,8 @@ impl ClusterStatus {
         text.extend(is_cycle.then_some(CYCLE));
         if self.is_confirmed(view, |it| it.is_cancelling) {
             text.push_str("; it was abandoned, and its calls are being cancelled");
-        } else if self.is_confirmed(view, |it| it.may_be_replaying) {
-            text.push_str("; it is being replayed from the log");
+        } else if self.is_confirmed(view, |it| it.may_have_finished) {
+            text.push_str("; it may be a replay of a finished call");
         }
         (is_cycle || running.age >= BLOCKED_AFTER).then_some(text)
     }

@@ -53,6 +53,22 @@ impl Bft {
         }
     }
 
+    /// Notes whether recorded values from before the restart still have to be committed again.
+    pub(super) fn note_recovery(&mut self) {
+        let stored = self.chain.tip().index.next()..=self.replays.recovered;
+        if stored.is_empty() {
+            return;
+        }
+        let entries = self
+            .chain
+            .held()
+            .filter(|it| stored.contains(&it.position().index));
+        let mut items = entries.flat_map(|it| it.items.iter());
+        if items.any(|it| matches!(it.content, Content::Value(..))) {
+            self.replays.recovering = Some(self.now);
+        }
+    }
+
     /// Asks for the end of an attempt that has taken too long.
     pub(super) fn watch_suspension(&mut self, out: &mut Vec<Output>) {
         if let Some(attempt) = self.executor.suspension()

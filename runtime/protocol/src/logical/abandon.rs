@@ -5,13 +5,15 @@
 //! already have replied to the caller. So each member first *suspends* the execution: it stops the
 //! method and reports this in its heartbeats. The recorded value is stamped only when all members
 //! have suspended the execution. If any member has finished the method instead, the others resume
-//! it.
+//! it. They also resume it in a new epoch, because a member that has left may have finished it.
 
 use super::batch::RecordedValue;
 use super::epoch::Heartbeat;
 use super::store::Record;
 use super::{Logical, Pending};
-use crate::{Execution, Output, RequestId, Ticket};
+use crate::{Execution, Finished, Output, RequestId, Ticket};
+use cmsl_base::identity::WAITING_VERSION;
+use std::collections::BTreeSet;
 
 impl Logical {
     /// Handles an operator's order to abandon the method of request `id`.
@@ -27,12 +29,72 @@ impl Logical {
         let (executor, stored) = (&self.executor, self.store.finished);
         executor.running_command().is_some()
             && !executor.is_abandoned()
+            && !self.members_heard().any(|other| self.has_ended(other))
             && self.replays.may_abandon(
                 stored,
                 executor.execution(),
                 executor.has_successor(),
                 self.now,
             )
+    }
+
+    /// Returns the heartbeat of each other member, or `None` for one that is not heard.
+    fn members_heard(&self) -> impl Iterator<Item = Option<&Heartbeat>> + Clone {
+        let members = self.member.iter().flat_map(|it| &it.epoch.members);
+        members.filter(|other| **other != self.me).map(|member| {
+            self.epochs
+                .other(member.replica_id)
+                .filter(|other| other.member == *member)
+        })
+    }
+
+    /// Whether another replica has finished the current execution. One that has committed more commands may
+    /// have moved on because the method was abandoned, so its progress proves nothing.
+    fn has_ended(&self, other: Option<&Heartbeat>) -> bool {
+        other.is_some_and(|other| {
+            other.execution > self.executor.execution() && other.delivered <= self.store.delivered()
+        })
+    }
+
+    /// Whether a method is running that some replica may have finished.
+    pub(super) fn is_running_method_in_doubt(&self) -> bool {
+        let (executor, stored) = (&self.executor, self.store.finished);
+        let execution = executor.execution();
+        executor.running_command().is_some()
+            && !executor.is_abandoned()
+            && (self
+                .epochs
+                .others()
+                .any(|other| self.has_ended(Some(other)))
+                || (self.replays).may_have_finished(stored, execution, executor.has_successor()))
+    }
+
+    /// Puts all logged commands in doubt if a replica has left, or if this one has just taken the place of another.
+    pub(super) fn note_departures(&mut self) {
+        let wanted = self.epochs.wanted.iter().copied();
+        let present = BTreeSet::from_iter(wanted.chain(self.epochs.group.replica_ids()));
+        let has_joined = self.is_newcomer && self.member.is_some();
+        if has_joined || !self.present.is_subset(&present) {
+            let untracked = self.store.length();
+            self.replays.recovered = self.replays.recovered.max(untracked);
+            if let Some(stored) = self.store.finished.filter(|it| it.untracked < untracked) {
+                self.write(Record::Finished(Finished {
+                    untracked,
+                    ..stored
+                }));
+            }
+        }
+        self.is_newcomer &= !has_joined;
+        self.present = present;
+    }
+
+    /// Called on adopting an epoch, whose cut shows whether the previous epoch has abandoned the method.
+    pub(super) fn end_suspension(&mut self) {
+        if self.executor.is_suspended && self.member.is_some() {
+            self.executor.local_value = None;
+            // A member of release 0.3.0 relies on the suspensions of earlier epochs.
+            self.executor.is_suspended = self.version < WAITING_VERSION;
+        }
     }
 
     /// Ends an execution, at once or when it is stored as finished.
@@ -50,7 +112,7 @@ impl Logical {
             self.version,
             self.now,
         );
-        match record.filter(|_| is_command) {
+        match record.filter(|_| is_command && !self.is_newcomer) {
             Some(finished) => {
                 self.write(Record::Finished(finished));
                 self.replays.hold(ticket, execution);
@@ -79,32 +141,19 @@ impl Logical {
             }
             return;
         };
-        let (execution, delivered) = (self.executor.execution(), self.store.delivered());
-        let others = member
-            .epoch
-            .members
-            .iter()
-            .filter(|other| **other != self.me);
-        let heard = others.map(|member| {
-            self.epochs
-                .other(member.replica_id)
-                .filter(|other| other.member == *member)
-        });
+        let (execution, epoch) = (self.executor.execution(), member.epoch.number);
         let has_suspended = |other: Option<&Heartbeat>| {
-            other.is_some_and(|other| other.is_suspended && other.execution == execution)
+            other.is_some_and(|it| {
+                it.is_suspended && it.execution == execution && it.group.active.number == epoch
+            })
         };
-        // A member that has committed more commands than this one may have moved on because the
-        // method was abandoned, so its progress does not prove that the method finished.
-        let has_ended = |other: Option<&Heartbeat>| {
-            other.is_some_and(|other| other.execution > execution && other.delivered <= delivered)
-        };
-        if heard.clone().any(has_ended) {
+        if self.members_heard().any(|other| self.has_ended(other)) {
             self.executor.is_suspended = false;
         } else if self.executor.is_suspended {
-            if heard.clone().all(has_suspended) {
+            if self.members_heard().all(has_suspended) {
                 self.executor.local_value = Some(RecordedValue::abandonment(execution));
             }
-        } else if heard.clone().any(has_suspended) && self.may_suspend() {
+        } else if self.members_heard().any(has_suspended) && self.may_suspend() {
             self.executor.suspend(out);
         }
     }

@@ -83,6 +83,8 @@ impl Logical {
             None => {
                 self.member = Membership::new(&active, self.me, self.store.last, &self.config);
                 self.learner = Learner::default();
+                self.note_departures();
+                self.end_suspension();
             }
             Some(next) if next.donor() == Some(self.me) => {
                 self.cut(next.number, next.replica_ids().collect())
