@@ -169,7 +169,7 @@ pub enum Command {
         server: String,
         /// The cluster of the server.
         cluster: Box<Contact>,
-        /// What to do if abandoning the method is not safe.
+        /// The policy for a method that cannot be abandoned safely.
         mode: AbandonMode,
     },
     /// Remove the timers that the program cannot run, from the server with this name, class or id.

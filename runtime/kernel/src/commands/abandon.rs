@@ -24,7 +24,7 @@ const OBSTACLE_LASTS: Duration = Duration::from_secs(1);
 /// Maximum number of lines that are read from the report of a host.
 const LINES_MAX: usize = 128;
 
-/// What to do if the method may have finished already, or if one of its calls cannot be cancelled.
+/// The policy for a method that may have finished already, or that has a call which cannot be cancelled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum AbandonMode {

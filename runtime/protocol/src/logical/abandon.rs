@@ -88,7 +88,7 @@ impl Logical {
         self.present = present;
     }
 
-    /// Called on adopting an epoch, whose cut shows whether the previous epoch has abandoned the method.
+    /// Resumes a suspended method in a new epoch. If the previous epoch abandoned it, the cut has that decision.
     pub(super) fn end_suspension(&mut self) {
         if self.executor.is_suspended && self.member.is_some() {
             self.executor.local_value = None;
