@@ -28,6 +28,26 @@ fn await_replicas(bank: &Bank, condition: fn(&Health) -> bool) {
     });
 }
 
+fn open_under_version_3(protocol: &str) -> Bank {
+    let mut bank = Bank(CompiledCluster::prepare(3));
+    bank.0.set_variable("CMSL_FINALIZE_SECONDS", "never");
+    bank.0.start_all(&FIRST);
+    assert_eq!(bank.says(&format!("create {protocol}")), "");
+    bank
+}
+
+/// Returns the message with which the command refuses to abandon the method of account `a`.
+fn refusal(bank: &Bank) -> String {
+    let outcome = bank.0.operate(&FIRST, "abandon a");
+    outcome.expect_status(125).stderr
+}
+
+/// Kills a host of the first account. It spares the first host, whose data folder the commands use.
+fn kill_a_replica(bank: &mut Bank) {
+    let hosts = bank.0.view("account").about.hosts;
+    bank.0.kill(hosts.iter().max().unwrap().0.into());
+}
+
 #[test]
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn abandon_cancels_the_call_that_has_not_begun() {
@@ -53,6 +73,27 @@ fn abandon_withdraws_a_waiting_call() {
     assert!(said.contains("was cancelled"), "{said}");
     assert!(output_of(waiting).contains("abandoned"));
     bank.await_log("is no longer blocked");
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn status_says_that_the_calls_of_a_blocked_method_are_being_cancelled() {
+    let bank = Bank::open("logical");
+    let _spinning = bank.begin("spin a alone");
+    let (mut status, view) = until("the blocked server", || {
+        let status = bank.0.status();
+        let view = (status.servers.iter()).find(|it| status.blockage(it).is_some());
+        view.cloned().map(|view| (status, view))
+    });
+    assert!(!status.blockage(&view).unwrap().contains("cancelled"));
+    // A real cancellation ends too soon to be observed reliably.
+    let mut health = Health::default();
+    health.is_cancelling = true;
+    for (_, host) in &mut status.answered {
+        host.health = vec![(view.about.server, health.clone())];
+    }
+    let text = status.blockage(&view).unwrap();
+    assert!(text.ends_with("its calls are being cancelled"), "{text}");
 }
 
 #[test]
@@ -130,11 +171,7 @@ fn abandon_refuses_while_a_call_is_queued_behind_a_method_that_computes() {
         bank.await_status("runs spin");
         let sending = bank.begin("send a b 1");
         await_replicas(&bank, |it| !it.uncancellable_callers.is_empty());
-        let refusal = bank
-            .0
-            .operate(&FIRST, "abandon a")
-            .expect_status(125)
-            .stderr;
+        let refusal = refusal(&bank);
         assert!(
             refusal.contains("behind spin of account \"b\""),
             "{refusal}"
@@ -152,11 +189,7 @@ fn abandon_needs_force_while_a_running_method_could_wake_its_call() {
     bank.await_status("waiting calls: 1");
     let _spinning = bank.begin("spin b alone");
     bank.await_status("runs spin");
-    let refusal = bank
-        .0
-        .operate(&FIRST, "abandon a")
-        .expect_status(125)
-        .stderr;
+    let refusal = refusal(&bank);
     assert!(refusal.contains("--force"), "{refusal}");
     assert!(bank.kernel("abandon a --force").contains("may still run"));
     assert!(output_of(waiting).contains("abandoned"));
@@ -201,11 +234,7 @@ fn abandon_refuses_behind_short_methods_and_after_calls_to_many_servers() {
     let _sending = bank.begin("send_late");
     bank.await_status("waiting calls: 1");
     await_replicas(&bank, |it| !it.uncancellable_callers.is_empty());
-    let refusal = bank
-        .0
-        .operate(&FIRST, "abandon a")
-        .expect_status(125)
-        .stderr;
+    let refusal = refusal(&bank);
     assert!(
         refusal.contains("behind work of account \"b\""),
         "{refusal}"
@@ -295,11 +324,33 @@ fn abandon_does_not_undo_a_finished_method_during_its_replay() {
 
 #[test]
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn abandon_of_a_logical_method_needs_force_under_cluster_version_3() {
+    let mut bank = open_under_version_3("logical");
+    let spinning = bank.begin("spin a alone");
+    bank.await_status("runs spin");
+    let said = refusal(&bank);
+    assert!(said.contains("before cluster version 4"), "{said}");
+    kill_a_replica(&mut bank);
+    let said = refusal(&bank);
+    assert!(said.contains("may have finished it"), "{said}");
+    assert!(bank.kernel("abandon a --force").contains("was abandoned"));
+    assert!(output_of(spinning).contains("abandoned"));
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn abandon_of_an_executive_method_needs_no_force_under_cluster_version_3() {
+    let bank = open_under_version_3("executive");
+    let spinning = bank.begin("spin a alone");
+    bank.await_status("runs spin");
+    assert!(bank.abandon("a").contains("was abandoned"));
+    assert!(output_of(spinning).contains("abandoned"));
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn abandon_needs_force_for_a_replay_under_cluster_version_3() {
-    let mut bank = Bank(CompiledCluster::prepare(3));
-    bank.0.set_variable("CMSL_FINALIZE_SECONDS", "never");
-    bank.0.start_all(&FIRST);
-    assert_eq!(bank.says("create logical"), "");
+    let mut bank = open_under_version_3("logical");
     assert_eq!(bank.says("deposit_slowly"), "");
     bank.0.kill_all();
     bank.0.restart_all(&FIRST);
@@ -316,12 +367,8 @@ fn abandon_needs_force_for_a_replay_under_cluster_version_3() {
     bank.0.restart_all(&FIRST);
     bank.await_status("blocked: spin has run for");
     bank.await_status("it may be a replay of a finished call");
-    let refusal = bank
-        .0
-        .operate(&FIRST, "abandon a")
-        .expect_status(125)
-        .stderr;
-    assert!(refusal.contains("may have finished it"), "{refusal}");
+    let refusal = refusal(&bank);
+    assert!(refusal.contains("before a restart"), "{refusal}");
     assert!(bank.kernel("abandon a --force").contains("was abandoned"));
     assert_eq!(bank.says("get a"), "101");
 }
@@ -332,15 +379,10 @@ fn abandon_needs_force_while_a_failed_replica_may_have_finished_the_method() {
     let mut bank = Bank::open("logical");
     let spinning = bank.begin("spin a alone");
     bank.await_status("runs spin");
-    // The command uses the first host's data folder.
     let hosts = bank.0.view("account").about.hosts;
-    bank.0.kill(hosts.iter().max().unwrap().0.into());
+    kill_a_replica(&mut bank);
     let expect_refusal = || {
-        let refusal = bank
-            .0
-            .operate(&FIRST, "abandon a")
-            .expect_status(125)
-            .stderr;
+        let refusal = refusal(&bank);
         assert!(refusal.contains("may have finished it"), "{refusal}");
     };
     expect_refusal();

@@ -55,7 +55,7 @@ pub fn abandon(cluster: &Contact, name: &str, mode: AbandonMode) -> Result<Strin
     let is_guarded = mode == AbandonMode::Safe && versions.any(|it| it >= WAITING_VERSION);
     let doubt = |status: &ClusterStatus| {
         let view = status.server(server)?;
-        let why = doubt_about(status, view, is_guarded)
+        let why = doubt_about(status, view)
             .filter(|_| mode == AbandonMode::Safe && !method.request.is_read())?;
         Some(CommandError::Refused(format!(
             "{name} of {title} was not abandoned, because {why}. If the method can never finish, use --force"
@@ -163,20 +163,24 @@ pub fn abandon(cluster: &Contact, name: &str, mode: AbandonMode) -> Result<Strin
 }
 
 /// Explains why the caller of a server's running method may already have a reply, which abandoning would undo.
-fn doubt_about(status: &ClusterStatus, view: &ServerView, needs_all: bool) -> Option<&'static str> {
+fn doubt_about(status: &ClusterStatus, view: &ServerView) -> Option<&'static str> {
     let mut reports =
         (view.replicas.iter()).filter_map(|(host, _)| status.health(*host, view.about.server));
     // A Byzantine method is abandoned only if all replicas agree.
-    let is_missing = view.about.protocol.all_execute()
-        && status.byzantine.is_none()
-        && view.replicas.len() < view.about.hosts.len();
-    if is_missing && needs_all {
+    let one_may_reply = view.about.protocol.all_execute() && status.byzantine.is_none();
+    if one_may_reply && view.replicas.len() < view.about.hosts.len() {
         Some(
             "a replica that does not answer may have finished it and replied. Start the host of that replica",
         )
     } else if reports.any(|it| it.may_have_finished) {
         Some(
             "a replica may have finished it and replied, before a restart or on another host. Wait for it to end",
+        )
+    } else if one_may_reply && status.cluster_version() < Some(WAITING_VERSION) {
+        // The remaining members would abandon the method although one has finished it and failed.
+        Some(
+            "before cluster version 4, a replica could finish it and reply while the others abandon it. Wait for it \
+             to end",
         )
     } else {
         None
