@@ -72,8 +72,8 @@ pub(super) struct Hashes {
     is_hashing: bool,
     /// Whether a snapshot has replaced the state that is being hashed.
     is_stale: bool,
-    /// The committed log index when a call last changed the state. Under `bft`, an entry has several
-    /// calls, and the state between two of them belongs to no log index.
+    /// The committed log index when a call last changed the state. Where all replicas execute, a command
+    /// has several calls, and the state between two of them belongs to no log index.
     pub changed_after: Option<u64>,
     /// Comparison interval, in commands. It is [`COMPARED_EVERY`] times a power of two, and is
     /// equal on replicas that have the same state.
@@ -131,10 +131,13 @@ impl Replica {
         job
     }
 
+    /// Whether the state has the changes of only some calls of a command.
+    pub(super) fn is_within_command(&self) -> bool {
+        self.hashes.changed_after == Some(self.state.committed) && self.entry.all_execute()
+    }
+
     fn can_hash(&self) -> bool {
-        let is_within_entry =
-            self.hashes.changed_after == Some(self.state.committed) && self.entry.is_voted();
-        !(self.hashes.is_hashing || self.versions.is_outdated() || is_within_entry)
+        !(self.hashes.is_hashing || self.versions.is_outdated() || self.is_within_command())
     }
 
     fn hash_job_of(&mut self, service: &dyn Service) -> Option<HashJob> {

@@ -148,6 +148,7 @@ impl Replica {
 
     fn committed_state(&self) -> Option<SerializeState> {
         if self.versions.is_outdated()
+            || self.is_within_command()
             || self.inspections.shown.len() + self.inspections.unwanted >= CLIENTS_MAX
         {
             return None;

@@ -3,8 +3,10 @@
 use super::*;
 use crate::host::failure_detector::ProgramMajority;
 use crate::replication::ProtocolRecord;
+use cmsl_base::identity::Replication;
 use cmsl_base::mutex::Mutex;
 use cmsl_client::call::Call;
+use cmsl_client::call::directory::ServerSpec;
 use cmsl_object::{Damaged, Environment};
 use cmsl_protocol::{
     Bytes, Execute, Footprint, Leadership, ReplicaId, Request, RequestId, Status, WriteSequence,
@@ -433,10 +435,33 @@ fn damaged_delta_stops_a_replica_only_until_its_files_are_copied() {
 
 #[test]
 fn voted_state_has_no_hash_in_the_middle_of_an_entry() {
+    assert_no_hash_within_a_command(ProtocolRecord::Bft(Default::default()));
+}
+
+#[test]
+fn logical_state_has_no_hash_in_the_middle_of_a_batch() {
+    for protocol in [Replication::Logical, Replication::Timed] {
+        let spec = ServerSpec {
+            protocol,
+            ..ServerSpec::default()
+        };
+        assert_no_hash_within_a_command(ProtocolRecord::first(&spec, &[(HostId(0), 0)]));
+    }
+}
+
+fn assert_no_hash_within_a_command(protocol: ProtocolRecord) {
     let mut bench = Bench::constructed();
-    Arc::make_mut(&mut bench.replica.entry).protocol = ProtocolRecord::Bft(Default::default());
+    Arc::make_mut(&mut bench.replica.entry).protocol = protocol;
     bench.emit([Output::DiscardUndo]).unwrap();
     assert_eq!(bench.replica.state_hash(), None);
+    bench.with(|replica, cx| replica.show(ClientId(1), 0, 0, cx));
+    assert!(matches!(
+        bench.effects.pop(),
+        Some(Effect::ToClient {
+            message: ToClient::ReplicaState { state: None, .. },
+            ..
+        })
+    ));
     let log_index = LogIndex(2);
     bench.emit([Output::Committed { log_index }]).unwrap();
     assert!(bench.replica.state_hash().is_some());
