@@ -11,7 +11,6 @@ mod gate;
 mod offline;
 mod replay;
 
-pub(crate) use abandon::Cancelling;
 pub use gate::StepGate;
 pub(crate) use offline::{Offline, StoredCall};
 
@@ -67,8 +66,8 @@ pub struct Job {
     pub(crate) shortage: Option<Shortage>,
     /// The most memory that the host can spare for the call.
     pub(crate) spare_bytes: u64,
-    /// `None` if other servers cannot cancel the calls of an abandoned method.
-    pub(crate) cancelling: Option<Cancelling>,
+    /// Whether other servers can cancel the calls of an abandoned method.
+    pub(crate) can_cancel: bool,
     /// A line about each of those calls.
     pub(crate) cancellations: Vec<String>,
 }

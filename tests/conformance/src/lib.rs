@@ -30,7 +30,7 @@ pub use check::Violation;
 pub use clients::{JOURNAL, Workload};
 pub use coverage::Coverage;
 pub use episodes::{backups_during_faults, commands_behind_long_methods, timer_on_a_fast_clock};
-pub use mix::{Ingredients, abandon_during_failovers, run_mix};
+pub use mix::{Ingredients, abandon_during_failovers, abandon_with_slow_callees, run_mix};
 pub use operator::{OFFICE, Operator, Step, Storage};
 pub use protocols::{PROTOCOLS, Protocol};
 pub use run::{Run, run, run_episode, run_with};

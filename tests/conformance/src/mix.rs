@@ -9,6 +9,7 @@
 mod accounts;
 mod audit;
 mod books;
+mod cancellations;
 mod customers;
 mod disturbances;
 mod failovers;
@@ -38,18 +39,32 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
 /// Fails if the operating system cannot start a thread.
 pub fn run_mix(seed: u64, ingredients: &Ingredients) -> Result<Run, String> {
     let mix = ingredients.clone().effective();
-    let is_byzantine = mix.has(Ingredient::Byzantine);
-    let usual = PROTOCOLS
-        .iter()
-        .find(|it| it.is_byzantine() == is_byzantine);
-    let protocol = Protocol {
-        name: "mix",
-        ..*usual.ok_or("no protocol runs in this kind of cluster")?
-    };
+    let protocol = usual_protocol(&mix)?;
     let replay = format!("replay: conformance {seed}..{} mix with {mix}", seed + 1);
     let mut run = run_source(Source::Bank, protocol, seed, |it| rounds::play(it, mix))?;
     run.failure = run.failure.map(|it| it + &replay);
     Ok(run)
+}
+
+fn usual_protocol(mix: &Ingredients) -> Result<Protocol, String> {
+    let is_byzantine = mix.has(Ingredient::Byzantine);
+    let usual = PROTOCOLS
+        .iter()
+        .find(|it| it.is_byzantine() == is_byzantine);
+    Ok(Protocol {
+        name: "mix",
+        ..*usual.ok_or("no protocol runs in this kind of cluster")?
+    })
+}
+
+/// Runs the script in `cancellations` once. The ingredients choose the protocols.
+///
+/// # Errors
+/// Fails if the operating system cannot start a thread.
+pub fn abandon_with_slow_callees(seed: u64, mix: Ingredients) -> Result<Run, String> {
+    run_source(Source::Bank, usual_protocol(&mix)?, seed, |it| {
+        cancellations::play(it, mix)
+    })
 }
 
 /// Runs the script in `failovers` once.

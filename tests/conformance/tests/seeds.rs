@@ -1,9 +1,9 @@
 //! Runs the conformance suite: a few seeds in CI, and many in `.ci/long`.
 
 use cmsl_conformance::{
-    Coverage, Ingredients, PROTOCOLS, Protocol, abandon_during_failovers, backups_during_faults,
-    commands_behind_long_methods, run, run_blobs, run_episode, run_mix, run_with,
-    timer_on_a_fast_clock,
+    Coverage, Ingredients, PROTOCOLS, Protocol, abandon_during_failovers,
+    abandon_with_slow_callees, backups_during_faults, commands_behind_long_methods, run, run_blobs,
+    run_episode, run_mix, run_with, timer_on_a_fast_clock,
 };
 use std::ops::Range;
 
@@ -313,6 +313,20 @@ fn features_work_together_in_many_runs() {
 fn abandon_ends_one_method_despite_a_failover() {
     for seed in seeds(3) {
         let run = abandon_during_failovers(seed);
+        if let Some(failure) = run.expect("threads can be started").failure {
+            panic!("{failure}");
+        }
+    }
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn abandon_waits_for_a_slow_callee_but_not_for_its_method() {
+    for (seed, protocols) in seeds(3).zip(["", "protocols,", "byzantine,"]) {
+        let mix = format!("{protocols}nested,waiting,abandon")
+            .parse()
+            .unwrap();
+        let run = abandon_with_slow_callees(seed, mix);
         if let Some(failure) = run.expect("threads can be started").failure {
             panic!("{failure}");
         }

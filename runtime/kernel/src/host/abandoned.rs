@@ -39,8 +39,9 @@ impl Host {
                 progress.note_found(search, me, &found);
                 has_own = true;
             }
-            if has_own && !is_waiting && (self.byzantine.is_some() || self.has_majorities(&silent))
-            {
+            if is_waiting || !has_own {
+                progress.prolong_search();
+            } else if self.byzantine.is_some() || self.has_majorities(&silent) {
                 progress.end_search(search);
             }
         }

@@ -16,24 +16,9 @@ use report::Report;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// When the calls of an abandoned method are cancelled.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Cancelling {
-    /// This host has just received the operator's order.
-    AtOnce,
-    /// It has found the order in the log. The hosts may be restarting.
-    FromLog,
-}
-
-impl Cancelling {
-    /// Returns the time for which a called server may be silent.
-    fn patience(self) -> Duration {
-        Duration::from_secs(match self {
-            Self::AtOnce => 2,
-            Self::FromLog => 10,
-        })
-    }
-}
+/// Maximum time for which a server or a host may respond without making progress, for example because its disk is
+/// full. The abandoned method blocks its own server meanwhile.
+const STALLED_MAX: Duration = Duration::from_secs(60);
 
 impl Job {
     /// Returns the execution that takes the place of the method, which has not started or has been undone.
@@ -110,21 +95,20 @@ impl Job {
         if !progress.is_abandoned() {
             return;
         }
-        let patience = self.cancelling.map(Cancelling::patience);
         let mut report = Report::new(progress.call_count());
         progress.set_cancelling(true);
         loop {
             calls.retain(is_cancellable);
             let canceller = connector.separate().for_chain(&[self.server]);
-            let fates = patience
-                .filter(|_| !calls.is_empty())
-                .and_then(|it| canceller.with(|client| Ok(client.cancel(&calls, it))).ok());
+            let fates = (self.can_cancel && !calls.is_empty())
+                .then(|| canceller.with(|client| Ok(client.cancel(&calls, STALLED_MAX))))
+                .and_then(Result::ok);
             report.add(&calls, fates.unwrap_or_default());
-            let Some((nested, patience)) = shared.as_ref().zip(patience) else {
+            let Some(nested) = shared.as_ref().filter(|_| self.can_cancel) else {
                 break;
             };
             // The search is repeated, because a replica that was ahead sends further calls as the queues drain.
-            let (found, is_complete) = progress.search(nested.session(), patience);
+            let (found, is_complete) = progress.search(nested.session(), STALLED_MAX);
             let is_new = |call: &ServerRequest| {
                 is_cancellable(call)
                     && nested.owns(*call)

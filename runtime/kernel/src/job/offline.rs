@@ -97,7 +97,7 @@ impl Offline {
             interrupt: interrupt.clone(),
             shortage: None,
             spare_bytes: u64::MAX,
-            cancelling: None,
+            can_cancel: false,
             cancellations: Vec::new(),
         };
         let mut finished = job.run();

@@ -58,10 +58,6 @@ impl Interrupts {
         self.interrupt.clone()
     }
 
-    pub(super) fn has_logged_order(&self, id: RequestId) -> bool {
-        self.logged == Some(id)
-    }
-
     /// Lets the next execution run until it reaches the method that the order names.
     pub(super) fn defer_order(&mut self) {
         self.abandoned = None;

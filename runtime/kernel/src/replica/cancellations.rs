@@ -4,12 +4,16 @@
 //! replicas execute, a call can be declined only while a method waits, so the `SETTLE` is also queued, and
 //! the replica keeps trying.
 //!
+//! The sender waits for as long as this server responds. So if a method of this server keeps a cancellation from
+//! taking effect, the replica refuses the cancellation.
+//!
 //! In a Byzantine cluster, a replica heeds only its own host, which has a replica of the abandoned method
 //! too. The cancellation takes effect once t + 1 hosts have asked for it.
 
 use super::{ClientId, HostContext, InternalInput, Replica};
 use crate::effect::to_client;
 use crate::fatal::Fatal;
+use cmsl_base::clock::Time;
 use cmsl_base::identity::{Caller, RequestId, ServerId, WAITING_VERSION, random_bits_of};
 use cmsl_base::sorted::SortedMap;
 use cmsl_client::MethodProgress;
@@ -18,6 +22,10 @@ use cmsl_client::call::{CANCEL, Call, NEVER, SETTLE};
 use cmsl_client::message::{CallRange, Refusal, ServerRequest, ToClient};
 use cmsl_protocol::{DECLINES_MAX, Input, Request};
 use std::collections::{BTreeSet, VecDeque};
+use std::time::Duration;
+
+/// Time for which one method may hold up a cancellation before that is refused.
+const HELD_UP_MAX: Duration = Duration::from_secs(2);
 
 /// The cancellations that have not taken effect, each with the client that asks for it.
 #[derive(Debug, Default)]
@@ -25,18 +33,48 @@ pub(super) struct Cancellations {
     requests: SortedMap<RequestId, ClientId>,
     /// The numbers of waiting calls. Only a Byzantine replica removes them itself.
     waiting: SortedMap<u64, ClientId>,
+    /// The unanswered cancellations and `ORPHAN`s of all clients, including those that the replica does not heed.
+    unanswered: SortedMap<(RequestId, ClientId), Unanswered>,
+}
+
+#[derive(Debug)]
+struct Unanswered {
+    /// Whether it is an `ORPHAN`, which cannot overtake a running method.
+    is_removal: bool,
+    /// The request whose method holds it up, and since when.
+    held_up: Option<(RequestId, Time)>,
 }
 
 impl Cancellations {
     pub fn forget(&mut self, client: ClientId) {
         self.requests.retain(|_, it| *it != client);
         self.waiting.retain(|_, it| *it != client);
+        self.unanswered.retain(|(_, it), _| *it != client);
+    }
+
+    /// Notes a request if it cancels a call or removes a waiting call.
+    pub fn note_request(&mut self, client: ClientId, request: &Request) {
+        let is_removal = removed_number(request).is_some();
+        if is_removal || is_cancellation(request) {
+            let held_up = None;
+            let unanswered = self.unanswered.entry((request.id, client));
+            unanswered.or_insert_with(|| Unanswered {
+                is_removal,
+                held_up,
+            });
+        }
     }
 }
 
 fn is_cancellation(request: &Request) -> bool {
     request.call.ends_with(CANCEL)
         && Call::decode(&request.call).is_ok_and(|call| call.method() == SETTLE)
+}
+
+/// Returns the number of the waiting call that an `ORPHAN` removes.
+fn removed_number(request: &Request) -> Option<u64> {
+    let call = Call::decode(&request.call).ok()?;
+    number_in(call.body).filter(|_| call.method() == ORPHAN)
 }
 
 impl Replica {
@@ -84,10 +122,7 @@ impl Replica {
         cx: &mut HostContext<'_>,
     ) -> Result<(), Fatal> {
         // Each host sends an `ORPHAN` in a session of its own, so those copies never match.
-        let orphan = Call::decode(&request.call)
-            .ok()
-            .filter(|it| it.method() == ORPHAN);
-        if let Some(number) = orphan.and_then(|it| number_in(it.body)) {
+        if let Some(number) = removed_number(request) {
             self.requests.cancellations.waiting.insert(number, client);
             return self.remove_orphan(number, cx);
         }
@@ -127,7 +162,10 @@ impl Replica {
 
     /// Called at each heartbeat.
     pub(crate) fn repeat_cancellations(&mut self, cx: &mut HostContext<'_>) -> Result<(), Fatal> {
-        let Cancellations { requests, waiting } = &mut self.requests.cancellations;
+        self.refuse_held_up_cancellations(cx);
+        let Cancellations {
+            requests, waiting, ..
+        } = &mut self.requests.cancellations;
         let agenda = self.attendant.agenda.as_ref();
         waiting.retain(|number, _| agenda.is_none_or(|it| it.outcome(*number).is_none()));
         let numbers = Vec::from_iter(waiting.keys().copied());
@@ -137,6 +175,31 @@ impl Replica {
         numbers
             .into_iter()
             .try_for_each(|it| self.remove_orphan(it, cx))
+    }
+
+    /// The refusal is repeated at each heartbeat, because a Byzantine client counts only the latest answers. The
+    /// cancellation may still take effect afterwards.
+    fn refuse_held_up_cancellations(&mut self, cx: &mut HostContext<'_>) {
+        if self.requests.cancellations.unanswered.is_empty() {
+            return;
+        }
+        let running = self.executions.interrupts.running_request();
+        let method = running.or_else(|| Some(self.interrupted_method()?.request));
+        let can_decline = self.can_decline();
+        let mut unanswered = std::mem::take(&mut self.requests.cancellations.unanswered);
+        unanswered.retain(|&(id, client), it| {
+            let obstacle = method.filter(|method| *method == id || it.is_removal || !can_decline);
+            let earlier = it.held_up.filter(|(method, _)| Some(*method) == obstacle);
+            it.held_up = earlier.or(obstacle.map(|method| (method, cx.now)));
+            let is_open = self.requests.caller(id).is_some();
+            if is_open && earlier.is_some_and(|(_, since)| cx.now.since(since) >= HELD_UP_MAX) {
+                let (request, why) = (self.named(id), Refusal::Forgotten);
+                cx.effects
+                    .push(to_client(client, ToClient::Refused { request, why }));
+            }
+            is_open
+        });
+        self.requests.cancellations.unanswered = unanswered;
     }
 
     /// Returns the requests of a session, in any of its generations, that this replica has or has had.

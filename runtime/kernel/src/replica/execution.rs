@@ -5,9 +5,7 @@ use super::oversized::Oversized;
 use super::{BackgroundTask, HostContext, InternalInput, Replica};
 use crate::effect::Effect;
 use crate::fatal::Fatal;
-use crate::job::{
-    Cancelling, Finished, Job, Journal, Outcome, Quickness, StepGate, format_version, not_run,
-};
+use crate::job::{Finished, Job, Journal, Outcome, Quickness, StepGate, format_version, not_run};
 use cmsl_base::identity::{HostId, ServerId, WAITING_VERSION};
 use cmsl_base::sorted::SortedMap;
 use cmsl_client::call::{Call, queued::TICK};
@@ -174,10 +172,7 @@ impl Replica {
         if mode == Some(Mode::Abandoned) || self.executions.interrupts.is_abandoned(id) {
             self.executions.progress.abandon();
         }
-        let mut cancelling = (cx.cluster_version >= WAITING_VERSION).then_some(Cancelling::AtOnce);
         if mode == Some(Mode::Abandoned) {
-            let is_late = !self.executions.interrupts.has_logged_order(id);
-            cancelling = cancelling.map(|it| if is_late { Cancelling::FromLog } else { it });
             interrupt.raise();
             if method == TICK {
                 self.pause_timers(cx);
@@ -213,7 +208,7 @@ impl Replica {
             inline: !may_block && self.executions.quickness.proved(method),
             caller: self.requests.caller(id),
             journal: None,
-            cancelling,
+            can_cancel: cx.cluster_version >= WAITING_VERSION,
             cancellations: Vec::new(),
             calls_rust: self.class.calls_rust,
             is_voted: self.entry.is_voted(),

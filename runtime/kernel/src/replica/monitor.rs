@@ -113,11 +113,7 @@ impl Replica {
             has_quorum: status.quorum_connected,
             waiting: status.waiting as u64,
             running: self.running(now),
-            interrupted: self
-                .versions
-                .interrupted()
-                .filter(|_| self.versions.waits_after() == Some(self.state.committed))
-                .cloned(),
+            interrupted: self.interrupted_method().cloned(),
             is_quiet: self.is_quiet(),
             waiting_calls: self.attendant.counts().0,
             timers: self.attendant.counts().1,

@@ -191,6 +191,7 @@ impl Replica {
         cx: &mut HostContext<'_>,
     ) -> Result<(), Fatal> {
         let id = request.id;
+        self.requests.cancellations.note_request(client, &request);
         if self.take_cancellation(client, &request, cx)? {
             return Ok(());
         }
@@ -243,6 +244,7 @@ impl Replica {
         cx: &mut HostContext<'_>,
     ) -> Result<(), Fatal> {
         let id = request.id;
+        self.requests.cancellations.note_request(client, &request);
         if self.intercept_request(client, &request, cx)?
             || self.take_await(client, &request, cx)
             || self.involve_caller(client, &request, cx)

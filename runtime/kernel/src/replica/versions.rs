@@ -145,6 +145,12 @@ impl Replica {
         }
     }
 
+    /// Returns the method that blocks the server until another version of the program finishes it.
+    pub(super) fn interrupted_method(&self) -> Option<&Running> {
+        let is_current = self.versions.waits_after() == Some(self.state.committed);
+        self.versions.interrupted().filter(|_| is_current)
+    }
+
     /// Lets the replica lead despite an interrupted method, so that the method can be abandoned.
     pub(super) fn retry_interrupted(&mut self, cx: &mut HostContext<'_>) -> Result<(), Fatal> {
         self.versions.waits_after = None;

@@ -104,7 +104,7 @@ fn abandon_woken_call(
     }
 }
 
-fn send(bank: &Bank, route: &[Hop]) -> Task {
+pub(super) fn send(bank: &Bank, route: &[Hop]) -> Task {
     let route = route.to_vec();
     let task = bank.spawn(move |bank| Ok(Teller::new(bank).pay(&route).map(drop)?));
     world::sleep(SECOND / 4);
