@@ -2,11 +2,12 @@
 
 use super::{Bank, FIRST};
 use crate::compiled::{CompiledCluster, output_of};
-use cmsl_harness::{Process, until};
+use cmsl_harness::{Process, Signal, until};
 use cmsl_runtime::client::Settled;
 use cmsl_runtime::contact::Contact;
 use cmsl_runtime::message::ServerRequest;
 use cmsl_runtime::status::Health;
+use std::time::Duration;
 
 /// Whether the condition holds for some server at all replicas that are running a method.
 fn all_replicas(bank: &Bank, condition: fn(&Health) -> bool) -> bool {
@@ -25,6 +26,14 @@ fn all_replicas(bank: &Bank, condition: fn(&Health) -> bool) -> bool {
 fn await_replicas(bank: &Bank, condition: fn(&Health) -> bool) {
     until("the replicas", || {
         all_replicas(bank, condition).then_some(())
+    });
+}
+
+fn await_queued_calls(bank: &Bank, count: u64) {
+    until("the queued calls", || {
+        let status = bank.0.status();
+        let mut replicas = status.servers.iter().flat_map(|it| &it.replicas);
+        replicas.any(|(_, it)| it.waiting >= count).then_some(())
     });
 }
 
@@ -77,6 +86,19 @@ fn abandon_withdraws_a_waiting_call() {
 
 #[test]
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn abandon_withdraws_a_waiting_call_while_all_hosts_are_stopping() {
+    let bank = Bank::open("executive");
+    let _waiting = bank.begin("queue_at a b");
+    bank.await_status("waiting calls: 1");
+    (0..3).for_each(|host| bank.0.signal(host, Signal::TERM));
+    let _command = Process::spawn(&mut bank.0.operator(&FIRST, "abandon a"));
+    bank.await_log("is abandoned; its call");
+    let logs = bank.0.logs();
+    assert!(logs.contains("was cancelled, and will never run"), "{logs}");
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn status_says_that_the_calls_of_a_blocked_method_are_being_cancelled() {
     let bank = Bank::open("logical");
     let _spinning = bank.begin("spin a alone");
@@ -123,6 +145,26 @@ fn abandoning_a_woken_call_keeps_the_calls_of_the_method_that_woke_it() {
 
 #[test]
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn operator_learns_what_becomes_of_a_woken_call_that_all_replicas_execute() {
+    let bank = Bank::open("logical");
+    let _woken = bank.begin("spin_when_open");
+    bank.await_status("waiting calls: 1");
+    let waker = bank.begin("open");
+    bank.await_status("runs spin_when_open");
+    let said = bank.abandon("a");
+    assert!(said.contains("The call that woke it fails too"), "{said}");
+    assert!(said.contains("it keeps waiting"), "{said}");
+    assert!(output_of(waker).contains("abandoned"));
+    // A call from another server leaves the waiting call to a tick.
+    let _waker = bank.begin("pay b a second");
+    bank.await_status("runs spin_when_open");
+    let said = bank.abandon("a");
+    assert!(said.contains("timers and woken calls pause"), "{said}");
+    bank.await_status("timers and woken calls are paused");
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn abandon_succeeds_although_the_next_call_of_the_batch_is_endless() {
     let bank = Bank::open("logical");
     let _spinning = bank.begin("spin_thrice");
@@ -160,6 +202,25 @@ fn byzantine_abandon_cancels_queued_and_waiting_calls() {
         ],
         ["300", "", "101"]
     );
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn byzantine_replica_does_not_wait_for_calls_that_only_it_has_made() {
+    let bank = Bank::open("byzantine");
+    let _waiting = bank.begin("queue_at b c");
+    bank.await_status("waiting calls: 1");
+    let sending = bank.begin("drip");
+    await_queued_calls(&bank, 5);
+    // The last host gets ahead of the others.
+    (0..3).for_each(|host| bank.0.signal(host, Signal::STOP));
+    std::thread::sleep(Duration::from_millis(500));
+    (0..3).for_each(|host| bank.0.signal(host, Signal::CONT));
+    let _command = Process::spawn(&mut bank.0.operator(&FIRST, "abandon a"));
+    until("the end of the method at the last host", || {
+        bank.0.log(3).contains("is abandoned; ").then_some(())
+    });
+    assert!(output_of(sending).contains("abandoned"));
 }
 
 #[test]
@@ -271,11 +332,7 @@ fn abandon_cancels_the_calls_that_a_replay_has_not_reached() {
         let _waiting = bank.begin("queue_at b c");
         bank.await_status("waiting calls: 1");
         let _sending = bank.begin("send_after_pause");
-        until("the deposits", || {
-            let status = bank.0.status();
-            let mut replicas = status.servers.iter().flat_map(|it| &it.replicas);
-            replicas.any(|(_, it)| it.waiting >= 40).then_some(())
-        });
+        await_queued_calls(&bank, 40);
         bank.await_status("blocked: send_after_pause has run for");
         bank.0.kill_all();
         bank.0.restart_all(&FIRST);

@@ -71,13 +71,7 @@ pub fn abandon(cluster: &Contact, name: &str, mode: AbandonMode) -> Result<Strin
              the rollback"
         )));
     }
-    let sequel = match is_own_session(method.request.session) && view.about.protocol.all_execute() {
-        true => {
-            " Unless it has called a method that may change another server, it runs again within 5 minutes; deploy a \
-             corrected program before then."
-        }
-        false => "",
-    };
+    let sequel = sequel(&status, view, method.request);
     let request = ServerRequest {
         server,
         id: method.request,
@@ -160,6 +154,24 @@ pub fn abandon(cluster: &Contact, name: &str, mode: AbandonMode) -> Result<Strin
         method: name.to_owned(),
         server: title,
     })
+}
+
+/// Explains what becomes of a timer or a woken call. Where all replicas execute, they cannot agree on which method
+/// of a command was running, unless it has changed another server.
+fn sequel(status: &ClusterStatus, view: &ServerView, id: RequestId) -> &'static str {
+    let is_woken =
+        |(method, health): (&Running, &Health)| method.request == id && health.woken_call.is_some();
+    if !view.about.protocol.all_execute() {
+        ""
+    } else if is_own_session(id.session) {
+        " Unless it has called a method that may change another server, the server's timers and woken calls pause, and \
+         it runs again within 5 minutes; deploy a corrected program before then."
+    } else if running(status, view).any(is_woken) {
+        " The call that woke it fails too. Unless it has called a method that may change another server, it keeps \
+         waiting, and runs again when its condition holds; deploy a corrected program before then."
+    } else {
+        ""
+    }
 }
 
 /// Explains why the caller of a server's running method may already have a reply, which abandoning would undo.

@@ -17,6 +17,7 @@ use cmsl_base::identity::{PublicKey, Replication, ServerId};
 use cmsl_base::sorted::Sort;
 use cmsl_base::wire::Wire;
 use cmsl_client::call::Call;
+use cmsl_client::call::queued::{AWAIT, ORPHAN, WITHDRAW};
 use cmsl_client::message::{Refusal, ServerRequest, ToClient, ToKernel};
 use cmsl_net::status::{Health, HostStatus, ReplicaStatus, ServerStatus, StoreStatus, WriteTimes};
 use cmsl_net::transport::Rights;
@@ -260,8 +261,12 @@ impl Host {
 
     /// Returns the response to a request that no local replica can accept, or `None` if one can.
     pub(super) fn not_here(&self, request: ServerRequest, call: &[u8]) -> Option<ToClient> {
-        let (reenters, is_nested) = match Call::decode(call) {
-            Ok(call) => (call.chain.contains(&request.server), !call.chain.is_empty()),
+        let (reenters, is_under_way) = match Call::decode(call) {
+            // A request about a waiting call starts no method, and its sender may be one that has to finish.
+            Ok(call) => (
+                call.chain.contains(&request.server),
+                !call.chain.is_empty() || [AWAIT, ORPHAN, WITHDRAW].contains(&call.method()),
+            ),
             Err(_) => {
                 return Some(ToClient::Refused {
                     request,
@@ -281,7 +286,7 @@ impl Host {
         // Until the clocks of the other hosts are known, a method could read a local clock that is
         // far ahead.
         let is_early = !self.time.clocks.are_known() && request.server != ServerId::DIRECTORY;
-        if is_early || self.drains(request.server, is_nested) {
+        if is_early || self.drains(request.server, is_under_way) {
             return Some(ToClient::Redirect {
                 request,
                 leader: None,

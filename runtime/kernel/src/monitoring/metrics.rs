@@ -175,7 +175,7 @@ const GAUGES: [Gauge; 20] = [
     (
         "cmsl_timers_unhealthy",
         "gauge",
-        "1 if a timer is failing, suspended or overdue, otherwise 0.",
+        "1 if a timer is failing, suspended, paused or overdue, otherwise 0.",
         |listed| Some(u64::from(!listed.health.timer_problems.is_empty())),
     ),
     (

@@ -4,8 +4,8 @@
 //! replicas execute, a call can be declined only while a method waits, so the `SETTLE` is also queued, and
 //! the replica keeps trying.
 //!
-//! The sender waits for as long as this server responds. So if a method of this server keeps a cancellation from
-//! taking effect, the replica refuses the cancellation.
+//! The sender waits for as long as this server responds, so the replica refuses a cancellation that cannot take
+//! effect.
 //!
 //! In a Byzantine cluster, a replica heeds only its own host, which has a replica of the abandoned method
 //! too. The cancellation takes effect once t + 1 hosts have asked for it.
@@ -24,7 +24,7 @@ use cmsl_protocol::{DECLINES_MAX, Input, Request};
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
-/// Time for which one method may hold up a cancellation before that is refused.
+/// Time for which one obstacle may hold up a cancellation before that is refused.
 const HELD_UP_MAX: Duration = Duration::from_secs(2);
 
 /// The cancellations that have not taken effect, each with the client that asks for it.
@@ -41,8 +41,17 @@ pub(super) struct Cancellations {
 struct Unanswered {
     /// Whether it is an `ORPHAN`, which cannot overtake a running method.
     is_removal: bool,
-    /// The request whose method holds it up, and since when.
-    held_up: Option<(RequestId, Time)>,
+    /// What holds it up, and since when.
+    held_up: Option<(Obstacle, Time)>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Obstacle {
+    /// The method of this request.
+    Method(RequestId),
+    /// Fewer than t + 1 Byzantine hosts have sent the call or its cancellation. The sender's cancellation has
+    /// replaced its copy of the call, so that copy can no longer make the call run.
+    TooFewSigners,
 }
 
 impl Cancellations {
@@ -186,11 +195,19 @@ impl Replica {
         let running = self.executions.interrupts.running_request();
         let method = running.or_else(|| Some(self.interrupted_method()?.request));
         let can_decline = self.can_decline();
+        let admitted = self.entry.is_voted().then(|| self.admitted_requests());
         let mut unanswered = std::mem::take(&mut self.requests.cancellations.unanswered);
         unanswered.retain(|&(id, client), it| {
-            let obstacle = method.filter(|method| *method == id || it.is_removal || !can_decline);
-            let earlier = it.held_up.filter(|(method, _)| Some(*method) == obstacle);
-            it.held_up = earlier.or(obstacle.map(|method| (method, cx.now)));
+            let obstacle = match &admitted {
+                Some(all) if !it.is_removal && method != Some(id) && !all.contains(&id) => {
+                    Some(Obstacle::TooFewSigners)
+                }
+                _ => method
+                    .filter(|method| *method == id || it.is_removal || !can_decline)
+                    .map(Obstacle::Method),
+            };
+            let earlier = it.held_up.filter(|(same, _)| Some(*same) == obstacle);
+            it.held_up = earlier.or(obstacle.map(|obstacle| (obstacle, cx.now)));
             let is_open = self.requests.caller(id).is_some();
             if is_open && earlier.is_some_and(|(_, since)| cx.now.since(since) >= HELD_UP_MAX) {
                 let (request, why) = (self.named(id), Refusal::Forgotten);
@@ -200,6 +217,12 @@ impl Replica {
             is_open
         });
         self.requests.cancellations.unanswered = unanswered;
+    }
+
+    /// Returns the requests that are queued or logged, and have not been acknowledged.
+    fn admitted_requests(&self) -> BTreeSet<RequestId> {
+        let queued = self.machine.queued_requests().into_iter().map(|it| it.id);
+        queued.chain(self.machine.unacknowledged()).collect()
     }
 
     /// Returns the requests of a session, in any of its generations, that this replica has or has had.

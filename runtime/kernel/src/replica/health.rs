@@ -16,6 +16,8 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(1);
 const REPEATED_AFTER: Duration = Duration::from_secs(60);
 /// Delay from which a timer counts as overdue.
 const OVERDUE_AFTER: Duration = Duration::from_secs(60);
+const PAUSED: &str =
+    "timers and woken calls are paused for up to 5 minutes, because one of them was abandoned";
 
 #[derive(Default)]
 pub(super) struct Alarms {
@@ -128,7 +130,9 @@ impl Replica {
             (delay >= OVERDUE_AFTER)
                 .then(|| format!("timer {method} is {} s overdue", delay.as_secs()))
         });
-        health.timer_problems = [suspended, failing, overdue]
+        let is_due = agenda.due().is_some_and(|(due, _)| due <= clock.nanos());
+        let paused = (agenda.is_paused() && is_due).then(|| PAUSED.to_owned());
+        health.timer_problems = [suspended, failing, paused.or(overdue)]
             .into_iter()
             .flatten()
             .collect();

@@ -20,7 +20,7 @@ pub struct Health {
     pub timer_failures: u64,
     /// The number of due timers that no method of the program fits.
     pub suspended_timers: u64,
-    /// Messages about timers that are failing, suspended or overdue.
+    /// Messages about timers that are failing, suspended, paused or overdue.
     pub timer_problems: Vec<String>,
     /// The number of calls that the replica has refused to break deadlocks, since it started.
     pub deadlocks: u64,
@@ -64,7 +64,7 @@ impl ClusterStatus {
         is_down && hosts.any(|(host, _)| knows(*host))
     }
 
-    /// Returns messages about the timers of a server that are failing, suspended or overdue.
+    /// Returns messages about the timers of a server that are failing, suspended, paused or overdue.
     #[must_use]
     pub fn timer_problems(&self, view: &ServerView) -> &[String] {
         let is_current = |issued| self.liars() > 0 || issued >= view.issued;
