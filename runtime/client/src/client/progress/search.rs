@@ -1,7 +1,7 @@
 //! Lets the job of an abandoned method ask its host which of the method's calls have reached other servers.
 
 use super::MethodProgress;
-use crate::UNAVAILABLE_AFTER;
+use crate::client::UNAVAILABLE_AFTER;
 use crate::message::{CallRange, Search, ServerRequest};
 use crate::world::{self, Clock};
 use cmsl_base::identity::HostId;
