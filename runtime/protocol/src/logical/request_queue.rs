@@ -223,9 +223,8 @@ impl Logical {
 
     /// Whether a replica whose last executed command is `executed` has too large a backlog.
     pub(super) fn lags(&self, executed: LogIndex) -> bool {
-        let sizes = self.store.after(executed).map(|batch| batch.size());
         self.store.delivered().0.saturating_sub(executed.0) > UNEXECUTED_MAX
-            || sizes.sum::<usize>() > UNEXECUTED_BYTES_MAX
+            || self.store.bytes_after(executed) > UNEXECUTED_BYTES_MAX
     }
 
     /// Stamps and sends the next batch, or switches the queue to a new epoch. Returns whether it

@@ -11,7 +11,7 @@
 
 use cmsl_base::sorted::SortedMap;
 use cmsl_base::wire_enum;
-use std::collections::VecDeque;
+use std::collections::vec_deque::{self, VecDeque};
 use std::sync::Arc;
 
 use super::batch::{Batch, Stamp};
@@ -58,8 +58,10 @@ pub(super) struct Store {
     /// The last command that is no longer in `history` and is covered only by a snapshot.
     base: LogIndex,
     history: VecDeque<Arc<Batch>>,
-    /// Size of `history`.
-    history_bytes: usize,
+    /// The total size of the batches that have been added to `history`.
+    delivered_bytes: u64,
+    /// For each batch in `history`, the value of `delivered_bytes` before it was added.
+    offsets: VecDeque<u64>,
     /// Stamp of the last delivered command.
     pub last: Stamp,
     pub held: SortedMap<Stamp, Arc<Batch>>,
@@ -125,13 +127,22 @@ impl Store {
     fn deliver(&mut self, batch: Arc<Batch>) {
         if batch.stamp > self.last {
             self.last = batch.stamp;
-            self.history_bytes += batch.size();
+            self.offsets.push_back(self.delivered_bytes);
+            self.delivered_bytes += batch.size() as u64;
             self.history.push_back(batch);
         }
     }
 
     pub(super) fn history_bytes(&self) -> usize {
-        self.history_bytes
+        self.bytes_after(self.base)
+    }
+
+    /// Returns the size of the commands after `number` that are still in memory. It takes constant time, because
+    /// each arriving request asks for it.
+    pub(super) fn bytes_after(&self, number: LogIndex) -> usize {
+        let first = self.history.len() - self.after(number).len();
+        let offset = self.offsets.get(first);
+        offset.map_or(0, |it| (self.delivered_bytes - it) as usize)
     }
 
     /// Returns the log index of the last delivered command.
@@ -150,7 +161,7 @@ impl Store {
     }
 
     /// Returns the commands after `number` that are still in memory.
-    pub(super) fn after(&self, number: LogIndex) -> impl DoubleEndedIterator<Item = &Arc<Batch>> {
+    pub(super) fn after(&self, number: LogIndex) -> vec_deque::Iter<'_, Arc<Batch>> {
         let first = usize::try_from(number.0.saturating_sub(self.base.0)).unwrap_or(usize::MAX);
         self.history.range(first.min(self.history.len())..)
     }
@@ -163,7 +174,7 @@ impl Store {
         );
         (self.base, self.last) = (number, last);
         self.history.clear();
-        self.history_bytes = 0;
+        self.offsets.clear();
         self.held.retain(|stamp, _| *stamp > last);
     }
 
@@ -175,8 +186,8 @@ impl Store {
         );
         let covered = self.history.len() - self.after(number).count();
         let kept = take_batches(self.history.range(..covered).rev(), keep_bytes).len();
-        let dropped = self.history.drain(..covered - kept);
-        self.history_bytes -= dropped.map(|batch| batch.size()).sum::<usize>();
+        self.history.drain(..covered - kept);
+        self.offsets.drain(..covered - kept);
         self.base.0 += (covered - kept) as u64;
     }
 
@@ -227,3 +238,50 @@ wire_enum!(Record, 4, "record" {
     0x85 => Adopted(epoch),
     0x86 => Finished(finished),
 });
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::logical::batch::Rules;
+    use crate::{Request, RequestId};
+    use cmsl_base::clock::Time;
+
+    fn learn(store: &mut Store) {
+        let time = store.last.time + 1;
+        let request = Request {
+            id: RequestId {
+                session: 1,
+                sequence: time,
+            },
+            acknowledged: 0,
+            call: vec![0; time as usize].into(),
+        };
+        store.apply(Record::Learnt(Arc::new(Batch {
+            stamp: Stamp { time, ..store.last },
+            build: 0,
+            rules: Rules::Version(4),
+            now: Time::ZERO,
+            seed: 0,
+            requests: vec![request],
+            recorded_value: None,
+            declines: Vec::new(),
+        })));
+    }
+
+    #[test]
+    fn sizes_stay_right_across_compactions_and_snapshots() {
+        let mut store = Store::default();
+        for round in 0..20 {
+            (0..3).for_each(|_| learn(&mut store));
+            match round % 4 {
+                1 => store.compact(LogIndex(store.delivered().0 - 1), 200),
+                3 => store.skip_to(store.delivered().next(), store.last),
+                _ => {}
+            }
+            for number in (0..store.delivered().0 + 2).map(LogIndex) {
+                let sizes = store.after(number).map(|it| it.size());
+                assert_eq!(store.bytes_after(number), sizes.sum::<usize>());
+            }
+        }
+    }
+}
