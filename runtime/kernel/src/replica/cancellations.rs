@@ -41,7 +41,7 @@ pub(super) struct Cancellations {
 struct Unanswered {
     /// Whether it is an `ORPHAN`, which cannot overtake a running method.
     is_removal: bool,
-    /// What holds it up, and since when.
+    /// The current obstacle, and the time at which it was first seen.
     held_up: Option<(Obstacle, Time)>,
 }
 
@@ -49,8 +49,8 @@ struct Unanswered {
 enum Obstacle {
     /// The method of this request.
     Method(RequestId),
-    /// Fewer than t + 1 Byzantine hosts have sent the call or its cancellation. The sender's cancellation has
-    /// replaced its copy of the call, so that copy can no longer make the call run.
+    /// Fewer than t + 1 hosts of a Byzantine cluster have sent the call or its cancellation. The sender's
+    /// cancellation has replaced its copy of the call, so that copy can no longer make the call run.
     TooFewSigners,
 }
 
