@@ -44,6 +44,7 @@ fn compile_expanded(source: &str, name: &str, expand: fn(&str) -> String) {
 fn main() {
     compile_expanded("benches/kernels/kernels.cmsl", "kernels", with_servers);
     compile_expanded("tests/read_back/stored.cmsl.in", "stored", types::expand);
+    cmsl_codegen::build::compile("benches/postgres/tally.cmsl");
     cmsl_codegen::build::compile("src/store.cmsl");
     cmsl_codegen::build::compile("tests/values.cmsl");
     cmsl_codegen::build::compile("tests/costs/costs.cmsl");
