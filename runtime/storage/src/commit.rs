@@ -9,6 +9,7 @@
 //! Order is preserved for each store: a write is reported only after all earlier writes to the same
 //! store.
 
+mod emptying;
 mod saving;
 
 use cmsl_base::mutex::Mutex;
@@ -16,12 +17,13 @@ use cmsl_base::sorted::SortedMap;
 use std::collections::VecDeque;
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Condvar, PoisonError};
+use std::sync::{Arc, Condvar, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
 
 use super::shared::{Records, SharedLog};
 use super::{StorageError, Store, Tail};
 use cmsl_base::wire::Part;
+use emptying::Emptying;
 use saving::{Purpose, Saving, Written};
 
 /// Identifies a store that is managed by a [`GroupCommit`].
@@ -119,6 +121,7 @@ impl GroupCommit {
             failed: SortedMap::new(),
             saving: SortedMap::new(),
             shared_log: None,
+            emptying: None,
             after_compactions: Vec::new(),
             completed,
         };
@@ -148,13 +151,22 @@ impl GroupCommit {
     /// Appends records, and reports `write_sequence` once they are durable. The write sequence
     /// numbers of a store must increase.
     pub fn append(&self, store: StoreId, write_sequence: u64, records: Vec<Arc<[u8]>>) {
-        self.shared.push(
-            store,
-            Request::Append {
-                write_sequence,
-                records,
-            },
-        );
+        self.append_later(store, write_sequence, records);
+        self.flush();
+    }
+
+    /// Like [`GroupCommit::append`], but an idle commit thread does not begin before [`GroupCommit::flush`].
+    pub fn append_later(&self, store: StoreId, write_sequence: u64, records: Vec<Arc<[u8]>>) {
+        let request = Request::Append {
+            write_sequence,
+            records,
+        };
+        self.shared.queue.lock().requests.push((store, request));
+    }
+
+    /// Wakes the commit thread if it has work.
+    pub fn flush(&self) {
+        self.shared.wake(self.shared.queue.lock());
     }
 
     /// Replaces the contents of a store with a snapshot, given as consecutive parts. If
@@ -243,11 +255,19 @@ impl Shared {
     fn push(&self, store: StoreId, request: Request) {
         let mut queue = self.queue.lock();
         queue.requests.push((store, request));
-        let is_waiting = std::mem::take(&mut queue.is_waiting);
+        self.wake(queue);
+    }
+
+    fn wake(&self, mut queue: MutexGuard<'_, Queue>) {
+        let is_waiting = !queue.requests.is_empty() && std::mem::take(&mut queue.is_waiting);
         drop(queue);
         if is_waiting {
             self.filled.notify_one();
         }
+    }
+
+    fn take_without_waiting(&self) -> Vec<(StoreId, Request)> {
+        std::mem::take(&mut self.queue.lock().requests)
     }
 
     /// Waits for requests. Returns `None` at shutdown, once all snapshots have finished.
@@ -281,6 +301,7 @@ struct Writer<F> {
     /// The stores that have a snapshot in progress.
     saving: SortedMap<StoreId, Saving>,
     shared_log: Option<SharedLog>,
+    emptying: Option<Emptying>,
     /// Callbacks that wait for the compactions in progress.
     after_compactions: Vec<Box<dyn FnOnce() + Send>>,
     completed: F,
@@ -296,18 +317,14 @@ struct Touched {
 
 impl<F: FnMut(Completed)> Writer<F> {
     fn run(&mut self) {
-        while let Some(requests) = self.shared.take(!self.saving.is_empty()) {
+        while let Some(requests) = match self.has_emptying_to_do() {
+            true => Some(self.shared.take_without_waiting()),
+            false => self.shared.take(!self.saving.is_empty()),
+        } {
             let completed = self.round(requests);
             self.report(completed);
-            if self.shared_log.as_ref().is_some_and(SharedLog::is_full) {
-                self.empty_shared();
-            }
-            if !self.after_compactions.is_empty() && !self.saving.values().any(Saving::compacts) {
-                self.empty_shared();
-                // Otherwise the shared log is emptied in the round that releases the failed stores.
-                if self.failed.is_empty() {
-                    self.after_compactions.drain(..).for_each(|done| done());
-                }
+            if self.has_emptying_to_do() {
+                self.continue_emptying();
             }
         }
         self.empty_shared();
@@ -497,25 +514,6 @@ impl<F: FnMut(Completed)> Writer<F> {
             (Some(replica), Some(shared)) => shared.forget(replica),
             _ => Ok(()),
         }
-    }
-
-    /// Syncs all stores and then empties the shared log, whose records are no longer needed.
-    fn empty_shared(&mut self) {
-        let Some(mut shared) = self.shared_log.take() else {
-            return;
-        };
-        let mut completed = Completed::default();
-        let ids: Vec<StoreId> = self.stores.keys().copied().collect();
-        for id in ids {
-            if let Err(error) = self.store(id, |store| store.sync()) {
-                self.fail(id, error, &mut completed);
-            }
-        }
-        match self.failed.is_empty().then(|| shared.empty()) {
-            Some(Err(error)) => completed.failed.push((SHARED, error)),
-            Some(Ok(())) | None => self.shared_log = Some(shared),
-        }
-        self.report(completed);
     }
 
     fn fail(&mut self, id: StoreId, error: StorageError, completed: &mut Completed) {

@@ -2,8 +2,8 @@
 //! in it with a single sync.
 //!
 //! Each shared record holds records of several replica logs, along with their numbers in those
-//! logs. A replica log writes these records itself at its next sync, and all replica logs are
-//! synced before the shared log is emptied. So any durable record that a replica log lacks is in
+//! logs. A replica log writes these records itself at its next sync, and it is synced
+//! before the shared log drops them. So any durable record that a replica log lacks is in
 //! the shared log. It is replayed at the next start, before anything else is written.
 
 use cmsl_base::sorted::SortedMap;
@@ -22,10 +22,12 @@ pub(crate) type Records = SortedMap<u64, Arc<[u8]>>;
 /// The write side of the shared log.
 pub(crate) struct SharedLog {
     store: Box<dyn Store>,
-    /// Number of bytes written since the log was last emptied.
+    /// Number of bytes written since the log was last sealed.
     bytes: usize,
-    /// The replicas that have records in the log.
+    /// The replicas that have records among those bytes.
     replicas: BTreeSet<u128>,
+    /// If there are sealed records, the replicas that they belong to.
+    sealed: Option<BTreeSet<u128>>,
 }
 
 impl SharedLog {
@@ -35,6 +37,7 @@ impl SharedLog {
             store,
             bytes: 0,
             replicas: BTreeSet::new(),
+            sealed: None,
         }
     }
 
@@ -63,7 +66,8 @@ impl SharedLog {
     /// # Errors
     /// Fails on an I/O error.
     pub(crate) fn forget(&mut self, replica: u128) -> Result<(), StorageError> {
-        if !self.replicas.remove(&replica) {
+        let is_sealed = self.sealed.as_mut().is_some_and(|it| it.remove(&replica));
+        if !self.replicas.remove(&replica) && !is_sealed {
             return Ok(());
         }
         let mut record = Writer::new();
@@ -82,16 +86,28 @@ impl SharedLog {
         self.bytes >= BYTES_MAX
     }
 
-    /// Drops all records. The replica logs must have been synced.
+    /// Marks all records so far as those that [`SharedLog::drop_sealed`] drops.
     ///
     /// # Errors
     /// Fails on an I/O error.
-    pub(crate) fn empty(&mut self) -> Result<(), StorageError> {
-        if self.bytes > 0 {
-            self.store.save_snapshot(&[])?;
-            (self.bytes, self.replicas) = (0, BTreeSet::new());
+    pub(crate) fn seal(&mut self) -> Result<(), StorageError> {
+        if std::mem::take(&mut self.bytes) == 0 {
+            return Ok(());
         }
-        Ok(())
+        (self.sealed.get_or_insert_default()).append(&mut self.replicas);
+        self.store.reserve_snapshot()
+    }
+
+    pub(crate) fn has_sealed(&self, replica: u128) -> bool {
+        self.sealed.as_ref().is_some_and(|it| it.contains(&replica))
+    }
+
+    /// Drops the sealed records. The logs of their replicas must have been synced since.
+    ///
+    /// # Errors
+    /// Fails on an I/O error.
+    pub(crate) fn drop_sealed(&mut self) -> Result<(), StorageError> {
+        (self.sealed.take()).map_or(Ok(()), |_| self.store.save_snapshot(&[]))
     }
 }
 

@@ -409,6 +409,7 @@ fn write_rounds(
         stores: SortedMap::new(),
         saving: SortedMap::new(),
         failed: SortedMap::new(),
+        emptying: None,
         after_compactions: Vec::new(),
         shared_log: Some(SharedLog::new(Box::new(shared))),
         completed: |_| (),
@@ -471,10 +472,13 @@ fn write_all(
         for (id, write_sequence) in completed.durable {
             all[id.0 as usize].durable = write_sequence as usize;
         }
-        if random.below(6) == 0 {
+        if random.below(12) == 0 {
             writer.empty_shared();
         }
-        if !completed.failed.is_empty() || writer.shared_log.is_none() {
+        for _ in 0..random.below(4) {
+            writer.take_emptying_step();
+        }
+        if !writer.failed.is_empty() || writer.shared_log.is_none() {
             return false;
         }
     }
@@ -520,6 +524,7 @@ fn concurrent_writes_to_several_stores_need_one_sync() {
         stores: SortedMap::new(),
         saving: SortedMap::new(),
         failed: SortedMap::new(),
+        emptying: None,
         after_compactions: Vec::new(),
         shared_log: Some(SharedLog::new(Box::new(shared))),
         completed: |_| (),
@@ -544,6 +549,35 @@ fn concurrent_writes_to_several_stores_need_one_sync() {
         assert_eq!(completed.durable.len(), 4);
     }
     assert_eq!(disk.syncs() - syncs, 10);
+}
+
+#[test]
+fn commits_continue_while_the_shared_log_is_emptied() {
+    let disk = Simulated::new();
+    let (shared, logs) = open_all(&disk).unwrap();
+    let (tell, events) = channel();
+    let durable = tell.clone();
+    let commit = GroupCommit::start(move |it| {
+        (it.durable.iter()).for_each(|(_, write)| durable.send(Some(*write)).unwrap());
+    });
+    let commit = Arc::new(commit.unwrap());
+    commit.share(Box::new(shared));
+    let stores = (0..)
+        .zip(logs)
+        .map(|(id, it)| commit.add(id, Box::new(it.0)));
+    let stores = Vec::from_iter(stores);
+    // The first round has all of these requests, and the second one the last append.
+    let (own, first) = (Arc::clone(&commit), stores[0]);
+    commit.before_later_writes(move || {
+        for store in stores {
+            own.append(store, 1, vec![record("sealed")]);
+        }
+        own.after_compactions(move || tell.send(None).unwrap());
+        let later = Arc::clone(&own);
+        own.before_later_writes(move || later.append(first, 2, vec![record("later")]));
+    });
+    let before_done = std::iter::from_fn(|| events.recv_timeout(TIMEOUT).unwrap());
+    assert_eq!(before_done.last(), Some(2));
 }
 
 /// A store whose snapshots fit on the disk only while the flag is set.
