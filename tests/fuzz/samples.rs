@@ -297,6 +297,12 @@ fn peers() -> Vec<Vec<u8>> {
         server,
         token: Some(token),
     });
+    let message = &[];
+    let rest = encoded(ToPeer::Rest {
+        server,
+        token,
+        message,
+    });
     [heartbeat, state, offer, quiet]
         .into_iter()
         .chain(messages)
@@ -305,6 +311,7 @@ fn peers() -> Vec<Vec<u8>> {
             Default::default(),
         ))])
         .chain(waits().map(encoded))
+        .chain([rest])
         .collect()
 }
 

@@ -36,6 +36,8 @@ pub const BETWEEN_KERNELS: u8 = KIND_MIN + 2;
 pub const ABOUT_CARRIERS: u8 = KIND_MIN + 3;
 
 const SESSION_NAME: &str = "session-";
+/// The name in the handshake of a connection that many sessions share.
+pub const SHARED_NAME: &str = "shared";
 
 /// Returns the name that the client of a session sends in the handshake.
 #[must_use]
@@ -168,6 +170,28 @@ pub enum Question {
 }
 
 impl ToKernel {
+    /// Returns the request that the message is about, if any.
+    #[must_use]
+    pub fn request(&self) -> Option<ServerRequest> {
+        match self {
+            Self::Request { request, .. }
+            | Self::Signed { request, .. }
+            | Self::Granted { request, .. }
+            | Self::Ask { request, .. }
+            | Self::Probe { request }
+            | Self::Abandon { request }
+            | Self::AbandonMethod { request, .. } => Some(*request),
+            Self::Grant(_)
+            | Self::Configure { .. }
+            | Self::Status
+            | Self::ReplicaState { .. }
+            | Self::Backup { .. }
+            | Self::Capture(_)
+            | Self::Compact
+            | Self::Fragment { .. } => None,
+        }
+    }
+
     /// Whether an encoded message may cause a large response.
     #[must_use]
     pub fn has_large_response(message: &[u8]) -> bool {
@@ -425,6 +449,15 @@ pub enum ToPeer<'a> {
         /// The token of its last [`Offer`], or `None` if the sender has no replica.
         token: Option<u64>,
     },
+    /// The sender leads `server`, and has stopped its heartbeats until the next call. Needs cluster
+    /// version 4.
+    Rest {
+        server: ServerId,
+        /// As in an [`Offer`].
+        token: u64,
+        /// The message of the replication protocol that brings the receiver up to date.
+        message: &'a [u8],
+    },
     /// The sender's memory, after each measurement. Needs cluster version 4.
     Memory(MemorySpace, Capacity),
     /// The waiting calls whose callers are connected to the sender. Needs cluster version 4.
@@ -513,6 +546,14 @@ impl<'a> ToPeer<'a> {
                 offer.iter().for_each(|it| it.write(to));
             }
             Self::Quiet { server, token } => tagged!(to, 8, &server, &token),
+            Self::Rest {
+                server,
+                token,
+                message,
+            } => {
+                tagged!(to, 14, &server, &token);
+                to.bytes(message);
+            }
             Self::Memory(space, capacity) => tagged!(to, 9, &space, &capacity),
             Self::Callers { server, numbers } => tagged!(to, 10, &server, &numbers),
             Self::Blocked(methods) => tagged!(to, 11, &methods),
@@ -564,6 +605,11 @@ impl<'a> ToPeer<'a> {
             11 => Self::Blocked(from.value()?),
             12 => Self::FindCalls(from.value()?, from.value()?),
             13 => Self::FoundCalls(from.value()?, from.value()?, from.value()?),
+            14 => Self::Rest {
+                server: from.value()?,
+                token: from.value()?,
+                message: from.bytes()?,
+            },
             _ => return Err(WireError::BadTag("peer message")),
         };
         from.finish()?;

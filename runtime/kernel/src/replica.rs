@@ -27,6 +27,7 @@ mod questions;
 mod quiescence;
 mod quiet;
 mod requests;
+mod rest;
 mod show;
 mod size;
 mod space;
@@ -215,6 +216,7 @@ impl Replica {
         if self.attendant.wake() <= cx.now {
             self.attend(cx)?;
         }
+        self.end_long_rest(cx)?;
         if self.quiet.state.host_time(self.machine.wake) > cx.now {
             return Ok(());
         }
@@ -225,6 +227,7 @@ impl Replica {
     pub(crate) fn current_slot(&self) -> Slot {
         let activity = match (self.is_quiet(), self.is_disturbed()) {
             (false, _) => Activity::Awake,
+            (true, false) if self.quiet.rest.until.is_some() => Activity::Resting,
             (true, false) => Activity::Quiet,
             (true, true) if let Some(due) = self.attendant.due_since() => {
                 Activity::Disturbed(Urgency::Timer(due))
@@ -242,10 +245,11 @@ impl Replica {
         let wake = self.quiet.state.host_time(self.machine.wake);
         let wake = match activity {
             Activity::Disturbed(Urgency::Timer(_)) => wake,
-            Activity::Awake | Activity::Disturbed(_) | Activity::Quiet => {
+            Activity::Awake | Activity::Disturbed(_) | Activity::Resting | Activity::Quiet => {
                 wake.min(self.attendant.wake())
             }
         };
+        let wake = self.quiet.rest.until.map_or(wake, |until| until.min(wake));
         Slot { wake, activity }
     }
 
@@ -319,8 +323,11 @@ impl Replica {
         let offset = (cx.clocks.offset()).saturating_add(cx.now.nanos() - now.nanos());
         match input {
             Input::Request(_) | Input::LocalRead { .. } | Input::Signed { .. } => {
-                self.quiet.state.note_work(cx.now)
+                let last_work = self.quiet.state.note_work(cx.now);
+                self.quiet.rest.note_request(last_work, cx.now);
             }
+            // The deferred records of a resting replica change nothing.
+            Input::Durable { .. } if self.quiet.rest.until.is_some() => {}
             // `tick_machine` finds out whether these have changed anything.
             Input::Message { .. } | Input::Tick => {}
             _ => self.quiet.state.disturb(),

@@ -532,7 +532,21 @@ impl Protocol for Executive {
     }
 
     fn settled_round(&self) -> Option<u64> {
+        self.round_if_settled().filter(|_| self.stable.is_idle())
+    }
+
+    fn resting_round(&self) -> Option<u64> {
         self.round_if_settled()
+    }
+
+    fn write_deferred(&mut self, out: &mut Vec<Output>) {
+        self.stable.flush_lazy();
+        self.stable.end_step(self.now, out);
+    }
+
+    fn closing_message(&self) -> Option<Vec<u8>> {
+        let frontier = self.log.frontier();
+        (self.has_all_responses()).then(|| Message::Success { frontier }.to_bytes())
     }
 
     fn successors(&self) -> Vec<ReplicaId> {
@@ -555,6 +569,7 @@ impl Protocol for Executive {
     fn step(&mut self, input: Input<'_>, now: Time, out: &mut Vec<Output>) {
         self.now = self.now.max(now);
         let ticked = matches!(input, Input::Tick);
+        let is_read = matches!(&input, Input::Request(request) if request.id.is_read());
         match input {
             Input::Message { from, message } => self.handle_message(from, message, out),
             Input::Request(request) if request.id.is_read() => {
@@ -614,7 +629,9 @@ impl Protocol for Executive {
         }
         self.step_down_if_required(out);
         self.continue_transfer(out);
-        self.begin_round(out);
+        if !(is_read && self.expects_more_reads()) {
+            self.begin_round(out);
+        }
         self.run_local_read(out);
         self.continue_compaction();
         self.end_step(ticked, out);

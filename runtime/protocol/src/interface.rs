@@ -63,6 +63,20 @@ pub trait Protocol: Any + Send {
         None
     }
 
+    /// Like [`Protocol::settled_round`], but the replica may have records whose writing it has deferred.
+    fn resting_round(&self) -> Option<u64> {
+        None
+    }
+
+    /// Writes those records.
+    fn write_deferred(&mut self, _out: &mut Vec<Output>) {}
+
+    /// If the replica is a leader that expects no response from any reachable replica, returns the
+    /// message that tells them what is committed.
+    fn closing_message(&self) -> Option<Vec<u8>> {
+        None
+    }
+
     /// Returns the replicas that could lead as well as this one, if it is the leader. Only a protocol
     /// that handles [`Input::HandOverTo`] has any.
     fn successors(&self) -> Vec<ReplicaId> {

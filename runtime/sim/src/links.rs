@@ -87,11 +87,17 @@ impl Inner {
             return;
         };
         known.events.push_back((link, what));
-        if let Some(task) = known.task.take() {
-            task.wake();
-        }
+        let task = known.task.take();
         if let Some(waiter) = known.waiter.take() {
             self.wake(waiter);
+        }
+        if let Some(task) = task {
+            // A waker may need the lock on this state.
+            let wake = |_: &mut _| {
+                task.wake();
+                Ok(())
+            };
+            self.at(self.now, Event::Order(Box::new(wake)));
         }
     }
 

@@ -19,7 +19,7 @@ use super::sockets::Sockets;
 use super::world::SimulatedWorld;
 use super::{BEGIN, Simulation};
 use cmsl_base::clock::Time;
-use cmsl_base::identity::HostId;
+use cmsl_base::identity::{HostId, ServerId};
 use cmsl_base::mutex::Mutex;
 use cmsl_base::random::Random;
 use cmsl_base::sorted::SortedMap;
@@ -66,6 +66,8 @@ pub(crate) struct Inner {
     pub files: Overlays,
     pub sockets: Sockets,
     pub record: Record,
+    /// Number of messages that the replicas of each server have sent to each other.
+    pub replica_messages: SortedMap<ServerId, u64>,
     /// Starts the replicas with the protocol settings of this run.
     pub starter: Starter,
     pub clocks: Clocks,
@@ -209,6 +211,7 @@ impl Shared {
                 files: Overlays::new(),
                 sockets: Sockets::default(),
                 record: Record::default(),
+                replica_messages: SortedMap::new(),
                 starter: starter(&mut random),
                 random,
                 threads: SortedMap::new(),

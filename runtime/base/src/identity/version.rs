@@ -15,6 +15,9 @@ pub const WAITING_VERSION: u16 = 4;
 /// The version from which the servers of a new `disjoint` array keep equal or disjoint hosts.
 pub const PARTITION_VERSION: u16 = 4;
 
+/// The version from which the replicas of a server rest between calls.
+pub const REST_VERSION: u16 = 4;
+
 /// The version from which a Byzantine cluster runs servers of the other failure models.
 pub const MIXED_MODELS_VERSION: u16 = 4;
 

@@ -48,6 +48,7 @@ impl Host {
             | ToPeer::Blocked(_)
             | ToPeer::FindCalls(..)
             | ToPeer::FoundCalls(..)
+            | ToPeer::Rest { .. }
             | ToPeer::State(_)
                 if is_byzantine => {}
             // A plain server has no replica on another host.
@@ -65,6 +66,7 @@ impl Host {
             ToPeer::Heartbeat(beat) if !belongs => self.on_peer_join_state(from, beat.join_state),
             ToPeer::Group { .. }
             | ToPeer::Quiet { .. }
+            | ToPeer::Rest { .. }
             | ToPeer::Directory(_)
             | ToPeer::Memory(..)
             | ToPeer::Callers { .. }
@@ -73,7 +75,7 @@ impl Host {
             | ToPeer::FoundCalls(..)
             | ToPeer::State(_)
                 if !belongs => {}
-            ToPeer::Group { .. } if self.space.is_disk_behind() => {}
+            ToPeer::Group { .. } | ToPeer::Rest { .. } if self.space.is_disk_behind() => {}
             ToPeer::Directory(call) => self.ask_directory(call, now, effects)?,
             ToPeer::State(mark) => self.compare(from, *mark, effects)?,
             ToPeer::Memory(space, capacity) => self.heard_memory(from, space, capacity),
@@ -127,6 +129,13 @@ impl Host {
                     replica.receive(from, message, offer, cx)
                 })?;
             }
+            ToPeer::Rest {
+                server,
+                token,
+                message,
+            } => self.visit(server, now, effects, |replica, cx| {
+                replica.follow_rest(from, token, message, cx)
+            })?,
             ToPeer::Quiet { server, token } => {
                 self.visit(server, now, effects, |replica, cx| {
                     replica.peer_is_quiet(from, token, cx);

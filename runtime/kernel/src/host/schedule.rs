@@ -46,6 +46,8 @@ pub(crate) enum Activity {
     Awake,
     /// Quiet, and waiting for a turn.
     Disturbed(Urgency),
+    /// Quiet, but it has had work so recently that the host still attends to it.
+    Resting,
     Quiet,
 }
 
@@ -63,6 +65,7 @@ pub(crate) enum Urgency {
 pub(super) struct Schedule {
     timers: BTreeSet<(Time, ServerId)>,
     awake: BTreeSet<ServerId>,
+    resting: BTreeSet<ServerId>,
     disturbed: BTreeSet<(Urgency, ServerId)>,
     /// The start of each turn.
     turns: SortedMap<ServerId, Time>,
@@ -86,11 +89,13 @@ impl Schedule {
                 self.turns.remove(&server);
             }
             Activity::Disturbed(urgency) => drop(self.disturbed.remove(&(urgency, server))),
+            Activity::Resting => drop(self.resting.remove(&server)),
             Activity::Quiet => {}
         }
         match to.activity {
             Activity::Awake => drop(self.awake.insert(server)),
             Activity::Disturbed(urgency) => drop(self.disturbed.insert((urgency, server))),
+            Activity::Resting => drop(self.resting.insert(server)),
             Activity::Quiet => {}
         }
     }
@@ -101,7 +106,8 @@ impl Schedule {
         slots.for_each(|(server, slot)| expected.update(server, Slot::NONE, slot));
         assert!(self.timers == expected.timers, "each replica has its timer");
         assert!(
-            self.awake == expected.awake && self.disturbed == expected.disturbed,
+            (&self.awake, &self.resting) == (&expected.awake, &expected.resting)
+                && self.disturbed == expected.disturbed,
             "each replica is listed under its activity"
         );
         assert!(self.turns.len() <= TURNS_MAX);
@@ -129,6 +135,10 @@ impl Schedule {
 
     pub fn awake(&self) -> impl Iterator<Item = ServerId> + Clone + '_ {
         self.awake.iter().copied()
+    }
+
+    pub fn resting(&self) -> impl Iterator<Item = ServerId> + '_ {
+        self.resting.iter().copied()
     }
 
     /// Whether no replica is waiting for a turn.

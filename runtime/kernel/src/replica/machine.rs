@@ -32,6 +32,10 @@ impl Machine {
         self.protocol.step(input, now, &mut self.outputs);
     }
 
+    pub fn write_deferred(&mut self) {
+        self.protocol.write_deferred(&mut self.outputs);
+    }
+
     /// Passes on the cluster clock, if it has changed.
     pub fn tell_clock(&mut self, offset: i64, skew: Duration, now: Time) {
         if self.told_clock.replace((offset, skew)) != Some((offset, skew)) {

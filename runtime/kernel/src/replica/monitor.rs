@@ -114,7 +114,7 @@ impl Replica {
             waiting: status.waiting as u64,
             running: self.running(now),
             interrupted: self.interrupted_method().cloned(),
-            is_quiet: self.is_quiet(),
+            is_quiet: self.is_quiet() && self.quiet.rest.until.is_none(),
             waiting_calls: self.attendant.counts().0,
             timers: self.attendant.counts().1,
             request_ids: self.window.status(now),

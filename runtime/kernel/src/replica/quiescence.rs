@@ -62,6 +62,11 @@ impl Quiescence {
         self.is_quiet() && self.token.is_none()
     }
 
+    /// Returns the token and the time at which the replica got it.
+    pub fn token(&self) -> Option<(u64, Time)> {
+        self.token
+    }
+
     /// Converts the host's time to that of the state machine.
     fn machine_time(&self, now: Time) -> Time {
         self.quiet_since.unwrap_or(now) - self.paused - self.stalled
@@ -88,9 +93,10 @@ impl Quiescence {
         }
     }
 
-    /// Records a request or a commit.
-    pub fn note_work(&mut self, now: Time) {
-        (self.last_work, self.token) = (Some(now), None);
+    /// Records a request or a commit. Returns the time of the previous one.
+    pub fn note_work(&mut self, now: Time) -> Option<Time> {
+        self.token = None;
+        self.last_work.replace(now)
     }
 
     /// Records that the state machine may no longer be settled.
@@ -141,6 +147,12 @@ impl Quiescence {
     /// Stops the clock of the state machine.
     pub fn quiesce(&mut self, now: Time) {
         self.quiet_since.get_or_insert(now);
+    }
+
+    /// Stops the clock without an agreement.
+    pub fn rest(&mut self, token: u64, now: Time) {
+        self.token = Some((token, now));
+        self.quiesce(now);
     }
 
     /// Restarts the clock. Returns whether the replica was quiet.

@@ -2,6 +2,7 @@
 //! it wakes.
 
 use super::quiescence::{Decision, Quiescence};
+use super::rest::Rest;
 use super::{HostContext, Replica};
 use crate::effect::Effect;
 use crate::fatal::Fatal;
@@ -18,11 +19,16 @@ const HELD_MAX: usize = 16;
 #[derive(Debug, Default)]
 pub(super) struct Quiet {
     pub state: Quiescence,
+    pub rest: Rest,
     /// The messages that the state machine has produced while the replica was quiet.
     held: Vec<Output>,
 }
 
 impl Quiet {
+    pub fn has_held(&self) -> bool {
+        !self.held.is_empty()
+    }
+
     /// Takes an output if it is a message and the replica is quiet. Otherwise returns it.
     pub fn hold(&mut self, output: Output) -> Option<Output> {
         let is_message = matches!(
@@ -57,8 +63,9 @@ impl Replica {
     /// Ends a quiet period, if there is one.
     pub(crate) fn wake_up(&mut self, cx: &mut HostContext<'_>) {
         if self.quiet.state.wake(cx.now) {
+            self.quiet.rest.note_waking(cx.now);
             self.machine.resume();
-            self.machine.outputs = std::mem::take(&mut self.quiet.held);
+            self.machine.outputs.append(&mut self.quiet.held);
             self.distribute(cx, &mut Default::default());
         }
     }
@@ -89,6 +96,9 @@ impl Replica {
         {
             self.announce_quiet([from], token, cx);
             return Ok(());
+        }
+        if offer.is_none() && self.has_just_begun_rest(cx.now) {
+            return self.receive_at_rest(from, message, cx);
         }
         self.wake_up(cx);
         match offer {
@@ -159,7 +169,7 @@ impl Replica {
     }
 
     /// Returns the other hosts of the server, according to the directory or to the replica's log.
-    fn other_hosts(&self, me: HostId) -> Vec<HostId> {
+    pub(super) fn other_hosts(&self, me: HostId) -> Vec<HostId> {
         let mut hosts = self.entry.all_hosts();
         let members = self.machine.status().replica_ids;
         hosts.extend(members.iter().map(|it| HostId(it.0)));
@@ -185,18 +195,27 @@ impl Replica {
 
     /// Returns the replica's token if it is settled.
     fn token(&self) -> Option<u64> {
-        let is_idle = self.entry.may_quiesce()
+        let round = self.is_idle().then(|| self.machine.settled_round())??;
+        token_of(round, self.status_without_news()?)
+    }
+
+    /// Whether nothing outside the state machine needs the replica to be awake.
+    pub(super) fn is_idle(&self) -> bool {
+        self.entry.may_quiesce()
             && !self.is_damaged()
             && self.requests.is_empty()
             && self.attendant.is_idle()
             && self.state.service.is_some()
             && self.state.work.is_empty()
             && self.unwritten_bytes() == 0
-            && !self.is_compacting();
-        let round = is_idle.then(|| self.machine.settled_round())??;
+            && !self.is_compacting()
+    }
+
+    /// Returns the status of the state machine, unless it has something to report to the directory.
+    pub(super) fn status_without_news(&self) -> Option<Status> {
         let status = self.machine.status();
         let has_news = self.entry.policy().report(&self.entry, &status).is_some();
-        token_of(round, status).filter(|_| !has_news)
+        (!has_news).then_some(status)
     }
 }
 

@@ -11,8 +11,8 @@
 //! must be committed before a method calls other servers. The *driver* is the kernel or simulator
 //! that performs the protocol's I/O and runs methods.
 //!
-//! A leader without uncommitted proposals proposes each result at once. Otherwise it *gathers* the
-//! results until those proposals commit, so the batches grow with the load.
+//! A leader *gathers* results while it has uncommitted proposals or further requests, so the batches
+//! grow with the load. Otherwise it proposes each result at once.
 
 #[cfg(test)]
 mod tests;
@@ -345,7 +345,8 @@ impl Executive {
             }
             let room = leader.has_room(&self.config);
             // A read can run only between two commands, so it ends the batch.
-            let gathers = leader.has_proposals()
+            let has_more = !self.executor.request_queue.is_idle();
+            let gathers = (leader.has_proposals() || has_more)
                 && !leader.reads.has_arrivals()
                 && self.now < self.executor.batch_began + self.config.batch_delay;
             if !changes && self.executor.unproposed() == 0 && self.resume_open(out) {

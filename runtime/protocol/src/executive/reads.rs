@@ -68,6 +68,10 @@ pub(super) struct Reads {
     begun: u64,
     /// The highest round that a read is waiting for.
     wanted: u64,
+    /// Number of reads that are waiting for the next round to start.
+    joining: usize,
+    /// Whether the last round served several reads.
+    was_shared: bool,
     /// The last round that a quorum confirmed.
     confirmed: u64,
     /// The replicas that have confirmed the round in progress.
@@ -114,6 +118,11 @@ impl Reads {
     /// Whether a read is waiting for execution.
     pub(super) fn has_arrivals(&self) -> bool {
         !self.arrived.is_empty()
+    }
+
+    /// Whether the member at this position has confirmed the last round, if there was one.
+    pub(super) fn is_confirmed_by(&self, position: usize) -> bool {
+        self.begun == NO_ROUND || self.by.contains(position)
     }
 
     pub(super) fn is_executing(&self) -> bool {
@@ -177,7 +186,10 @@ impl Executive {
         reads.wanted = reads.wanted.max(round);
         reads.arrived_bytes += call.len();
         reads.arrived.push_back(Arrived { id, call, round });
-        self.begin_round(out);
+        reads.joining += usize::from(round != NO_ROUND);
+        if !reads.was_shared {
+            self.begin_round(out);
+        }
         self.run_waiting(out);
     }
 
@@ -326,6 +338,12 @@ impl Executive {
         }
     }
 
+    /// Whether a read that has just arrived is probably followed by others. Their round then starts with
+    /// the next input of another kind, which is normally the result of the running read.
+    pub(super) fn expects_more_reads(&self) -> bool {
+        matches!(&self.role, RoleState::Leading(it) if it.reads.was_shared && it.reads.is_executing())
+    }
+
     /// Starts the round that reads are waiting for, unless a round is in progress.
     pub(super) fn begin_round(&mut self, out: &mut Vec<Output>) {
         if matches!(&self.role, RoleState::Leading(leader) if leader.reads.wants_round()) {
@@ -350,6 +368,7 @@ impl Executive {
         let ballot = leader.ballot();
         let reads = &mut leader.reads;
         reads.begun += 1;
+        reads.was_shared = std::mem::take(&mut reads.joining) > 1;
         reads.by = me;
         reads.asked = now;
         let round = reads.begun;

@@ -199,6 +199,7 @@ impl SimulatedHost {
             offer,
         }
         .sent_by(core.sender());
+        *inner.replica_messages.entry(server).or_default() += to.len() as u64;
         for to in to {
             self.send(*to, bytes.clone(), inner);
         }

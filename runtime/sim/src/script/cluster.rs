@@ -118,6 +118,13 @@ impl Cluster {
         self.shared.order(|simulation| Ok(simulation.failing.len()))
     }
 
+    /// Returns the number of messages of the replication protocol that a server's replicas have sent.
+    #[must_use]
+    pub fn messages_of(&self, server: ServerId) -> u64 {
+        let inner = self.shared.inner();
+        inner.replica_messages.get(&server).copied().unwrap_or(0)
+    }
+
     /// Returns the number of times that a kernel has stopped.
     #[must_use]
     pub fn exits(&self) -> u64 {

@@ -11,10 +11,13 @@ use std::collections::BTreeSet;
 
 /// Number of replicas that each heartbeat visits in addition to those that are awake.
 const ROTATED: usize = 8;
+/// Number of heartbeats in which all resting replicas are visited.
+const RESTING_PERIOD: u64 = 8;
 
 /// Dereferences to the running replicas.
 pub(in crate::host) struct Replicas {
-    running: SortedMap<ServerId, Replica>,
+    /// Boxed, so that a search touches little memory.
+    running: SortedMap<ServerId, Box<Replica>>,
     /// The servers whose stores the driver is opening.
     opening: BTreeSet<ServerId>,
     /// Servers whose state is lost: their only replica was on this host, or one was stranded here.
@@ -22,10 +25,11 @@ pub(in crate::host) struct Replicas {
     schedule: Schedule,
     /// The server at which the next heartbeat continues to visit quiet replicas.
     rotated: ServerId,
+    heartbeats: u64,
 }
 
 impl std::ops::Deref for Replicas {
-    type Target = SortedMap<ServerId, Replica>;
+    type Target = SortedMap<ServerId, Box<Replica>>;
 
     fn deref(&self) -> &Self::Target {
         &self.running
@@ -40,6 +44,7 @@ impl Replicas {
             lost: BTreeSet::new(),
             schedule: Schedule::default(),
             rotated: ServerId::DIRECTORY,
+            heartbeats: 0,
         }
     }
 
@@ -65,27 +70,37 @@ impl Replicas {
 
     /// The replica enters the schedule at its first [`Replicas::run`].
     pub fn insert(&mut self, server: ServerId, replica: Replica) {
-        self.running.insert(server, replica);
+        self.running.insert(server, Box::new(replica));
     }
 
     pub fn remove(&mut self, server: ServerId) -> Option<Replica> {
         let replica = self.running.remove(&server)?;
         self.schedule.update(server, replica.slot, Slot::NONE);
-        Some(replica)
+        Some(*replica)
     }
 
     pub fn remove_all(&mut self) -> impl Iterator<Item = Replica> {
         self.schedule = Schedule::default();
-        std::mem::take(&mut self.running).into_values()
+        std::mem::take(&mut self.running)
+            .into_values()
+            .map(|it| *it)
+    }
+
+    pub fn get(&self, server: &ServerId) -> Option<&Replica> {
+        self.running.get(server).map(Box::as_ref)
+    }
+
+    pub fn values(&self) -> impl Iterator<Item = &Replica> + Clone {
+        self.running.values().map(Box::as_ref)
     }
 
     /// For changes that affect no timer. Others need [`Replicas::run`].
     pub fn get_mut(&mut self, server: &ServerId) -> Option<&mut Replica> {
-        self.running.get_mut(server)
+        self.running.get_mut(server).map(Box::as_mut)
     }
 
     pub fn values_mut(&mut self) -> impl Iterator<Item = &mut Replica> {
-        self.running.values_mut()
+        self.running.values_mut().map(Box::as_mut)
     }
 
     /// Runs an operation on a replica, if it exists, and reschedules it. A panic becomes an error.
@@ -114,11 +129,11 @@ impl Replicas {
     }
 
     pub fn awake(&self) -> impl Iterator<Item = &Replica> + Clone {
-        self.schedule.awake().filter_map(|it| self.running.get(&it))
+        self.schedule.awake().filter_map(|it| self.get(&it))
     }
 
-    /// Returns the replicas that this heartbeat attends to: those that are awake, and a few quiet
-    /// ones in rotation. A host that is behind attends to all of them in rotation.
+    /// Returns the replicas that this heartbeat attends to: those that are awake, a share of the
+    /// resting ones, and a few others in rotation. A host that is behind attends to all of them in rotation.
     pub fn next_attended(&mut self, now: Time) -> Vec<ServerId> {
         // The directory is always awake, and has the lowest id.
         let (rotated, awake) = match self.schedule.is_behind(now) {
@@ -129,6 +144,9 @@ impl Replicas {
         let mut servers = Vec::from_iter(rotation.map(|(id, _)| *id).take(rotated + 1));
         self.rotated = servers.pop().unwrap_or(ServerId::DIRECTORY);
         servers.extend(self.schedule.awake().take(awake));
+        self.heartbeats += 1;
+        let is_due = |it: &ServerId| it.0 % RESTING_PERIOD == self.heartbeats % RESTING_PERIOD;
+        servers.extend(self.schedule.resting().filter(is_due).take(awake));
         servers.sort_unstable();
         servers.dedup();
         servers

@@ -217,11 +217,7 @@ fn deposed_leader_cancels_and_rolls_back() {
 fn slow_execution_does_not_delay_finished_ones() {
     let mut bench = Harness::leading();
     let asked = bench.ask(id(1));
-    for sequence in 2..=4 {
-        bench.ask(id(sequence));
-    }
-    let asked = bench.executed(&asked, "change", Verdict::Completed);
-    assert_eq!(executes(&asked), [2]);
+    bench.ask(id(2));
     let delay = bench.replica.config.batch_delay;
     let execution = Execution {
         delta: bytes("change"),
@@ -234,7 +230,7 @@ fn slow_execution_does_not_delay_finished_ones() {
     bench.now = bench.now + delay - Duration::from_nanos(1);
     assert_eq!(proposed(&bench.step(Input::Tick)), [] as [[u64; 1]; 0]);
     bench.now = bench.now + Duration::from_nanos(1);
-    assert_eq!(proposed(&bench.step(Input::Tick)), [[2]]);
+    assert_eq!(proposed(&bench.step(Input::Tick)), [[1]]);
     assert_eq!(bench.step(Input::Tick), []);
 }
 
@@ -276,16 +272,16 @@ fn executing_read_suspends_deadlines() {
 fn batch_is_closed_at_count_or_size_limit() {
     type Limit = fn(&mut Config);
     let limits: [(Limit, &[&[u64]]); 3] = [
-        (|_| (), &[&[1], &[2, 3, 4, 5]]),
+        (|_| (), &[&[1, 2, 3, 4, 5]]),
         (
             |config| config.settings.batch_max = 2,
-            &[&[1], &[2, 3], &[4, 5]],
+            &[&[1, 2], &[3, 4], &[5]],
         ),
         // An execution counts as 64 bytes plus the 12 bytes of its delta ("change") and reply
         // ("answer").
         (
             |config| config.settings.command_bytes_max = 2 * (64 + 12),
-            &[&[1], &[2, 3], &[4, 5]],
+            &[&[1, 2], &[3, 4], &[5]],
         ),
     ];
     for (limit, expected) in limits {
@@ -300,7 +296,8 @@ fn batch_is_closed_at_count_or_size_limit() {
             asked = bench.executed(&asked, "change", Verdict::Completed);
             commands.extend(proposed(&asked));
         }
-        commands.extend(proposed(&first_is_voted(&mut bench)));
+        bench.now = bench.now + bench.replica.config.batch_delay;
+        commands.extend(proposed(&bench.step(Input::Tick)));
         assert_eq!(commands, expected);
     }
 }

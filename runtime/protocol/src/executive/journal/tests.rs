@@ -111,10 +111,9 @@ fn goes_on(out: &[Output]) -> bool {
 fn calls_are_sent_once_their_step_and_earlier_executions_commit() {
     let mut bench = Harness::leading();
     let asked = bench.ask(id(1));
-    for sequence in 2..=3 {
-        bench.ask(id(sequence));
-    }
-    let asked = bench.executed(&asked, "change", Verdict::Completed);
+    bench.executed(&asked, "change", Verdict::Completed);
+    let asked = bench.ask(id(2));
+    bench.ask(id(3));
     let asked = bench.executed(&asked, "change", Verdict::Completed);
     let ticket = ticket(&asked);
     let journal = |recorded_values| Input::Journal {
@@ -167,9 +166,8 @@ fn step_waits_for_room_in_the_window() {
     let mut bench = Harness::leading();
     bench.replica.config.window = 1;
     let first = bench.ask(id(1));
-    bench.ask(id(2));
-    let asked = bench.executed(&first, "change", Verdict::Completed);
-    assert_eq!(executes(&asked), []);
+    bench.executed(&first, "change", Verdict::Completed);
+    assert_eq!(executes(&bench.ask(id(2))), []);
     bench.replica.config.window = 2;
     let asked = bench.ask(id(3));
     let ticket = ticket(&asked);

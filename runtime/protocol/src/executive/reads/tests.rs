@@ -316,3 +316,34 @@ fn backup_does_not_wait_for_the_first_proposal_of_a_leader() {
     let point = bench.replica.read_for_backup().unwrap();
     assert_eq!(point.log_index, bench.replica.last_committed());
 }
+
+#[test]
+fn reads_that_arrive_together_share_a_round_once_that_has_happened_before() {
+    let mut bench = Harness::leading();
+    for number in 1..=3 {
+        let asked = bench.ask(read(number));
+        bench.executed(&asked, "", Verdict::Completed);
+    }
+    bench.confirmed(1, 1);
+    bench.confirmed(1, 2);
+    let (first, second) = (bench.ask(read(4)), bench.ask(read(5)));
+    let next = bench.executed(&first, "", Verdict::Completed);
+    bench.executed(&next, "", Verdict::Completed);
+    assert_eq!([first, second, next].map(rounds), [&[][..], &[], &[3, 3]]);
+    let answers = [4, 5].map(|number| reply(read(number), "answer"));
+    assert_eq!(bench.confirmed(1, 3), answers);
+}
+
+#[test]
+fn leader_has_a_closing_message_only_after_every_confirmation() {
+    let mut bench = Harness::leading();
+    let asked = bench.ask(read(1));
+    bench.executed(&asked, "", Verdict::Completed);
+    bench.confirmed(1, 1);
+    assert_eq!(bench.replica.closing_message(), None);
+    bench.confirmed(2, 1);
+    let success = Message::Success {
+        frontier: frontier(),
+    };
+    assert_eq!(bench.replica.closing_message(), Some(success.to_bytes()));
+}

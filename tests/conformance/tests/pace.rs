@@ -1,4 +1,4 @@
-//! A simulated cluster with slow disks must make steady progress.
+//! A simulated cluster must make steady progress with slow disks, and send few messages for rare calls.
 
 use backed_up::program::client::{CODE, PROGRAM};
 use backed_up::program::{self as bank, Objects};
@@ -101,4 +101,29 @@ fn register_is_not_unavailable_to_a_call_that_waits_for_earlier_ones() {
     });
     assert_eq!(outcome, Ok(()));
     assert!(took > SECOND * 10, "the last call outwaited no timeout");
+}
+
+#[test]
+fn rare_calls_cause_few_heartbeats() {
+    const CALLS: u64 = 100;
+    for pause in [SECOND / 20, SECOND * 3 / 2] {
+        let messages = simulate(1, move |cluster, cx| {
+            bank::create("a".into(), false, 0, cx).unwrap();
+            let mut servers = cluster
+                .status()
+                .servers
+                .into_iter()
+                .map(|it| it.about.server);
+            let server = servers.find(|it| *it != ServerId::DIRECTORY).unwrap();
+            world::sleep(SECOND * 20);
+            let before = cluster.messages_of(server);
+            for _ in 0..CALLS {
+                bank::add("a".into(), 1, cx).unwrap();
+                world::sleep(pause);
+            }
+            cluster.messages_of(server) - before
+        });
+        // A call takes two proposals and two votes. All heartbeats of one period are six messages.
+        assert!(messages < CALLS * 6, "{messages} with pauses of {pause:?}");
+    }
 }
