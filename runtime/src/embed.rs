@@ -32,11 +32,13 @@ mod cluster;
 mod convert;
 mod creation;
 mod failure;
+mod lanes;
 mod node;
 mod observe;
-mod pipelines;
 mod pool;
 mod remote;
+mod request;
+mod route;
 mod served;
 mod sessions;
 #[cfg(feature = "sim")]

@@ -23,11 +23,13 @@ mod inspect;
 mod invocations;
 mod link;
 mod methods;
+mod multiplexer;
 mod nested;
 mod offline;
 mod progress;
 mod route;
 mod session;
+mod sharing;
 mod task;
 mod unknown;
 mod voting;
@@ -42,7 +44,6 @@ use cmsl_base::sorted::SortedMap;
 use cmsl_base::wall::seconds_variable;
 use cmsl_base::wire::checksum;
 use cmsl_net::transport::{Access, Endpoint, Identity, Role, find_key};
-use link::Sockets;
 use session::Session;
 use std::fmt;
 use std::net::SocketAddr;
@@ -57,9 +58,11 @@ pub use bookmarks::Bookmarks;
 pub use connector::{Connector, Reached};
 pub use grants::{Grants, is_granted};
 pub use methods::{Batch, Executed, Methods, offer_methods};
+pub use multiplexer::{Multiplexer, Pump};
 pub use nested::{Gate, Nested};
 pub use progress::{CHANGED_MAX, MethodProgress, Wait};
-pub use session::Place;
+pub use session::{Lanes, Loan, Place};
+pub use sharing::Template;
 pub use task::Progress;
 pub use unknown::{Settled, UnknownCall};
 pub use voting::Passed;
@@ -169,11 +172,14 @@ impl std::error::Error for CallError {}
 pub struct Client {
     session: Session,
     links: Box<dyn Links>,
+    access: Arc<Access>,
     clock: Clock,
     chain: Vec<ServerId>,
     home: HostId,
     hosts: Vec<HostInfo>,
     lists: host_list::HostLists,
+    /// Whether `hosts` has changed since the last [`Template`] was taken.
+    has_new_hosts: bool,
     by_host: SortedMap<HostId, LinkId>,
     by_link: SortedMap<LinkId, HostId>,
     /// For each link, the address that the host list gave for its host when the link was dialed.
@@ -233,19 +239,12 @@ impl Client {
     pub fn connect_with(addresses: &[SocketAddr], access: Arc<Access>) -> Result<Self, CallError> {
         let clock = Clock::here();
         let id = Caller::Program.session(0, marked(random_bits(), access.is_read_only()));
-        let (voting, endpoints) = (voting::Voting::new(&access), access.endpoints(addresses));
-        let links: Box<dyn Links> = match &clock {
-            Clock::World(world) => world.links(&session_name(id)),
-            Clock::Wall(wall) => {
-                let identity = Identity::outside(Role::Client, "key");
-                find_key(&endpoints, &identity, &access);
-                let sockets = Sockets::new(session_name(id), access, *wall);
-                Box::new(sockets.map_err(|error| {
-                    CallError::ServerFailed(format!("cannot use the network: {error}"))
-                })?)
-            }
-        };
-        let mut client = Self::unconnected(id, links, clock, voting);
+        let endpoints = access.endpoints(addresses);
+        if let Clock::Wall(_) = clock {
+            find_key(&endpoints, &Identity::outside(Role::Client, "key"), &access);
+        }
+        let links = sharing::open_links(session_name(id), &access, &clock)?;
+        let mut client = Self::unconnected(id, links, clock, access);
         match client.voting {
             Some(_) => client.meet_hosts()?,
             None => client.find_home(&endpoints)?,
@@ -253,22 +252,20 @@ impl Client {
         Ok(client)
     }
 
-    fn unconnected(
-        id: u128,
-        links: Box<dyn Links>,
-        clock: Clock,
-        voting: Option<voting::Voting>,
-    ) -> Self {
+    fn unconnected(id: u128, links: Box<dyn Links>, clock: Clock, access: Arc<Access>) -> Self {
         let configured = seconds_variable("CMSL_UNAVAILABLE_SECONDS");
         let (now, unavailable_after) = (clock.now(), configured.unwrap_or(UNAVAILABLE_AFTER));
         Self {
             session: Session::new(id, unavailable_after, now),
             links,
+            voting: voting::Voting::new(&access),
+            access,
             clock,
             chain: Vec::new(),
             home: HostId(0),
             hosts: Vec::new(),
             lists: host_list::HostLists::default(),
+            has_new_hosts: false,
             by_host: SortedMap::new(),
             by_link: SortedMap::new(),
             known_at: SortedMap::new(),
@@ -278,7 +275,6 @@ impl Client {
             nested: None,
             progress: None,
             invocations: None,
-            voting,
             keepers: blob::Keepers::default(),
             epochs: SortedMap::new(),
         }

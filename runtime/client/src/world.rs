@@ -25,6 +25,7 @@ use std::cell::RefCell;
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, PoisonError};
+use std::task::{Wake, Waker};
 use std::time::Duration;
 
 /// A replacement for the operating system's services.
@@ -105,6 +106,14 @@ impl Clock {
             Self::World(world) => world.now(),
         }
     }
+
+    /// Returns random bits from the clock's world, which need not be that of the current thread.
+    pub fn random_bits(&self) -> u64 {
+        match self {
+            Self::Wall(_) => wall::random_bits(),
+            Self::World(world) => world.random_bits(),
+        }
+    }
 }
 
 /// Returns a parker for the current thread.
@@ -113,6 +122,19 @@ pub fn parker() -> Arc<dyn Parker> {
         || Arc::new(ThreadParker::default()) as Arc<dyn Parker>,
         |world| world.parker(),
     )
+}
+
+/// Returns a waker that unparks a thread.
+pub fn waker(parker: Arc<dyn Parker>) -> Waker {
+    struct Unpark(Arc<dyn Parker>);
+
+    impl Wake for Unpark {
+        fn wake(self: Arc<Self>) {
+            self.0.unpark();
+        }
+    }
+
+    Arc::new(Unpark(parker)).into()
 }
 
 /// The parker for threads outside a simulation.

@@ -8,8 +8,12 @@
 //! effect blocks.
 //!
 //! Methods run after the lock is released. A *quick* method is one that cannot block and whose last
-//! few runs each took less than `job::QUICK`. It runs on the same thread, provided that the host
-//! would keep working if that thread hung. Any other method runs on a separate thread.
+//! few runs each took less than `job::QUICK`. It runs on the same thread, provided that only its
+//! caller would notice if that thread hung, and otherwise on a [runner](runners). Any other method runs
+//! on a separate thread.
+//!
+//! Messages and log records are buffered until the end of the round. A thread that is about to run a
+//! quick method leaves them for the round that delivers its result, so that they share system calls.
 //!
 //! A panic in the work of one server stops its replica. Any other panic on the kernel's threads stops
 //! the kernel.
@@ -38,6 +42,7 @@ mod priority;
 mod process;
 mod replies;
 mod result_types;
+mod runners;
 mod service;
 mod shutdown;
 mod space;
@@ -81,11 +86,12 @@ use cmsl_object::limits::CallLimits;
 use cmsl_storage::{Folder, GroupCommit, StoreId};
 use dialer::Dialer;
 use ending::Ending;
-use event_queue::EventQueue;
+use event_queue::{EventQueue, ThreadKind};
 use logger::Logger;
 use oversized_methods::Greedy;
 use priority::Turns;
 use replies::Replies;
+use runners::Runners;
 use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
@@ -141,6 +147,7 @@ pub(crate) struct Driver {
     encodings: Arc<memory::Encodings>,
     /// Scheduler for methods that run on separate threads.
     turns: Arc<Turns<Job>>,
+    runners: Runners<Box<Job>, (Finished, Duration)>,
     /// Threads for methods that have exceeded their memory limit.
     greedy: Greedy,
     /// Number of unfinished writes to the data folder, not counting logs.
@@ -170,8 +177,11 @@ struct Core {
     unmeasured_bytes: usize,
     /// Hosts for which a rejected connection has been logged since their last accepted one.
     turned_away: BTreeSet<HostId>,
-    /// Quick methods that are ready to run. Each round hands one of them to its thread.
-    ready: Vec<Job>,
+    /// The quick methods that the current round has made ready.
+    #[expect(clippy::vec_box, reason = "jobs are large, and arrive in boxes")]
+    ready: Vec<Box<Job>>,
+    /// The start of the first round whose messages and log records have not been flushed.
+    unflushed_since: Option<Time>,
     /// The time at which the timer thread will wake up.
     scheduled: Time,
 }
@@ -194,6 +204,7 @@ impl Core {
             unmeasured_bytes: 0,
             turned_away: BTreeSet::new(),
             ready: Vec::new(),
+            unflushed_since: None,
             scheduled: Time::NEVER,
         }
     }
@@ -201,38 +212,49 @@ impl Core {
 
 /// Maximum number of threads for blocking methods and other blocking work.
 const BLOCKING_THREADS_MAX: usize = 4096;
+/// Buffers that have waited for this long do not wait for another method.
+const FLUSH_DELAY_MAX: Duration = Duration::from_micros(200);
 
 impl Driver {
-    /// Runs one round: handles events and performs their effects under the lock. Returns the next
-    /// quick method to run. The caller must then call `flush_writes`.
+    /// Runs one round: handles events and performs their effects under the lock. The caller must then
+    /// call `flush_writes`.
     fn handle(
         self: &Arc<Self>,
+        kind: &mut ThreadKind,
         events: impl FnOnce(&mut Host, Time, &mut Vec<Effect>),
-    ) -> Option<Job> {
-        let mut core = self.core.lock();
+    ) {
+        let mut guard = self.core.lock();
         if self.ending.is_over() {
-            return None;
+            return;
         }
         let _guard = thread::PanicGuard;
-        let core = &mut *core;
+        let core = &mut *guard;
         let now = self.clock.now();
         let mut effects = std::mem::take(&mut core.effects);
         core.host.set_system_time(system_time(), now);
         events(&mut core.host, now, &mut effects);
         self.perform(core, &mut effects);
-        core.outbox.flush(&core.peers);
         core.effects = effects;
-        if core.host.wake() < core.scheduled {
+        let has_own_job = kind.take_job(&mut core.ready);
+        let jobs = core.ready.drain(..).map(|job| (job.priority(), job));
+        let (has_jobs, runner) = self.runners.push(jobs);
+        let continues = has_own_job || (has_jobs && matches!(kind, ThreadKind::Runner));
+        if !continues || now.since(*core.unflushed_since.get_or_insert(now)) >= FLUSH_DELAY_MAX {
+            self.flush(core);
+        }
+        let check = runner.map_or(Time::NEVER, |_| now + runners::METHOD_MAX);
+        if core.host.wake().min(check) < core.scheduled {
             self.timer.notify_one();
         }
-        let best = (0..core.ready.len())
-            .rev()
-            .max_by_key(|index| core.ready.get(*index).map(|job| job.priority()));
-        let next = best.map(|best| core.ready.remove(best));
-        let caller = next.as_ref().and_then(|job| job.caller);
-        core.replies.end_round(caller, now);
-        self.writes.queue(&mut core.replies.ready);
-        next
+        drop(guard);
+        self.start_runner(runner);
+    }
+
+    fn flush(&self, core: &mut Core) {
+        core.unflushed_since = None;
+        self.commit.get().into_iter().for_each(GroupCommit::flush);
+        core.outbox.flush(&core.peers);
+        self.writes.queue(core.replies.take());
     }
 
     /// Runs blocking work on another thread, unless the kernel has stopped by then.

@@ -117,6 +117,9 @@ pub trait Outlet: Send + Sync {
         }
     }
 
+    /// See [`Connection::queued_bytes`].
+    fn queued_bytes(&self) -> usize;
+
     /// See [`Connection::close`].
     fn close(&self);
 }
@@ -154,6 +157,12 @@ impl Connection {
     /// only for connections with the role `Data`, whose handler has its own thread and is their only sender.
     pub fn send_and_wait(&self, frames: &[u8]) {
         self.outlet.send_and_wait(frames);
+    }
+
+    /// Returns the number of bytes that the socket has not accepted yet.
+    #[must_use]
+    pub fn queued_bytes(&self) -> usize {
+        self.outlet.queued_bytes()
     }
 
     /// Closes the connection, which notifies the handler. Closing twice is harmless.

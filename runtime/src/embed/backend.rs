@@ -83,6 +83,15 @@ impl Backend {
         }
     }
 
+    /// Spawns a task that serves the calls of others. Virtual time does not advance for its sake.
+    pub(super) fn serve(&self, task: impl Future<Output = ()> + Send + 'static) {
+        match self {
+            Self::System(..) => drop(tokio::spawn(task)),
+            #[cfg(feature = "sim")]
+            Self::Simulated(simulation) => simulation.serve(task),
+        }
+    }
+
     /// Runs the job on a background thread that has its own client session with the cluster.
     pub(super) fn submit(&self, job: Job) -> Result<(), Failure> {
         let submitted = match self {

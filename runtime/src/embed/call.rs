@@ -2,7 +2,7 @@
 
 use super::cluster::Cluster;
 use super::observe::{MethodName, Observed};
-use super::sessions::Request;
+use super::request::Request;
 use super::waits::Queued;
 use cmsl_base::clock::Time;
 use cmsl_client::call::queued::Standing;
@@ -121,19 +121,15 @@ pub(super) async fn run(
         let deadline = request
             .wait
             .map_or(wait_until, |_| after(&cluster, request.timeout));
-        let session = match request.is_pipelined {
-            true => None,
-            false => match cluster.sessions().take(cluster.backend(), deadline).await {
-                Ok(session) => Some(session),
-                Err(error) => return observed.end(Err(error)),
-            },
+        let sessions = cluster.sessions();
+        let session = match sessions.take(&request, cluster.backend(), deadline).await {
+            Ok(session) => session,
+            Err(error) => return observed.end(Err(error)),
         };
         observed.mark_sent();
         let sent = async move {
-            let reply = match session {
-                Some(session) => session.call(&request, cluster.backend(), deadline).await,
-                None => super::pipelines::call(&cluster, &request, deadline).await,
-            };
+            let (sessions, backend) = (cluster.sessions(), cluster.backend());
+            let reply = sessions.call(session, &request, backend, deadline).await;
             request.permit = None;
             match standing(&reply) {
                 Some(Standing::Queued(number)) => {

@@ -4,8 +4,8 @@
 use super::backend::Backend;
 use super::failure::Failure;
 use super::pool::{Job, Pool};
-use super::sessions::{Route, Sessions, fixed};
-
+use super::route::{Route, fixed};
+use super::sessions::{SEPARATE_MAX, Sessions};
 use crate::program::Local;
 use cmsl_base::clock::Time;
 use cmsl_base::identity::Secret;
@@ -23,9 +23,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-/// Default limit on concurrent calls.
-pub(super) const SESSIONS_MAX: usize = 32;
-
 /// A builder for a connection to a cluster. `.await` it to connect.
 #[must_use = "no connection is made until this is awaited"]
 pub struct Connect {
@@ -33,7 +30,7 @@ pub struct Connect {
     hosts: usize,
     at: Option<String>,
     secret: Option<Result<Secret, String>>,
-    sessions: usize,
+    sessions: Option<usize>,
 }
 
 impl Connect {
@@ -46,7 +43,7 @@ impl Connect {
             hosts: 1,
             at: None,
             secret: None,
-            sessions: SESSIONS_MAX,
+            sessions: None,
         }
     }
 
@@ -70,10 +67,14 @@ impl Connect {
         self
     }
 
-    /// Sets the maximum number of concurrent calls, 32 by default. Further calls wait. Each
-    /// concurrent call uses its own connections, which are opened on demand.
+    /// Sets the maximum number of concurrent calls. Further calls wait, as do those beyond 256 to one
+    /// server.
+    ///
+    /// The default is 4,096, of which 32 may need connections of their own. That applies to calls with
+    /// more than 16 KiB of arguments or results, and to all calls in a Byzantine cluster or while a host
+    /// runs release 0.3.0.
     pub fn sessions(mut self, most: usize) -> Self {
-        self.sessions = most;
+        self.sessions = Some(most);
         self
     }
 
@@ -189,10 +190,10 @@ impl Cluster {
     pub(super) fn at(
         code: &'static Code,
         route: Route,
-        sessions: usize,
+        sessions: Option<usize>,
         local: Option<Local>,
     ) -> Self {
-        let pool = Pool::new(code, Arc::clone(&route), sessions);
+        let pool = Pool::new(code, Arc::clone(&route), sessions.unwrap_or(SEPARATE_MAX));
         let backend = Backend::System(Arc::new(pool), WallClock::new());
         Self::new(code, backend, Sessions::new(route, sessions), local)
     }
@@ -316,7 +317,12 @@ mod tests {
             classes: &[],
             positions: &[],
         };
-        let cluster = Cluster::at(&CODE, Arc::new(|| Err("no hosts".to_owned())), 1, None);
+        let cluster = Cluster::at(
+            &CODE,
+            Arc::new(|| Err("no hosts".to_owned())),
+            Some(1),
+            None,
+        );
         let runtime = tokio::runtime::Builder::new_current_thread().build();
         runtime.unwrap().block_on(async {
             let (release, released) = std::sync::mpsc::channel::<()>();

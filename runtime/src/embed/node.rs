@@ -4,8 +4,8 @@
 //! executable. `HostBuilder` translates its settings into the arguments of that command, so that
 //! both ways of starting a host are validated by the same code.
 
-use super::cluster::{Cluster, SESSIONS_MAX};
-use super::sessions::{Route, through};
+use super::cluster::Cluster;
+use super::route::{Route, through};
 use cmsl_base::identity::{HostId, Known, Secret};
 use cmsl_base::thread;
 use cmsl_client::contact::Contact;
@@ -60,7 +60,7 @@ pub struct HostBuilder {
     key: Option<PathBuf>,
     /// The key that is derived from the shared secret.
     secret: Option<Result<Secret, String>>,
-    sessions: usize,
+    sessions: Option<usize>,
     limits: LimitSettings,
 }
 
@@ -97,7 +97,7 @@ impl HostBuilder {
             byzantine: None,
             key: None,
             secret: None,
-            sessions: SESSIONS_MAX,
+            sessions: None,
             limits: LimitSettings::default(),
         }
     }
@@ -183,10 +183,10 @@ impl HostBuilder {
         self.flag("metrics", address.to_string())
     }
 
-    /// Sets the maximum number of concurrent calls from this process. Further calls wait. The
-    /// default is 32.
+    /// Sets the maximum number of concurrent calls from this process. See
+    /// [`Connect::sessions`](super::Connect::sessions).
     pub fn sessions(mut self, most: usize) -> Self {
-        self.sessions = most;
+        self.sessions = Some(most);
         self
     }
 

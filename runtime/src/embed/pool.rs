@@ -4,7 +4,7 @@
 //! time to completion, even if the caller has stopped waiting. A new thread starts when a job finds
 //! none idle, up to a limit. Beyond that limit, jobs wait in FIFO order.
 
-use super::sessions::Route;
+use super::route::Route;
 use cmsl_base::mutex::Mutex;
 use cmsl_base::thread;
 use cmsl_base::wall::random_bits;

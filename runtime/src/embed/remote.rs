@@ -4,7 +4,7 @@ use super::call::Call;
 use super::cluster::Cluster;
 use super::convert::{Copying, FromValue, ToValue};
 use super::failure::Failure;
-use super::sessions::Request;
+use super::request::Request;
 use cmsl_client::call::REFRESH;
 use cmsl_client::{Passed, Reply};
 use cmsl_object::value::Value;

@@ -10,8 +10,9 @@ pub use cmsl_sim::Report;
 pub(super) use simulation::Simulation;
 
 use super::backend::Backend;
-use super::cluster::{Cluster, SESSIONS_MAX};
-use super::sessions::{Sessions, fixed};
+use super::cluster::Cluster;
+use super::route::fixed;
+use super::sessions::Sessions;
 use cmsl_base::identity::HostId;
 use cmsl_net::status::HostStatus;
 use cmsl_object::{Code, Program};
@@ -139,7 +140,7 @@ impl IntoFuture for TestClusterBuilder {
             next: None,
         };
         let hosts = Directed::start(self.program, options).unwrap_or_else(|why| panic!("{why}"));
-        let sessions = Sessions::new(fixed(hosts.addresses(), hosts.access()), SESSIONS_MAX);
+        let sessions = Sessions::new(fixed(hosts.addresses(), hosts.access()), None);
         let simulation = Simulation::start(hosts, self.code);
         let backend = Backend::Simulated(Arc::clone(&simulation));
         ready(TestCluster {

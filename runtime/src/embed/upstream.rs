@@ -4,8 +4,7 @@
 use super::cluster::Cluster;
 use super::node::own_route;
 pub use super::observe::MethodName;
-use super::pipelines;
-use super::sessions::Request;
+use super::request::Request;
 use cmsl_base::identity::ServerId;
 use cmsl_base::wire::Wire as _;
 use cmsl_client::call::REFUSE;
@@ -26,8 +25,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(2);
 pub struct EncodedCall {
     pub name: MethodName,
     pub server: ServerId,
-    /// A register has no leader that executes the calls one at a time.
-    pub is_register: bool,
     pub method: u64,
     pub arguments: Vec<u8>,
     pub request_id: Option<[u8; 16]>,
@@ -50,11 +47,11 @@ impl Upstream {
     /// Creates a handle with its own sessions.
     #[must_use]
     pub fn new(code: &'static Code, host: LocalHost, sessions: usize) -> Self {
-        let cluster = Cluster::at(code, own_route(host.clone()), sessions, None);
+        let cluster = Cluster::at(code, own_route(host.clone()), Some(sessions), None);
         Self { cluster, host }
     }
 
-    /// Sends a call. A call that has entered a pipeline or been sent continues if the future is dropped.
+    /// Sends a call. A call that has been sent continues if the future is dropped.
     ///
     /// # Errors
     /// If the server does not reply in time.
@@ -64,8 +61,6 @@ impl Upstream {
             timeout: Some(call.timeout),
             wait: Some(call.wait),
             permit: Some(call.permit),
-            is_pipelined: !call.is_register
-                && call.arguments.len() <= pipelines::ARGUMENT_BYTES_MAX,
             ..Request::new(call.server, call.method, call.arguments)
         };
         super::call::run(self.cluster.clone(), call.name, request).await

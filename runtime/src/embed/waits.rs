@@ -108,10 +108,7 @@ fn unknown(place: Place, why: &str) -> CallError {
 /// Carries out orders until none is left and no call waits.
 async fn follow(cluster: Cluster, mut orders: mpsc::UnboundedReceiver<Order>) {
     let (backend, sessions) = (cluster.backend(), cluster.sessions());
-    let mut session = sessions
-        .take(backend, Time::NEVER)
-        .await
-        .map(super::sessions::Session::detach);
+    let mut session = sessions.detach(backend).await;
     let mut open: BTreeMap<Ticket, Option<oneshot::Sender<Outcome>>> = BTreeMap::new();
     let mut arrived = None;
     loop {

@@ -1,14 +1,16 @@
 //! The client programs of a run. Each is the `main` of `servers.cmsl` on a simulated thread, so its
-//! calls go through generated code and the production client.
+//! calls go through generated code and the production client. Two thirds of those that call the durable
+//! servers [share](sharing) their connections and lanes.
 
 mod contenders;
 mod process;
+mod sharing;
 
 pub(crate) use contenders::{GATE, TURN};
 pub(crate) use process::with_process;
 
 use crate::history::{History, Operation};
-use crate::operator::MACHINES;
+use crate::operator::{MACHINES, OFFICE};
 use crate::versions::Version;
 use cmsl_runtime::client::Connector;
 use cmsl_runtime::identity::{HostId, Reads};
@@ -16,6 +18,7 @@ use cmsl_runtime::object::Start;
 use cmsl_runtime::random::Random;
 use cmsl_runtime::sim::Cluster;
 use process::Process;
+use sharing::Sharing;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -95,6 +98,7 @@ pub(crate) struct Board {
     pub is_over: bool,
     /// The exit status of a client that has failed.
     pub failed_with: Option<i32>,
+    sharing: Sharing,
     /// The last number that was given to a client or an entry.
     last_id: u32,
     /// The clients up to this number exit after their requests.
@@ -134,15 +138,19 @@ impl Clients {
             number
         };
         let mut random = Random::new(cmsl_runtime::world::random_bits());
-        let start = Start {
-            arguments: Vec::new(),
-            connector: connector(cluster, &mut random),
-            seed: random.bits(),
-        };
+        let (own, seed) = (connector(cluster, &mut random), random.bits());
+        let shares = matches!(habit, Habit::Durable) && machine == OFFICE && number % 3 > 0;
+        let sharing = shares.then(|| self.board().sharing.clone());
         let process = Process::new(number, habit, random, self.clone(), cluster.clone());
         let clients = self.clone();
         cluster.spawn(machine, move || {
-            process.enter();
+            let borrower = sharing.and_then(|it| it.join(&own));
+            let start = Start {
+                arguments: Vec::new(),
+                connector: borrower.as_ref().map_or(own, |it| it.connector.clone()),
+                seed,
+            };
+            process.enter(borrower);
             let status = (Version::First.program().main)(start);
             let mut board = clients.board();
             board.requests.remove(&number);

@@ -101,6 +101,13 @@ impl Connector {
         })
     }
 
+    /// Gives the connector a client, so that it need not connect one.
+    #[must_use]
+    pub fn starting_with(self, client: Client) -> Self {
+        self.lock().client = Some(client);
+        self
+    }
+
     /// Makes this the connector of a plain server in a Byzantine cluster. It must not have connected yet.
     pub fn hold(&self, grants: Grants) {
         self.lock().grants = Some(grants);
@@ -109,9 +116,7 @@ impl Connector {
     /// Creates a connector without a network, for one execution whose values are all recorded.
     pub fn offline(access: &Arc<Access>) -> Self {
         // If the client is dropped, its successor has no hosts to dial.
-        let connector = Self::new(Vec::new());
-        connector.lock().client = Some(Client::offline(access));
-        connector
+        Self::new(Vec::new()).starting_with(Client::offline(access))
     }
 
     /// Sets the bookmarks for a client that has not connected yet.

@@ -63,10 +63,22 @@ impl Client {
     pub(super) fn set_hosts(&mut self, mut hosts: Vec<HostInfo>) {
         self.lists.followed = hosts.len();
         hosts.extend(self.lists.later_than(&hosts));
+        self.links.update_hosts(&hosts);
+        self.has_new_hosts = true;
+        self.use_hosts(hosts);
+    }
+
+    /// Gives a new client the list of another. That list may be outdated, so the keys that the
+    /// connections accept stay as they are.
+    pub(super) fn start_with_hosts(&mut self, hosts: Vec<HostInfo>) {
+        self.lists.followed = hosts.len();
+        self.use_hosts(hosts);
+    }
+
+    fn use_hosts(&mut self, hosts: Vec<HostInfo>) {
         let ids = hosts.iter().map(|host| host.id).collect();
         self.session.set_hosts(self.home, ids);
         self.session.update_hosts(&hosts);
-        self.links.update_hosts(&hosts);
         self.hosts = hosts;
     }
 }

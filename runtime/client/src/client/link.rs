@@ -11,11 +11,11 @@ mod watch;
 use crate::message::{FROM_CLIENT, ToKernel};
 use crate::world::{LinkEvent, LinkId, Links, Pinned};
 use cmsl_base::clock::Time;
-use cmsl_base::identity::HostInfo;
+use cmsl_base::identity::{HostInfo, VERSION_MAX};
 use cmsl_base::sorted::SortedMap;
 use cmsl_base::thread;
 use cmsl_base::wall::WallClock;
-use cmsl_base::wire::{Wire, frame_with};
+use cmsl_base::wire::{Wire, append_frame, frame_with};
 use cmsl_net::transport::{Access, Endpoint, Identity, Listed, Role};
 use dial::{Dialed, Target};
 use line::Connection;
@@ -33,6 +33,8 @@ use watch::Watch;
 
 /// Capacity of the queue of dial results. Failed attempts are dropped while it is full.
 const UNREAD_MAX: usize = 64;
+/// Size at which the held frames of a link are sent without waiting for `release`.
+const HELD_BYTES_MAX: usize = 64 << 10;
 
 struct Link {
     target: Target,
@@ -94,13 +96,22 @@ impl Links for Sockets {
     }
 
     fn send(&mut self, id: LinkId, message: &ToKernel) {
-        let Ok(frame) = frame_with(FROM_CLIENT, |to| message.write(to)) else {
-            return;
+        let Some(held) = &mut self.held else {
+            let frame = frame_with(FROM_CLIENT, |to| message.write(to));
+            return frame.iter().for_each(|frame| self.send_frames(id, frame));
         };
-        match &mut self.held {
-            Some(held) => held.entry(id).or_default().extend_from_slice(&frame),
-            None => self.send_frames(id, &frame),
+        let frames = held.entry(id).or_default();
+        // An oversized message is lost.
+        let _ = append_frame(frames, FROM_CLIENT, |to| message.write(to));
+        if frames.len() >= HELD_BYTES_MAX {
+            let frames = std::mem::take(frames);
+            self.send_frames(id, &frames);
         }
+    }
+
+    fn version(&self, id: LinkId) -> u16 {
+        let line = self.links.get(&id).and_then(|link| link.line.as_ref());
+        line.map_or(VERSION_MAX, |line| line.version)
     }
 
     fn hold(&mut self) {

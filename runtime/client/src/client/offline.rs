@@ -1,6 +1,6 @@
 //! A client without a network, for a method that is executed again from its recorded values alone.
 
-use super::{Client, LinkEvent, LinkId, Links, voting};
+use super::{Client, LinkEvent, LinkId, Links};
 use crate::message::ToKernel;
 use crate::world::{self, Clock, Pinned};
 use cmsl_base::clock::Time;
@@ -17,8 +17,8 @@ struct Unplugged;
 impl Client {
     /// `access` only tells whether the cluster is Byzantine, which changes the values that a method records.
     pub(super) fn offline(access: &Arc<Access>) -> Self {
-        let (id, voting) = (Caller::Program.session(0, 0), voting::Voting::new(access));
-        let mut client = Self::unconnected(id, Box::new(Unplugged), Clock::here(), voting);
+        let (id, access) = (Caller::Program.session(0, 0), Arc::clone(access));
+        let mut client = Self::unconnected(id, Box::new(Unplugged), Clock::here(), access);
         client.session.set_hosts(client.home, [client.home].into());
         client
     }

@@ -21,6 +21,7 @@ mod common;
 mod coordinator;
 mod direct;
 mod failure;
+mod lanes;
 mod local_reads;
 mod patience;
 mod pending;
@@ -43,6 +44,7 @@ use cmsl_base::sorted::SortedMap;
 use common::Common;
 use coordinator::{Coordinator, Coordinators, Offered};
 use failure::{failed, name_of};
+pub use lanes::{Lanes, Loan};
 use local_reads::{LocalReads, Queued};
 pub(super) use register::Continuation;
 use register::Registers;
@@ -131,6 +133,14 @@ impl Session {
     /// Updates the host information that error messages use.
     pub(super) fn update_hosts(&mut self, hosts: &[HostInfo]) {
         self.common.known = hosts.to_vec();
+    }
+
+    pub(super) fn generation(&self) -> u64 {
+        self.common.generation
+    }
+
+    pub(super) fn is_connected(&self) -> bool {
+        !self.common.connected.is_empty()
     }
 
     /// Raises the minimum generation for new streams.

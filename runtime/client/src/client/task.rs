@@ -43,13 +43,6 @@ impl Client {
         self.submit(server, Kind::Change, Call::encode(&[], &parts))
     }
 
-    /// Runs `begin`, and sends the messages that it causes together.
-    pub fn in_one_write(&mut self, begin: impl FnOnce(&mut Self)) {
-        self.links.hold();
-        begin(self);
-        self.links.release();
-    }
-
     /// Processes events and timers, and returns the state of the call.
     pub fn progress(&mut self, ticket: Ticket) -> Progress {
         self.drive();

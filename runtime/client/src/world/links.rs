@@ -2,7 +2,7 @@
 
 use crate::message::{ToClient, ToKernel};
 use cmsl_base::clock::Time;
-use cmsl_base::identity::{HostInfo, PublicKey};
+use cmsl_base::identity::{HostInfo, PublicKey, VERSION_MAX};
 use cmsl_net::transport::Endpoint;
 use std::collections::VecDeque;
 use std::task::{Context, Poll};
@@ -52,6 +52,12 @@ pub trait Links: Send {
     /// Allows `send` to keep messages until `release`.
     fn hold(&mut self) {}
     fn release(&mut self) {}
+    /// Returns the latest cluster version whose messages both ends of a connected link can read.
+    fn version(&self, _id: LinkId) -> u16 {
+        VERSION_MAX
+    }
+    /// Notes that the client expects no response to any message that it has sent.
+    fn forget_requests(&mut self) {}
     /// Closes a link.
     fn hang_up(&mut self, id: LinkId);
     /// Sends a message if the link is connected. The session resends lost messages.

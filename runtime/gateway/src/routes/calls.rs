@@ -230,7 +230,6 @@ async fn send(
                 method: about.name,
             },
             server: server.id,
-            is_register: server.protocol.kind() == Replication::Register,
             method,
             arguments,
             request_id,

@@ -2,6 +2,7 @@
 //! `Host` state machine.
 
 use super::Driver;
+use super::replies::is_shared;
 use crate::effect::Effect;
 use crate::host::{Event, Host, Stranger};
 use crate::replica::ClientId;
@@ -21,6 +22,8 @@ pub(super) struct Connections(pub Arc<Driver>);
 enum Other {
     Peer(HostId),
     Client(ClientId),
+    /// A connection that many sessions share.
+    Shared(ClientId),
     /// A data connection. The core does not see it.
     Data(ClientId),
     Stranger,
@@ -37,7 +40,9 @@ impl Connections {
                 let message = &frame.payload;
                 let event = match from {
                     Other::Peer(from) => Event::FromPeer { from, message },
-                    Other::Client(client) => Event::FromClient { client, message },
+                    Other::Client(client) | Other::Shared(client) => {
+                        Event::FromClient { client, message }
+                    }
                     Other::Data(_) | Other::Stranger => return,
                 };
                 core.handle(event, now, effects);
@@ -45,7 +50,10 @@ impl Connections {
         };
         match from {
             Other::Client(client) => self.0.dispatch_for_client(client, events),
-            Other::Peer(_) | Other::Data(_) | Other::Stranger => self.0.dispatch(events),
+            // A method that hung in the thread of a shared connection would block all its sessions.
+            Other::Shared(_) | Other::Peer(_) | Other::Data(_) | Other::Stranger => {
+                self.0.dispatch(events);
+            }
         }
     }
 
@@ -75,6 +83,7 @@ impl Connections {
         match identity.role {
             Role::Kernel if identity.number == self.0.me.0 => Other::Stranger,
             Role::Kernel => Other::Peer(HostId(identity.number)),
+            Role::Client if is_shared(connection) => Other::Shared(ClientId(connection.id().0)),
             Role::Client | Role::Status => Other::Client(ClientId(connection.id().0)),
             Role::Data => Other::Data(ClientId(connection.id().0)),
         }
@@ -141,7 +150,9 @@ impl Handler for Connections {
                     dialer.connected(host, &connection.peer().address);
                 }
             }
-            Other::Client(client) => self.client_joined(client, connection),
+            Other::Client(client) | Other::Shared(client) => {
+                self.client_joined(client, connection);
+            }
             Other::Data(client) => {
                 self.0
                     .core
@@ -174,7 +185,7 @@ impl Handler for Connections {
         let other = self.other(connection);
         let expected = match other {
             Other::Peer(_) => BETWEEN_KERNELS,
-            Other::Client(_) => FROM_CLIENT,
+            Other::Client(_) | Other::Shared(_) => FROM_CLIENT,
             Other::Data(_) => return self.0.serve_fragments(connection, frames),
             Other::Stranger => return,
         };
@@ -192,7 +203,7 @@ impl Handler for Connections {
             return;
         }
         let mut frames = std::mem::take(frames);
-        let is_client = matches!(other, Other::Client(_));
+        let is_client = expected == FROM_CLIENT;
         while is_client && frames.len() > 1 {
             let much = |frame: &Frame| ToKernel::has_large_response(&frame.payload);
             let Some(place) = frames.iter().position(much) else {
@@ -226,7 +237,7 @@ impl Handler for Connections {
                     });
                 }
             }
-            Other::Client(client) => {
+            Other::Client(client) | Other::Shared(client) => {
                 self.0.core.lock().clients.remove(&client);
                 self.0.dispatch(move |core, now, effects| {
                     core.handle(Event::ClientLeft(client), now, effects);

@@ -136,7 +136,7 @@ impl Driver {
                 Effect::Log(level, line) => self.say(level, line),
                 Effect::Hash(job) => self.hash(job),
                 Effect::Status { to, status, jobs } => self.answer_status(to, status, jobs),
-                Effect::Run(job) if job.is_inline() => core.ready.push(*job),
+                Effect::Run(job) if job.is_inline() => core.ready.push(job),
                 Effect::Run(job) => self.schedule_by_priority(*job),
                 Effect::BackgroundTask(background) => self.run_task(*background),
                 Effect::StartCaretaker(caretaker) => self.start_caretaker(caretaker),
@@ -154,7 +154,7 @@ impl Driver {
     ) {
         core.unmeasured_bytes += records.iter().map(|record| record.len()).sum::<usize>();
         if let Some((commit, store)) = self.store_of(core, server) {
-            commit.append(store, write_sequence.0, records);
+            commit.append_later(store, write_sequence.0, records);
         }
     }
 

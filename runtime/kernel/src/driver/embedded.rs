@@ -5,6 +5,7 @@
 
 use super::ending::Ending;
 use super::enrol::find_cluster;
+use super::event_queue::ThreadKind;
 use super::shutdown::{Departure, PATIENCE, POLL_INTERVAL, Shutdown};
 use super::start::{self, Running, launch};
 use super::{Driver, LimitSettings, await_configuration, logger};
@@ -135,12 +136,10 @@ pub(super) fn shut_down(driver: &Arc<Driver>, departure: Departure) {
     let mut shutdown = Shutdown::new(departure);
     loop {
         let mut may_stop = true;
-        let ready =
-            driver.handle(|host, now, effects| may_stop = shutdown.advance(host, now, effects));
+        driver.handle(&mut ThreadKind::Other, |host, now, effects| {
+            may_stop = shutdown.advance(host, now, effects);
+        });
         driver.flush_writes();
-        ready
-            .into_iter()
-            .for_each(|job| driver.schedule_by_priority(job));
         if may_stop {
             return;
         }
@@ -184,6 +183,7 @@ fn clean_up(runtime: Runtime, running: Running, done: impl FnOnce(Result<(), Str
     }
     driver.timer.notify_all();
     driver.greedy.release_threads();
+    driver.runners.clear();
     let deadline = Instant::now() + PATIENCE;
     runtime.shutdown_timeout(PATIENCE);
     logger::flush();

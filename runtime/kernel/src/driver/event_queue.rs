@@ -16,6 +16,7 @@
 //! thread switch.
 
 use super::Driver;
+use super::runners::{Next, RunnerId};
 use crate::effect::Effect;
 use crate::host::failure_detector::HEARTBEAT;
 use crate::host::{Event, Host};
@@ -64,6 +65,32 @@ enum IfFull {
     Block,
     /// For the results of methods and tasks. Each replica has few, and blocking would hold a thread for each.
     Continue,
+}
+
+/// The thread that delivers events, as far as methods are concerned.
+pub(super) enum ThreadKind {
+    /// It must not hang, so it runs no method.
+    Other,
+    /// It runs one quick method after its rounds. If a client is given, that must be the caller, so
+    /// that other clients cannot block its connection.
+    Inline(Option<ClientId>, Option<Box<Job>>),
+    Runner,
+}
+
+impl ThreadKind {
+    /// Takes the job that this thread runs next, if there is one. Returns whether it is a client's own,
+    /// whose reply can share a write with earlier ones.
+    #[expect(clippy::vec_box, reason = "jobs are large, and arrive in boxes")]
+    pub(super) fn take_job(&mut self, ready: &mut Vec<Box<Job>>) -> bool {
+        let Self::Inline(client, own @ None) = self else {
+            return false;
+        };
+        let all = ready.iter().enumerate().rev();
+        let allowed = all.filter(|(_, job)| client.is_none() || job.caller == *client);
+        let best = allowed.max_by_key(|(_, job)| job.priority());
+        *own = best.map(|it| it.0).map(|index| ready.remove(index));
+        own.is_some() && client.is_some()
+    }
 }
 
 /// Events queued for the thread that is serving the core.
@@ -132,7 +159,7 @@ impl Driver {
         self: &Arc<Self>,
         events: impl FnOnce(&mut Host, Time, &mut Vec<Effect>) + Send + 'static,
     ) {
-        self.run_in_background(self.enqueue_or_handle(IfFull::Block, events));
+        self.enqueue_or_handle(&mut ThreadKind::Other, IfFull::Block, events);
     }
 
     /// Like `dispatch`, for the outcome of a task that the core has requested. Never blocks on a full queue.
@@ -140,7 +167,7 @@ impl Driver {
         self: &Arc<Self>,
         events: impl FnOnce(&mut Host, Time, &mut Vec<Effect>) + Send + 'static,
     ) {
-        self.run_in_background(self.enqueue_or_handle(IfFull::Continue, events));
+        self.enqueue_or_handle(&mut ThreadKind::Other, IfFull::Continue, events);
     }
 
     /// Like `dispatch`, but runs quick methods on the calling thread. Call this only from a thread
@@ -149,7 +176,7 @@ impl Driver {
         self: &Arc<Self>,
         events: impl FnOnce(&mut Host, Time, &mut Vec<Effect>) + Send + 'static,
     ) {
-        self.run_one_here(self.enqueue_or_handle(IfFull::Block, events), None);
+        self.serve_inline(None, IfFull::Block, events);
     }
 
     /// Like `dispatch_and_run`, for a client connection, which is either a dedicated thread or a
@@ -159,61 +186,72 @@ impl Driver {
         client: ClientId,
         events: impl FnOnce(&mut Host, Time, &mut Vec<Effect>) + Send + 'static,
     ) {
-        let ready = self.enqueue_or_handle(IfFull::Block, events);
-        if ready.is_empty() || tokio::task::try_id().is_none() {
-            self.run_one_here(ready, Some(client));
+        if tokio::task::try_id().is_none() {
+            self.serve_inline(Some(client), IfFull::Block, events);
         } else if self.worker_runs_methods.swap(true, Ordering::Relaxed) {
-            self.run_in_background(ready);
+            self.dispatch(events);
         } else {
-            self.run_one_here(ready, Some(client));
+            self.serve_inline(Some(client), IfFull::Block, events);
             self.worker_runs_methods.store(false, Ordering::Relaxed);
         }
     }
 
-    /// Runs each quick method on another thread at once. Unlike `schedule_by_priority`, this does not make
-    /// it wait in `Turns`, the scheduler that orders methods by their servers' priorities.
-    pub(super) fn run_in_background(self: &Arc<Self>, ready: impl IntoIterator<Item = Job>) {
-        for job in ready {
-            let driver = Arc::clone(self);
-            self.in_background(move || driver.run_one_here(vec![job], None));
-        }
-    }
-
-    /// Runs one of the `ready` jobs on this thread and the rest in the background, and then repeats
-    /// that with the jobs that have become ready as a result. If `client` is given, only its calls
-    /// run on this thread, so that other clients cannot block its connection.
-    fn run_one_here(self: &Arc<Self>, mut ready: Vec<Job>, client: Option<ClientId>) {
-        while let Some(job) = ready.pop() {
-            self.run_in_background(ready);
-            if client.is_some() && job.caller != client {
-                return self.run_in_background([job]);
-            }
-            ready = self.run_inline(job);
-        }
-    }
-
-    fn run_inline(self: &Arc<Self>, job: Job) -> Vec<Job> {
-        let (finished, took) = self.execute(job);
-        self.enqueue_result(finished, took)
-    }
-
     /// Like `dispatch_and_run`, for the result of a method.
     pub(super) fn dispatch_result(self: &Arc<Self>, finished: Finished, took: Duration) {
-        self.run_one_here(self.enqueue_result(finished, took), None);
+        self.serve_inline(None, IfFull::Continue, deliver([(finished, took)]));
     }
 
-    fn enqueue_result(self: &Arc<Self>, finished: Finished, took: Duration) -> Vec<Job> {
-        self.enqueue_or_handle(IfFull::Continue, move |host, now, effects| {
-            host.handle(Event::Executed { finished, took }, now, effects);
-        })
-    }
-
-    /// Handles or queues `events`. Returns the methods that are ready to run on the calling thread.
-    fn enqueue_or_handle(
+    /// Delivers events, and then runs quick methods for as long as each result yields another one.
+    fn serve_inline(
         self: &Arc<Self>,
+        client: Option<ClientId>,
         if_full: IfFull,
         events: impl FnOnce(&mut Host, Time, &mut Vec<Effect>) + Send + 'static,
-    ) -> Vec<Job> {
+    ) {
+        let mut kind = ThreadKind::Inline(client, None);
+        self.enqueue_or_handle(&mut kind, if_full, events);
+        while let ThreadKind::Inline(_, job) = &mut kind
+            && let Some(job) = job.take()
+        {
+            let result = deliver([self.execute(*job)]);
+            self.enqueue_or_handle(&mut kind, IfFull::Continue, result);
+        }
+    }
+
+    pub(super) fn start_runner(self: &Arc<Self>, id: Option<RunnerId>) {
+        if let Some(id) = id {
+            let driver = Arc::clone(self);
+            self.in_background(move || driver.run_jobs(id));
+        }
+    }
+
+    fn run_jobs(self: &Arc<Self>, id: RunnerId) {
+        let mut result = None;
+        while !self.ending.is_over() {
+            match self.runners.next(id, result.take(), Instant::now()) {
+                Next::Run(job, other) => {
+                    self.start_runner(other);
+                    result = Some(self.execute(*job));
+                }
+                Next::Deliver(results) => {
+                    self.enqueue_or_handle(
+                        &mut ThreadKind::Runner,
+                        IfFull::Continue,
+                        deliver(results),
+                    );
+                }
+                Next::Exit => return,
+            }
+        }
+    }
+
+    /// Handles or queues `events`.
+    fn enqueue_or_handle(
+        self: &Arc<Self>,
+        kind: &mut ThreadKind,
+        if_full: IfFull,
+        events: impl FnOnce(&mut Host, Time, &mut Vec<Effect>) + Send + 'static,
+    ) {
         debug_assert!(
             !thread::is_low_priority(),
             "the core must run at full priority"
@@ -225,21 +263,20 @@ impl Driver {
             if if_full == IfFull::Block && state.waiting.len() > WAITING_MAX {
                 self.await_take(state);
             }
-            return Vec::new();
+            return;
         }
         drop(state);
-        let mut ready = Vec::from_iter(self.handle(events));
-        if (0..ROUNDS_MAX).all(|_| self.serve_round(&mut ready)) {
+        self.handle(kind, events);
+        if (0..ROUNDS_MAX).all(|_| self.serve_round(kind)) {
             let driver = Arc::clone(self);
             // Not a thread of the pool, all of which may be blocked in methods that wait for the core.
             thread::spawn_or_run("core", move || driver.serve_until_idle());
         }
         self.flush_writes();
-        ready
     }
 
     /// Handles the queued events. If there are none, stops serving the core and returns false.
-    fn serve_round(self: &Arc<Self>, ready: &mut Vec<Job>) -> bool {
+    fn serve_round(self: &Arc<Self>, kind: &mut ThreadKind) -> bool {
         let waiting = self.event_queue.next_round();
         if waiting.is_empty() {
             return false;
@@ -247,7 +284,7 @@ impl Driver {
         let mut waiting = waiting.into_iter();
         while waiting.len() > 0 && !self.ending.is_over() {
             let mut is_overdue = false;
-            ready.extend(self.handle(|host, now, effects| {
+            self.handle(kind, |host, now, effects| {
                 is_overdue = now.since(host.heartbeat_due()) > HEARTBEAT / 2;
                 while let Some(events) = waiting.next() {
                     events(host, now, effects);
@@ -255,22 +292,29 @@ impl Driver {
                         break;
                     }
                 }
-            }));
+            });
             if is_overdue {
                 // The lock is not fair, so the timer thread may be waiting for it.
-                ready.extend(self.tick());
+                self.tick();
             }
         }
         true
     }
 
     fn serve_until_idle(self: &Arc<Self>) {
-        let mut ready = Vec::new();
-        while self.serve_round(&mut ready) {
-            ready
-                .drain(..)
-                .for_each(|job| self.schedule_by_priority(job));
+        while self.serve_round(&mut ThreadKind::Other) {
             self.flush_writes();
+        }
+    }
+}
+
+/// Returns the events for the results of methods, each with its running time.
+fn deliver(
+    results: impl IntoIterator<Item = (Finished, Duration)> + Send + 'static,
+) -> impl FnOnce(&mut Host, Time, &mut Vec<Effect>) + Send + 'static {
+    move |host, now, effects| {
+        for (finished, took) in results {
+            host.handle(Event::Executed { finished, took }, now, effects);
         }
     }
 }

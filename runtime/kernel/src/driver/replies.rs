@@ -1,67 +1,62 @@
-//! Batches consecutive replies to one client into a single write.
+//! Batches the messages for each client into a single write.
 //!
-//! The driver handles events in *rounds*, and after a round it may run a *quick* method, one whose
-//! recent runs were very short. A reply is delayed only if its client is also the caller of that
-//! method, so that it can be sent together with the method's reply. If the method hangs, the
-//! delayed reply is sent after the next round, which the heartbeat timer triggers at the latest.
+//! A connection whose send queue overflows is closed. That would fail all sessions of a shared
+//! connection, so a large reply that finds a long queue there is dropped, and its session asks again.
 
 use super::writes::{Batch, send_frames};
 use crate::replica::ClientId;
-use cmsl_base::clock::Time;
+use cmsl_base::sorted::SortedMap;
 use cmsl_base::wire::{Wire, append_frame, frame_with};
-use cmsl_client::message::{TO_CLIENT, ToClient};
-use cmsl_net::transport::Connection;
-use std::time::Duration;
+use cmsl_client::message::{SHARED_NAME, TO_CLIENT, ToClient};
+use cmsl_net::transport::{Connection, QUEUE_BYTES_MAX};
 
-/// A reply that has been delayed for this long is not delayed for another method.
-const WAIT_MAX: Duration = Duration::from_micros(200);
-/// Batch size at which the replies are flushed.
-const BYTES_MAX: usize = 16 << 10;
+/// Size up to which a reply is never dropped.
+const SMALL_BYTES: usize = 1 << 10;
+/// Length of a shared connection's queue from which on the larger replies to reads are dropped.
+const BACKLOG_BYTES_MAX: usize = 4 << 20;
+/// The same for changes. Their replies cannot be computed again, and the server may evict them.
+const CHANGES_BACKLOG_BYTES_MAX: usize = QUEUE_BYTES_MAX / 2;
 
-/// The current batch of delayed replies.
+pub(super) fn is_shared(connection: &Connection) -> bool {
+    connection.peer().identity.host == SHARED_NAME
+}
+
+/// The frames that have not been flushed.
 #[derive(Default)]
 pub(super) struct Replies {
-    to: Option<(ClientId, Connection)>,
-    frames: Vec<u8>,
-    since: Option<Time>,
-    /// The writes that are no longer delayed.
-    pub ready: Batch,
+    frames: SortedMap<ClientId, (Connection, Vec<u8>)>,
+    ready: Batch,
 }
 
 impl Replies {
-    /// Queues a message for a client. Only small replies are delayed, and the order of
-    /// messages is preserved.
     pub(super) fn send(&mut self, client: ClientId, connection: &Connection, message: &ToClient) {
-        if self.client() != Some(client) || self.frames.len() >= BYTES_MAX {
-            self.flush();
-            self.to = Some((client, connection.clone()));
-        }
-        if append_frame(&mut self.frames, TO_CLIENT, |to| message.write(to)).is_err() {
+        let new = || (connection.clone(), Vec::with_capacity(SMALL_BYTES));
+        let (_, frames) = self.frames.entry(client).or_insert_with(new);
+        let refusal = match message {
+            ToClient::Reply { request, reply, .. }
+                if reply.len() > SMALL_BYTES && is_shared(connection) =>
+            {
+                let most = match request.id.is_read() {
+                    true => BACKLOG_BYTES_MAX,
+                    false => CHANGES_BACKLOG_BYTES_MAX,
+                };
+                let is_dropped = connection.queued_bytes() + frames.len() >= most;
+                is_dropped.then_some(ToClient::Unknown { request: *request })
+            }
+            _ => None,
+        };
+        let message = refusal.as_ref().unwrap_or(message);
+        if append_frame(frames, TO_CLIENT, |to| message.write(to)).is_err() {
             connection.close();
         }
-        if !matches!(message, ToClient::Reply { reply, .. } if reply.len() < BYTES_MAX) {
-            self.flush();
-        }
     }
 
-    /// Flushes the batch at the end of a round, unless it can wait for the next quick method.
-    /// `next` is the caller of that method.
-    pub(super) fn end_round(&mut self, next: Option<ClientId>, now: Time) {
-        let may_wait = next.is_some() && next == self.client();
-        if !may_wait || now.since(*self.since.get_or_insert(now)) >= WAIT_MAX {
-            self.flush();
+    /// Returns one write for each client. The caller must empty the batch.
+    pub(super) fn take(&mut self) -> &mut Batch {
+        while let Some((_, (connection, mut frames))) = self.frames.pop_first() {
+            self.ready.push(connection, &mut frames);
         }
-    }
-
-    fn client(&self) -> Option<ClientId> {
-        self.to.as_ref().map(|(client, _)| *client)
-    }
-
-    fn flush(&mut self) {
-        if let Some((_, connection)) = self.to.take() {
-            self.ready.push(connection, &mut self.frames);
-        }
-        self.since = None;
+        &mut self.ready
     }
 }
 
@@ -85,9 +80,9 @@ mod tests {
     };
     use std::sync::Arc;
 
-    /// For each write, the sizes of the replies in it.
-    #[derive(Default)]
-    struct Writes(Mutex<Vec<Vec<usize>>>);
+    /// For each write, the sizes of the replies in it, or `None` for a dropped one. Also the length of the
+    /// send queue.
+    struct Writes(Mutex<Vec<Vec<Option<usize>>>>, usize);
 
     impl Outlet for Writes {
         fn send(&self, frames: &[u8]) -> Result<(), SendError> {
@@ -95,7 +90,8 @@ mod tests {
             decoder.feed(frames);
             let sizes = std::iter::from_fn(|| {
                 match ToClient::from_bytes(&decoder.next().unwrap()?.payload) {
-                    Ok(ToClient::Reply { reply, .. }) => Some(reply.len()),
+                    Ok(ToClient::Reply { reply, .. }) => Some(Some(reply.len())),
+                    Ok(ToClient::Unknown { .. }) => Some(None),
                     other => panic!("{other:?}"),
                 }
             });
@@ -103,14 +99,17 @@ mod tests {
             Ok(())
         }
 
+        fn queued_bytes(&self) -> usize {
+            self.1
+        }
+
         fn close(&self) {}
     }
 
-    /// Returns the writes for these rounds. Each round is (client, reply size or 0 for none, next
-    /// caller, time in microseconds).
-    fn writes(rounds: &[(u64, usize, Option<u64>, u64)]) -> Vec<Vec<usize>> {
+    /// Returns the writes for replies, each given as its client and its size.
+    fn writes(name: &str, queued: usize, sent: &[(u64, usize)]) -> Vec<Vec<Option<usize>>> {
         let peer = Peer {
-            identity: Identity::outside(Role::Client, "a"),
+            identity: Identity::outside(Role::Client, name),
             address: String::new(),
             origin: Origin::Accepted,
             key: None,
@@ -118,47 +117,40 @@ mod tests {
             rights: Rights::All,
             version: cmsl_base::identity::VERSION_MAX,
         };
-        let writes = Arc::new(Writes::default());
+        let writes = Arc::new(Writes(Mutex::default(), queued));
         let connection = Connection::new(ConnectionId(1), peer, Arc::clone(&writes) as _);
         let request = ServerRequest {
             server: ServerId(1),
             id: RequestId {
                 session: 1,
-                sequence: 1,
+                sequence: RequestId::READS + 1,
             },
         };
         let mut replies = Replies::default();
-        for &(client, bytes, next, time) in rounds {
-            let reply = vec![0; bytes];
+        for &(client, bytes) in sent {
             let message = ToClient::Reply {
                 request,
-                reply,
+                reply: vec![0; bytes],
                 receipt: None,
             };
-            if bytes > 0 {
-                replies.send(ClientId(client), &connection, &message);
-            }
-            replies.end_round(next.map(ClientId), Time::ZERO + Duration::from_micros(time));
+            replies.send(ClientId(client), &connection, &message);
         }
-        replies.ready.perform();
+        replies.take().perform();
         writes.0.lock().clone()
     }
 
     #[test]
-    fn a_reply_waits_only_for_a_method_of_its_own_client() {
-        assert_eq!(writes(&[(1, 1, Some(1), 0), (1, 2, None, 0)]), [[1, 2]]);
-        assert_eq!(writes(&[(1, 1, Some(2), 0)]), [[1]]);
-        // The method hangs, and a heartbeat is due.
-        assert_eq!(writes(&[(1, 1, Some(1), 0), (1, 0, None, 0)]), [[1]]);
-        assert_eq!(writes(&[(1, 1, Some(1), 0), (2, 2, None, 0)]), [[1], [2]]);
+    fn each_client_gets_its_replies_in_order_and_in_one_write() {
+        let expected = [vec![Some(1), Some(3)], vec![Some(2)]];
+        assert_eq!(writes("a", 0, &[(1, 1), (2, 2), (1, 3)]), expected);
     }
 
     #[test]
-    fn batches_are_bounded_in_time_and_size_and_keep_their_order() {
-        let own = |bytes, time| (1, bytes, Some(1), time);
-        let in_time = [own(1, 0), own(2, 199), own(3, 200), own(4, 399)];
-        assert_eq!(writes(&in_time), [[1, 2, 3]]);
-        assert_eq!(writes(&[own(1, 0), own(BYTES_MAX, 0)]), [[1, BYTES_MAX]]);
-        assert_eq!(writes(&[own(BYTES_MAX / 2, 0); 3]), [[BYTES_MAX / 2; 2]]);
+    fn only_a_shared_connection_drops_large_replies_behind_a_long_queue() {
+        let (large, queued) = (SMALL_BYTES + 1, BACKLOG_BYTES_MAX - 1);
+        let sent = [(1, large), (1, large), (1, SMALL_BYTES)];
+        let expected = [Some(large), None, Some(SMALL_BYTES)];
+        assert_eq!(writes(SHARED_NAME, queued, &sent), [expected]);
+        assert_eq!(writes("a", queued, &sent), [sent.map(|it| Some(it.1))]);
     }
 }

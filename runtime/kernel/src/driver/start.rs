@@ -390,6 +390,7 @@ fn driver(
     )?;
     let disk_reserve = size_variable(RESERVE_VARIABLE).map_err(StartError::Setting)?;
     let keeper = super::fragments::keeper(options.me, options.data.as_deref(), disk_reserve);
+    let cores = available_parallelism().map_or(1, NonZero::get);
     let driver = Arc::new(Driver {
         keeper: Arc::new(keeper),
         core: Mutex::new(Core::new(host, carriers)),
@@ -419,7 +420,8 @@ fn driver(
         rest: Default::default(),
         gauge: Arc::new(gauge),
         encodings: Arc::default(),
-        turns: Turns::new(available_parallelism().map_or(1, NonZero::get)),
+        turns: Turns::new(cores),
+        runners: super::runners::Runners::new(cores),
         greedy: Greedy::default(),
         folder_writes: AtomicUsize::new(0),
     });

@@ -23,7 +23,7 @@ pub(super) const READ_BYTES: usize = 4 << 10;
 /// The result of a successful handshake.
 #[derive(Debug)]
 pub struct Established {
-    pub(crate) peer: Peer,
+    pub peer: Peer,
     /// Holds any bytes that the peer sent right after the handshake.
     pub decoder: FrameDecoder,
     /// The TLS state, if the connection is encrypted.

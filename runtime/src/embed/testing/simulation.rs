@@ -119,6 +119,16 @@ impl Simulation {
         .await
     }
 
+    /// Spawns a task whose wake-ups pause the hosts, but which does not count as waiting for them.
+    pub(in crate::embed) fn serve(&self, task: impl Future<Output = ()> + Send + 'static) {
+        let (activity, mut future) = (Arc::clone(&self.activity), Box::pin(task));
+        activity.fetch_add(1, Ordering::SeqCst);
+        tokio::spawn(poll_fn(move |task| {
+            let waker = Arc::new(Interrupt(task.waker().clone(), Arc::clone(&activity))).into();
+            future.as_mut().poll(&mut task::Context::from_waker(&waker))
+        }));
+    }
+
     /// Runs `run` on a simulated thread of the test's machine.
     pub(in crate::embed) fn spawn(&self, run: impl FnOnce() + Send + 'static) -> io::Result<()> {
         self.hosts.world().spawn(Box::new(run))

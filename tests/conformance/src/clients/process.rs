@@ -1,5 +1,6 @@
 //! One client program: chooses its calls, and records them in the history.
 
+use super::sharing::Borrower;
 use super::{Board, Clients, Habit, JOURNAL, RELAY, Request};
 use crate::history::{Call, KEYS, Operation, Outcome, REMOVED};
 use cmsl_runtime::identity::Reads;
@@ -28,6 +29,7 @@ pub(crate) struct Process {
     random: Random,
     clients: Clients,
     cluster: Cluster,
+    borrower: Option<Borrower>,
     /// The indexes in the history of the current call, and then of the call that a relay makes for it.
     current: Vec<usize>,
     /// The failed calls for the current request. `None` if the current call is not a request.
@@ -55,18 +57,20 @@ impl Process {
             random,
             clients,
             cluster,
+            borrower: None,
             current: Vec::new(),
             attempts: None,
         }
     }
 
     /// Makes this the client of the current thread.
-    pub(super) fn enter(self) {
-        PROCESS.set(Some(self));
+    pub(super) fn enter(self, borrower: Option<Borrower>) {
+        PROCESS.set(Some(Self { borrower, ..self }));
     }
 
     /// Ends the current call, and returns the time to wait before the next.
     pub(crate) fn thinking_time(&mut self) -> Duration {
+        self.borrower.iter_mut().for_each(Borrower::give_back);
         let clients = self.clients.clone();
         self.review(&mut clients.board());
         let most = clients.board().workload.thinking;
@@ -141,6 +145,8 @@ impl Process {
             Call::Append(_) if plan.target.is_some() => "forward",
             Call::Append(_) if !padding.is_empty() => "append_large",
             Call::Append(_) => "append",
+            // A lane has at most one call in flight.
+            Call::Size if self.borrower.is_some() => "size",
             Call::Size if board.reads == Reads::Any && self.random.one_in(3) => "sizes",
             Call::Size => "size",
             Call::Contents if board.reads == Reads::Any => "refreshed_contents",
@@ -148,6 +154,7 @@ impl Process {
             Call::Stamp => "stamp",
             Call::ReadClock => "read_clock",
         };
+        self.borrower.iter_mut().for_each(Borrower::borrow);
         let pause = self.random.between(Duration::ZERO, board.workload.thinking);
         let pause = board.relay_pause.unwrap_or(pause).as_secs_f64();
         let (target, pause) = (plan.target.unwrap_or_default(), format!("{pause:.3}"));

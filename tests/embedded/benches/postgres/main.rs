@@ -102,7 +102,9 @@ fn compare(words: &[&str]) -> Fallible<()> {
 fn report(name: &str, results: &[(Measured, Measured)], peak_mib: u64) {
     let spread = |of: fn(&(Measured, Measured)) -> f64| Spread::of(results.iter().map(of));
     let ratio = spread(|(ours, theirs)| ours.calls_per_second / theirs.calls_per_second);
-    let goal = WORKLOADS.iter().find_map(|it| it.1.filter(|_| it.0 == name));
+    let goal = WORKLOADS
+        .iter()
+        .find_map(|it| it.1.filter(|_| it.0 == name));
     let verdict = goal.map_or(String::new(), |goal| match ratio.median >= goal {
         true => format!("; the goal of {goal} holds"),
         false => format!("; the goal of {goal} is MISSED"),
@@ -160,7 +162,10 @@ impl Instance {
             command.args(["service", &name, &address.to_string(), &peers]);
             command.arg(folder.join(name));
             Ok(Self(
-                command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?,
+                command
+                    .stdin(Stdio::piped())
+                    .stdout(Stdio::piped())
+                    .spawn()?,
             ))
         };
         addresses.iter().enumerate().map(start).collect()

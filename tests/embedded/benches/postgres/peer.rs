@@ -97,7 +97,11 @@ impl Postgres {
         let mut latencies = Vec::new();
         for entry in fs::read_dir(&self.folder)? {
             let entry = entry?;
-            if entry.file_name().to_string_lossy().starts_with("pgbench_log") {
+            if entry
+                .file_name()
+                .to_string_lossy()
+                .starts_with("pgbench_log")
+            {
                 for line in fs::read_to_string(entry.path())?.lines() {
                     latencies.push(line.split(' ').nth(2).unwrap_or_default().parse()?);
                 }
@@ -158,7 +162,8 @@ fn programs() -> Fallible<PathBuf> {
     let debian = debian.flatten().map(|it| it.path().join("bin")).max();
     let mut folders = std::env::split_paths(&path).chain(debian);
     let found = folders.find(|it| it.join("initdb").exists() && it.join("pgbench").exists());
-    Ok(found.ok_or("cannot find initdb and pgbench; on Debian, run `apt-get install postgresql`")?)
+    Ok(found
+        .ok_or("cannot find initdb and pgbench; on Debian, run `apt-get install postgresql`")?)
 }
 
 fn output(command: &mut Command) -> Fallible<String> {

@@ -36,7 +36,9 @@ async fn open(node: &Node, count: usize) -> Fallible<Arc<[TallyClient]>> {
     let mut servers = Vec::new();
     for number in 0..count {
         let name = format!("{number} of {count}");
-        let server = TallyClient::find_or_create(node, &name).tolerance(1).await?;
+        let server = TallyClient::find_or_create(node, &name)
+            .tolerance(1)
+            .await?;
         if server.total().await? == 0 {
             server.fill(i32::try_from(ENTRIES / count)?).await?;
         }

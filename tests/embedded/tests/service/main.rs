@@ -8,6 +8,7 @@ mod calls;
 mod caretaker;
 mod documented;
 mod hosts;
+mod lanes;
 mod observed;
 mod parsers;
 mod reads_any;

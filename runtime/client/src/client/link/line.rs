@@ -21,6 +21,7 @@ pub(super) struct Connection {
     /// Declared before `stream` so that it is dropped first.
     watch: Watch,
     stream: Stream,
+    pub version: u16,
     tls: Option<Arc<Tls>>,
     decoder: FrameDecoder,
     buffer: Vec<u8>,
@@ -41,6 +42,7 @@ impl Connection {
         Self {
             watch: Watch::default(),
             stream,
+            version: met.peer.version,
             tls: met.tls,
             decoder: met.decoder,
             buffer: vec![0; READ_BYTES],

@@ -144,6 +144,8 @@ pub(super) struct Stream {
     /// Whether a host has reported, since `alive`, that its program cannot read the
     /// state.
     pub is_unreadable: bool,
+    /// Whether the target has served a request since it became the target.
+    pub is_served: bool,
     /// Whether the target has been probed since `last_activity`.
     pub probed: bool,
     /// The time for which the target had been silent when the last request was given up. It counts
@@ -180,6 +182,7 @@ impl Stream {
 
             alive: now,
             last_activity: now,
+            is_served: false,
             probed: false,
             silent: Duration::ZERO,
         }
@@ -461,6 +464,7 @@ impl Stream {
     /// Resets the timeouts and the backoff after a replica has served a request.
     pub(super) fn served(&mut self, now: Time) {
         self.is_unreadable = false;
+        self.is_served = true;
         self.alive = now;
         self.last_activity = now;
         self.probed = false;
@@ -475,12 +479,21 @@ impl Stream {
         let has_target = self.route.try_another(all);
         if self.target() != before {
             (self.retry_at, self.last_activity) = (Some(now), now);
+            self.is_served = false;
         }
         has_target
     }
 
     pub(super) fn target(&self) -> HostId {
         self.route.target()
+    }
+
+    /// Makes an idle stream start at a host that has served another one.
+    pub(super) fn aim_at(&mut self, host: HostId) {
+        if host != self.target() {
+            self.route = Box::new(FindLeader::new(host));
+            (self.silent, self.is_served) = (Duration::ZERO, false);
+        }
     }
 
     /// Explains, for an error message, why the server has not responded.
@@ -515,6 +528,7 @@ impl Stream {
     }
 
     fn switched(&mut self, resend: Resend, now: Time) {
+        self.is_served = false;
         self.last_activity = now;
         self.probed = false;
         match resend {

@@ -42,7 +42,6 @@ impl Inquiry<'_> {
                 method: "inquiry",
             },
             server: self.server,
-            is_register: false,
             method,
             arguments,
             request_id: Some(self.request_id),

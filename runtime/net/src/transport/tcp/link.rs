@@ -330,6 +330,10 @@ impl Outlet for TcpOutlet {
         Ok(())
     }
 
+    fn queued_bytes(&self) -> usize {
+        self.state.lock().waiting
+    }
+
     fn close(&self) {
         let mut queue = self.state.lock();
         if !queue.closed {

@@ -221,6 +221,11 @@ where
         }
     }
 
+    fn queued_bytes(&self) -> usize {
+        let queue = self.queue.lock();
+        queue.bytes.len() + queue.writing
+    }
+
     fn close(&self) {
         let mut queue = self.queue.lock();
         if !queue.closed {

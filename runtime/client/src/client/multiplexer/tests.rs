@@ -1,0 +1,204 @@
+//! Tests of ports and the pump, over links that a test controls.
+
+use super::*;
+use crate::world::{Clock, Pinned};
+use cmsl_base::clock::Time;
+use cmsl_base::identity::{HostId, RequestId};
+use std::task::{Context, Poll};
+
+#[derive(Default)]
+struct Wires {
+    events: VecDeque<(LinkId, LinkEvent)>,
+    /// The operations on the links, in order.
+    seen: Vec<String>,
+    is_outdated: bool,
+}
+
+#[derive(Clone, Default)]
+struct Scripted(Arc<Mutex<Wires>>);
+
+const LINK: LinkId = LinkId(7);
+
+impl Links for Scripted {
+    fn dial(&mut self, _: Endpoint) -> LinkId {
+        self.0.lock().seen.push("dial".to_owned());
+        LINK
+    }
+
+    fn dial_pinned(&mut self, _: Pinned) -> LinkId {
+        unreachable!()
+    }
+
+    fn version(&self, _: LinkId) -> u16 {
+        SHARING_VERSION - u16::from(self.0.lock().is_outdated)
+    }
+
+    fn hang_up(&mut self, _: LinkId) {
+        self.0.lock().seen.push("hang up".to_owned());
+    }
+
+    fn send(&mut self, _: LinkId, message: &ToKernel) {
+        let session = message.request().unwrap().id.session;
+        self.0.lock().seen.push(format!("send {session}"));
+    }
+
+    fn take(&mut self) -> VecDeque<(LinkId, LinkEvent)> {
+        std::mem::take(&mut self.0.lock().events)
+    }
+
+    fn wait(&mut self, _: Option<Time>) {}
+
+    fn poll_wait(&mut self, _: &mut Context<'_>) -> Poll<()> {
+        Poll::Pending
+    }
+}
+
+struct Bench {
+    wires: Scripted,
+    multiplexer: Multiplexer,
+    pump: Pump,
+}
+
+impl Bench {
+    fn new() -> Self {
+        let wires = Scripted::default();
+        let (multiplexer, pump) = Multiplexer::new(Box::new(wires.clone()));
+        Self {
+            wires,
+            multiplexer,
+            pump,
+        }
+    }
+
+    fn port(&self) -> (Port, LinkId) {
+        let mut port = Port::new(self.multiplexer.clone(), Clock::here());
+        let link = port.dial(Endpoint::parse("127.0.0.1:1"));
+        (port, link)
+    }
+
+    /// Returns ports that have seen their line come up.
+    fn connected<const N: usize>(&mut self) -> [(Port, LinkId); N] {
+        let mut ports = std::array::from_fn(|_| self.port());
+        assert_eq!(self.sent(), ["dial"]);
+        self.arrive([LinkEvent::Up]);
+        (ports.iter_mut()).for_each(|(port, _)| assert_eq!(events(port), ["up"]));
+        ports
+    }
+
+    fn sent(&mut self) -> Vec<String> {
+        self.pump.send();
+        std::mem::take(&mut self.wires.0.lock().seen)
+    }
+
+    fn arrive(&mut self, events: impl IntoIterator<Item = LinkEvent>) {
+        let events = events.into_iter().map(|event| (LINK, event));
+        self.wires.0.lock().events.extend(events);
+        self.pump.receive();
+    }
+}
+
+fn request(session: u128) -> ServerRequest {
+    let (server, sequence) = (ServerId(1), 1);
+    let id = RequestId { session, sequence };
+    ServerRequest { server, id }
+}
+
+fn probe((port, link): &mut (Port, LinkId), session: u128) {
+    let request = request(session);
+    port.send(*link, &ToKernel::Probe { request });
+}
+
+fn working(session: u128) -> LinkEvent {
+    let request = request(session);
+    LinkEvent::Message(ToClient::Working { request })
+}
+
+fn hosts(generation: u64) -> LinkEvent {
+    LinkEvent::Message(ToClient::Hosts {
+        me: HostId(0),
+        hosts: Vec::new(),
+        generation,
+    })
+}
+
+fn events(port: &mut Port) -> Vec<String> {
+    let describe = |(_, event)| match event {
+        LinkEvent::Up => "up".to_owned(),
+        LinkEvent::Down => "down".to_owned(),
+        LinkEvent::Unreachable(why) => why,
+        LinkEvent::Message(ToClient::Hosts { generation, .. }) => format!("hosts {generation}"),
+        LinkEvent::Message(it) => format!("for {}", it.request().unwrap().id.session),
+    };
+    port.take().into_iter().map(describe).collect()
+}
+
+#[test]
+fn response_reaches_only_the_port_that_last_used_its_session() {
+    let mut bench = Bench::new();
+    let [mut one, mut other] = bench.connected();
+    probe(&mut one, 1);
+    probe(&mut one, 2);
+    probe(&mut other, 2);
+    probe(&mut other, 3);
+    assert_eq!(bench.sent(), ["send 1", "send 2", "send 2", "send 3"]);
+    bench.arrive([3, 4, 2, 1].map(working));
+    assert_eq!(events(&mut one.0), ["for 1"]);
+    assert_eq!(events(&mut other.0), ["for 3", "for 2"]);
+    one.0.forget_requests();
+    bench.arrive([1, 2].map(working));
+    assert_eq!(events(&mut one.0), [""; 0]);
+    assert_eq!(events(&mut other.0), ["for 2"]);
+}
+
+#[test]
+fn idle_port_gets_only_the_latest_state_of_its_line() {
+    let mut bench = Bench::new();
+    let [(mut port, _)] = bench.connected();
+    let refused = || LinkEvent::Unreachable("refused".to_owned());
+    for generation in 1..=100 {
+        bench.arrive([LinkEvent::Down, refused(), LinkEvent::Up, hosts(generation)]);
+    }
+    assert_eq!(events(&mut port), ["down", "up", "hosts 100"]);
+    bench.arrive([hosts(101), LinkEvent::Down, refused()]);
+    assert_eq!(events(&mut port), ["hosts 101", "down"]);
+    assert_eq!(events(&mut bench.port().0), ["hosts 101", "refused"]);
+    bench.arrive([refused()]);
+    assert_eq!(events(&mut port), ["refused"]);
+}
+
+/// The session sends it again when it sees the new connection, and later requests must not overtake it.
+#[test]
+fn message_for_a_broken_connection_is_not_sent_on_the_next() {
+    let mut bench = Bench::new();
+    let [mut port] = bench.connected();
+    probe(&mut port, 1);
+    bench.arrive([LinkEvent::Down, LinkEvent::Up]);
+    probe(&mut port, 2);
+    assert_eq!(events(&mut port.0), ["down", "up"]);
+    probe(&mut port, 3);
+    assert_eq!(bench.sent(), ["send 3"]);
+}
+
+#[test]
+fn line_closes_with_its_last_port() {
+    let mut bench = Bench::new();
+    let [one, (mut other, link)] = bench.connected();
+    drop(one);
+    assert_eq!(bench.sent(), [""; 0]);
+    other.hang_up(link);
+    assert_eq!(bench.sent(), ["hang up"]);
+}
+
+#[test]
+fn connections_are_not_usable_with_an_outdated_host_or_without_the_pump() {
+    let mut bench = Bench::new();
+    bench.wires.0.lock().is_outdated = true;
+    let [(mut port, _)] = bench.connected();
+    assert!(!bench.multiplexer.is_usable());
+    bench.wires.0.lock().is_outdated = false;
+    bench.arrive([LinkEvent::Down, LinkEvent::Up]);
+    assert!(bench.multiplexer.is_usable());
+    drop(bench.pump);
+    assert!(!bench.multiplexer.is_usable());
+    assert_eq!(events(&mut port), ["down"]);
+}
