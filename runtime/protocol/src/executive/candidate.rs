@@ -99,7 +99,7 @@ impl Executive {
 
     /// Handles the ballot becoming durable: announces it, and counts the candidate's own promise.
     pub(super) fn begin_is_durable(&mut self, ballot: Ballot, out: &mut Vec<Output>) {
-        let (me, now, patience) = (self.self_set(), self.now, self.quorum_write_latency());
+        let (me, now, patience) = (self.self_set(), self.now, self.promise_timeout());
         let RoleState::Trying(candidate) = &mut self.role else {
             return;
         };

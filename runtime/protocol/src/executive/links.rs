@@ -224,6 +224,16 @@ impl Executive {
         (drawn + needs * (1 << failures)).min(TIMEOUT_MAX)
     }
 
+    /// Returns the time for which a candidate waits for the first promise.
+    ///
+    /// A peer reports the latency of its last write, which may be long ago if the server is idle.
+    /// The candidate has just written, so it expects the peers to take at least as long. It allows
+    /// for two writes, because a promise may have to wait for a write that is in progress.
+    pub(super) fn promise_timeout(&self) -> Duration {
+        let needs = self.quorum_write_latency().max(self.write_latency());
+        (needs * 2).min(TIMEOUT_MAX)
+    }
+
     /// Returns the time for which a candidate waits for the next response.
     pub(super) fn response_timeout(&self) -> Duration {
         let needs = self.quorum_write_latency() * 2;
