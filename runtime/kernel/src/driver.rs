@@ -9,7 +9,7 @@
 //!
 //! Methods run after the lock is released. A *quick* method is one that cannot block and whose last
 //! few runs each took less than `job::QUICK`. It runs on the same thread, provided that only its
-//! caller would notice if that thread hung, and otherwise on a [runner](runners). Any other method runs
+//! caller would notice if that thread hung, and otherwise on a *runner* thread. Any other method runs
 //! on a separate thread.
 //!
 //! Messages and log records are buffered until the end of the round. A thread that is about to run a
@@ -234,6 +234,10 @@ impl Driver {
         core.host.set_system_time(system_time(), now);
         events(&mut core.host, now, &mut effects);
         self.perform(core, &mut effects);
+        while let Some((client, server)) = core.replies.lagging.pop_first() {
+            (core.host).handle(Event::ClientLags { client, server }, now, &mut effects);
+            self.perform(core, &mut effects);
+        }
         core.effects = effects;
         let has_own_job = kind.take_job(&mut core.ready);
         let jobs = core.ready.drain(..).map(|job| (job.priority(), job));

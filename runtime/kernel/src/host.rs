@@ -288,6 +288,11 @@ impl Host {
             Event::FromClient { client, message } => {
                 self.on_client_message(client, message, now, effects)
             }
+            Event::ClientLags { client, server } => {
+                self.visit(server, now, effects, |replica, cx| {
+                    replica.refuse_queued(client, cx)
+                })
+            }
             Event::ClientLeft(client) => {
                 self.client_left(client, effects);
                 Ok(())

@@ -549,6 +549,13 @@ impl Protocol for Executive {
         (self.has_all_responses()).then(|| Message::Success { frontier }.to_bytes())
     }
 
+    fn refuse_if_queued(&mut self, id: RequestId, out: &mut Vec<Output>) {
+        if self.executor.unqueue(id) {
+            let why = crate::Refusal::Busy;
+            out.push(Output::Refused { id, why });
+        }
+    }
+
     fn successors(&self) -> Vec<ReplicaId> {
         self.suitable_successors()
     }

@@ -77,6 +77,9 @@ pub trait Protocol: Any + Send {
         None
     }
 
+    /// Refuses a request as [busy](crate::Refusal::Busy) if it is still queued, and can be taken out.
+    fn refuse_if_queued(&mut self, _id: RequestId, _out: &mut Vec<Output>) {}
+
     /// Returns the replicas that could lead as well as this one, if it is the leader. Only a protocol
     /// that handles [`Input::HandOverTo`] has any.
     fn successors(&self) -> Vec<ReplicaId> {

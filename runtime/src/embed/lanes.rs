@@ -12,8 +12,8 @@ use tokio::sync::Semaphore;
 /// Maximum number of concurrent calls to one server, so that a slow server leaves room for others.
 const LANES_MAX: usize = 256;
 /// Maximum number of those that are changes with replies of unknown size. A server stores only 64 MiB of
-/// replies, so a lost one could not be repeated if all lanes had a reply of the maximum size.
-const TRIALS_MAX: usize = 32;
+/// replies of up to 4 MiB each, and only `protocol executive` can stop executing for a caller that lags.
+const TRIALS_MAX: usize = 16;
 /// Number of servers above which those without calls are forgotten. They may have been deleted.
 const SERVERS_MAX: usize = 1 << 16;
 

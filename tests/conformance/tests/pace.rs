@@ -127,3 +127,29 @@ fn rare_calls_cause_few_heartbeats() {
         assert!(messages < CALLS * 6, "{messages} with pauses of {pause:?}");
     }
 }
+
+#[test]
+fn move_of_a_server_that_rests_between_calls_ends_promptly() {
+    for seed in 1..=5 {
+        let calls = simulate(seed, |cluster, cx| {
+            bank::create("a".into(), false, 0, cx).unwrap();
+            let about = || {
+                let mut servers = cluster.status().servers.into_iter().map(|it| it.about);
+                servers.find(|it| it.server != ServerId::DIRECTORY).unwrap()
+            };
+            world::sleep(SECOND * 20);
+            cluster.set_tolerance(about().server, 0, 1).unwrap();
+            let mut calls = 0;
+            while about().hosts.len() > 1 {
+                bank::balance("a".into(), cx).unwrap();
+                world::sleep(SECOND / 40);
+                calls += 1;
+            }
+            calls
+        });
+        assert!(
+            calls < 20,
+            "seed {seed}: the move has outlasted {calls} calls"
+        );
+    }
+}

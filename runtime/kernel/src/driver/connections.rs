@@ -2,7 +2,7 @@
 //! `Host` state machine.
 
 use super::Driver;
-use super::replies::is_shared;
+use super::replies::{LAG_BYTES, is_shared};
 use crate::effect::Effect;
 use crate::host::{Event, Host, Stranger};
 use crate::replica::ClientId;
@@ -185,6 +185,8 @@ impl Handler for Connections {
         let other = self.other(connection);
         let expected = match other {
             Other::Peer(_) => BETWEEN_KERNELS,
+            // The sessions send these messages again.
+            Other::Shared(_) if connection.queued_bytes() >= LAG_BYTES => return,
             Other::Client(_) | Other::Shared(_) => FROM_CLIENT,
             Other::Data(_) => return self.0.serve_fragments(connection, frames),
             Other::Stranger => return,

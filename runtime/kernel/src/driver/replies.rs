@@ -2,20 +2,27 @@
 //!
 //! A connection whose send queue overflows is closed. That would fail all sessions of a shared
 //! connection, so a large reply that finds a long queue there is dropped, and its session asks again.
+//! A server stores only a limited amount of replies to changes, so the host stops executing the
+//! connection's calls before it drops any of those.
 
 use super::writes::{Batch, send_frames};
 use crate::replica::ClientId;
+use cmsl_base::identity::ServerId;
 use cmsl_base::sorted::SortedMap;
 use cmsl_base::wire::{Wire, append_frame, frame_with};
 use cmsl_client::message::{SHARED_NAME, TO_CLIENT, ToClient};
 use cmsl_net::transport::{Connection, QUEUE_BYTES_MAX};
+use std::collections::BTreeSet;
 
 /// Size up to which a reply is never dropped.
 const SMALL_BYTES: usize = 1 << 10;
 /// Length of a shared connection's queue from which on the larger replies to reads are dropped.
 const BACKLOG_BYTES_MAX: usize = 4 << 20;
-/// The same for changes. Their replies cannot be computed again, and the server may evict them.
+/// The same for changes.
 const CHANGES_BACKLOG_BYTES_MAX: usize = QUEUE_BYTES_MAX / 2;
+/// Length from which on the client *lags*. The host then ignores its messages, and a server that has a
+/// larger reply for it refuses its queued calls.
+pub(super) const LAG_BYTES: usize = QUEUE_BYTES_MAX / 4;
 
 pub(super) fn is_shared(connection: &Connection) -> bool {
     connection.peer().identity.host == SHARED_NAME
@@ -26,6 +33,8 @@ pub(super) fn is_shared(connection: &Connection) -> bool {
 pub(super) struct Replies {
     frames: SortedMap<ClientId, (Connection, Vec<u8>)>,
     ready: Batch,
+    /// The clients that lag, and the servers that must be told so.
+    pub lagging: BTreeSet<(ClientId, ServerId)>,
 }
 
 impl Replies {
@@ -40,8 +49,9 @@ impl Replies {
                     true => BACKLOG_BYTES_MAX,
                     false => CHANGES_BACKLOG_BYTES_MAX,
                 };
-                let is_dropped = connection.queued_bytes() + frames.len() >= most;
-                is_dropped.then_some(ToClient::Unknown { request: *request })
+                let backlog = connection.queued_bytes() + frames.len();
+                (self.lagging).extend((backlog >= LAG_BYTES).then_some((client, request.server)));
+                (backlog >= most).then_some(ToClient::Unknown { request: *request })
             }
             _ => None,
         };
@@ -71,7 +81,7 @@ pub(super) fn send_client(connection: &Connection, message: &ToClient) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use cmsl_base::identity::{RequestId, ServerId};
+    use cmsl_base::identity::RequestId;
     use cmsl_base::mutex::Mutex;
     use cmsl_base::wire::FrameDecoder;
     use cmsl_client::message::ServerRequest;

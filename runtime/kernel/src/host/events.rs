@@ -46,6 +46,8 @@ pub enum Event<'a> {
         /// An encoded [`ToKernel`](cmsl_client::message::ToKernel).
         message: &'a [u8],
     },
+    /// A client does not read the replies of a server as fast as they are produced.
+    ClientLags { client: ClientId, server: ServerId },
     /// A client disconnected.
     ClientLeft(ClientId),
     /// The time returned by [`Host::wake`](super::Host::wake) has been reached.

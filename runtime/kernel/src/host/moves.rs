@@ -194,7 +194,10 @@ impl Host {
                 .report(entry, &status)
                 .filter(|_| moves.number == 0)
         };
-        self.replicas.awake().filter_map(report).collect()
+        // A leader may rest between its calls before it has reported the end of a move.
+        let moving = shared.committed.index.moving.iter();
+        let resting = moving.filter_map(|it| self.replicas.get(it).filter(|it| it.is_quiet()));
+        (self.replicas.awake().chain(resting).filter_map(report)).collect()
     }
 
     /// Returns the calls that begin the next moves.

@@ -2,7 +2,7 @@
 
 use cmsl_base::clock::Time;
 use cmsl_base::identity::VERSION_MIN;
-use cmsl_protocol::{Input, Output, Protocol};
+use cmsl_protocol::{Input, Output, Protocol, RequestId};
 use std::ops::{Deref, DerefMut};
 use std::time::Duration;
 
@@ -30,6 +30,10 @@ impl Machine {
 
     pub fn step(&mut self, input: Input<'_>, now: Time) {
         self.protocol.step(input, now, &mut self.outputs);
+    }
+
+    pub fn refuse_if_queued(&mut self, id: RequestId) {
+        self.protocol.refuse_if_queued(id, &mut self.outputs);
     }
 
     pub fn write_deferred(&mut self) {

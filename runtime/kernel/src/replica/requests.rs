@@ -12,7 +12,7 @@ use cmsl_base::sorted::SortedMap;
 use cmsl_client::call::{Call, SETTLE, is_read_only, queued::WITHDRAW};
 use cmsl_client::message::{Bookmark, Refusal, ServerRequest, ToClient};
 use cmsl_protocol::{Endorsement, Grant, Input, Request, RequestId, Ticket};
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -322,6 +322,20 @@ impl Replica {
             self.requests.add(id, client, cx.now);
         }
         Ok(())
+    }
+
+    /// Tells a client to send its queued requests again later.
+    pub(crate) fn refuse_queued(
+        &mut self,
+        client: ClientId,
+        cx: &mut HostContext<'_>,
+    ) -> Result<(), Fatal> {
+        for (id, _) in self.requests.waiting.iter().filter(|it| it.1.0 == client) {
+            self.machine.refuse_if_queued(*id);
+        }
+        let mut inner = VecDeque::new();
+        self.distribute(cx, &mut inner);
+        self.drain(inner, cx)
     }
 
     /// Whether `request` calls a read-only method and can run without a log entry.

@@ -84,6 +84,11 @@ impl Executor {
         self.request_queue.ids().chain(running).chain(finished)
     }
 
+    /// Removes a request from the queue. Returns whether it was there.
+    pub(super) fn unqueue(&mut self, id: RequestId) -> bool {
+        self.request_queue.remove(id)
+    }
+
     /// Returns the number of queued requests.
     pub(super) fn waiting(&self) -> usize {
         self.request_queue.len()

@@ -374,7 +374,7 @@ impl Executive {
         let round = reads.begun;
         if alone {
             reads.confirmed = round;
-            return;
+            return self.answer_reads(out);
         }
         self.broadcast(&Message::Confirm { ballot, round }, out);
     }

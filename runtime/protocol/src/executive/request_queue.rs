@@ -234,6 +234,18 @@ impl RequestQueue {
             .is_some_and(|waiting| waiting.requests.contains_key(&id.sequence))
     }
 
+    /// Removes a request, and returns whether it was waiting. Its slot stays as a spare one.
+    pub fn remove(&mut self, id: RequestId) -> bool {
+        let Some(Waiting { requests, .. }) = self.waiting.get_mut(&id.session) else {
+            return false;
+        };
+        let removed = requests.remove(&id.sequence);
+        if requests.is_empty() {
+            self.waiting.remove(&id.session);
+        }
+        removed.inspect(|it| self.count_removed(it)).is_some()
+    }
+
     /// Removes the requests of stuck sessions, which are waiting for an earlier request that may
     /// never arrive.
     pub fn drain_stuck(&mut self) -> Vec<RequestId> {

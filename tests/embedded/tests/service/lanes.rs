@@ -162,13 +162,14 @@ async fn replies_that_exceed_the_send_queue_all_arrive() {
     }
 }
 
-/// A server keeps only 64 MiB of replies to changes, so these must not all be in flight at once.
+/// A server keeps only 64 MiB of replies to changes, so it must not execute them all before they are read.
 #[tokio::test]
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 async fn large_replies_to_changes_reach_a_busy_caller() {
     let data = tempfile::tempdir().unwrap();
     let node = lone_host(data.path()).await;
     let notice = NoticeClient::create(&node).await.unwrap();
+    assert_eq!(notice.count_and_read().await.unwrap(), "");
     let value = "x".repeat(900_000);
     notice.post(&value).await.unwrap();
     let mut calls = JoinSet::from_iter((0..200).map(|_| notice.count_and_read()));

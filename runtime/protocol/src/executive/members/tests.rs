@@ -205,3 +205,21 @@ fn only_replica_adds_its_successor_first() {
         Some(group(&[0, 3]).at(1, MoveStage::Joint))
     );
 }
+
+#[test]
+fn last_member_answers_a_read_whose_round_starts_after_its_execution() {
+    let mut bench = Harness::leading();
+    for number in 1..=3 {
+        let asked = bench.ask(read(number));
+        bench.executed(&asked, "", Verdict::Completed);
+    }
+    bench.confirmed(1, 1);
+    bench.confirmed(1, 2);
+    bench.deliver(1, &heartbeat(frontier()));
+    let proposed = wants(&mut bench, &[0]);
+    voted(&mut bench, 1, &proposed);
+    assert_eq!(bench.replica.configuration(), &group(&[0]));
+    let asked = bench.ask(read(4));
+    let done = bench.executed(&asked, "", Verdict::Completed);
+    assert!(done.contains(&reply(read(4), "answer")), "{done:?}");
+}
