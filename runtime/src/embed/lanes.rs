@@ -1,4 +1,4 @@
-//! What the calls of a process to one server have in common: their [lanes](Lanes), and their limit.
+//! The pool of sessions ([lanes](Lanes)) and the concurrency limit for a process's calls to one server.
 
 use cmsl_base::identity::ServerId;
 use cmsl_base::mutex::Mutex;

@@ -10,7 +10,7 @@ use cmsl_base::identity::{Caller, HostId, HostInfo, ServerId, is_of_reader, mark
 use cmsl_net::transport::Access;
 use std::sync::Arc;
 
-/// What a connected client knows about its cluster. Further clients start from it without waiting.
+/// The cluster state of a connected client, from which further clients are created without waiting.
 #[derive(Clone)]
 pub struct Template {
     access: Arc<Access>,
