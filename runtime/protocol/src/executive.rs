@@ -539,6 +539,10 @@ impl Protocol for Executive {
         self.round_if_settled()
     }
 
+    fn needs_samples(&self) -> bool {
+        self.has_doubtful_link()
+    }
+
     fn write_deferred(&mut self, out: &mut Vec<Output>) {
         self.stable.flush_lazy();
         self.stable.end_step(self.now, out);

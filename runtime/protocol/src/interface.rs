@@ -71,6 +71,11 @@ pub trait Protocol: Any + Send {
     /// Writes those records.
     fn write_deferred(&mut self, _out: &mut Vec<Output>) {}
 
+    /// Whether more heartbeats would correct the latencies that the replicas have measured.
+    fn needs_samples(&self) -> bool {
+        false
+    }
+
     /// If the replica is a leader that expects no response from any reachable replica, returns the
     /// message that tells them what is committed.
     fn closing_message(&self) -> Option<Vec<u8>> {

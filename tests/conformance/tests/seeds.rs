@@ -146,6 +146,16 @@ fn hosts_are_balanced_under_every_protocol() {
     assert_episode_conforms("hosts balanced", |it| !it.is_byzantine());
 }
 
+/// One host hears nothing for two seconds, which inflates the round-trip times that its replicas report.
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn host_leads_again_after_a_delay() {
+    let run = run_episode(PROTOCOLS[0], 0, "hosts balanced");
+    if let Some(failure) = run.expect("threads can be started").failure {
+        panic!("{failure}");
+    }
+}
+
 #[test]
 #[ignore = "takes long"]
 fn overlapping_changes_lose_nothing_under_every_protocol() {

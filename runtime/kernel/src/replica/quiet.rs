@@ -145,6 +145,7 @@ impl Replica {
         // No further tick is due unless the state machine requests one.
         self.machine.wake = Time::NEVER;
         self.step(Input::Tick, cx)?;
+        self.continue_measuring(cx.now);
         let token = self.token();
         let others = token.map(|_| self.other_hosts(cx.me)).unwrap_or_default();
         let mut peers = others.clone();
@@ -202,6 +203,7 @@ impl Replica {
     /// Whether nothing outside the state machine needs the replica to be awake.
     pub(super) fn is_idle(&self) -> bool {
         self.entry.may_quiesce()
+            && !self.quiet.rest.is_measuring
             && !self.is_damaged()
             && self.requests.is_empty()
             && self.attendant.is_idle()

@@ -8,6 +8,10 @@
 //!
 //! A resting replica is quiet, but keeps its files and connections open and has not written its deferred
 //! records. If the rest lasts, the replica does that by itself, without a message.
+//!
+//! The replicas measure their latencies with heartbeats, and a rest would preserve the values of a past
+//! disturbance, which determine timeouts and the choice of leaders. A leader with such values therefore
+//! stays awake for a limited time.
 
 use super::quiet::token_of;
 use super::{HostContext, Replica};
@@ -28,6 +32,10 @@ const ATTEMPTS_MAX: u8 = 3;
 const REST_MAX: Duration = Duration::from_secs(1);
 /// Interval at which it then checks whether its deferred records are durable.
 const WRITE_CHECK: Duration = Duration::from_millis(50);
+/// Maximum time for which a leader stays awake to measure latencies.
+const MEASURING_MAX: Duration = Duration::from_secs(3);
+/// Minimum interval between two such periods, if the server has calls.
+const MEASURING_INTERVAL: Duration = Duration::from_secs(20);
 
 #[derive(Debug, Default)]
 pub(super) struct Rest {
@@ -36,6 +44,9 @@ pub(super) struct Rest {
     attempts_left: u8,
     /// Set while the replica rests.
     pub until: Option<Time>,
+    /// The start of the last period of measuring.
+    measured: Option<Time>,
+    pub is_measuring: bool,
 }
 
 impl Rest {
@@ -61,6 +72,10 @@ impl Replica {
         let Some(message) = self.machine.closing_message() else {
             return;
         };
+        let last = self.quiet.rest.measured;
+        if last.is_none_or(|it| cx.now.since(it) >= MEASURING_INTERVAL) {
+            self.begin_measuring(cx);
+        }
         let Some(token) = self.resting_token() else {
             return;
         };
@@ -76,6 +91,22 @@ impl Replica {
             cx.effects.push(Effect::Tell { to, message });
         }
         self.rest(token, cx.now);
+    }
+
+    fn begin_measuring(&mut self, cx: &HostContext<'_>) {
+        if !cx.is_crowded && self.machine.needs_samples() {
+            let rest = &mut self.quiet.rest;
+            (rest.measured, rest.is_measuring) = (Some(cx.now), true);
+        }
+    }
+
+    pub(super) fn continue_measuring(&mut self, now: Time) {
+        let rest = &mut self.quiet.rest;
+        rest.is_measuring = rest.is_measuring
+            && rest
+                .measured
+                .is_some_and(|it| now.since(it) < MEASURING_MAX)
+            && self.machine.needs_samples();
     }
 
     /// Handles the news that the leader rests, which comes with a message of the protocol.
@@ -139,8 +170,12 @@ impl Replica {
         self.quiet.rest.until = Some(cx.now + WRITE_CHECK);
         self.drain(inner, cx)?;
         if self.unwritten_bytes() == 0 {
-            self.quiet.rest = Rest::default();
-            self.quiesce(cx);
+            (self.quiet.rest.until, self.quiet.rest.attempts_left) = (None, 0);
+            self.begin_measuring(cx);
+            match self.quiet.rest.is_measuring {
+                true => self.wake_up(cx),
+                false => self.quiesce(cx),
+            }
         }
         Ok(())
     }

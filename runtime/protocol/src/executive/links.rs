@@ -11,9 +11,9 @@ mod tests;
 
 use std::time::Duration;
 
-use super::Executive;
 use super::configuration::ReplicaSet;
 use super::heartbeat::Timing;
+use super::{Executive, RoleState};
 use crate::ReplicaId;
 use cmsl_base::clock::Time;
 
@@ -26,6 +26,9 @@ const WRITE_MAX: Duration = Duration::from_secs(1);
 /// Each new sample has weight `1 / SMOOTHING` in the moving average of the round-trip time.
 const SMOOTHING: u32 = 8;
 
+/// Two round-trip times agree if neither exceeds twice the other by more than this.
+const DEVIATION_MAX: Duration = Duration::from_millis(3);
+
 /// Number of failed ballots after which the ballot timeout stops growing.
 const FAILURES_MAX: u32 = 5;
 
@@ -37,6 +40,8 @@ pub(super) struct Link {
     /// The send time of the latest local heartbeat that the peer has echoed.
     answered: Option<Time>,
     round_trip: Duration,
+    /// The latest sample of the round-trip time.
+    sample: Duration,
     /// The peer's write latency.
     writes: Duration,
     /// The peer's round-trip time to a quorum, if the peer may lead.
@@ -51,6 +56,7 @@ impl Link {
         latest: None,
         answered: None,
         round_trip: Duration::ZERO,
+        sample: Duration::ZERO,
         writes: Duration::ZERO,
         quorum: None,
         repeated: Time::ZERO,
@@ -75,7 +81,15 @@ impl Link {
             None => took,
             Some(_) => self.round_trip - self.round_trip / SMOOTHING + took / SMOOTHING,
         };
-        self.answered = Some(sent);
+        (self.answered, self.sample) = (Some(sent), took);
+    }
+
+    /// Whether the averages of either side may still reflect a delay that is over.
+    fn is_doubtful(&self) -> bool {
+        let exceeds = |one: Duration, other: Duration| one > other * 2 + DEVIATION_MAX;
+        exceeds(self.round_trip, self.sample)
+            || exceeds(self.sample, self.round_trip)
+            || self.quorum.is_some_and(|it| exceeds(it, self.round_trip))
     }
 
     /// Returns the echo to include in the next heartbeat.
@@ -181,6 +195,17 @@ impl Executive {
             answered.insert(position);
             self.is_quorum(answered).then_some(time)
         })
+    }
+
+    /// Whether this is a leader whose measurements of a reachable peer need more samples.
+    pub(super) fn has_doubtful_link(&self) -> bool {
+        let reachable = self.election.reachable();
+        let is_reachable = |replica_id| {
+            let position = self.configuration().position(replica_id);
+            position.is_some_and(|it| reachable.contains(it))
+        };
+        matches!(self.role, RoleState::Leading(_))
+            && (self.election.links()).any(|(peer, link)| link.is_doubtful() && is_reachable(peer))
     }
 
     /// Updates the round-trip time to a quorum. It is cached because every request and every vote
