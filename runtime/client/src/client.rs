@@ -18,6 +18,7 @@ mod calls;
 mod cancel;
 mod connector;
 mod grants;
+mod host_links;
 mod host_list;
 mod inspect;
 mod invocations;
@@ -57,6 +58,7 @@ pub use blob::{BlobError, BlobId, Scrubbed};
 pub use bookmarks::Bookmarks;
 pub use connector::{Connector, Reached};
 pub use grants::{Grants, is_granted};
+pub use host_links::{HostLinks, LARGE_BYTES};
 pub use methods::{Batch, Executed, Methods, offer_methods};
 pub use multiplexer::{Multiplexer, Pump};
 pub use nested::{Gate, Nested};
@@ -172,6 +174,7 @@ impl std::error::Error for CallError {}
 pub struct Client {
     session: Session,
     links: Box<dyn Links>,
+    seat: host_links::Seat,
     access: Arc<Access>,
     clock: Clock,
     chain: Vec<ServerId>,
@@ -237,14 +240,30 @@ impl Client {
     /// # Errors
     /// See [`Client::connect`].
     pub fn connect_with(addresses: &[SocketAddr], access: Arc<Access>) -> Result<Self, CallError> {
+        Self::connect_on(addresses, access, None)
+    }
+
+    /// Like [`Client::connect_with`]. The client of a replica may use the connections of its host.
+    fn connect_on(
+        addresses: &[SocketAddr],
+        access: Arc<Access>,
+        host: Option<&HostLinks>,
+    ) -> Result<Self, CallError> {
         let clock = Clock::here();
         let id = Caller::Program.session(0, marked(random_bits(), access.is_read_only()));
         let endpoints = access.endpoints(addresses);
         if let Clock::Wall(_) = clock {
             find_key(&endpoints, &Identity::outside(Role::Client, "key"), &access);
         }
-        let links = sharing::open_links(session_name(id), &access, &clock)?;
+        let (links, seat) = match host.filter(|_| !access.is_byzantine()) {
+            Some(host) => host.open(id, &access, &clock)?,
+            None => {
+                let links = sharing::open_links(session_name(id), &access, &clock)?;
+                (links, host_links::Seat::Own)
+            }
+        };
         let mut client = Self::unconnected(id, links, clock, access);
+        client.seat = seat;
         match client.voting {
             Some(_) => client.meet_hosts()?,
             None => client.find_home(&endpoints)?,
@@ -258,6 +277,7 @@ impl Client {
         Self {
             session: Session::new(id, unavailable_after, now),
             links,
+            seat: host_links::Seat::default(),
             voting: voting::Voting::new(&access),
             access,
             clock,
@@ -457,6 +477,7 @@ impl Client {
     }
 
     fn send(&mut self, out: &[session::Outgoing]) {
+        self.choose_links(out);
         for (host, message) in out {
             if let Some(link) = self.by_host.get(host) {
                 self.links.send(*link, message);

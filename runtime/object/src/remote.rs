@@ -88,6 +88,9 @@ pub fn call<T: Value>(
     let call = observe::send(target, class, number, &arguments, &mut encoded, cx);
     let reply = cx.connector()?.with(|client| {
         client.pass(server.id, &passed);
+        if class.is_some_and(|class| class.waiting.contains(&number)) {
+            client.expect_waiting_call();
+        }
         let ticket = client.invoke(server.id, number, &encoded)?;
         let reply = client.reply(ticket);
         client.forget(ticket);

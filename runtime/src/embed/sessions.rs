@@ -11,7 +11,7 @@ use super::request::{Request, exchange, late};
 use super::route::Route;
 use cmsl_base::clock::Time;
 use cmsl_base::mutex::Mutex;
-use cmsl_client::{Bookmarks, CallError, Client, Multiplexer, Reply, Template};
+use cmsl_client::{Bookmarks, CallError, Client, LARGE_BYTES, Multiplexer, Reply, Template};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::{Handle, Id};
@@ -21,8 +21,6 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 const CALLS_MAX: usize = 4096;
 /// Default limit on the calls of separate clients.
 pub(super) const SEPARATE_MAX: usize = 32;
-/// Size of arguments or of a reply above which a call is large.
-const LARGE_BYTES: usize = 16 << 10;
 /// Interval between attempts to connect.
 const CONNECT_PAUSE: Duration = Duration::from_millis(50);
 

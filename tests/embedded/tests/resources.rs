@@ -23,6 +23,28 @@ async fn work(cluster: &Cluster) {
     call.timeout(Duration::from_millis(300)).await.unwrap_err();
 }
 
+/// Checks that the methods of many servers share the connections of their host.
+async fn call_from_many_servers(cluster: &Cluster) {
+    let sockets = || {
+        let files = std::fs::read_dir("/proc/self/fd").unwrap().flatten();
+        let targets = files.filter_map(|file| std::fs::read_link(file.path()).ok());
+        targets
+            .filter(|it| it.to_string_lossy().starts_with("socket:"))
+            .count()
+    };
+    let accounts = [AccountClient::create(cluster).await.unwrap()];
+    let mut tellers = Vec::new();
+    for _ in 0..30 {
+        tellers.push(TellerClient::create(cluster).await.unwrap());
+    }
+    let before = sockets();
+    for teller in &tellers {
+        teller.pay(&accounts, Duration::ZERO).await.unwrap();
+    }
+    let after = sockets();
+    assert!(after < before + 20, "{before} sockets, and then {after}");
+}
+
 #[test]
 fn real_and_simulated_hosts_release_their_threads_and_files() {
     let mut runtime = tokio::runtime::Builder::new_current_thread();
@@ -41,6 +63,7 @@ async fn start_and_stop_hosts() {
             .metrics("127.0.0.1:0")
             .data(data.path());
         let node = host.init().spawn().await.unwrap();
+        call_from_many_servers(&node).await;
         work(&node).await;
         node.stop().await.unwrap();
         let simulated = bank::testing::cluster(3).await;

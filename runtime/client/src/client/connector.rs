@@ -6,7 +6,7 @@
 //! stopped or the leader changes.
 
 use super::invocations::Invocations;
-use super::{Bookmarks, CallError, Client, Grants, MethodProgress, Nested, Remains};
+use super::{Bookmarks, CallError, Client, Grants, HostLinks, MethodProgress, Nested, Remains};
 use crate::message::ServerRequest;
 use crate::world;
 use cmsl_base::clock::Time;
@@ -57,6 +57,8 @@ struct Shared {
     bookmarks: Bookmarks,
     /// `None` unless the caller is a plain server in a Byzantine cluster.
     grants: Option<Grants>,
+    /// `None` unless the caller is a replica.
+    host_links: Option<HostLinks>,
     client: Option<Client>,
     /// Set from the time that an idle client disconnects until the next one connects.
     remains: Option<Box<Remains>>,
@@ -105,6 +107,13 @@ impl Connector {
     #[must_use]
     pub fn starting_with(self, client: Client) -> Self {
         self.lock().client = Some(client);
+        self
+    }
+
+    /// Makes this the connector of a replica, which may share the connections of its host.
+    #[must_use]
+    pub fn on_host(self, links: HostLinks) -> Self {
+        self.lock().host_links = Some(links);
         self
     }
 
@@ -493,7 +502,8 @@ impl Connector {
                 .is_some_and(|nested| !nested.is_closed())
         };
         loop {
-            match Client::connect_with(&shared.addresses, Arc::clone(&shared.access)) {
+            let access = Arc::clone(&shared.access);
+            match Client::connect_on(&shared.addresses, access, shared.host_links.as_ref()) {
                 Err(_) if self.nested.as_deref().is_some_and(must_not_fail) => {
                     world::sleep(CONNECT_AGAIN)
                 }

@@ -5,8 +5,10 @@
 //! while the cluster grows. Host ids count up, so the client adds the later hosts that any other one lists.
 
 use super::Client;
+use super::host_links::Seat;
 use cmsl_base::identity::{HostId, HostInfo};
 use cmsl_base::sorted::{Sort, SortedMap};
+use cmsl_net::transport::Listed;
 
 /// The lists from which `Client::hosts` is built.
 #[derive(Default)]
@@ -64,6 +66,10 @@ impl Client {
         self.lists.followed = hosts.len();
         hosts.extend(self.lists.later_than(&hosts));
         self.links.update_hosts(&hosts);
+        if let Seat::Shared(_) = self.seat {
+            // The next connection of this client may be its own.
+            self.access.list(Listed::of(&hosts));
+        }
         self.has_new_hosts = true;
         self.use_hosts(hosts);
     }

@@ -23,7 +23,7 @@ use cmsl_base::mutex::Mutex;
 use cmsl_base::sorted::SortedMap;
 use cmsl_net::transport::Endpoint;
 use std::collections::{HashMap, VecDeque};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::task::Waker;
 
 /// The first version whose hosts keep a shared connection open when its replies exceed the send queue.
@@ -34,6 +34,16 @@ const SHARING_VERSION: u16 = 4;
 pub struct Multiplexer(Arc<Handle>);
 
 struct Handle(Arc<Mutex<State>>);
+
+/// A handle that does not keep the connections open.
+#[derive(Default)]
+pub(super) struct WeakMultiplexer(Weak<Handle>);
+
+impl WeakMultiplexer {
+    pub fn upgrade(&self) -> Option<Multiplexer> {
+        self.0.upgrade().map(Multiplexer)
+    }
+}
 
 #[derive(Default)]
 struct State {
@@ -107,6 +117,10 @@ impl Multiplexer {
         let state = Arc::<Mutex<State>>::default();
         let pump = Pump::new(Arc::clone(&state), links);
         (Self(Arc::new(Handle(state))), pump)
+    }
+
+    pub(super) fn downgrade(&self) -> WeakMultiplexer {
+        WeakMultiplexer(Arc::downgrade(&self.0))
     }
 
     /// Whether the pump has been dropped, so that no call can succeed.

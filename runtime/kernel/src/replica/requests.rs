@@ -62,8 +62,9 @@ pub(super) struct Requests {
     nested: SortedMap<RequestId, bool>,
     pub cancellations: Cancellations,
     /// The requests of other servers that have found no room during the execution `turned_away_by`. They
-    /// cannot run before it ends either, so they can be part of a deadlock.
-    turned_away: SortedMap<ClientId, BTreeSet<RequestId>>,
+    /// cannot run before it ends either, so they can be part of a deadlock. They are limited for each client and
+    /// session, because many callers may share a connection.
+    turned_away: SortedMap<(ClientId, u128), BTreeSet<RequestId>>,
     turned_away_by: Option<Ticket>,
     /// The request that is currently being passed to the state machine. If the state machine
     /// redirects it at once, the client is told that it was not accepted.
@@ -110,7 +111,10 @@ impl Requests {
             if std::mem::replace(&mut self.turned_away_by, running) != running {
                 self.turned_away.clear();
             }
-            let requests = self.turned_away.entry(client).or_default();
+            let requests = self
+                .turned_away
+                .entry((client, request.id.session))
+                .or_default();
             requests.insert(request.id);
             if requests.len() > TURNED_AWAY_MAX {
                 requests.pop_last();
@@ -140,8 +144,8 @@ impl Requests {
         let mut clients = BTreeSet::from_iter(last.map(|(_, (client, _))| *client));
         let earlier = self.also_waiting.iter().filter(|(it, _)| is_related(it));
         clients.extend(earlier.flat_map(|(_, clients)| clients));
-        let turned_away = self.turned_away.iter();
-        let turned_away = turned_away.filter(|(_, requests)| requests.iter().any(is_related));
+        let turned_away = self.turned_away.keys();
+        let turned_away = turned_away.filter(|(_, session)| *session == id.session);
         clients.extend(turned_away.map(|(client, _)| client));
         for client in clients {
             self.add(id, client, now);
@@ -161,7 +165,7 @@ impl Requests {
 
     pub fn forget(&mut self, client: ClientId) {
         self.waiting.retain(|_, (waiting, _)| *waiting != client);
-        self.turned_away.remove(&client);
+        self.turned_away.retain(|(other, _), _| *other != client);
         self.cancellations.forget(client);
         self.also_waiting.retain(|_, others| {
             others.remove(&client);

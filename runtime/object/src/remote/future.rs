@@ -48,6 +48,9 @@ pub fn invoke<C, A: Arguments, T: Value, S: AnyStore + ?Sized>(
     let waits = class.is_some_and(|class| class.waiting.contains(&number));
     let ticket = cx.connector()?.with(|client| {
         client.pass(server.id, &passed);
+        if waits {
+            client.expect_waiting_call();
+        }
         let ticket = client.invoke(server.id, number, &encoded)?;
         if waits {
             client.expect_waiting(ticket);

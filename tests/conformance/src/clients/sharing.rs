@@ -4,10 +4,7 @@ use super::{JOURNAL, RELAY};
 use cmsl_runtime::client::{Client, Connector, Lanes, Loan, Multiplexer, Template};
 use cmsl_runtime::identity::ServerId;
 use cmsl_runtime::mutex::Mutex;
-use cmsl_runtime::world;
-use std::pin::pin;
 use std::sync::Arc;
-use std::task::Context;
 
 /// The state of the one process in which all such clients run.
 #[derive(Clone, Default)]
@@ -62,7 +59,7 @@ impl Shared {
         }
         let template = client.take_template()?;
         let (multiplexer, pump) = template.multiplexer().ok()?;
-        world::spawn("pump", move || block_on(pump.run())).ok()?;
+        pump.spawn().ok()?;
         Some(Self {
             template,
             multiplexer,
@@ -102,13 +99,5 @@ impl Borrower {
             Ok(())
         });
         acted.expect("the client is connected");
-    }
-}
-
-fn block_on(task: impl Future<Output = ()>) {
-    let (mut task, parker) = (pin!(task), world::parker());
-    let waker = world::waker(Arc::clone(&parker));
-    while (task.as_mut().poll(&mut Context::from_waker(&waker))).is_pending() {
-        parker.park();
     }
 }

@@ -68,7 +68,7 @@ impl Postgres {
         duration: Duration,
     ) -> Fallible<Measured> {
         let statement = match operation {
-            Operation::Write => {
+            Operation::Write | Operation::Nested => {
                 "UPDATE amounts SET amount = amount + 1 WHERE key = :key RETURNING amount"
             }
             Operation::Read => "SELECT amount FROM amounts WHERE key = :key",

@@ -2,7 +2,7 @@
 //! an order from each line of its standard input, and prints the result.
 
 use crate::Fallible;
-use crate::tally::{self, TallyClient};
+use crate::tally::{self, RelayClient, TallyClient};
 use crate::workload::{ENTRIES, Measured, Operation, Workload};
 use cmsl_runtime::embed::Node;
 use std::collections::BTreeMap;
@@ -13,6 +13,9 @@ const SECRET: &str = "a secret that only this benchmark uses";
 /// Time for which the load runs before it is measured.
 const WARM_UP: Duration = Duration::from_millis(500);
 
+/// A server with entries, and the server that calls it if the workload is nested.
+type Pair = (TallyClient, Option<RelayClient>);
+
 pub fn main(name: &str, address: &str, peers: &str, data: &str) -> Fallible<()> {
     let runtime = tokio::runtime::Runtime::new()?;
     let host = tally::host(name).listen(address).peers(peers);
@@ -22,7 +25,7 @@ pub fn main(name: &str, address: &str, peers: &str, data: &str) -> Fallible<()> 
         let (workload, duration): (Workload, Duration) = serde_json::from_str(&line?)?;
         let servers = match known.get(&workload.servers) {
             Some(servers) => Arc::clone(servers),
-            None => runtime.block_on(open(&node, workload.servers))?,
+            None => runtime.block_on(open(&node, workload))?,
         };
         known.insert(workload.servers, Arc::clone(&servers));
         let measured = runtime.block_on(measure(&servers, workload, duration))?;
@@ -32,8 +35,8 @@ pub fn main(name: &str, address: &str, peers: &str, data: &str) -> Fallible<()> 
 }
 
 /// Finds or creates the servers of a workload.
-async fn open(node: &Node, count: usize) -> Fallible<Arc<[TallyClient]>> {
-    let mut servers = Vec::new();
+async fn open(node: &Node, workload: Workload) -> Fallible<Arc<[Pair]>> {
+    let (mut servers, count) = (Vec::new(), workload.servers);
     for number in 0..count {
         let name = format!("{number} of {count}");
         let server = TallyClient::find_or_create(node, &name)
@@ -42,14 +45,21 @@ async fn open(node: &Node, count: usize) -> Fallible<Arc<[TallyClient]>> {
         if server.total().await? == 0 {
             server.fill(i32::try_from(ENTRIES / count)?).await?;
         }
-        servers.push(server);
+        let relay = match workload.operation {
+            Operation::Nested => {
+                let relay = RelayClient::find_or_create(node, &format!("relay {name}"));
+                Some(relay.tolerance(1).await?)
+            }
+            Operation::Write | Operation::Read => None,
+        };
+        servers.push((server, relay));
     }
     Ok(servers.into())
 }
 
-async fn total(servers: &[TallyClient]) -> Fallible<i64> {
+async fn total(servers: &[Pair]) -> Fallible<i64> {
     let mut total = 0;
-    for server in servers {
+    for (server, _) in servers {
         total += server.total().await?;
     }
     Ok(total)
@@ -57,7 +67,7 @@ async fn total(servers: &[TallyClient]) -> Fallible<i64> {
 
 /// Runs the load, and checks that the entries have grown by the number of writes.
 async fn measure(
-    servers: &Arc<[TallyClient]>,
+    servers: &Arc<[Pair]>,
     workload: Workload,
     duration: Duration,
 ) -> Fallible<Measured> {
@@ -82,7 +92,7 @@ async fn measure(
 /// Calls until `end`. Returns the number of writes, and the latency in microseconds of each call that
 /// has ended between `start` and `end`.
 async fn repeat(
-    servers: Arc<[TallyClient]>,
+    servers: Arc<[Pair]>,
     workload: Workload,
     seed: usize,
     start: Instant,
@@ -92,12 +102,14 @@ async fn repeat(
     let (mut writes, mut latencies, mut began) = (0, Vec::new(), Instant::now());
     while began < end {
         let entry = random.bits() as usize % (ENTRIES - ENTRIES % servers.len());
-        let (server, key) = (&servers[entry % servers.len()], entry / servers.len());
-        match workload.operation {
-            Operation::Write => server.add(i32::try_from(key)?, 1).await?,
-            Operation::Read => server.get(i32::try_from(key)?).await?,
+        let (server, relay) = &servers[entry % servers.len()];
+        let key = i32::try_from(entry / servers.len())?;
+        match relay {
+            Some(relay) => relay.add(server, key, 1).await?,
+            None if workload.operation == Operation::Read => server.get(key).await?,
+            None => server.add(key, 1).await?,
         };
-        writes += i64::from(workload.operation == Operation::Write);
+        writes += i64::from(workload.operation != Operation::Read);
         let now = Instant::now();
         if (start..end).contains(&now) {
             latencies.push(u32::try_from((now - began).as_micros())?);

@@ -9,6 +9,8 @@ pub const ENTRIES: usize = 100_000;
 pub enum Operation {
     /// Adds 1 to a random entry, and returns the sum.
     Write,
+    /// The same, through another server.
+    Nested,
     /// Returns a random entry.
     Read,
 }
@@ -28,6 +30,7 @@ impl Workload {
             let [operation, servers, tasks] = Vec::from_iter(name.split('_')).try_into().ok()?;
             let operation = match operation {
                 "write" => Operation::Write,
+                "nested" => Operation::Nested,
                 "read" => Operation::Read,
                 _ => return None,
             };
@@ -39,7 +42,7 @@ impl Workload {
             })
         };
         parsed().ok_or_else(|| {
-            format!("{name}: a workload is write_SERVERS_TASKS or read_SERVERS_TASKS")
+            format!("{name}: a workload is OPERATION_SERVERS_TASKS, with the operation write, nested or read")
         })
     }
 }

@@ -1,6 +1,8 @@
 //! Concurrent calls, which share the connections of their process.
 
-use crate::bank::{self, AccountClient, AccountError, NoticeClient, Settled, testing};
+use crate::bank::{
+    self, AccountClient, AccountError, NoticeClient, Settled, TellerClient, testing,
+};
 use crate::{SECOND, account};
 use cmsl_runtime::embed::{Cluster, Node};
 use std::collections::BTreeSet;
@@ -60,6 +62,36 @@ async fn slow_server_delays_no_call_to_another() {
     let start = cluster.now();
     assert_eq!(add_together(quick, 1000).await, (1..=1000).collect());
     assert!(cluster.now() < start + SECOND);
+}
+
+/// Returns tellers whose methods have made a call, so that all but one on each host share connections.
+async fn busy_tellers(cluster: &Cluster, to: &AccountClient, count: usize) -> Vec<TellerClient> {
+    let mut tellers = Vec::new();
+    for _ in 0..count {
+        tellers.push(TellerClient::create(cluster).await.unwrap());
+    }
+    let pay = |it: &TellerClient| it.pay(std::slice::from_ref(to), Duration::ZERO);
+    let payments = JoinSet::from_iter(tellers.iter().map(pay)).join_all().await;
+    assert!(payments.iter().all(Result::is_ok), "{payments:?}");
+    tellers
+}
+
+#[tokio::test]
+async fn slow_nested_call_delays_no_other() {
+    let cluster = testing::cluster(3).await;
+    let (slow, quick) = (account(&cluster).await, other_account(&cluster).await);
+    let tellers = busy_tellers(&cluster, &quick, 12).await;
+    let (waiting, others) = tellers.split_at(6);
+    let wait = |it: &TellerClient| it.pay(std::slice::from_ref(&slow), 5 * SECOND);
+    let _waiting = JoinSet::from_iter(waiting.iter().map(wait));
+    cluster.advance(SECOND / 10).await;
+    let start = cluster.now();
+    for teller in others {
+        let payment = teller.pay(std::slice::from_ref(&quick), Duration::ZERO);
+        payment.await.unwrap();
+    }
+    assert!(cluster.now() < start + SECOND);
+    assert_eq!(quick.sum().await, Ok(18));
 }
 
 /// Each call adds its own amount, so a reply that reached another call would show.

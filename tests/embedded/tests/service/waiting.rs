@@ -314,3 +314,28 @@ async fn replicas_agree_on_tokens_unless_they_may_lie() {
     let refused = gate.token().await.unwrap_err().to_string();
     assert!(refused.contains("new_token"), "{refused}");
 }
+
+/// A host cannot tell from a shared connection that one of its callers is gone.
+#[tokio::test]
+async fn waiting_call_of_a_deleted_server_is_removed_while_others_call() {
+    let cluster = testing::cluster(1).await;
+    let queue = QueueClient::create(&cluster).await.unwrap();
+    let desk = DeskClient::create(&cluster).await.unwrap();
+    let mut workers = Vec::new();
+    for _ in 0..3 {
+        let worker = WorkerClient::create(&cluster).await.unwrap();
+        worker.serve(&desk).await.unwrap();
+        workers.push(worker);
+    }
+    let gone = workers.pop().unwrap();
+    let _fetching = tokio::spawn(gone.fetch(&queue));
+    cluster.advance(SECOND / 10).await;
+    gone.delete().await.unwrap();
+    for worker in workers.iter().cycle().take(150) {
+        worker.serve(&desk).await.unwrap();
+        cluster.advance(SECOND / 10).await;
+    }
+    queue.put(7).await.unwrap();
+    cluster.advance(SECOND).await;
+    assert_eq!(queue.left().await, Ok(vec![7]));
+}

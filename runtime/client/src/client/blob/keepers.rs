@@ -186,6 +186,7 @@ impl Client {
         requests: Vec<(HostId, Request)>,
         patience: Patience,
     ) -> Result<Vec<Answer>, CallError> {
+        self.leave_host_links()?;
         let first = self.keepers.last_tag + 1;
         self.keepers.last_tag += requests.len() as u64;
         for (tag, (to, request)) in (first..).zip(requests) {

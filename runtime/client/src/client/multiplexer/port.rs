@@ -128,7 +128,7 @@ impl Links for Port {
     }
 
     fn dial_keeper(&mut self, _: Endpoint) -> LinkId {
-        unreachable!("blobs do not use shared connections")
+        unreachable!("a client leaves the shared connections before it uses a blob")
     }
 
     fn dial_pinned(&mut self, _: Pinned) -> LinkId {

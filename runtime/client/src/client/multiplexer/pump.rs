@@ -2,11 +2,13 @@
 
 use super::{Order, SHARING_VERSION, State, route_key};
 use crate::message::ToClient;
-use crate::world::{LinkEvent, LinkId, Links};
+use crate::world::{self, LinkEvent, LinkId, Links};
 use cmsl_base::identity::HostInfo;
 use cmsl_base::mutex::Mutex;
 use cmsl_base::sorted::SortedMap;
 use std::future::poll_fn;
+use std::io;
+use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
@@ -42,6 +44,26 @@ impl Pump {
             tokio::task::yield_now().await;
             self.send();
         }
+    }
+
+    /// Runs the pump on a thread of its own.
+    ///
+    /// # Errors
+    /// Fails if the process cannot have another thread or event loop.
+    pub fn spawn(self) -> io::Result<()> {
+        if !world::is_simulated() {
+            let runtime = tokio::runtime::Builder::new_current_thread()
+                .enable_io()
+                .build()?;
+            return world::spawn("pump", move || runtime.block_on(self.run()));
+        }
+        world::spawn("pump", move || {
+            let (mut task, parker) = (pin!(self.run()), world::parker());
+            let waker = world::waker(Arc::clone(&parker));
+            while (task.as_mut().poll(&mut Context::from_waker(&waker))).is_pending() {
+                parker.park();
+            }
+        })
     }
 
     /// Waits for orders or events. Returns false at the end.

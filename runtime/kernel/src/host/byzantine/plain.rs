@@ -69,7 +69,7 @@ impl Byzantine {
 impl Host {
     /// Returns the connector with which the methods of a server call others.
     pub(in crate::host) fn connector_of(&mut self, entry: &Entry) -> Connector {
-        let connector = self.connector();
+        let connector = self.connector().on_host(self.method_links.clone());
         if let Some(byzantine) = self
             .byzantine
             .as_mut()
