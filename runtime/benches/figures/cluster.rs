@@ -1,19 +1,20 @@
 //! A CMSL cluster of kernels, and the clients that generate load on it.
 
+use std::future::poll_fn;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
-use cmsl_runtime::client::{Client, Model, ServerSpec};
+use cmsl_runtime::client::{Client, Model, Progress, Reply, ServerSpec};
 use cmsl_runtime::contact::Contact;
 use cmsl_runtime::identity::{HostId, Replication, ServerId};
 use cmsl_runtime::status::{ServerView, ask, ask_with};
 use cmsl_runtime::transport::Access;
 use cmsl_runtime::wire::Wire;
 
-use crate::load::{Load, Offer};
+use crate::load::{Load, Offer, runtime};
 use crate::process::{Cpus, Running, free_port, output_of_this};
 use crate::raw::PAYLOAD_BYTES;
 use crate::report::median;
@@ -410,7 +411,7 @@ impl Caller {
             .find(&[service::CLASS], SERVER)
             .map_err(text)?
             .ok_or("the server was not found")?;
-        let arguments = (key, vec![7_u8; PAYLOAD_BYTES]).to_bytes();
+        let arguments = arguments_for(key);
         Ok(Self {
             client,
             server,
@@ -435,10 +436,21 @@ impl Caller {
             .map_err(text)?;
         let reply = self.client.reply(ticket).map_err(text)?;
         self.client.forget(ticket);
-        if reply.raised {
-            Err("the method raised an exception".to_owned())
-        } else {
-            Ok(())
+        completed(&reply)
+    }
+
+    async fn call_as_task(&mut self, method: u64) -> Result<(), String> {
+        let ticket = (self.client).begin(self.server, method, &self.arguments, None, None);
+        let ticket = ticket.map_err(text)?;
+        loop {
+            match self.client.progress(ticket) {
+                Progress::Done(reply) => return completed(&reply.map_err(text)?),
+                Progress::Waits(pause) => {
+                    let event = poll_fn(|task| self.client.poll_wait(task));
+                    // Without an event, the client has a timer to handle.
+                    let _ = tokio::time::timeout(pause, event).await;
+                }
+            }
         }
     }
 }
@@ -451,8 +463,42 @@ pub fn load_main([address, method, key]: [&str; 3], offer: Offer) -> Result<(), 
     };
     let method: u64 = method.parse().map_err(|_| "not a method number")?;
     let address: SocketAddr = address.parse().map_err(|_| "not an address")?;
+    if offer.is_shared {
+        let first = Caller::connect(&[address], contact.access(), 0)?;
+        return runtime()?.block_on(load_on_tasks(first, method, offer));
+    }
     offer.on_threads(|key| {
         let mut caller = Caller::connect(&[address], contact.access(), key)?;
         Ok(move || caller.call(method))
     })
+}
+
+/// Calls on shared connections, as the tasks of a Rust service do.
+async fn load_on_tasks(mut first: Caller, method: u64, offer: Offer) -> Result<(), String> {
+    let template = first.client.take_template();
+    let template = template.ok_or("these clients cannot share their connections")?;
+    let (multiplexer, pump) = template.multiplexer().map_err(text)?;
+    tokio::spawn(pump.run());
+    let client = |key: usize| {
+        let mut caller = Caller {
+            client: template.client(&multiplexer),
+            server: first.server,
+            arguments: arguments_for(key as u64),
+        };
+        async move || caller.call_as_task(method).await
+    };
+    offer
+        .on_tasks((0..offer.clients).map(client).collect())
+        .await
+}
+
+fn arguments_for(key: u64) -> Vec<u8> {
+    (key, vec![7_u8; PAYLOAD_BYTES]).to_bytes()
+}
+
+fn completed(reply: &Reply) -> Result<(), String> {
+    match reply.raised {
+        true => Err("the method raised an exception".to_owned()),
+        false => Ok(()),
+    }
 }

@@ -4,10 +4,8 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-use tokio::runtime::Runtime;
-
 use crate::grpc::Etcd;
-use crate::load::{Load, Offer, Pace};
+use crate::load::{Load, Offer, runtime};
 use crate::process::{Cpus, Running, free_port};
 use crate::raw::PAYLOAD_BYTES;
 
@@ -77,13 +75,6 @@ impl EtcdCluster {
     }
 }
 
-fn runtime() -> Result<Runtime, String> {
-    tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .map_err(|error| error.to_string())
-}
-
 async fn find_leader(clients: &[String]) -> Result<String, String> {
     let start = Instant::now();
     while start.elapsed() < START_PATIENCE {
@@ -101,30 +92,16 @@ async fn find_leader(clients: &[String]) -> Result<String, String> {
 
 /// Entry point of the load generator.
 pub fn load_main(address: &str, offer: Offer) -> Result<(), String> {
-    runtime()?.block_on(run_load(address, offer))?.print();
-    Ok(())
-}
-
-async fn run_load(address: &str, offer: Offer) -> Result<Load, String> {
-    let mut tasks = Vec::new();
-    for client in 0..offer.clients {
-        let mut etcd = Etcd::connect(address).await?;
-        tasks.push(tokio::spawn(async move {
-            let (key, mut pace) = (format!("key{client:05}"), Pace::new(offer, client));
-            while let Some(pause) = pace.pause() {
-                if !pause.is_zero() {
-                    tokio::time::sleep(pause).await;
-                }
-                let start = pace.start(pause);
-                etcd.put(key.as_bytes(), &[7; PAYLOAD_BYTES]).await?;
-                pace.finish(start);
-            }
-            Ok::<_, String>(pace.times)
-        }));
-    }
-    let mut times = Vec::new();
-    for task in tasks {
-        times.extend(task.await.map_err(|error| error.to_string())??);
-    }
-    Ok(Load::new(times, offer.duration))
+    runtime()?.block_on(async {
+        let (first, mut clients) = (Etcd::connect(address).await?, Vec::new());
+        for client in 0..offer.clients {
+            let mut etcd = match offer.is_shared || client == 0 {
+                true => first.clone(),
+                false => Etcd::connect(address).await?,
+            };
+            let key = format!("key{client:05}");
+            clients.push(async move || etcd.put(key.as_bytes(), &[7; PAYLOAD_BYTES]).await);
+        }
+        offer.on_tasks(clients).await
+    })
 }

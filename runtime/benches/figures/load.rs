@@ -4,18 +4,22 @@ use std::sync::Barrier;
 use std::time::{Duration, Instant};
 use std::{fmt, thread};
 
+use tokio::runtime::Runtime;
+
 use crate::process::{Cpus, Running};
 
 /// Time under load before a measurement begins, to establish connections and warm caches.
 pub const WARM_UP: Duration = Duration::from_secs(1);
 
-/// The work of a load generator. Each client has its own connection and at most one call in flight.
+/// The work of a load generator. Each client has at most one call in flight.
 #[derive(Clone, Copy, Debug)]
 pub struct Offer {
     pub clients: usize,
     /// Calls per second of all clients together. `None` makes each call follow the previous reply.
     pub rate: Option<f64>,
     pub duration: Duration,
+    /// Whether the clients are tasks of one thread, which share their connections.
+    pub is_shared: bool,
 }
 
 impl Offer {
@@ -24,26 +28,39 @@ impl Offer {
             clients,
             rate: None,
             duration,
+            is_shared: false,
+        }
+    }
+
+    pub fn shared(self) -> Self {
+        Self {
+            is_shared: true,
+            ..self
         }
     }
 
     /// Starts this executable as a load generator, with the offer as its last argument.
     pub fn run(self, arguments: &[&str]) -> Result<Load, String> {
         let (rate, seconds) = (self.rate.unwrap_or(0.0), self.duration.as_secs_f64());
-        let offer = format!("{},{rate},{seconds}", self.clients);
+        let offer = format!(
+            "{},{rate},{seconds},{}",
+            self.clients,
+            u8::from(self.is_shared)
+        );
         let mut generator = Running::this(Cpus::Both, &[arguments, &[&offer]].concat())?;
         generator.numbers().map(Load::from_numbers)
     }
 
     pub fn parse(word: &str) -> Result<Self, String> {
         let numbers: Vec<f64> = word.split(',').flat_map(str::parse).collect();
-        let [clients, rate, seconds] = numbers[..] else {
-            return Err(format!("{word} is not CLIENTS,RATE,SECONDS"));
+        let [clients, rate, seconds, shared] = numbers[..] else {
+            return Err(format!("{word} is not CLIENTS,RATE,SECONDS,SHARED"));
         };
         Ok(Self {
             clients: clients as usize,
             rate: (rate > 0.0).then_some(rate),
             duration: Duration::from_secs_f64(seconds),
+            is_shared: shared > 0.0,
         })
     }
 
@@ -82,6 +99,40 @@ impl Offer {
         Load::new(times, self.duration).print();
         Ok(())
     }
+
+    /// Runs each client as a task of the current runtime, and prints the result. A client makes a call
+    /// each time that it is called.
+    pub async fn on_tasks(
+        self,
+        clients: Vec<impl AsyncFnMut() -> Result<(), String> + 'static>,
+    ) -> Result<(), String> {
+        let local = tokio::task::LocalSet::new();
+        let spawn = |(number, mut call): (usize, _)| {
+            local.spawn_local(async move {
+                let mut pace = Pace::new(self, number);
+                pace.follow(&mut call).await.map(|()| pace.times)
+            })
+        };
+        let tasks = Vec::from_iter(clients.into_iter().enumerate().map(spawn));
+        let mut times = Vec::new();
+        for task in tasks {
+            times.extend(
+                local
+                    .run_until(task)
+                    .await
+                    .map_err(|_| "a client panicked")??,
+            );
+        }
+        Load::new(times, self.duration).print();
+        Ok(())
+    }
+}
+
+pub fn runtime() -> Result<Runtime, String> {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build();
+    runtime.map_err(|error| error.to_string())
 }
 
 /// The schedule of one client, and the latencies of its calls.
@@ -104,6 +155,21 @@ impl Pace {
             due: now + calls_take(client).unwrap_or_default(),
             times: Vec::new(),
         }
+    }
+
+    async fn follow(
+        &mut self,
+        call: &mut impl AsyncFnMut() -> Result<(), String>,
+    ) -> Result<(), String> {
+        while let Some(pause) = self.pause() {
+            if !pause.is_zero() {
+                tokio::time::sleep(pause).await;
+            }
+            let start = self.start(pause);
+            call().await?;
+            self.finish(start);
+        }
+        Ok(())
     }
 
     /// Returns the time to wait before the next call, or `None` at the end of the measurement.

@@ -6,12 +6,14 @@
 pub mod node;
 mod storage;
 
-use std::io::{Read, Write};
+use std::collections::VecDeque;
+use std::io::{self, Read, Write};
 use std::net::TcpStream;
 use std::path::Path;
+use std::time::Instant;
 
 use crate::cluster::{text, wait};
-use crate::load::{Load, Offer};
+use crate::load::{Load, Offer, Pace};
 use crate::process::{Cpus, Running, free_port};
 use crate::raw::PAYLOAD_BYTES;
 
@@ -61,15 +63,50 @@ impl OmniPaxosCluster {
 
 /// Entry point of the load generator.
 pub fn load_main(address: &str, offer: Offer) -> Result<(), String> {
-    offer.on_threads(|key| connect(address, key))
+    match offer.is_shared {
+        true => load_on_one_connection(address, offer).map_err(text),
+        false => offer.on_threads(|key| connect(address, key)),
+    }
+}
+
+/// Keeps a request of each client in flight. The replies arrive in order, and the requests that follow
+/// them share a write.
+fn load_on_one_connection(address: &str, offer: Offer) -> io::Result<()> {
+    let (mut stream, mut pace) = (open(address)?, Pace::new(offer, 0));
+    let mut idle = Vec::from_iter(0..offer.clients as u64);
+    let (mut sent, mut buffer, mut received) = (VecDeque::new(), vec![0; 64 << 10], 0);
+    while pace.pause().is_some() {
+        let requests = Vec::from_iter(idle.iter().map(|key| request(*key)));
+        sent.extend(idle.drain(..).map(|key| (key, Instant::now())));
+        stream.write_all(&requests.concat())?;
+        match stream.read(&mut buffer)? {
+            0 => return Err(io::ErrorKind::UnexpectedEof.into()),
+            count => received += count,
+        }
+        for (key, start) in sent.drain(..received / PAYLOAD_BYTES) {
+            pace.finish(start);
+            idle.push(key);
+        }
+        received %= PAYLOAD_BYTES;
+    }
+    Load::new(pace.times, offer.duration).print();
+    Ok(())
+}
+
+fn open(address: &str) -> io::Result<TcpStream> {
+    let mut stream = TcpStream::connect(address)?;
+    stream.set_nodelay(true)?;
+    stream.write_all(&[CLIENT])?;
+    Ok(stream)
+}
+
+fn request(key: u64) -> Vec<u8> {
+    [&key.to_le_bytes()[..], &[7; PAYLOAD_BYTES]].concat()
 }
 
 /// Returns a function that stores a value under `key`, and waits for the reply.
 fn connect(address: &str, key: u64) -> Result<impl FnMut() -> Result<(), String> + use<>, String> {
-    let mut stream = TcpStream::connect(address).map_err(text)?;
-    stream.set_nodelay(true).map_err(text)?;
-    stream.write_all(&[CLIENT]).map_err(text)?;
-    let request = [&key.to_le_bytes()[..], &[7; PAYLOAD_BYTES]].concat();
+    let (mut stream, request) = (open(address).map_err(text)?, request(key));
     Ok(move || {
         stream.write_all(&request).map_err(text)?;
         stream.read_exact(&mut [0; PAYLOAD_BYTES]).map_err(text)

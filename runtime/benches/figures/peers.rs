@@ -1,6 +1,9 @@
 //! Compares replicated calls with etcd and OmniPaxos. The systems take turns within each round.
 //!
-//! Against OmniPaxos, all clients of both systems connect over TCP. Against etcd, CMSL's clients use
+//! Throughput is measured twice: with a connection for each client, which gives the figures that end in
+//! `_separate`, and with shared connections. A peer then counts with the better of its two results.
+//!
+//! Against OmniPaxos, the separate clients of both systems connect over TCP. Otherwise CMSL's clients use
 //! the host's Unix socket where they can, as they do by default.
 
 use std::path::Path;
@@ -50,39 +53,74 @@ impl Rounds {
     }
 }
 
+/// The throughput of CMSL and of a peer, each with separate and with shared connections.
+#[derive(Default)]
+struct Throughputs {
+    ours: [Rounds; 2],
+    theirs: [Rounds; 2],
+}
+
+impl Throughputs {
+    fn report(&self, name: &str, target: Target, report: &mut Report) {
+        let ([separate, shared], [peer, peer_shared]) = (
+            self.ours.each_ref().map(Rounds::rates),
+            self.theirs.each_ref().map(Rounds::rates),
+        );
+        let best = match median(&peer_shared) > median(&peer) {
+            true => &peer_shared,
+            false => &peer,
+        };
+        report.ratio(name, &shared, best, target);
+        let ratios = Vec::from_iter(separate.iter().zip(&peer).map(|(ours, peer)| ours / peer));
+        report.spread(&format!("{name}_separate"), &ratios, None);
+    }
+}
+
+/// Measures one round of a system with separate and with shared connections.
+fn add_both(
+    [separate, shared]: &mut [Rounds; 2],
+    system: &str,
+    load: &dyn Fn(Offer) -> Result<Load, String>,
+    offer: Offer,
+    report: &Report,
+) -> Result<(), String> {
+    separate.add(&format!("{system}, separate"), load(offer)?, report);
+    shared.add(&format!("{system}, shared"), load(offer.shared())?, report);
+    Ok(())
+}
+
 /// Compares durable calls with etcd's puts: throughput for many clients, and latency for one.
 pub fn etcd(options: &Options, folder: &Path, report: &mut Report) -> Result<(), String> {
     let cluster = Cluster::start(StorageMode::Durable(&folder.join("cmsl")))?;
     let peer = start_etcd(&folder.join("etcd"), report)?;
     let [many, one] = [CLIENTS, 1].map(|clients| Offer::closed(clients, options.load));
-    let [mut calls, mut call, mut puts, mut put] = [(); 4].map(|()| Rounds::default());
+    let [mut call, mut put] = [(); 2].map(|()| Rounds::default());
+    let mut rates = Throughputs::default();
     let mut shares = Vec::new();
     for _ in 0..options.rounds {
         let syncs = cluster.syncs()?;
         let load = cluster.offer(Called::Change, many)?;
         shares.push(many.calls_with_warm_up(&load) / (cluster.syncs()? - syncs).max(1) as f64);
-        calls.add("CMSL, 64 clients", load, report);
+        rates.ours[0].add("CMSL, separate", load, report);
+        let load = cluster.offer(Called::Change, many.shared())?;
+        rates.ours[1].add("CMSL, shared", load, report);
         call.add(
             "CMSL, 1 client",
             cluster.offer(Called::Change, one)?,
             report,
         );
         if let Some(peer) = &peer {
-            puts.add("etcd, 64 clients", peer.load(many)?, report);
+            add_both(&mut rates.theirs, "etcd", &|it| peer.load(it), many, report)?;
             put.add("etcd, 1 client", peer.load(one)?, report);
         }
     }
-    report.spread("durable_calls_64", &calls.rates(), None);
+    report.spread("durable_calls_64", &rates.ours[1].rates(), None);
+    report.spread("durable_calls_64_separate", &rates.ours[0].rates(), None);
     report.spread("durable_latency_us", &call.medians(), None);
     let batches = Some(Target::AtLeast(10.0));
     report.spread("commands_per_fsync_64", &shares, batches);
     if peer.is_some() {
-        report.ratio(
-            "durable_over_etcd_64",
-            &calls.rates()[..],
-            &puts.rates()[..],
-            Target::AtLeast(5.0),
-        );
+        rates.report("durable_over_etcd_64", Target::AtLeast(5.0), report);
         report.ratio(
             "durable_latency_over_etcd",
             &call.medians()[..],
@@ -103,12 +141,19 @@ pub fn omnipaxos(options: &Options, folder: &Path, report: &mut Report) -> Resul
         let folder = folder.join(name);
         let cluster = Cluster::start_remote(&folder, false, is_durable)?;
         let peer = OmniPaxosCluster::start(is_durable.then_some(&folder.join("omnipaxos")))?;
-        let (mut calls, mut puts) = (Rounds::default(), Rounds::default());
+        let mut rates = Throughputs::default();
         for _ in 0..options.rounds {
-            calls.add("CMSL", cluster.offer(Called::Change, offer)?, report);
-            puts.add("OmniPaxos", peer.load(offer)?, report);
+            let ours = |it| cluster.offer(Called::Change, it);
+            add_both(&mut rates.ours, "CMSL", &ours, offer, report)?;
+            add_both(
+                &mut rates.theirs,
+                "OmniPaxos",
+                &|it| peer.load(it),
+                offer,
+                report,
+            )?;
         }
-        report.ratio(name, &calls.rates(), &puts.rates(), Target::AtLeast(1.0));
+        rates.report(name, Target::AtLeast(1.0), report);
     }
     Ok(())
 }

@@ -212,15 +212,24 @@ impl Node {
     fn apply(&mut self, leads: bool) {
         let decided = self.paxos.read_decided_suffix(self.applied);
         self.applied = self.paxos.get_decided_idx();
+        let mut replies: BTreeMap<u64, Vec<u8>> = BTreeMap::new();
         for entry in decided.into_iter().flatten() {
             let LogEntry::Decided(put) = entry else {
                 continue;
             };
-            if let Some(connection) = self.connections.get_mut(&put.client).filter(|_| leads) {
-                // The client may have exited.
-                let _ = connection.stream.write_all(&put.value);
+            if leads {
+                replies
+                    .entry(put.client)
+                    .or_default()
+                    .extend_from_slice(&put.value);
             }
             self.values.insert(put.key, put.value.into());
+        }
+        for (client, replies) in replies {
+            if let Some(connection) = self.connections.get_mut(&client) {
+                // The client may have exited.
+                let _ = connection.stream.write_all(&replies);
+            }
         }
     }
 }
