@@ -11,7 +11,7 @@ use super::Emitter;
 use super::collector::Collector;
 use super::name;
 use super::operands::Operand;
-use crate::ir::{self, ClassId, FieldId, Label, LocalId, ModuleId, Type};
+use crate::ir::{self, ClassId, Label, LocalId, ModuleId, Type};
 
 /// Generates the code of one body.
 pub(super) struct BodyEmitter<'a> {
@@ -32,8 +32,12 @@ pub(super) struct BodyEmitter<'a> {
     pub roots: Vec<LocalId>,
     /// The enclosing garbage collectors, innermost last.
     pub collectors: Vec<Collector>,
-    /// The variables that are views in the enclosing loops, each with its attribute if that is lent.
-    pub views: BTreeMap<LocalId, Option<FieldId>>,
+    /// The variables that are views in the enclosing loops.
+    pub views: BTreeMap<LocalId, super::views::View>,
+    /// The uses of variables that take the value instead of copying it.
+    pub moves: BTreeSet<super::moves::Mention>,
+    /// The references through which the body only accesses attributes.
+    pub narrowed: BTreeSet<LocalId>,
 }
 
 /// A construct that `break`, `continue` or `return` can leave.
@@ -88,6 +92,8 @@ impl<'a> BodyEmitter<'a> {
             roots: Vec::new(),
             collectors: Vec::new(),
             views: BTreeMap::new(),
+            moves: BTreeSet::new(),
+            narrowed: BTreeSet::new(),
         }
     }
 

@@ -21,6 +21,8 @@ impl BodyEmitter<'_> {
                 self.declared(id);
             }
         }
+        self.moves = super::moves::of(self.body, !self.may_move(), self.program());
+        self.narrowed = super::narrowing::of(self.body);
         self.ending(&self.body.block.statements)
     }
 

@@ -38,6 +38,7 @@ impl BodyEmitter<'_> {
             return operand;
         }
         match &expr.kind {
+            ExprKind::Local(id) if self.moves.contains(&(*id, expr.span)) => self.place(expr),
             ExprKind::Local(_) | ExprKind::This | ExprKind::Field(..) => {
                 let place = self.place(expr);
                 if is_copy(expr.ty) {

@@ -190,8 +190,10 @@ impl BodyEmitter<'_> {
             variables
                 .iter()
                 .for_each(|&(local, _)| this.declared(local));
+            let narrowings = variables.iter().map(|&(local, _)| this.narrowing(local));
+            let narrowings: TokenStream = narrowings.flatten().collect();
             let body = this.block(body);
-            quote!(#conversions #body)
+            quote!(#conversions #narrowings #body)
         })
     }
 

@@ -74,6 +74,35 @@ fn mentions(expr: &Expr, root: &PlaceRoot) -> bool {
 }
 
 impl BodyEmitter<'_> {
+    pub(super) fn change_in_place(
+        &mut self,
+        place: &Place,
+        operation: Operation<'_>,
+    ) -> Option<TokenStream> {
+        self.modify(place, operation)
+            .or_else(|| self.change_part(place, operation))
+    }
+
+    /// Generates `x += y` for a numeric attribute in a loop, so that it finds the object only once.
+    fn modify(&mut self, place: &Place, operation: Operation<'_>) -> Option<TokenStream> {
+        let (Operation::Compute(op, value), PlaceRoot::Field(..), []) =
+            (operation, &place.root, place.steps.as_slice())
+        else {
+            return None;
+        };
+        let is_plain = |part: &Expr| part.ty.is_number();
+        if !self.is_in_loop() || uses_context(value) || value.any(&|part| !is_plain(part)) {
+            return None;
+        }
+        let (before, object) = self.object_of(place);
+        let constant = self.root_constant(&place.root);
+        let old = Code::atom(quote!(part_1), Cx::Unused);
+        let value = (self.owned(value), value.ty);
+        let new = self.computed(place.ty, old, op, value).outcome();
+        let change = quote!(#object.modify(#constant, move |part_1| #new, cx)?;);
+        Some(scoped(before, change))
+    }
+
     /// Returns `None` if the change does not need a borrow, or if that would alter its meaning.
     pub(super) fn change_part(
         &mut self,
@@ -255,7 +284,7 @@ impl BodyEmitter<'_> {
             return quote!(#binding *#name #sign #code;);
         }
         let old = Code::new(quote!(*#name), Level::Unary, Cx::Unused);
-        let new = self.computed(place.ty, old, op, (code, value.ty));
+        let new = self.computed(place.ty, old, op, (code, value.ty)).value();
         quote!(#binding *#name = #new;)
     }
 }

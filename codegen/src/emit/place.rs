@@ -89,7 +89,7 @@ impl BodyEmitter<'_> {
             AssignOp::Set => Operation::Store(value),
             AssignOp::Compute(op) => Operation::Compute(op, value),
         };
-        if let Some(change) = self.change_part(place, operation) {
+        if let Some(change) = self.change_in_place(place, operation) {
             return change;
         }
         let prepared = self.prepare(place, Indexes::of(place, operation));
@@ -98,7 +98,7 @@ impl BodyEmitter<'_> {
             AssignOp::Compute(op) => {
                 let value = (self.owned(value), value.ty);
                 let old = Code::atom(self.read(place, &prepared), Cx::Reads);
-                self.computed(place.ty, old, op, value)
+                self.computed(place.ty, old, op, value).value()
             }
         };
         let new = match (place.steps.is_empty(), place.ty, &place.root) {
@@ -115,23 +115,17 @@ impl BodyEmitter<'_> {
     }
 
     /// Generates `old op value`, converted to the type `ty` of `old`.
-    pub(super) fn computed(
-        &self,
-        ty: Type,
-        old: Code,
-        op: BinaryOp,
-        value: (Code, Type),
-    ) -> TokenStream {
+    pub(super) fn computed(&self, ty: Type, old: Code, op: BinaryOp, value: (Code, Type)) -> Code {
         let shift = matches!(op, BinaryOp::ShiftLeft | BinaryOp::ShiftRight);
         if shift || !ty.is_number() || ty == value.1 {
-            return self.binary(op, (old, ty), value).value();
+            return self.binary(op, (old, ty), value);
         }
         let (wide, narrow) = (self.ty(value.1), self.ty(ty));
         let old = old.value();
         let old = Code::fallible(quote!(cast::<#wide>(#old)), Cx::Reads);
         let ty = value.1;
         let computed = self.binary(op, (old, ty), value).value();
-        quote!(cast::<#narrow>(#computed)?)
+        Code::fallible(quote!(cast::<#narrow>(#computed)), Cx::Reads)
     }
 
     /// Generates `++` or `--` as a statement.
@@ -148,7 +142,7 @@ impl BodyEmitter<'_> {
             span: place.span,
         };
         let operation = Operation::Compute(operator_of(op), &one);
-        if let Some(change) = self.change_part(place, operation) {
+        if let Some(change) = self.change_in_place(place, operation) {
             return change;
         }
         let prepared = self.prepare(place, Indexes::of(place, operation));
@@ -212,6 +206,15 @@ impl BodyEmitter<'_> {
             }
         }
         let write = match (&place.root, edit_name(mutation)) {
+            (PlaceRoot::Field(_, field), None)
+                if matches!(mutation, Mutation::Whole(rust) if rust.path() == "remove_value")
+                    && place.steps.is_empty()
+                    && let Some(inverse) = self.program().field(*field).inverse =>
+            {
+                let (object, member) = (&prepared.object, arguments.into_iter().map(Code::value));
+                let [field, inverse] = [*field, inverse].map(|it| self.field_constant(it));
+                quote!(#object.unrelate(#field, #inverse, #(#member)*, cx)?;)
+            }
             (PlaceRoot::Field(_, field), Some(name)) if place.steps.is_empty() => {
                 let values = arguments.into_iter().map(Code::value).collect::<Vec<_>>();
                 let values = (!values.is_empty()).then(|| quote!((#(#values),*)));

@@ -116,10 +116,11 @@ impl BodyEmitter<'_> {
         };
         self.declared(local);
         let inferred = init.is_some_and(shows_its_type) && length.is_none();
+        let narrowing = self.narrowing(local);
         if inferred {
-            quote!(let #mutable #name = #value;)
+            quote!(let #mutable #name = #value; #narrowing)
         } else {
-            quote!(let #mutable #name: #ty = #value;)
+            quote!(let #mutable #name: #ty = #value; #narrowing)
         }
     }
 

@@ -1,10 +1,10 @@
-//! Borrows the lists, arrays and strings that a loop only indexes, once before the loop.
+//! Borrows the lists, arrays and strings that a loop only indexes or uses as a queue, once before the loop.
 //!
 //! A *view* has the same methods as what it borrows and hides its name, so the loop itself is generated
 //! as usual. An attribute of `this` first becomes a local variable: a copy if the loop only reads it, and
 //! a loan if the loop changes it. That requires that nothing else uses the attribute while the loop runs.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use proc_macro2::TokenStream;
 use quote::quote;
@@ -12,8 +12,8 @@ use quote::quote;
 use super::body::BodyEmitter;
 use super::name::ident;
 use crate::ir::{
-    Allocation, Builtin, CallTarget, Dispatch, Expr, ExprKind, FieldId, LocalId, Place, PlaceRoot,
-    Program, Stmt, StmtKind, Type,
+    Allocation, Builtin, CallTarget, Dispatch, Expr, ExprKind, FieldId, LocalId, Mutation, Place,
+    PlaceRoot, Program, Stmt, StmtKind, Type,
 };
 
 /// Maximum number of views for one loop. More would not fit into registers.
@@ -31,14 +31,29 @@ enum Use {
     /// Only `length (x)`.
     Measured,
     Indexed,
+    /// Its first or last element is read.
+    EndsRead,
+    /// Elements are appended or removed.
+    Queued,
     ElementsChanged,
     Other,
+}
+
+/// A variable that is a view.
+#[derive(Clone, Copy)]
+pub(super) enum View {
+    /// It needs no report of its changes.
+    Plain,
+    LentElements(FieldId),
+    LentQueue(FieldId),
 }
 
 /// The effects of a loop on variables.
 struct Survey<'a> {
     program: &'a Program,
     uses: BTreeMap<Variable, (Use, Type)>,
+    /// The lists from which the loop removes elements.
+    shrunk: BTreeSet<Variable>,
     /// Whether code outside the loop's own statements may read any attribute, or write one.
     others_read: bool,
     others_write: bool,
@@ -49,7 +64,10 @@ struct Survey<'a> {
 impl Survey<'_> {
     fn note(&mut self, variable: Variable, ty: Type, kind: Use) {
         let (known, _) = self.uses.entry(variable).or_insert((kind, ty));
-        *known = kind.max(*known);
+        *known = match (kind.min(*known), kind.max(*known)) {
+            (Use::EndsRead | Use::Queued, Use::ElementsChanged) => Use::Other,
+            (_, most) => most,
+        };
     }
 
     fn stmt(&mut self, stmt: &Stmt) {
@@ -59,9 +77,22 @@ impl Survey<'_> {
                 self.expr(value, Use::Other);
             }
             StmtKind::Mutate {
-                place, arguments, ..
+                place,
+                mutation,
+                arguments,
             } => {
-                self.place(place, true);
+                let is_queued = matches!(mutation, Mutation::ListAppend | Mutation::ListRemove);
+                match place.steps.is_empty() && is_queued {
+                    true => self.root(place, Use::Queued, true),
+                    false => self.place(place, true),
+                }
+                if *mutation == Mutation::ListRemove {
+                    self.shrunk.extend(match place.root {
+                        PlaceRoot::Local(id) => Some(Variable::Local(id)),
+                        PlaceRoot::Field(_, id) => Some(Variable::Attribute(id)),
+                        PlaceRoot::Global(_) => None,
+                    });
+                }
                 arguments.iter().for_each(|it| self.expr(it, Use::Other));
             }
             StmtKind::Expr(Expr {
@@ -108,6 +139,10 @@ impl Survey<'_> {
         } else {
             Use::ElementsChanged
         };
+        self.root(place, kind, is_statement);
+    }
+
+    fn root(&mut self, place: &Place, kind: Use, is_statement: bool) {
         match &place.root {
             PlaceRoot::Local(id) => self.note(Variable::Local(*id), place.root_ty, kind),
             PlaceRoot::Field(object, id) => {
@@ -132,6 +167,11 @@ impl Survey<'_> {
             }
             ExprKind::Builtin(Builtin::Length, of) => {
                 of.iter().for_each(|of| self.expr(of, Use::Measured))
+            }
+            ExprKind::Builtin(Builtin::Method(rust) | Builtin::Lookup(rust), of)
+                if matches!(rust.path(), "first" | "last" | "is_empty") =>
+            {
+                of.iter().for_each(|of| self.expr(of, Use::EndsRead))
             }
             ExprKind::Step(_, place) => self.place(place, false),
             ExprKind::Accept(accept) => {
@@ -241,8 +281,13 @@ impl BodyEmitter<'_> {
                 Variable::Attribute(field) => (self.local_for(field), Some(field)),
             };
             let name = &self.locals[local.index()];
-            let is_changed = kind == Use::ElementsChanged;
+            let (is_changed, is_queue) = (kind == Use::ElementsChanged, kind == Use::Queued);
             views.extend(match field {
+                None if is_queue => quote!(let mut #name = #name.queue_view();),
+                Some(field) if is_queue => {
+                    let constant = self.field_constant(field);
+                    quote!(let mut #name = this.lend(#constant, cx)?; let (mut #name, cx) = #name.queue_view();)
+                }
                 None if is_changed => quote!(let mut #name = #name.view_mut();),
                 None => quote!(let #name = #name.view();),
                 Some(field) if is_changed => {
@@ -260,7 +305,12 @@ impl BodyEmitter<'_> {
                 }
             });
             locals.extend(field.map(|field| (field, local)));
-            self.views.insert(local, field.filter(|_| is_changed));
+            let view = match field {
+                Some(field) if is_changed => View::LentElements(field),
+                Some(field) if is_queue => View::LentQueue(field),
+                _ => View::Plain,
+            };
+            self.views.insert(local, view);
         }
         if views.is_empty() {
             return code(self, stmt);
@@ -278,6 +328,7 @@ impl BodyEmitter<'_> {
         let mut survey = Survey {
             program,
             uses: BTreeMap::new(),
+            shrunk: BTreeSet::new(),
             others_read: false,
             others_write: false,
             has_inner_loop: false,
@@ -288,14 +339,15 @@ impl BodyEmitter<'_> {
         let is_long = survey.has_inner_loop
             || !matches!(stmt.kind, StmtKind::While { .. } | StmtKind::DoWhile { .. });
         let is_viewable = |variable: Variable, kind: Use, ty: Type| {
-            matches!(kind, Use::Indexed | Use::ElementsChanged)
+            let is_queue = kind == Use::Queued && survey.shrunk.contains(&variable);
+            (is_queue || matches!(kind, Use::Indexed | Use::ElementsChanged))
                 && matches!(ty, Type::List(_) | Type::Array(_) | Type::String)
                 // The garbage collector cannot look into a view.
                 && (!program.holds_references(ty) || program.allocation_in([stmt]) == Allocation::None)
                 && match variable {
                     Variable::Local(id) => !self.views.contains_key(&id),
                     Variable::Attribute(id) => {
-                        is_long
+                        (is_long || is_queue)
                             && !survey.others_write
                             && (kind == Use::Indexed || !survey.others_read)
                             && program.field(id).inverse.is_none()
@@ -341,10 +393,13 @@ impl BodyEmitter<'_> {
         let PlaceRoot::Local(id) = place.root else {
             return None;
         };
-        let (constant, name) = (
-            self.field_constant((*self.views.get(&id)?)?),
-            &self.locals[id.index()],
-        );
-        Some(quote!(this.wrote(#constant, &#name, cx);))
+        let name = &self.locals[id.index()];
+        let (report, field, view) = match *self.views.get(&id)? {
+            View::Plain => return None,
+            View::LentElements(field) => (quote!(wrote), field, quote!(&#name)),
+            View::LentQueue(field) => (quote!(edited), field, quote!(&mut #name)),
+        };
+        let constant = self.field_constant(field);
+        Some(quote!(this.#report(#constant, #view, cx);))
     }
 }

@@ -35,7 +35,7 @@ impl Target {
         }
     }
 
-    #[cold]
+    #[inline]
     #[track_caller]
     fn part_mut<'a>(&self, class: TypeId, cx: &'a mut Context) -> Outcome<&'a mut dyn Any> {
         match cx
@@ -95,6 +95,10 @@ const OF_ITS_CLASS: &str = "a part should have the type by which it was found";
 
 #[track_caller]
 fn dynamic_part<'a, C: Class>(target: &Target, cx: &'a Context) -> Outcome<&'a C> {
+    let object = cx.heap.object(target.handle()?);
+    if let Some(exact) = object.and_then(|it| (it as &dyn Any).downcast_ref()) {
+        return Ok(exact);
+    }
     Ok(target
         .part(TypeId::of::<C>(), cx)?
         .downcast_ref()
@@ -113,7 +117,7 @@ fn dynamic_part_mut<'a, C: Class>(target: &Target, cx: &'a mut Context) -> Outco
 /// Borrows an attribute for writing. A function could not return either of the two borrows.
 macro_rules! attribute_mut {
     ($target:expr, $field:expr, $cx:expr) => {
-        ($field.of_mut)(match $cx.heap.store.part_mut($target.slot()) {
+        ($field.of_mut)(match $cx.heap.store.part_mut($target.only_slot()) {
             Some(part) => part,
             None => dynamic_part_mut(&$target, S::erased_mut($cx))?,
         })
@@ -149,11 +153,33 @@ impl<T: Class> Ref<T> {
         value: V,
         cx: &mut Context<S>,
     ) -> Outcome<()> {
-        *attribute_mut!(self.target, field, cx) = value;
-        if cx.heap.logs_writes {
-            self.target.log_whole(field.number, S::erased_mut(cx));
+        match cx.heap.store.part_mut(self.target.only_slot()) {
+            Some(part) if !cx.heap.logs_writes => *(field.of_mut)(part) = value,
+            _ => return set_slowly(self.first(), field, value, S::erased_mut(cx)),
         }
         Ok(())
+    }
+
+    /// Assigns an attribute a value that is computed from its old one.
+    ///
+    /// # Errors
+    /// `null_reference`, or the exception of `compute`.
+    #[inline(always)]
+    #[track_caller]
+    pub fn modify<C: Class, V: Value + Copy, S: Holds<C> + ?Sized>(
+        &self,
+        field: Field<C, V>,
+        compute: impl FnOnce(V) -> Outcome<V>,
+        cx: &mut Context<S>,
+    ) -> Outcome<()> {
+        match cx.heap.store.part_mut(self.target.only_slot()) {
+            Some(part) if !cx.heap.logs_writes => {
+                let value = (field.of_mut)(part);
+                *value = compute(*value)?;
+                Ok(())
+            }
+            _ => modify_slowly(self.first(), field, compute, S::erased_mut(cx)),
+        }
     }
 
     /// Accesses an attribute for writing, without logging that.
@@ -258,6 +284,35 @@ impl<T: Class> Ref<T> {
 }
 
 #[cold]
+#[track_caller]
+#[inline(never)]
+fn modify_slowly<C: Class, V: Value + Copy>(
+    object: Item,
+    field: Field<C, V>,
+    compute: impl FnOnce(V) -> Outcome<V>,
+    cx: &mut Context,
+) -> Outcome<()> {
+    let old = *(field.of)(dynamic_part(&Ref::<C>::to(object).target, cx)?);
+    set_slowly(object, field, compute(old)?, cx)
+}
+
+#[cold]
+#[track_caller]
+fn set_slowly<C: Class, V: Value>(
+    object: Item,
+    field: Field<C, V>,
+    value: V,
+    cx: &mut Context,
+) -> Outcome<()> {
+    let target = Ref::<C>::to(object).target;
+    *(field.of_mut)(dynamic_part_mut(&target, cx)?) = value;
+    if cx.heap.logs_writes {
+        target.log_whole(field.number, cx);
+    }
+    Ok(())
+}
+
+#[cold]
 fn log_part<V: Parts>(target: &Target, field: u32, key: &V::Key, cx: &mut Context) {
     let write = |attribute: &dyn super::Attribute, out: &mut Encoder| {
         let value: &V = (attribute as &dyn Any).downcast_ref().expect(OF_ITS_CLASS);
@@ -303,6 +358,7 @@ impl<T> Ref<T> {
         self.target.handle()
     }
 
+    #[inline]
     pub(crate) fn first_object<'a>(&self, cx: &'a Context) -> Option<&'a dyn Object> {
         match self.first() {
             Item::Local(handle) => cx.heap.object(handle),

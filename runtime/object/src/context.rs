@@ -195,10 +195,14 @@ impl<S: AnyStore + ?Sized> Context<S> {
     where
         S: Holds<T>,
     {
-        if !S::HAS_TABLE || self.heap.watches_creations() {
+        if self.heap.watches_creations() || const { !S::HAS_TABLE && T::INFO.table != 0 } {
             return Ref::local(S::erased_mut(self).heap.create(Box::new(object)));
         }
         heap::count_object(const { T::INFO.attributes.len() }, size_of::<T>());
+        if !S::HAS_TABLE {
+            let object: Box<T> = Box::write(Box::new_uninit(), object);
+            return Ref::local(S::erased_mut(self).heap.create_boxed(object));
+        }
         let id = self.heap.allocator.new_id();
         let handle = self.heap.allocator.place(id, const { T::INFO.table });
         self.heap.store.insert(handle, object);

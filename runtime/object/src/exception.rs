@@ -260,10 +260,13 @@ impl Raised {
         if object.is_null() {
             return Raised::null();
         }
-        Raised::at(
-            Cause::Object(object.retyped()),
-            Position::Code(Location::caller()),
-        )
+        // Allocating first avoids a copy, which would stall the processor.
+        let place = Box::new_uninit();
+        let inner = Inner {
+            cause: Cause::Object(object.retyped()),
+            position: Position::Code(Location::caller()),
+        };
+        Raised(Box::write(place, inner))
     }
 
     /// Creates the uncatchable exception that aborts a method whose result is no longer needed.

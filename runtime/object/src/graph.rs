@@ -337,6 +337,8 @@ impl Encoder {
             self.out.u8(END_OF_VALUES);
         }
         self.has_values = true;
+        // Consecutive objects often have the same class.
+        let mut last: Option<(&str, u32)> = None;
         while !self.is_full()
             && let Some(handle) = self.queue.pop_front()
         {
@@ -345,12 +347,13 @@ impl Encoder {
                     "a reference to an object that is gone".to_owned(),
                 ));
             };
-            let Some(class) = classes.number(object.class_name()) else {
-                return Err(EncodeError::Invalid(format!(
-                    "class {} is not registered",
-                    object.class_name()
-                )));
+            let name = object.class_name();
+            let known = last.filter(|(known, _)| std::ptr::eq(*known, name));
+            let Some(class) = known.map(|it| it.1).or_else(|| classes.number(name)) else {
+                let why = format!("class {name} is not registered");
+                return Err(EncodeError::Invalid(why));
             };
+            last = Some((name, class));
             if let Naming::State { .. } = self.naming {
                 self.out.varint(handle.id);
             }

@@ -114,7 +114,7 @@ impl Allocator {
     }
 
     /// Reserves a slot for a young object, in table 0 if the store lacks this table.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn place(&mut self, id: u64, table: u16) -> Handle {
         let table = self.existing(table);
         let slot = self.slots[usize::from(table)].allocate();
@@ -133,6 +133,7 @@ impl Allocator {
         }
     }
 
+    #[inline]
     fn release(&mut self, handle: Handle) {
         self.slots[usize::from(handle.table)].release(handle.slot);
         self.count -= 1;
@@ -307,6 +308,15 @@ impl Heap {
         handle
     }
 
+    /// Like `create`, for an object that is counted, is no root, and has no typed table.
+    #[inline(always)]
+    pub(crate) fn create_boxed(&mut self, object: Box<dyn Object>) -> Handle {
+        let id = self.allocator.new_id();
+        let handle = self.allocator.place(id, 0);
+        self.boxed.insert(handle, Boxed(object));
+        handle
+    }
+
     /// Stores an object in a slot of its class's table.
     pub(crate) fn fill_slot(&mut self, handle: Handle, object: Box<dyn Object>) {
         let fits = self.table_mut(handle.table).put(handle, object);
@@ -325,13 +335,21 @@ impl Heap {
     }
 
     /// Returns `None` only if the handle belongs to another heap or its object is being decoded.
+    #[inline]
     pub(crate) fn object(&self, handle: Handle) -> Option<&dyn Object> {
-        self.table(handle.table).object(handle)
+        match handle.table {
+            0 => self.boxed.object(handle),
+            table => self.table(table).object(handle),
+        }
     }
 
     /// Drops an object that has no entry in `ids`, and frees its slot.
     fn release(&mut self, handle: Handle) {
-        if let Some(bytes) = self.table_mut(handle.table).remove(handle) {
+        let bytes = match handle.table {
+            0 => self.boxed.remove(handle),
+            table => self.table_mut(table).remove(handle),
+        };
+        if let Some(bytes) = bytes {
             limits::release(OVERHEAD_BYTES + bytes);
         }
         self.allocator.release(handle);

@@ -12,7 +12,8 @@
 //!
 //! Release 0.2.0 also counted some operations that create no value, such as overwriting an element.
 //! A *legacy* call, which is replayed from a log of that release, counts them again in order to have
-//! its original outcome.
+//! its original outcome. Release 0.3.0 copied the slices of lists and the ranges of maps, and so does a
+//! counted call from before cluster version 4.
 //!
 //! A call that exceeds a limit is aborted by unwinding, because values grow in many places that
 //! cannot return an error, and because the program must not catch the failure and continue.
@@ -130,6 +131,7 @@ struct Meter {
     /// The sum of all additions to `held`.
     allocated: Cell<u64>,
     is_legacy: Cell<bool>,
+    copies_parts: Cell<bool>,
     /// Bytes allocated since the last check.
     fresh: Cell<usize>,
     /// Bytes allocated up to the last check.
@@ -151,6 +153,7 @@ thread_local! {
             held_max: Cell::new(usize::MAX),
             allocated: Cell::new(0),
             is_legacy: Cell::new(false),
+            copies_parts: Cell::new(false),
             fresh: Cell::new(0),
             made: Cell::new(0),
             made_max: Cell::new(u64::MAX),
@@ -226,6 +229,16 @@ pub(crate) fn is_legacy() -> bool {
     METER.with(|meter| meter.is_legacy.get())
 }
 
+/// Declares that the running call must have the count and the delta that it has in release 0.3.0.
+pub(crate) fn copy_parts() {
+    METER.with(|meter| meter.copies_parts.set(true));
+}
+
+/// Whether slices and ranges must be copies.
+pub(crate) fn copies_parts() -> bool {
+    METER.with(|meter| meter.copies_parts.get())
+}
+
 /// Like [`make`] for `count` values, which only a legacy call counts.
 #[inline]
 pub(crate) fn make_if_legacy(count: usize, bytes: usize) {
@@ -265,14 +278,24 @@ pub(crate) fn room() -> (usize, usize) {
 /// iteration and of each function that may be recursive.
 #[inline]
 pub fn in_time() {
-    if WATCHERS.load(Ordering::Relaxed) != 0 {
-        check_deadline();
+    if WATCHERS.load(Ordering::Relaxed) != 0 && is_overdue() {
+        end_overdue();
     }
 }
 
+/// A function with this calling convention cannot unwind, so a loop can keep its floating-point
+/// variables in registers.
 #[cold]
-fn check_deadline() {
-    METER.with(Meter::check_deadline);
+extern "C" fn is_overdue() -> bool {
+    is_interrupted() || METER.with(Meter::is_overdue)
+}
+
+#[cold]
+fn end_overdue() -> ! {
+    end(match METER.with(|meter| meter.ends.get()) {
+        Some((ends, time)) if !is_interrupted() && Instant::now() >= ends => Exceeded::Time(time),
+        _ => Exceeded::Interrupted,
+    })
 }
 
 /// Aborts the call if it may not sleep for this long.
@@ -360,6 +383,7 @@ impl Meter {
     fn end(&self) {
         self.held_max.set(usize::MAX);
         self.is_legacy.set(false);
+        self.copies_parts.set(false);
         self.made_max.set(u64::MAX);
         self.ends.set(None);
         self.sleep_left.set(None);
@@ -381,16 +405,13 @@ impl Meter {
         }
     }
 
-    fn check_deadline(&self) {
-        interrupt::check();
-        let Some((ends, time)) = self.ends.get() else {
-            return;
+    fn is_overdue(&self) -> bool {
+        let Some((ends, _)) = self.ends.get() else {
+            return false;
         };
         let rounds = self.rounds.get();
         self.rounds.set((rounds + 1) % ROUNDS);
-        if rounds == 0 && Instant::now() >= ends {
-            end(Exceeded::Time(time));
-        }
+        rounds == 0 && Instant::now() >= ends
     }
 }
 

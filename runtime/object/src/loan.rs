@@ -8,7 +8,7 @@ use super::context::Context;
 use super::exception::Outcome;
 use super::reference::{Handle, Ref};
 use super::store::{AnyStore, Holds};
-use super::value::{Array, List, Parts, Value, ViewMut};
+use super::value::{Array, Edit, List, Log, Parts, QueueView, Value, ViewMut};
 use crate::limits::is_legacy;
 use std::mem::take;
 
@@ -40,7 +40,7 @@ impl<T: Value> Sequence for Array<T> {
 /// An attribute that is missing from its object. Dropping this puts it back.
 pub struct Loan<'a, C: Class, V: Sequence, S: Holds<C> + ?Sized> {
     value: V,
-    /// Whether a `put` has failed.
+    /// Whether a `put` or a `remove` has failed.
     has_failed: bool,
     object: Ref<C>,
     field: Field<C, V>,
@@ -81,6 +81,17 @@ impl<C: Class, V: Sequence, S: Holds<C> + ?Sized> Loan<'_, C, V, S> {
     pub fn view_mut(&mut self) -> (ViewMut<'_, V::Item>, &mut Context<S>) {
         let mut view = self.value.list().view_mut();
         view.has_failed = Some(&mut self.has_failed);
+        (view, self.cx)
+    }
+
+    /// Like `view_mut`, for a loop that adds and removes elements.
+    #[inline]
+    pub fn queue_view(&mut self) -> (QueueView<'_, V::Item>, &mut Context<S>) {
+        let mut view = self.value.list().queue_view();
+        view.log = self.cx.heap.logs_writes.then_some(Log {
+            edit: None,
+            has_failed: &mut self.has_failed,
+        });
         (view, self.cx)
     }
 }
@@ -125,6 +136,24 @@ impl<T: Class> Ref<T> {
                 index,
                 AnyStore::erased_mut(cx),
             );
+        }
+    }
+
+    /// Like `wrote`, after a statement that has added or removed an element.
+    #[inline]
+    pub fn edited<C, V: Value>(
+        &self,
+        field: Field<C, List<V>>,
+        view: &mut QueueView<'_, V>,
+        cx: &mut Context<impl AnyStore + ?Sized>,
+    ) {
+        if let Some(log) = &mut view.log
+            && let (Ok(handle), Some(edit)) = (self.handle(), log.edit.take())
+        {
+            let heap = &mut AnyStore::erased_mut(cx).heap;
+            heap.log((handle, field.number), &|_, out| {
+                Edit::<List<V>>::log(&edit, out)
+            });
         }
     }
 }

@@ -152,6 +152,15 @@ impl Target {
         }
     }
 
+    /// Like `slot`, without a branch, for a fast path that may fail if there are several objects.
+    #[inline]
+    pub(crate) fn only_slot(&self) -> u32 {
+        match self {
+            Target::One(packed) => packed.slot(),
+            Target::Many(_) => NO_SLOT,
+        }
+    }
+
     #[inline]
     pub(crate) fn first(&self) -> Item {
         match self {
@@ -262,6 +271,19 @@ impl<T> Ref<T> {
     #[must_use]
     pub fn first(&self) -> Item {
         self.target.first()
+    }
+
+    /// Returns a reference to only the first item.
+    #[inline(always)]
+    #[must_use]
+    pub fn narrowed(self) -> Ref<T> {
+        Ref::of(Target::One(match self.target {
+            Target::One(packed) => packed,
+            Target::Many(items) => {
+                std::hint::cold_path();
+                Packed::of(items.first().copied().unwrap_or_default())
+            }
+        }))
     }
 
     #[inline]

@@ -33,6 +33,9 @@ pub trait Related<D: Class>: Value {
 
     /// Returns the edit that removes `member`, or `None` if it is absent.
     fn removing(&self, member: &Ref<D>) -> Option<Self::Change>;
+
+    /// Prepares for further calls of the methods above.
+    fn expect_searches(&mut self) {}
 }
 
 /// An edit of one side of a relation.
@@ -143,7 +146,8 @@ impl<D: Class> Related<D> for List<Ref<D>> {
     }
 
     fn has(&self, member: &Ref<D>) -> bool {
-        self.iter().any(|other| other.first() == member.first())
+        let found = self.find(member, |other| other.first() == member.first());
+        found.is_some()
     }
 
     fn adding(&self, member: &Ref<D>) -> Option<ListEdit<Ref<D>>> {
@@ -151,8 +155,12 @@ impl<D: Class> Related<D> for List<Ref<D>> {
     }
 
     fn removing(&self, member: &Ref<D>) -> Option<ListEdit<Ref<D>>> {
-        let position = self.iter().position(|other| other == member)?;
+        let position = self.find(member, |other| other == member)?;
         i64::try_from(position).ok().map(ListEdit::Remove)
+    }
+
+    fn expect_searches(&mut self) {
+        List::expect_searches(self);
     }
 }
 
@@ -197,6 +205,25 @@ impl<T: Class> Ref<T> {
         self.relate_by(field, inverse, Replace(value), cx)
     }
 
+    /// `remove_value` on one side of a relation.
+    ///
+    /// # Errors
+    /// `null_reference`
+    #[track_caller]
+    pub fn unrelate<C: Class, D: Class, B: Related<C>>(
+        &self,
+        field: Field<C, List<Ref<D>>>,
+        inverse: Field<D, B>,
+        member: Ref<D>,
+        cx: &mut Context<impl AnyStore + ?Sized>,
+    ) -> Outcome<()> {
+        let (this, cx) = (Ref::<C>::to(self.first()), AnyStore::erased_mut(cx));
+        match (field.of)(this.read(cx)?).removing(&member) {
+            Some(change) => this.relate_by(field, inverse, change, cx),
+            None => Ok(()),
+        }
+    }
+
     /// Edits one side of a relation in place, and updates the inverse sides.
     ///
     /// # Errors
@@ -220,7 +247,7 @@ impl<T: Class> Ref<T> {
         // Release 0.2.0 always compared all members, and counted the lists that it made of them.
         let is_plain = |all: &[Ref<D>; 2]| all.iter().all(|member| member.items().len() == 1);
         if let Some([removed, added]) = affected.filter(|it| is_plain(it) && !cx.is_legacy_call) {
-            this.edit(field, edit, cx)?;
+            edit_side(&this, field, edit, cx)?;
             if matches!(removed.first(), Item::Local(_))
                 && !(field.of)(this.read(cx)?).has(&removed)
             {
@@ -256,9 +283,28 @@ fn leave<C: Class, D: Class, B: Related<C>>(
     inverse: Field<D, B>,
     cx: &mut Context,
 ) -> Outcome<()> {
-    match (inverse.of)(member.read(cx)?).removing(this) {
-        Some(change) => member.edit(inverse, change, cx),
-        None => Ok(()),
+    // Before cluster version 4, only the first occurrence in a list or bag was removed.
+    let removes_all = cx.has_current_agenda || !cx.is_in_method();
+    while let Some(change) = (inverse.of)(member.read(cx)?).removing(this) {
+        edit_side(member, inverse, change, cx)?;
+        if !removes_all {
+            break;
+        }
+    }
+    Ok(())
+}
+
+#[track_caller]
+fn edit_side<C: Class, D: Class, A: Related<D>>(
+    this: &Ref<C>,
+    field: Field<C, A>,
+    edit: impl Edit<A>,
+    cx: &mut Context,
+) -> Outcome<()> {
+    this.edit(field, edit, cx)?;
+    match A::ONE {
+        true => Ok(()),
+        false => this.with_attribute(field, A::expect_searches, cx),
     }
 }
 
@@ -288,12 +334,11 @@ where
     if let Some(former) = former
         && former != *this
         && matches!(former.first(), Item::Local(_))
-        && let Some(change) = (field.of)(former.read(cx)?).removing(member)
     {
-        former.edit(field, change, cx)?;
+        leave(member, &former, field, cx)?;
     }
     if let Some(change) = change {
-        member.edit(inverse, change, cx)?;
+        edit_side(member, inverse, change, cx)?;
     }
     Ok(())
 }

@@ -36,7 +36,9 @@ impl Stack {
 #[inline(always)]
 fn here() -> usize {
     let marker = 0_u8;
-    std::ptr::from_ref(black_box(&marker)).addr()
+    // This keeps a recursive call from becoming a jump.
+    black_box(&marker);
+    std::ptr::from_ref(&marker).addr()
 }
 
 impl<S: AnyStore + ?Sized> Context<S> {

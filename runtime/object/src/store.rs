@@ -133,7 +133,7 @@ macro_rules! store {
                 self.$field.at_mut(slot)
             }
 
-            #[inline]
+            #[inline(always)]
             fn insert(&mut self, handle: $crate::Handle, object: $class) {
                 self.$field.insert(handle, object);
             }

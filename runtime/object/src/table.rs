@@ -18,6 +18,10 @@ pub(crate) const BLOCK_SLOTS: usize = 256;
 
 /// The type of a table's objects: a class, or an enum of the classes of a hierarchy.
 pub trait Row: Clone + Send + Sync + 'static {
+    /// Whether the table keeps its first block apart. A virtual call finds its object several times, and
+    /// LLVM merges those lookups only if there is one kind of block.
+    const HAS_NEAR_BLOCK: bool = false;
+
     fn object(&self) -> &dyn Object;
     fn object_mut(&mut self) -> &mut dyn Object;
     fn boxed(self) -> Box<dyn Object>;
@@ -28,6 +32,8 @@ pub trait Row: Clone + Send + Sync + 'static {
 }
 
 impl<T: Class> Row for T {
+    const HAS_NEAR_BLOCK: bool = true;
+
     fn object(&self) -> &dyn Object {
         self
     }
@@ -46,7 +52,7 @@ impl<T: Class> Row for T {
 }
 
 /// The row of the table for all classes that have no table of their own.
-pub(crate) struct Boxed(Box<dyn Object>);
+pub(crate) struct Boxed(pub Box<dyn Object>);
 
 impl Clone for Boxed {
     fn clone(&self) -> Self {
@@ -55,6 +61,8 @@ impl Clone for Boxed {
 }
 
 impl Row for Boxed {
+    const HAS_NEAR_BLOCK: bool = true;
+
     fn object(&self) -> &dyn Object {
         &*self.0
     }
@@ -98,18 +106,29 @@ fn block_of<R: Clone>(entries: &[Option<Entry<R>>], length: usize) -> Block<R> {
 /// The methods are compiled once for each class of a program, so they avoid iterator adapters.
 #[derive(Clone)]
 pub struct Table<R> {
+    /// The first block, if it is kept apart. Most tables have no other, and reach it without a lookup.
+    near: Block<R>,
+    /// By block number. An empty block takes the place of `near`.
     blocks: Vec<Block<R>>,
 }
 
-impl<R> Default for Table<R> {
+impl<R: Clone> Default for Table<R> {
     fn default() -> Self {
-        Self { blocks: Vec::new() }
+        Self {
+            near: block_of(&[], 0),
+            blocks: Vec::new(),
+        }
     }
 }
 
 impl<R: Row> Table<R> {
     #[inline]
     fn in_slot(&self, slot: u32) -> Option<&Entry<R>> {
+        if R::HAS_NEAR_BLOCK
+            && let Some(entry) = self.near.get(slot as usize)
+        {
+            return entry.as_ref();
+        }
         let block = self.blocks.get(slot as usize / BLOCK_SLOTS)?;
         block.get(slot as usize % BLOCK_SLOTS)?.as_ref()
     }
@@ -117,6 +136,9 @@ impl<R: Row> Table<R> {
     /// Returns a slot for writing, unless it does not exist or is shared.
     #[inline]
     fn own_slot(&mut self, slot: u32) -> Option<&mut Option<Entry<R>>> {
+        if R::HAS_NEAR_BLOCK && (slot as usize) < self.near.len() {
+            return Arc::get_mut(&mut self.near)?.get_mut(slot as usize);
+        }
         let block = self.blocks.get_mut(slot as usize / BLOCK_SLOTS)?;
         Arc::get_mut(block)?.get_mut(slot as usize % BLOCK_SLOTS)
     }
@@ -141,13 +163,20 @@ impl<R: Row> Table<R> {
     /// starts short, so that a table with few objects is small.
     #[cold]
     fn make_own(&mut self, slot: usize) {
+        let block = self.block_mut(slot);
+        let length = (slot + 1).next_power_of_two().min(BLOCK_SLOTS);
+        *block = block_of(block, length.max(block.len()));
+    }
+
+    fn block_mut(&mut self, slot: usize) -> &mut Block<R> {
         let index = slot / BLOCK_SLOTS;
+        if R::HAS_NEAR_BLOCK && index == 0 {
+            return &mut self.near;
+        }
         while self.blocks.len() <= index {
             self.blocks.push(block_of(&[], 0));
         }
-        let block = &mut self.blocks[index];
-        let length = (slot + 1).next_power_of_two().min(BLOCK_SLOTS);
-        *block = block_of(block, length.max(block.len()));
+        &mut self.blocks[index]
     }
 
     #[inline]
@@ -164,10 +193,14 @@ impl<R: Row> Table<R> {
     }
 
     /// Stores a writable object.
-    #[inline]
+    #[inline(always)]
     pub fn insert(&mut self, handle: Handle, row: R) {
         let tag = tag(handle, true);
-        *self.slot_mut(handle.slot) = Some(Entry { tag, row });
+        match self.slot_mut(handle.slot) {
+            // With nothing to drop first, the row is built in place.
+            free @ None => *free = Some(Entry { tag, row }),
+            Some(entry) => *entry = Entry { tag, row },
+        }
     }
 }
 
@@ -191,10 +224,12 @@ pub trait AnyTable: Send + Sync {
 }
 
 impl<R: Row> AnyTable for Table<R> {
+    #[inline]
     fn object(&self, handle: Handle) -> Option<&dyn Object> {
         Some(self.entry(handle)?.row.object())
     }
 
+    #[inline]
     fn is_writable(&self, handle: Handle) -> bool {
         matches!(self.entry(handle), Some(entry) if entry.tag.get() & 1 == 1)
     }
@@ -219,12 +254,15 @@ impl<R: Row> AnyTable for Table<R> {
 
     fn remove(&mut self, handle: Handle) -> Option<usize> {
         let bytes = size_of_val(self.entry(handle)?.row.object());
-        *self.slot_mut(handle.slot) = None;
+        match self.own_slot(handle.slot) {
+            Some(slot) => *slot = None,
+            None => *self.slot_mut(handle.slot) = None,
+        }
         Some(bytes)
     }
 
     fn detach(&mut self, handles: &[Handle], is_emptied: bool) -> Box<dyn Send> {
-        let block = &mut self.blocks[handles[0].slot as usize / BLOCK_SLOTS];
+        let block = self.block_mut(handles[0].slot as usize);
         let copy = block_of(block, if is_emptied { 0 } else { block.len() });
         let old = std::mem::replace(block, copy);
         if !is_emptied {
@@ -236,7 +274,7 @@ impl<R: Row> AnyTable for Table<R> {
     }
 
     fn each(&self, visit: &mut dyn FnMut(u64, u32)) {
-        for slot in 0..self.blocks.len() * BLOCK_SLOTS {
+        for slot in 0..self.blocks.len().max(1) * BLOCK_SLOTS {
             if let Some(entry) = self.in_slot(slot as u32) {
                 visit(entry.tag.get() >> 1, slot as u32);
             }

@@ -33,6 +33,7 @@ pub mod int;
 mod list;
 mod map;
 pub mod math;
+mod pieces;
 mod primitive;
 mod printer;
 mod set;
@@ -56,10 +57,10 @@ pub use decimal::{Decimal, NotADecimal};
 pub use each::{Each, each};
 pub use edit::SET;
 pub use error::Error;
-pub(crate) use list::Command;
+pub(crate) use list::{Command, Log};
 pub use list::{List, ListEdit};
 #[doc(hidden)]
-pub use list::{View, ViewMut};
+pub use list::{QueueView, View, ViewMut};
 pub use map::{Map, MapEdit};
 pub use printer::{Printer, printed};
 pub use set::{Bag, BagEdit, Set, SetEdit};
@@ -123,6 +124,13 @@ pub trait Value: Clone + PartialEq + Default + Send + Sync + 'static {
     #[doc(hidden)]
     fn is_identical(&self, other: &Self) -> bool {
         self == other
+    }
+
+    /// Returns the id of the object, if the value is a reference to exactly one local object.
+    #[doc(hidden)]
+    #[inline]
+    fn object_id(&self) -> Option<u64> {
+        None
     }
 
     /// Estimates the size of the encoding. May stop early with any result above `budget`.

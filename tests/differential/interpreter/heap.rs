@@ -68,9 +68,7 @@ fn without(value: &Value, member: usize) -> Value {
     let one = Value::one(Item::Object(member));
     let less = |all: &Rc<Vec<Value>>| {
         let mut all = (**all).clone();
-        if let Some(position) = all.iter().position(|known| known.equals(&one)) {
-            all.remove(position);
-        }
+        all.retain(|known| !known.equals(&one));
         Rc::new(all)
     };
     match value {

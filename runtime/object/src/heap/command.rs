@@ -12,6 +12,7 @@ use crate::disposal;
 use crate::graph::{Encoder, MEASURED_BYTES_MAX, MESSAGE_BYTES_MAX};
 use crate::limits::{self, Exceeded};
 use crate::reference::{Handle, Ref};
+use crate::table::AnyTable as _;
 use crate::value::Command;
 use std::collections::BTreeSet;
 use std::mem::{replace, take};
@@ -80,7 +81,18 @@ fn start_edit(edits: &mut Encoder, id: u64, class: u32, field: u32) {
 
 impl Heap {
     /// Returns an object for writing, after saving its old value in the undo record.
+    #[inline]
     pub(crate) fn change(&mut self, handle: Handle) -> Option<&mut dyn Object> {
+        if handle.table == 0
+            && self.boxed.is_writable(handle)
+            && self.boxed.at_mut(handle.slot).is_some()
+        {
+            return self.boxed.at_mut(handle.slot).map(|it| &mut *it.0);
+        }
+        self.make_writable(handle)
+    }
+
+    fn make_writable(&mut self, handle: Handle) -> Option<&mut dyn Object> {
         if self.is_old(handle) && !self.table(handle.table).is_writable(handle) {
             let object = self.object(handle)?;
             limits::make(match limits::is_legacy() {

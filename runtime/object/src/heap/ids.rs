@@ -27,12 +27,16 @@ impl Ids {
     }
 
     pub(super) fn insert(&mut self, Handle { id, slot, table }: Handle) {
-        let block = self.blocks.entry(id / BLOCK).or_insert_with(|| {
-            Box::new(Block {
-                tables: [NOWHERE; BLOCK as usize],
-                slots: [0; BLOCK as usize],
-            })
-        });
+        let block = match self.blocks.last_entry() {
+            // Most ids follow the previous one.
+            Some(last) if *last.key() == id / BLOCK => last.into_mut(),
+            _ => self.blocks.entry(id / BLOCK).or_insert_with(|| {
+                Box::new(Block {
+                    tables: [NOWHERE; BLOCK as usize],
+                    slots: [0; BLOCK as usize],
+                })
+            }),
+        };
         let place = (id % BLOCK) as usize;
         (block.tables[place], block.slots[place]) = (table, slot);
     }

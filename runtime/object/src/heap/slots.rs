@@ -71,16 +71,21 @@ impl Marks {
     #[inline]
     pub(super) fn insert(&mut self, handle: Handle) -> bool {
         let (table, (index, bit)) = (usize::from(handle.table), bit_of(handle.slot));
+        if self.0.get(table).is_none_or(|words| words.len() <= index) {
+            self.grow(table, index);
+        }
+        let word = &mut self.0[table][index];
+        let is_new = *word & bit == 0;
+        *word |= bit;
+        is_new
+    }
+
+    #[cold]
+    fn grow(&mut self, table: usize, index: usize) {
         if self.0.len() <= table {
             self.0.resize(table + 1, Vec::new());
         }
-        let words = &mut self.0[table];
-        if words.len() <= index {
-            words.resize(index + 1, 0);
-        }
-        let is_new = words[index] & bit == 0;
-        words[index] |= bit;
-        is_new
+        self.0[table].resize(index + 1, 0);
     }
 
     /// Returns whether the object was marked.

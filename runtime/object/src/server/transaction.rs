@@ -38,6 +38,9 @@ impl Replica {
             if names.is_none() {
                 limits::count_as_legacy();
             }
+            if environment.limits.is_counted && !self.is_current() {
+                limits::copy_parts();
+            }
             self.run(call, names, caller, resolved, environment)
         });
         if matches!(&outcome, Ok(Ok(Answer(reply))) if reply.is_empty()) {

@@ -102,6 +102,14 @@ impl<T: Element> Buffer<T> {
         self.0.remove(index)
     }
 
+    /// The buffer must be unique.
+    pub fn truncate(&mut self, length: usize) {
+        if let Some(dropped @ [_, ..]) = self.get(length..) {
+            limits::release(size_of_val(dropped));
+            self.0.truncate(length);
+        }
+    }
+
     pub fn extend(&mut self, items: &[T]) {
         self.unshare(items.len());
         limits::hold(size_of_val(items));

@@ -1,22 +1,26 @@
 //! `bytes`: an immutable sequence of octets.
 
+mod storage;
+
 use super::edit::{self, APPEND, SET};
+use super::pieces;
 use super::text::STRING_BYTES_MAX;
 use super::{List, Text, Value};
 use crate::{Damaged, Decoder, Encoder, Outcome, Predefined, Raised, limits};
 use cmsl_base::wire::{Part, hex};
+use std::cmp::Ordering;
 use std::fmt;
+use std::hash::{Hash, Hasher};
 use std::ops::Deref;
 use std::sync::Arc;
+use storage::{Flat, SHARED_BYTES, Storage};
 
-/// Approximate memory overhead of a value, in bytes.
-const SHARED_BYTES: usize = 64;
 /// Number of octets that a description of a server's state shows.
 const DESCRIBED_BYTES: usize = 32;
 
 /// A CMSL `bytes`. Clones share the octets.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Bytes(Arc<Vec<u8>>);
+#[derive(Clone)]
+pub struct Bytes(Storage);
 
 #[track_caller]
 fn bounded(length: usize) -> Outcome<()> {
@@ -44,7 +48,7 @@ impl Bytes {
     /// Returns the number of octets.
     #[must_use]
     pub fn length(&self) -> i32 {
-        i32::try_from(self.len()).unwrap_or(i32::MAX)
+        i32::try_from(self.0.len()).unwrap_or(i32::MAX)
     }
 
     /// Returns the octet at `index`, counting from 0.
@@ -53,10 +57,8 @@ impl Bytes {
     /// `index_out_of_range`
     #[track_caller]
     pub fn at(&self, index: i64) -> Outcome<u8> {
-        match usize::try_from(index)
-            .ok()
-            .and_then(|index| self.get(index))
-        {
+        let piece = self.0.pieces_from(super::list::position(index)).next();
+        match piece.and_then(<[u8]>::first) {
             Some(octet) => Ok(*octet),
             None => Err(Raised::index(index, self.length().into())),
         }
@@ -68,28 +70,24 @@ impl Bytes {
     /// `resource_exhausted` if the result exceeds 64 MiB.
     #[track_caller]
     pub fn join(&self, other: &Self) -> Outcome<Self> {
-        bounded(self.len() + other.len())?;
+        bounded(self.0.len() + other.0.len())?;
         Ok(Self::from([&**self, &**other].concat()))
     }
 
-    /// `+=`: appends `other`, in place unless a copy shares the octets.
+    /// `+=`: appends `other`.
     ///
     /// # Errors
     /// `resource_exhausted` if the result exceeds 64 MiB.
     #[track_caller]
     pub fn push(&mut self, other: &Self) -> Outcome<()> {
-        bounded(self.len() + other.len())?;
+        bounded(self.0.len() + other.0.len())?;
         self.push_unbounded(other);
         Ok(())
     }
 
     fn push_unbounded(&mut self, other: &Self) {
-        limits::make(other.len());
-        if Arc::get_mut(&mut self.0).is_none() {
-            limits::hold(self.len() + SHARED_BYTES);
-        }
-        limits::hold(other.len());
-        Arc::make_mut(&mut self.0).extend_from_slice(other);
+        limits::make(other.0.len());
+        self.0.push(other.0.whole());
     }
 
     /// Returns `count` octets, starting at index `from`.
@@ -98,17 +96,22 @@ impl Bytes {
     /// `index_out_of_range` if the range is not within the value.
     #[track_caller]
     pub fn slice(&self, from: i64, count: i64) -> Outcome<Self> {
-        let rest = usize::try_from(from).ok().and_then(|from| self.get(from..));
-        let part = rest.and_then(|rest| rest.get(..usize::try_from(count).ok()?));
-        let wrong = if rest.is_some() {
-            from.saturating_add(count)
-        } else {
-            from
+        let [start, wanted] = [from, count].map(super::list::position);
+        let length = self.length().into();
+        let Some(available) = self.0.len().checked_sub(start) else {
+            return Err(Raised::index(from, length));
         };
-        match part {
-            Some(part) => Ok(Self::from(part)),
-            None => Err(Raised::index(wrong, self.length().into())),
+        if wanted > available {
+            return Err(Raised::index(from.saturating_add(count), length));
         }
+        let mut part = Vec::with_capacity(wanted);
+        for piece in self.0.pieces_from(start) {
+            part.extend_from_slice(&piece[..piece.len().min(wanted - part.len())]);
+            if part.len() == wanted {
+                break;
+            }
+        }
+        Ok(Self::from(part))
     }
 
     /// Returns the index of the first occurrence of `part`, or -1 if there is none.
@@ -150,15 +153,33 @@ impl Bytes {
 
     /// Returns the octets without copying them.
     pub(crate) fn part(&self) -> Part {
-        Part::from(Arc::clone(&self.0))
+        Part::from(Arc::clone(&self.0.whole().0))
     }
 }
 
-impl Drop for Bytes {
-    fn drop(&mut self) {
-        if Arc::strong_count(&self.0) == 1 {
-            limits::release(self.0.len() + SHARED_BYTES);
-        }
+impl PartialEq for Bytes {
+    fn eq(&self, other: &Self) -> bool {
+        self.0.len() == other.0.len() && pieces::starts_with(self.0.pieces(), other.0.pieces())
+    }
+}
+
+impl Eq for Bytes {}
+
+impl PartialOrd for Bytes {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl Ord for Bytes {
+    fn cmp(&self, other: &Self) -> Ordering {
+        (**self).cmp(other)
+    }
+}
+
+impl Hash for Bytes {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        (**self).hash(state);
     }
 }
 
@@ -166,7 +187,7 @@ impl Deref for Bytes {
     type Target = [u8];
 
     fn deref(&self) -> &[u8] {
-        &self.0
+        &self.0.whole().0
     }
 }
 
@@ -180,8 +201,7 @@ impl From<Vec<u8>> for Bytes {
     fn from(octets: Vec<u8>) -> Self {
         limits::reserve(octets.len());
         limits::make(octets.len() + SHARED_BYTES);
-        limits::hold(octets.len() + SHARED_BYTES);
-        Self(Arc::new(octets))
+        Self(Storage::Flat(Flat::of(octets)))
     }
 }
 
@@ -202,9 +222,9 @@ impl fmt::Debug for Bytes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self
             .get(..DESCRIBED_BYTES)
-            .filter(|start| start.len() < self.len())
+            .filter(|start| start.len() < self.0.len())
         {
-            Some(start) => write!(f, "bytes {}… ({} octets)", hex(start), self.len()),
+            Some(start) => write!(f, "bytes {}… ({} octets)", hex(start), self.0.len()),
             None => write!(f, "bytes {self}"),
         }
     }
@@ -215,16 +235,17 @@ impl Value for Bytes {
     const NOMINAL_BYTES: usize = 8;
 
     fn encoded_bytes(&self, _: usize) -> usize {
-        1 + self.len()
+        1 + self.0.len()
     }
 
     fn write_edit(&self, old: &Self, out: &mut Encoder) -> bool {
-        if self == old {
-            return false;
-        }
-        let appended = self.strip_prefix(&**old);
-        out.out().u8(appended.map_or(SET, |_| APPEND));
-        out.out().bytes(appended.unwrap_or(self));
+        let (tag, skipped) = match pieces::starts_with(self.0.pieces(), old.0.pieces()) {
+            true if self.0.len() == old.0.len() => return false,
+            true => (APPEND, old.0.len()),
+            false => (SET, 0),
+        };
+        out.out().u8(tag);
+        pieces::write_from(self.0.pieces(), self.0.len(), skipped, out.out());
         true
     }
 
@@ -239,7 +260,7 @@ impl Value for Bytes {
     }
 
     fn write(&self, out: &mut Encoder) {
-        out.out().bytes(self);
+        pieces::write_from(self.0.pieces(), self.0.len(), 0, out.out());
     }
 
     fn read(from: &mut Decoder<'_>) -> Result<Self, Damaged> {

@@ -7,11 +7,15 @@
 
 mod edits;
 mod methods;
+mod queue;
 mod rope;
+mod search;
 mod shifts;
 mod view;
 
 pub use edits::ListEdit;
+pub(crate) use queue::Log;
+pub use queue::QueueView;
 pub(crate) use shifts::Command;
 pub use view::{View, ViewMut};
 
@@ -20,6 +24,7 @@ use super::tree::{Cursor, Leaf};
 use super::{Described, Value, edit, listed};
 use crate::{Damaged, Decoder, Encoder, Outcome, Raised, Tracer, limits};
 use rope::{Piece, Rope};
+use search::Search;
 use shifts::Shifts;
 use std::fmt;
 use std::mem::{needs_drop, take};
@@ -51,6 +56,7 @@ struct Tree<T: Element> {
     /// The accesses to the rope since it was last copied or had elements moved.
     accesses: AtomicUsize,
     shifts: Shifts,
+    search: Search,
 }
 
 impl<T: Element> Clone for Tree<T> {
@@ -59,6 +65,7 @@ impl<T: Element> Clone for Tree<T> {
             rope: self.rope.clone(),
             accesses: AtomicUsize::new(0),
             shifts: self.shifts.clone(),
+            search: self.search.clone(),
         }
     }
 }
@@ -67,6 +74,12 @@ impl<T: Element> Clone for Tree<T> {
 #[inline]
 pub(super) fn position(index: i64) -> usize {
     usize::try_from(index.cast_unsigned()).unwrap_or(usize::MAX)
+}
+
+#[inline]
+fn records_shifts<T: Value>(length: usize) -> bool {
+    let has_fixed_size = !T::HAS_PARTS && T::NOMINAL_BYTES <= size_of::<u64>();
+    Command::is_running() && (!has_fixed_size || length > SHORT_MAX)
 }
 
 impl<T: Value> List<T> {
@@ -125,7 +138,7 @@ impl<T: Value> List<T> {
     fn run_mut(&mut self, index: usize) -> &mut [T] {
         let run = match self.stays_flat(0) {
             true => self.flat.as_mut().get_mut(index..),
-            false => self.as_rope().rope.run_mut(index),
+            false => self.as_unindexed_rope().run_mut(index),
         };
         run.expect("the index should be in range")
     }
@@ -148,8 +161,15 @@ impl<T: Value> List<T> {
         self.tree_mut()
     }
 
+    fn as_unindexed_rope(&mut self) -> &mut Rope<T> {
+        let tree = self.as_rope();
+        tree.search.drop_index();
+        &mut tree.rope
+    }
+
     fn flatten(&mut self) {
         let tree = self.tree_mut();
+        tree.search.drop_index();
         *tree.accesses.get_mut() = 0;
         self.flat = take(&mut tree.rope).into_flat();
         self.tree.take_if(|tree| !tree.shifts.are_current());
@@ -165,7 +185,11 @@ impl<T: Value> List<T> {
             true => length / CLONES_PER_ACCESS,
             false => bytes / BYTES_PER_ACCESS,
         };
-        let accesses = self.tree_mut().accesses.get_mut();
+        let tree = self.tree_mut();
+        if tree.search.has_index() {
+            return;
+        }
+        let accesses = tree.accesses.get_mut();
         *accesses += 1;
         // The copy must not bring the call close to its memory limit.
         if *accesses > worthwhile.max(SHORT_MAX / 4) && bytes <= limits::room().0 / 4 {
@@ -203,7 +227,7 @@ impl<T: Value> List<T> {
 
     fn count_read(&self) {
         if let Some(Tree { accesses, .. }) = self.tree.as_deref() {
-            accesses.store(accesses.load(Relaxed) + 1, Relaxed);
+            accesses.store(accesses.load(Relaxed).wrapping_add(1), Relaxed);
         }
     }
 
@@ -272,10 +296,7 @@ impl<T: Value> List<T> {
     /// Whether an element equals `item`.
     #[must_use]
     pub fn contains(&self, item: &T) -> bool {
-        match self.rope() {
-            None => self.flat.contains(item),
-            Some(_) => self.iter().any(|other| other == item),
-        }
+        self.find(item, |other| other == item).is_some()
     }
 
     /// Adds an element at the end.
@@ -292,6 +313,7 @@ impl<T: Value> List<T> {
     fn append_to_shared(&mut self, item: T) {
         if let Some(tree) = self.tree.as_mut().and_then(Arc::get_mut)
             && *tree.accesses.get_mut() < SHORT_MAX / 4
+            && !(T::REFERENCES && tree.search.has_index())
             && let Some(mut queue) = tree.rope.as_queue()
         {
             *tree.accesses.get_mut() += 1;
@@ -324,10 +346,14 @@ impl<T: Value> List<T> {
     }
 
     fn insert_at(&mut self, index: usize, item: T) {
-        match self.stays_flat(self.len() - index) {
-            true => self.flat.insert(index, item),
-            false => self.as_rope().rope.insert(index, item),
+        if self.stays_flat(self.len() - index) {
+            return self.flat.insert(index, item);
         }
+        let tree = self.as_rope();
+        if T::REFERENCES {
+            tree.search.note_insertion(index, item.object_id());
+        }
+        tree.rope.insert(index, item);
     }
 
     /// Removes the element at `index`.
@@ -340,6 +366,7 @@ impl<T: Value> List<T> {
         if index == 0
             && let Some(tree) = self.tree.as_mut().and_then(Arc::get_mut)
             && tree.rope.len() > SHORT_MAX
+            && !(T::REFERENCES && tree.search.has_index())
             && let Some(mut queue) = tree.rope.as_queue()
         {
             *tree.accesses.get_mut() = 0;
@@ -371,7 +398,11 @@ impl<T: Value> List<T> {
             self.flat.remove(index);
             return;
         }
-        let rope = &mut self.as_rope().rope;
+        let id = T::REFERENCES.then(|| self.run(index).first()?.object_id());
+        let Tree { rope, search, .. } = self.as_rope();
+        if let Some(id) = id {
+            search.note_removal(index, id);
+        }
         rope.remove(index);
         if rope.len() <= SHORT_MAX / 4 {
             self.flatten();
@@ -382,7 +413,7 @@ impl<T: Value> List<T> {
         if range.len() <= SHORT_MAX {
             return range.clone().for_each(|_| self.remove_at(range.start));
         }
-        let rope = &mut self.as_rope().rope;
+        let rope = self.as_unindexed_rope();
         rope.remove_range(range);
         if rope.len() <= SHORT_MAX / 4 {
             self.flatten();
@@ -394,8 +425,7 @@ impl<T: Value> List<T> {
         if self.tree.is_some() {
             *self.tree_mut().accesses.get_mut() = 0;
         }
-        let has_fixed_size = !T::HAS_PARTS && T::NOMINAL_BYTES <= size_of::<u64>();
-        if Command::is_running() && (!has_fixed_size || self.len() > SHORT_MAX) {
+        if records_shifts::<T>(self.len()) {
             self.tree_mut().shifts.record(index, is_insertion);
         }
     }
@@ -452,11 +482,12 @@ impl<T: Value + fmt::Debug> fmt::Debug for List<T> {
 
 impl<T: Value> FromIterator<T> for List<T> {
     fn from_iter<I: IntoIterator<Item = T>>(items: I) -> List<T> {
-        let mut list = List::new();
+        let mut flat = Buffer::default();
         for item in items {
-            list.append(item);
+            limits::make(T::NOMINAL_BYTES);
+            flat.push(item);
         }
-        list
+        List { flat, tree: None }
     }
 }
 

@@ -104,6 +104,14 @@ impl<T: Class> Value for Ref<T> {
     const REFERENCES: bool = true;
     const NOMINAL_BYTES: usize = 24;
 
+    #[inline]
+    fn object_id(&self) -> Option<u64> {
+        match self.first() {
+            crate::Item::Local(handle) if self.items().len() == 1 => Some(handle.id),
+            _ => None,
+        }
+    }
+
     fn encoded_bytes(&self, _: usize) -> usize {
         4 * self.items().len()
     }

@@ -92,7 +92,16 @@ fn change_list<T: Value>(list: &mut List<T>, model: &mut Vec<T>, item: T, random
                 model.remove(at);
             }
         }
-        7..200 => {
+        7..12 => {
+            let (from, dropped) = (
+                at.min(random.below(200) as usize),
+                index(model.len() / 8, random),
+            );
+            let count = (model.len() - from).saturating_sub(dropped);
+            *list = list.slice(from as i64, count as i64).unwrap();
+            *model = model[from..from + count].to_vec();
+        }
+        12..200 => {
             list.append(item.clone());
             model.push(item);
         }
@@ -119,7 +128,9 @@ fn change_alone<T: Value>(list: &mut List<T>, item: T, random: &mut Random) {
         0 if length > 2000 => list.clear(),
         1..3 => (0..random.below(700)).for_each(|_| list.append(item.clone())),
         3..6 => drop((0..random.below(300)).try_for_each(|_| list.remove(at))),
-        6..200 => list.append(item),
+        6..12 => *list = list.slice_from(at.min(random.below(99) as i64)).unwrap(),
+        12..15 => *list = list.take(at.max(i64::from(length) - 70)).unwrap(),
+        15..200 => list.append(item),
         200..450 => drop(list.insert(at, item)),
         450..750 => drop(list.remove(at)),
         _ => drop(list.put(at, item)),
@@ -186,6 +197,23 @@ fn maps_and_their_copies_behave_like_sorted_maps() {
     for (map, model) in copies {
         assert!(map.iter().eq(&model));
         assert!(model.keys().all(|key| map.contains(key)));
+        for _ in 0..20 {
+            let [from, before] = [0; 2].map(|_| random.below(7000));
+            let mut range = map.range(&from, &before);
+            let mut expected = BTreeMap::from_iter(model.range(from..before.max(from)));
+            assert_eq!(range.length() as usize, expected.len());
+            assert!(range.iter().eq(expected.clone()));
+            for key in (from..before).step_by(3) {
+                range.remove(&key);
+                expected.remove(&key);
+            }
+            assert!(range.range_from(&from).iter().eq(expected));
+            assert_eq!(
+                map.range_before(&before).length() as usize,
+                model.range(..before).count()
+            );
+            assert!(map.range_from(&from).iter().eq(model.range(from..)));
+        }
         assert!(each(map).eq(model.into_keys()));
     }
 }
@@ -222,6 +250,153 @@ fn strings_and_their_copies_behave_like_vectors_of_chars() {
     for (text, model) in copies {
         assert!(text == Text::from(&*model) && text.to_string() == model && *text == model);
     }
+}
+
+#[test]
+fn strings_are_ordered_like_their_bytes() {
+    let mut random = Random::new(4);
+    let mut text = || {
+        String::from_iter(
+            (0..random.below(20)).map(|_| ["a", "é"][usize::from(random.below(12) == 0)]),
+        )
+    };
+    for _ in 0..5000 {
+        let (one, other) = (text(), text());
+        assert_eq!(Text::from(&*one).cmp(&Text::from(&*other)), one.cmp(&other));
+    }
+}
+
+#[test]
+fn bytes_and_their_copies_behave_like_vectors() {
+    let mut random = Random::new(5);
+    let (mut bytes, mut model, mut copies) = (Bytes::default(), Vec::new(), Vec::new());
+    for _ in 0..3000 {
+        let part = some_text(&mut random).into_bytes();
+        match random.below(100) {
+            0 => (bytes, model) = (Bytes::default(), Vec::new()),
+            1..4 => assert!(*bytes == model),
+            4..50 => copies.push((bytes.clone(), model.clone())),
+            _ => {}
+        }
+        bytes.push(&Bytes::from(&*part)).unwrap();
+        model.extend(part);
+        assert_eq!(bytes.length() as usize, model.len());
+        let at = index(model.len() + 1, &mut random);
+        assert_eq!(bytes.at(at as i64).ok(), model.get(at).copied());
+        let count = random.below((model.len() - at).min(3000) as u64 + 1) as usize;
+        assert!(*bytes.slice(at as i64, count as i64).unwrap() == model[at..at + count]);
+    }
+    for (bytes, model) in copies {
+        assert!(bytes == Bytes::from(&*model) && *bytes == model);
+    }
+}
+
+/// Uses a list or its view as a queue and as a stack, and returns what it has read.
+macro_rules! use_as_queue {
+    ($queue:expr, $make:expr, $seed:expr) => {{
+        let (mut random, mut read) = (Random::new($seed), Vec::new());
+        let appends = [300, 480, 700][random.below(3) as usize];
+        for round in 0..random.below(3000) {
+            let length = i64::from($queue.length());
+            read.extend([$queue.first(), $queue.last(), $queue.at(length / 2)].map(Result::ok));
+            let removed = match random.below(1000) {
+                0 => Some(length / 2),
+                1 => Some(length),
+                2..100 => Some(length - 1),
+                number => (number > appends + 100).then_some(0),
+            };
+            match removed {
+                Some(at) => assert_eq!($queue.remove(at).is_ok(), (0..length).contains(&at)),
+                None => $queue.append($make(round)),
+            }
+        }
+        read
+    }};
+}
+
+fn queue_views_behave_like_lists<T: Value>(make: impl Fn(u64) -> T) {
+    let (mut plain, mut viewed) = (List::new(), List::new());
+    for seed in 0..60 {
+        let (mut expected, mut read) = (Vec::new(), Vec::new());
+        let edit = edit_of(&mut plain, |list| {
+            list.insert(0, make(seed)).unwrap();
+            expected = use_as_queue!(list, make, seed);
+        });
+        let viewed_edit = edit_of(&mut viewed, |list| {
+            list.insert(0, make(seed)).unwrap();
+            let mut view = list.queue_view();
+            read = use_as_queue!(view, make, seed);
+        });
+        assert!(read == expected && viewed == plain, "seed {seed}");
+        assert!(viewed_edit == edit, "seed {seed}");
+    }
+}
+
+#[test]
+fn queue_view_gives_the_values_and_the_edit_of_its_list() {
+    queue_views_behave_like_lists(|number| number as i64);
+    queue_views_behave_like_lists(|number| Text::from(number.to_string()));
+}
+
+#[test]
+fn searches_of_references_find_the_first_occurrence() {
+    let object = |id| {
+        let (slot, table) = (0, 0);
+        crate::Ref::<crate::Exception>::local(crate::Handle { id, slot, table })
+    };
+    let mut random = Random::new(6);
+    let mut model = Vec::from_iter((0..700).map(object));
+    let (mut list, mut copies) = (List::from_iter(model.clone()), Vec::new());
+    for round in 0..12_000 {
+        let (at, item) = (index(model.len(), &mut random), object(random.below(1500)));
+        let expected = model.iter().position(|other| *other == item);
+        assert_eq!(list.index_of(&item), expected.map_or(-1, |at| at as i32));
+        match random.below(1000) {
+            0 => change_list(&mut list, &mut model, crate::Ref::null(), &mut random),
+            1..5 => change_list(&mut list, &mut model, item, &mut random),
+            5..20 => copies.push(list.clone()),
+            // Repeated insertions at one position use up its labels.
+            _ if round % 2 == 0 || model.len() < 600 => {
+                let at = if round % 1000 < 100 { 5 } else { at };
+                list.insert(at as i64, item.clone()).unwrap();
+                model.insert(at, item);
+            }
+            _ => {
+                list.remove(at as i64).unwrap();
+                model.remove(at);
+            }
+        }
+        list.expect_searches();
+    }
+}
+
+#[test]
+fn sliding_window_reuses_its_memory() {
+    let limits = crate::limits::CallLimits {
+        memory_bytes: 200_000,
+        ..Default::default()
+    };
+    let outcome = crate::limits::within(limits, || {
+        let mut window: List<i64> = (0..2000).collect();
+        for round in 0..100_000 {
+            window.append(round);
+            window = window.slice_from(1).unwrap();
+        }
+        window.first().unwrap()
+    });
+    assert_eq!(outcome, Ok(98_000));
+}
+
+#[test]
+fn edits_reproduce_bytes() {
+    replicate("::bytes", 150, |bytes: &mut Bytes, random| {
+        let part = Bytes::from(some_text(random).into_bytes());
+        match random.below(500) {
+            0 => *bytes = part,
+            1 => _ = bytes.find(&part),
+            _ => bytes.push(&part).unwrap(),
+        }
+    });
 }
 
 #[test]

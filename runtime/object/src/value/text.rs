@@ -225,7 +225,18 @@ impl PartialOrd for Text {
 impl Ord for Text {
     #[inline]
     fn cmp(&self, other: &Text) -> Ordering {
-        (**self).cmp(other)
+        // Short keys are common, and comparing them as numbers avoids a call of `memcmp`.
+        let (one, other) = (self.as_bytes(), other.as_bytes());
+        let common = one.len().min(other.len());
+        let words = |text: &[u8]| {
+            let text = text.get(..common).filter(|_| common <= 16)?;
+            let (first, last) = (*text.first_chunk()?, *text.last_chunk()?);
+            Some(u128::from(u64::from_be_bytes(first)) << 64 | u128::from(u64::from_be_bytes(last)))
+        };
+        match (words(one), words(other)) {
+            (Some(a), Some(b)) => a.cmp(&b).then(one.len().cmp(&other.len())),
+            _ => one.cmp(other),
+        }
     }
 }
 

@@ -1,7 +1,7 @@
 //! The nodes of the copy-on-write B+ trees behind maps and long lists.
 //!
-//! A branch stores a *summary* with each child: its number of elements in a list, or its first key
-//! in a map. All leaves have the same depth, and no node but the root is empty.
+//! A branch stores a *summary* with each child: its number of elements and, in a map, its first
+//! key. All leaves have the same depth, and no node but the root is empty.
 
 use super::buffer::{Buffer, Element};
 use std::ops::Deref;
@@ -30,7 +30,7 @@ pub trait Summary<L: Element>: Element {
     /// Summarises a node that is not empty.
     fn of(node: &Node<L, Self>) -> Self;
 
-    /// Returns the number of elements, or 0 if the summary does not tell.
+    /// Returns the number of elements.
     fn count(&self) -> usize;
 }
 
@@ -130,11 +130,6 @@ impl<'a, L: Leaf, S: Summary<L>> Cursor<'a, L, S> {
         Self { items, later }
     }
 
-    /// Starts with `items`, and continues with the nodes of each level from the last to the first.
-    pub fn within(items: &'a [L::Item], later: Vec<&'a [(S, Node<L, S>)]>) -> Self {
-        Self { items, later }
-    }
-
     fn next_node(&mut self) -> Option<&'a (S, Node<L, S>)> {
         while self.later.pop_if(|nodes| nodes.is_empty()).is_some() {}
         self.later.last()?.first()
@@ -169,7 +164,7 @@ impl<'a, L: Leaf, S: Summary<L>> Cursor<'a, L, S> {
             count -= std::mem::take(&mut self.items).len();
             match self.next_node() {
                 None => return,
-                Some((summary, _)) if (1..=count).contains(&summary.count()) => {
+                Some((summary, _)) if summary.count() <= count => {
                     count -= summary.count();
                     self.skip_node();
                 }
@@ -180,7 +175,7 @@ impl<'a, L: Leaf, S: Summary<L>> Cursor<'a, L, S> {
     }
 
     /// Advances both cursors past the elements that their trees share at these positions, without
-    /// reading them. In lists, it skips at most `limit` elements, and returns their number.
+    /// reading them. It skips at most `limit` elements, and returns their number.
     pub fn skip_shared(&mut self, other: &mut Self, limit: usize) -> usize {
         let mut left = limit;
         while left > 0 {

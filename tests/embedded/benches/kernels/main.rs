@@ -155,7 +155,7 @@ fn report() {
         |ratios: &[f64]| (ratios.iter().map(|it| it.ln()).sum::<f64>() / ratios.len() as f64).exp();
     let worst = |ratios: &[f64]| ratios.iter().copied().fold(0.0, f64::max);
     println!(
-        "geometric mean {:.2} (limit 2.5), worst {:.2} (limit 5)",
+        "geometric mean {:.2} (limit 2), worst {:.2} (limit 4)",
         mean(&all),
         worst(&all)
     );

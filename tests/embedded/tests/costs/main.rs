@@ -3,6 +3,7 @@
 
 cmsl_runtime::include!("costs");
 
+use cmsl_runtime::limits::CallLimits;
 use cmsl_runtime::object::{Environment, Service, Verdict, append_names};
 use cmsl_runtime::thread::at_low_priority;
 use std::process::Command;
@@ -47,13 +48,17 @@ fn operations() -> Vec<Operation> {
 struct Replicas {
     leader: Box<dyn Service>,
     follower: Box<dyn Service>,
+    environment: Environment,
 }
 
 impl Replicas {
     fn new(size: i32) -> Self {
         let blank = costs::program::client::PROGRAM.classes[0].blank;
-        let (leader, follower) = (blank(), blank());
-        let mut replicas = Self { leader, follower };
+        let mut replicas = Self {
+            leader: blank(),
+            follower: blank(),
+            environment: Environment::isolated(0, 0),
+        };
         let delta = replicas.execute(0, &[size]);
         replicas.commit(&delta);
         replicas
@@ -65,7 +70,7 @@ impl Replicas {
         let mut call = number.to_le_bytes().to_vec();
         call.extend(arguments.iter().flat_map(|argument| argument.to_le_bytes()));
         append_names(&mut call, None, number);
-        let execution = self.leader.execute(&call, &Environment::isolated(0, 0));
+        let execution = self.leader.execute(&call, &self.environment);
         let reply = String::from_utf8_lossy(&execution.reply);
         assert_eq!(
             execution.verdict,
@@ -99,6 +104,21 @@ fn no_operation_logs_more_than_its_change() {
         assert!(bytes <= 64, "`{}` logs {bytes} bytes", operation.code);
     }
     assert!(replicas.leader.freeze()() == replicas.follower.freeze()());
+}
+
+/// Replicas of two releases compare the deltas of the calls that all of them execute.
+#[test]
+fn slice_is_logged_as_in_release_0_3_0_until_cluster_version_4() {
+    let slice = operations()
+        .into_iter()
+        .find(|it| it.code == "l = l.slice (1)");
+    let [before, after] = [3, 4].map(|format_version| {
+        let mut replicas = Replicas::new(SIZES[0]);
+        replicas.environment.limits = CallLimits::DETERMINISTIC;
+        replicas.environment.format_version = format_version;
+        replicas.perform(slice.as_ref().unwrap(), 0)
+    });
+    assert!(before > 8 * 4_999 && after <= 64, "{before}, {after}");
 }
 
 /// A background thread starts again with other buffers once a snapshot exceeds 1 MiB.

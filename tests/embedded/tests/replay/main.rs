@@ -81,3 +81,12 @@ fn replayed_call_has_the_same_delta_and_reply() {
         );
     }
 }
+
+#[test]
+fn borrowed_queue_logs_each_write() {
+    for rounds in [0, 1, 2, 500] {
+        let [borrowed, plain] = [32, 33].map(|case| replay(case, rounds));
+        assert_eq!(borrowed.verdict, Verdict::Completed);
+        assert_eq!(borrowed.delta, plain.delta, "{rounds} rounds");
+    }
+}

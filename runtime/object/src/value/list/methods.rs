@@ -1,8 +1,12 @@
 //! The methods of `list` that work on many elements.
 
-use super::{List, position};
+use super::{List, SHORT_MAX, position, records_shifts};
 use crate::value::{Key, Show, Text, Value};
 use crate::{Outcome, limits};
+
+/// Minimum length of a slice that shares the memory of its list. It affects the count of a call that all
+/// replicas execute, so it must never change.
+const SHARED_MIN: usize = 256;
 
 impl<T: Value> List<T> {
     #[must_use]
@@ -13,7 +17,7 @@ impl<T: Value> List<T> {
     /// Returns the index of the first element that equals `item`, or -1.
     #[must_use]
     pub fn index_of(&self, item: &T) -> i32 {
-        let index = self.iter().position(|other| other == item);
+        let index = self.find(item, |other| other == item);
         index.map_or(-1, |index| i32::try_from(index).unwrap_or(i32::MAX))
     }
 
@@ -43,9 +47,32 @@ impl<T: Value> List<T> {
         if position(count) > available {
             return Err(self.out_of_range(from.saturating_add(count)));
         }
-        let mut cursor = self.cursor();
-        cursor.advance(position(from));
-        Ok(cursor.take(position(count)).cloned().collect())
+        let (from, count) = (position(from), position(count));
+        let (may_share, is_most) = (!limits::copies_parts(), count >= self.len() / 2);
+        let mut part = if may_share && is_most && count >= SHARED_MIN {
+            let mut part = self.clone();
+            part.remove_range(from + count..self.len());
+            part.remove_range(0..from);
+            part
+        } else {
+            let mut cursor = self.cursor();
+            cursor.advance(from);
+            cursor.take(count).cloned().collect()
+        };
+        // The slice may replace its list, and is then compared with the list's old value.
+        if may_share
+            && (is_most || count > SHORT_MAX)
+            && count > 0
+            && records_shifts::<T>(self.len())
+        {
+            let shifts = self.tree.as_ref().map(|tree| &tree.shifts);
+            if from > 0 || shifts.is_some_and(|it| it.are_current()) {
+                let mut shifts = shifts.cloned().unwrap_or_default();
+                shifts.record_removal_of_first(from);
+                part.tree_mut().shifts = shifts;
+            }
+        }
+        Ok(part)
     }
 
     /// Returns the elements from index `from` on.

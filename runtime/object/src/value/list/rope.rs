@@ -58,9 +58,28 @@ impl<T: Element> Piece<T> {
         Self { buffer, range }
     }
 
-    /// Whether the buffer is unique and ends with this piece.
+    /// Whether the buffer is unique. If so, makes it end with this piece.
     fn is_extensible(&mut self) -> bool {
-        self.range.end == self.buffer.len() && self.buffer.is_unique()
+        let is_unique = self.buffer.is_unique();
+        if is_unique {
+            self.buffer.truncate(self.range.end);
+        }
+        is_unique
+    }
+
+    /// Appends to a unique buffer that ends with this piece, reusing the room before the piece if that is
+    /// large.
+    #[inline(never)]
+    fn grow(&mut self, item: T) {
+        let (start, length) = (self.range.start, self.range.len());
+        if start <= length.max(Self::WIDTH) {
+            self.buffer.push(item);
+            return;
+        }
+        let (room, items) = self.buffer.unique_mut().split_at_mut(start);
+        room[..length].swap_with_slice(items);
+        room[length] = item;
+        self.range = 0..length;
     }
 
     /// Makes the piece extensible, by copying it if necessary.
@@ -86,7 +105,7 @@ impl<T: Element> Piece<T> {
             if !self.buffer.is_unique() {
                 return;
             }
-            if self.range.start > self.len().max(Self::WIDTH) {
+            if self.buffer.len() / 4 > self.len().max(Self::WIDTH) {
                 *self = Self::of(Buffer::of(self, 2 * self.len()));
             } else if needs_drop::<T>()
                 && let Some(removed) = self.buffer.unique_mut().get_mut(self.range.start - 1)
@@ -124,7 +143,7 @@ fn locate<N>(children: &[(usize, N)], length: usize, mut index: usize) -> (usize
         children.len().saturating_sub(1),
         children.last().map_or(0, |it| it.0),
     );
-    if let Some(offset) = index.checked_sub(length - last_length) {
+    if let Some(offset) = index.checked_sub(length.wrapping_sub(last_length)) {
         return (last, offset);
     }
     for (at, (length, _)) in children.iter().enumerate() {
@@ -191,7 +210,7 @@ fn apply<T: Element + Default>(
     }
 }
 
-/// A rope that consists of one extensible piece, and can be changed at both ends without a search.
+/// A rope that consists of one piece with a unique buffer, and can be changed at both ends without a search.
 pub struct Queue<'a, T: Element> {
     piece: &'a mut Piece<T>,
     /// The lengths that the rope and its branch store.
@@ -199,18 +218,22 @@ pub struct Queue<'a, T: Element> {
 }
 
 impl<T: Element + Default> Queue<'_, T> {
-    #[inline]
+    #[inline(always)]
     pub fn push(&mut self, item: T) {
-        self.piece.buffer.push(item);
+        let Piece { buffer, range } = self.piece;
+        match buffer.unique_mut().get_mut(range.end) {
+            Some(spare) => *spare = item,
+            None => self.piece.grow(item),
+        }
         self.piece.range.end += 1;
         self.lengths.iter_mut().for_each(|length| **length += 1);
     }
 
     /// Removes the first element, which must not be the only one.
-    #[inline]
+    #[inline(always)]
     pub fn pop(&mut self) {
-        let range = &mut self.piece.range;
-        if needs_drop::<T>() || range.start >= range.len().max(Piece::<T>::WIDTH) {
+        let Piece { buffer, range } = self.piece;
+        if needs_drop::<T>() || buffer.len() / 4 > range.len().max(Piece::<T>::WIDTH) {
             self.piece.remove(0);
         } else {
             range.start += 1;
@@ -220,7 +243,7 @@ impl<T: Element + Default> Queue<'_, T> {
 }
 
 impl<T: Element + Default> Rope<T> {
-    #[inline]
+    #[inline(always)]
     pub fn as_queue(&mut self) -> Option<Queue<'_, T>> {
         if self.children.len() != 1 || !self.children.is_unique() {
             return None;
@@ -229,7 +252,7 @@ impl<T: Element + Default> Rope<T> {
             return None;
         };
         let lengths = [length, &mut self.length];
-        piece.is_extensible().then_some(Queue { piece, lengths })
+        piece.buffer.is_unique().then_some(Queue { piece, lengths })
     }
 
     pub fn of(buffer: Buffer<T>) -> Self {

@@ -91,6 +91,19 @@ impl Shifts {
         }
     }
 
+    /// Has the same effect as recording each of these removals.
+    pub fn record_removal_of_first(&mut self, count: usize) {
+        if !self.are_current() {
+            self.restart();
+        }
+        if self.last.at > 0 && count > 0 {
+            self.start_shift(0);
+        }
+        let new = count.min(self.last.inserted);
+        self.last.inserted -= new;
+        self.last.removed += count - new;
+    }
+
     fn restart(&mut self) {
         *self = Self {
             command: RUNNING.get(),

@@ -64,11 +64,15 @@ impl<T: Value> List<T> {
         }
     }
 
+    /// This must not be able to panic. A call that can unwind makes LLVM keep the loop's floating-point
+    /// variables in memory.
     #[cold]
     fn window(&self, index: usize) -> (&[T], usize) {
         self.count_read();
         let piece = self.rope().and_then(|rope| rope.piece(index));
-        piece.map_or((&self.flat, 0), |(piece, offset)| (piece, index - offset))
+        piece.map_or((&self.flat, 0), |(piece, offset)| {
+            (piece, index.wrapping_sub(offset))
+        })
     }
 }
 

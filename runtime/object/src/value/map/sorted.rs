@@ -8,9 +8,9 @@ use std::cmp::Ordering;
 
 type Node<K, V> = tree::Node<Buffer<(K, V)>, First<K>>;
 
-/// The first key of a node.
+/// The first key of a node, and its number of entries.
 #[derive(Clone)]
-pub struct First<K>(K);
+pub struct First<K>(K, usize);
 
 #[derive(Clone)]
 pub struct Sorted<K: Element, V: Element> {
@@ -35,21 +35,69 @@ impl<K: Element, V: Element> Summary<Buffer<(K, V)>> for First<K> {
     fn of(node: &Node<K, V>) -> Self {
         let key = match node {
             Node::Leaf(entries) => entries.first().map(|(key, _)| key),
-            Node::Branch(children) => children.first().map(|(First(key), _)| key),
+            Node::Branch(children) => children.first().map(|(First(key, _), _)| key),
         };
-        Self(key.expect("only the root should be empty").clone())
+        let key = key.expect("only the root should be empty");
+        Self(key.clone(), count(node))
     }
 
     fn count(&self) -> usize {
-        0
+        self.1
     }
+}
+
+fn count<K: Element, V: Element>(node: &Node<K, V>) -> usize {
+    match node {
+        Node::Leaf(entries) => entries.len(),
+        Node::Branch(children) => children.iter().map(|(First(_, count), _)| count).sum(),
+    }
+}
+
+/// Holds for the keys below some bound, and for no others.
+pub(super) type Bound<'a, K> = Option<&'a dyn Fn(&K) -> bool>;
+
+/// Returns the entries of a node that are not below `start` but below `end`, unless there are none. The
+/// result has the height of the node, and shares all its nodes but those at the edges.
+fn between<K: Element, V: Element>(
+    node: &Node<K, V>,
+    start: Bound<'_, K>,
+    end: Bound<'_, K>,
+) -> Option<Node<K, V>> {
+    let part = match node {
+        _ if start.is_none() && end.is_none() => node.clone(),
+        Node::Leaf(entries) => {
+            let below = |bound: &dyn Fn(&K) -> bool| entries.partition_point(|it| bound(&it.0));
+            let range = start.map_or(0, below)..end.map_or(entries.len(), below);
+            Node::Leaf(Buffer::of(entries.get(range)?, 0))
+        }
+        Node::Branch(children) => {
+            let route = |bound: &dyn Fn(&K) -> bool| {
+                children[1..].partition_point(|(First(key, _), _)| bound(key))
+            };
+            let (first, last) = (
+                start.map_or(0, route),
+                end.map_or(children.len() - 1, route),
+            );
+            let mut parts = Buffer::default();
+            for at in first..=last {
+                let (start, end) = (start.filter(|_| at == first), end.filter(|_| at == last));
+                if start.is_none() && end.is_none() {
+                    parts.push(children[at].clone());
+                } else if let Some(part) = between(&children[at].1, start, end) {
+                    parts.push((First::of(&part), part));
+                }
+            }
+            Node::Branch(parts)
+        }
+    };
+    (part.width() > 0).then_some(part)
 }
 
 /// Returns the index of the child in which a key belongs.
 #[inline]
 fn route<K: Key, N>(children: &[(First<K>, N)], key: &K) -> usize {
     let later = children.get(1..).unwrap_or_default();
-    later.partition_point(|(First(first), _)| first.order(key).is_le())
+    later.partition_point(|(First(first, _), _)| first.order(key).is_le())
 }
 
 #[inline]
@@ -121,6 +169,7 @@ fn insert<K: Key, V: Element>(
             let outer = Edge::of(at, children.len());
             let (first, child) = children.as_mut().get_mut(at)?;
             let edge = insert(child, is_last && outer.is_last, key, value)?;
+            first.1 += 1;
             if edge.is_first {
                 *first = First::of(child);
             }
@@ -144,6 +193,7 @@ fn remove<K: Key, V: Element>(node: &mut Node<K, V>, key: &K) -> Option<(V, bool
             let at = route(children, key);
             let (first, child) = children.as_mut().get_mut(at)?;
             let (value, was_first) = remove(child, key)?;
+            first.1 -= 1;
             if was_first && child.width() > 0 {
                 *first = First::of(child);
             }
@@ -170,23 +220,23 @@ impl<K: Key, V: Element> Sorted<K, V> {
         }
     }
 
-    /// Iterates over the entries whose keys are not less than `key`.
-    pub(super) fn iter_from(&self, key: &K) -> impl Iterator<Item = &(K, V)> {
-        let (mut node, mut later) = (&self.root, Vec::new());
-        let entries = loop {
-            match node {
-                Node::Leaf(entries) => break entries,
-                Node::Branch(children) => {
-                    let (_, rest) = children.split_at(route(children, key));
-                    let ((_, child), rest) =
-                        rest.split_first().expect("a branch should have children");
-                    later.push(rest);
-                    node = child;
-                }
-            }
+    /// Returns the entries that are not below `start` but below `end`.
+    pub(super) fn between(&self, start: Bound<'_, K>, end: Bound<'_, K>) -> Self {
+        let Some(root) = between(&self.root, start, end) else {
+            return Self::default();
         };
-        let (Ok(at) | Err(at)) = search(entries, key);
-        Cursor::within(entries.split_at(at).1, later)
+        let length = count(&root);
+        let mut part = Self { root, length };
+        part.lower_root();
+        part
+    }
+
+    fn lower_root(&mut self) {
+        while let Node::Branch(children) = &self.root
+            && let [(_, only)] = &**children
+        {
+            self.root = only.clone();
+        }
     }
 }
 
@@ -247,11 +297,7 @@ impl<K: Key, V: Element> Entries<K, V> for Sorted<K, V> {
     fn remove(&mut self, key: &K) -> Option<V> {
         let (value, _) = remove(&mut self.root, key)?;
         self.length -= 1;
-        while let Node::Branch(children) = &self.root
-            && let [(_, only)] = &**children
-        {
-            self.root = only.clone();
-        }
+        self.lower_root();
         Some(value)
     }
 

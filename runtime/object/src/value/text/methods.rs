@@ -127,6 +127,12 @@ impl Text {
                 .map(|char| Text::from(&*char.encode_utf8(&mut [0; 4])))
                 .collect();
         }
+        // Searching for a char needs no preparation.
+        if let [byte] = separator.as_bytes() {
+            return str::split(self, char::from(*byte))
+                .map(Text::from)
+                .collect();
+        }
         str::split(self, &**separator).map(Text::from).collect()
     }
 

@@ -5,6 +5,7 @@
 //! that a program can observe depends on the representation.
 
 use crate::limits;
+use crate::value::pieces::{self, COPIED_BYTES_MAX, Piece};
 use arrayvec::ArrayString;
 use cmsl_base::wire::Writer;
 use std::borrow::Cow;
@@ -15,10 +16,6 @@ use triomphe::Arc;
 const INLINE_BYTES_MAX: usize = 16;
 /// A string of at most this size gets neither spare capacity nor an index of its chars.
 const SHORT_BYTES_MAX: usize = 64;
-/// An append copies a shared piece of at most this size, instead of starting a new piece.
-const COPIED_BYTES_MAX: usize = 1024;
-/// Maximum size of a piece that results from merging others. It bounds the time of one append.
-const MERGED_BYTES_MAX: usize = 1 << 20;
 /// The index of a string that is not ASCII has an entry for each run of this many chars.
 const CHARS_PER_MARK: usize = 8;
 /// Approximate overhead of an allocation.
@@ -208,8 +205,6 @@ impl Storage {
         }
     }
 
-    /// Skips the bytes that both strings share, so comparing a string with an earlier version of
-    /// itself does not read them.
     pub fn starts_with(&self, prefix: &Self) -> bool {
         fn bytes_of(text: &Storage) -> impl Iterator<Item = &[u8]> {
             let parts = match text {
@@ -218,24 +213,7 @@ impl Storage {
             };
             parts.iter().map(|piece| piece.as_str().as_bytes())
         }
-        let (mut pieces, mut own) = (bytes_of(self), &[][..]);
-        for mut wanted in bytes_of(prefix) {
-            while !wanted.is_empty() {
-                if own.is_empty() {
-                    let Some(next) = pieces.next() else {
-                        return false;
-                    };
-                    own = next;
-                }
-                let length = own.len().min(wanted.len());
-                let (one, other);
-                ((one, own), (other, wanted)) = (own.split_at(length), wanted.split_at(length));
-                if !std::ptr::eq(one, other) && one != other {
-                    return false;
-                }
-            }
-        }
-        true
+        pieces::starts_with(bytes_of(self), bytes_of(prefix))
     }
 
     pub fn ends_with(&self, suffix: &Self) -> bool {
@@ -251,12 +229,8 @@ impl Storage {
     }
 
     /// Encodes the string without its first `skipped` bytes.
-    pub fn write_from(&self, mut skipped: usize, to: &mut Writer) {
-        to.length(self.bytes() - skipped);
-        for piece in self.pieces() {
-            to.raw(piece.as_bytes().get(skipped..).unwrap_or_default());
-            skipped = skipped.saturating_sub(piece.len());
-        }
+    pub fn write_from(&self, skipped: usize, to: &mut Writer) {
+        pieces::write_from(self.pieces().map(str::as_bytes), self.bytes(), skipped, to);
     }
 
     /// Returns a copy of both strings, without spare capacity.
@@ -277,17 +251,6 @@ impl Storage {
         if !self.push_in_place(other) {
             self.push_to_shared(other);
         }
-    }
-
-    #[inline]
-    fn push_in_place(&mut self, other: &Self) -> bool {
-        if let Self::Growing(growing) = self
-            && let Some(growing) = Arc::get_mut(growing)
-        {
-            growing.push(other.as_str(), other.chars());
-            return true;
-        }
-        false
     }
 
     fn push_to_shared(&mut self, other: &Self) {
@@ -311,6 +274,31 @@ impl Storage {
                 *self = Self::Pieces(Arc::new(pieces));
             }
         }
+    }
+}
+
+impl Piece for Storage {
+    fn bytes(&self) -> usize {
+        Storage::bytes(self)
+    }
+
+    #[inline]
+    fn push_in_place(&mut self, other: &Self) -> bool {
+        if let Self::Growing(growing) = self
+            && let Some(growing) = Arc::get_mut(growing)
+        {
+            growing.push(other.as_str(), other.chars());
+            return true;
+        }
+        false
+    }
+
+    fn followed_by(&self, other: &Self) -> Self {
+        Storage::followed_by(self, other)
+    }
+
+    fn copied(&self) -> Self {
+        Self::Literal("").followed_by(self)
     }
 }
 
@@ -371,23 +359,8 @@ impl Pieces {
     fn push(&mut self, other: &Storage) {
         self.bytes += other.bytes();
         self.chars += other.chars();
-        if let Some(last) = self.pieces.last_mut() {
-            if last.push_in_place(other) {
-                return;
-            }
-            if last.bytes() <= COPIED_BYTES_MAX {
-                *last = last.followed_by(other);
-                return;
-            }
-        }
-        // Keep the sizes of the last pieces decreasing geometrically, so that there are few.
-        while let [.., before, last] = self.pieces.as_mut_slice()
-            && before.bytes() < 2 * last.bytes()
-            && before.bytes() + last.bytes() <= MERGED_BYTES_MAX
-        {
-            *before = before.followed_by(last);
-            self.pieces.pop();
-        }
-        self.pieces.push(Storage::Literal("").followed_by(other));
+        // Another thread may have set it in the meantime.
+        self.whole.take();
+        pieces::push(&mut self.pieces, other);
     }
 }
