@@ -64,9 +64,10 @@ impl BodyEmitter<'_> {
         let mut tokens = TokenStream::new();
         for catch in catches {
             let class = self.emitter.class_path(catch.class, self.here);
-            let pattern = match catch.local {
-                Some(local) => self.pattern(local),
-                None => quote!(_),
+            let caught = quote!(caught::<#class>(&raised, cx));
+            let test = match catch.local.map(|local| self.pattern(local)) {
+                Some(pattern) => quote!(let Some(#pattern) = #caught),
+                None => quote!(#caught.is_some()),
             };
             // A `throw;` needs the exception even if no variable holds it.
             let (collector, body) = self.with_collector(|this| {
@@ -78,9 +79,7 @@ impl BodyEmitter<'_> {
                     this.block(&catch.body)
                 })
             });
-            tokens.extend(
-                quote!(if let Some(#pattern) = caught::<#class>(&raised, cx) { #collector #body } else),
-            );
+            tokens.extend(quote!(if #test { #collector #body } else));
         }
         quote!(#tokens { return Err(raised); })
     }

@@ -174,7 +174,8 @@ impl std::error::Error for CallError {}
 pub struct Client {
     session: Session,
     links: Box<dyn Links>,
-    seat: host_links::Seat,
+    /// `None` unless the client may share the connections of its host.
+    member: Option<host_links::Member>,
     access: Arc<Access>,
     clock: Clock,
     chain: Vec<ServerId>,
@@ -255,15 +256,16 @@ impl Client {
         if let Clock::Wall(_) = clock {
             find_key(&endpoints, &Identity::outside(Role::Client, "key"), &access);
         }
-        let (links, seat) = match host.filter(|_| !access.is_byzantine()) {
-            Some(host) => host.open(id, &access, &clock)?,
-            None => {
-                let links = sharing::open_links(session_name(id), &access, &clock)?;
-                (links, host_links::Seat::Own)
-            }
+        let host = host.filter(|_| !access.is_byzantine());
+        let (links, member) = match host.map(|it| it.open(id, &access, &clock)).transpose()? {
+            Some((links, member)) => (links, Some(member)),
+            None => (
+                sharing::open_links(session_name(id), &access, &clock)?,
+                None,
+            ),
         };
         let mut client = Self::unconnected(id, links, clock, access);
-        client.seat = seat;
+        client.member = member;
         match client.voting {
             Some(_) => client.meet_hosts()?,
             None => client.find_home(&endpoints)?,
@@ -277,7 +279,7 @@ impl Client {
         Self {
             session: Session::new(id, unavailable_after, now),
             links,
-            seat: host_links::Seat::default(),
+            member: None,
             voting: voting::Voting::new(&access),
             access,
             clock,
@@ -324,35 +326,35 @@ impl Client {
         let mut failures = 0;
         while self.clock.now() < deadline && failures < 3 {
             self.links.wait(Some(deadline));
-            let mut is_there = false;
-            // Process all events: an update about a moved host may follow the first message.
+            let mut greeting = None;
+            // Process all events: an update about a moved host may follow the first message, and a shared
+            // connection also reports the last list of a host that it has lost.
             for (_, event) in self.links.take() {
                 match event {
                     LinkEvent::Message(ToClient::Hosts {
                         me,
                         hosts,
                         generation,
-                    }) => {
-                        self.session.advance_to(generation);
-                        self.home = me;
-                        self.by_host.insert(me, link);
-                        self.by_link.insert(link, me);
-                        self.set_hosts(hosts);
-                        // The dialed address may differ from the advertised one, e.g. in a tunnel.
-                        self.known_at
-                            .extend(self.address_of(me).map(|at| (link, at)));
-                        let mut out = Vec::new();
-                        self.session.connected(me, self.clock.now(), &mut out);
-                        is_there = true;
-                    }
+                    }) => greeting = Some((me, hosts, generation)),
                     LinkEvent::Unreachable(error) => {
+                        (greeting, why) = (None, error);
                         failures += 1;
-                        why = error;
                     }
-                    LinkEvent::Up | LinkEvent::Message(_) | LinkEvent::Down => {}
+                    LinkEvent::Down => greeting = None,
+                    LinkEvent::Up | LinkEvent::Message(_) => {}
                 }
             }
-            if is_there {
+            if let Some((me, hosts, generation)) = greeting {
+                self.session.advance_to(generation);
+                self.home = me;
+                self.by_host.insert(me, link);
+                self.by_link.insert(link, me);
+                self.set_hosts(hosts);
+                // The dialed address may differ from the advertised one, e.g. in a tunnel.
+                self.known_at
+                    .extend(self.address_of(me).map(|at| (link, at)));
+                self.session
+                    .connected(me, self.clock.now(), &mut Vec::new());
                 return Ok(());
             }
         }
@@ -420,6 +422,9 @@ impl Client {
                 }
                 LinkEvent::Message(message) => {
                     observe_reply(&message);
+                    self.member
+                        .iter_mut()
+                        .for_each(|it| it.note_response(&message));
                     self.session.handle(host, message, now, &mut out);
                 }
                 LinkEvent::Down | LinkEvent::Unreachable(_) => {
@@ -477,7 +482,7 @@ impl Client {
     }
 
     fn send(&mut self, out: &[session::Outgoing]) {
-        self.choose_links(out);
+        self.note_outgoing(out);
         for (host, message) in out {
             if let Some(link) = self.by_host.get(host) {
                 self.links.send(*link, message);

@@ -153,6 +153,16 @@ impl Encoder {
         self.bytes_max = bytes;
     }
 
+    /// Runs `write` with a limit of at most `end` bytes, and returns whether it has stayed within that.
+    pub(crate) fn fits_before(&mut self, end: usize, write: impl FnOnce(&mut Self)) -> bool {
+        let limit = self.bytes_max;
+        self.bytes_max = limit.min(end);
+        write(self);
+        let fits = self.bytes_max > 0 && !self.is_full();
+        self.bytes_max = limit;
+        fits
+    }
+
     #[inline]
     pub(crate) fn is_full(&self) -> bool {
         self.out.len() > self.bytes_max

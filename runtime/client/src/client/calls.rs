@@ -230,6 +230,7 @@ impl Client {
         if let Some(grants) = &self.session.common.grants {
             grants.check(server, &call)?;
         }
+        self.choose_links(server, kind, &call);
         if self.nested.is_some() {
             return self.nested_call(server.0, kind, call);
         }

@@ -5,16 +5,21 @@
 //!
 //! A client leaves the shared connections for good when it needs its own. A host takes the end of a
 //! connection to mean that the caller of a waiting call is gone, blobs have data connections, and a large
-//! call would delay the probes of all others.
+//! call would delay the probes of all others. A host drops large replies that find a long queue, and a
+//! server stores only so many replies to changes. A change therefore shares a connection only if the
+//! last reply of its method was small.
 
 use super::multiplexer::{Multiplexer, Port, WeakMultiplexer};
+use super::session::Kind;
 use super::sharing::open_links;
 use super::{CallError, Client, Links, session};
 use crate::call::Call;
 use crate::call::queued::AWAIT;
-use crate::message::{SHARED_NAME, ToKernel, session_name};
+use crate::message::{SHARED_NAME, ToClient, ToKernel, session_name};
 use crate::world::Clock;
+use cmsl_base::identity::{RequestId, ServerId};
 use cmsl_base::mutex::Mutex;
+use cmsl_base::sorted::SortedMap;
 use cmsl_net::transport::Access;
 use std::sync::{Arc, Weak};
 
@@ -29,16 +34,25 @@ pub struct HostLinks(Arc<Mutex<State>>);
 struct State {
     lone_caller: Weak<()>,
     multiplexer: WeakMultiplexer,
+    /// For each method that has replied, whether its latest reply was large.
+    is_large: SortedMap<u64, bool>,
+}
+
+/// A replica's use of the connections of its host.
+pub(super) struct Member {
+    host: HostLinks,
+    seat: Seat,
+    /// For each server, the latest request and its method.
+    latest: SortedMap<ServerId, (RequestId, u64)>,
 }
 
 /// The kind of a client's connections.
-#[derive(Default)]
-pub(super) enum Seat {
-    #[default]
+enum Seat {
     Own,
     /// Its own, as the lone caller of its host.
-    Lone { _claim: Arc<()> },
-    /// A port that is used by a replica's methods.
+    Lone {
+        _claim: Arc<()>,
+    },
     Shared(Multiplexer),
 }
 
@@ -49,13 +63,18 @@ impl HostLinks {
         session: u128,
         access: &Arc<Access>,
         clock: &Clock,
-    ) -> Result<(Box<dyn Links>, Seat), CallError> {
+    ) -> Result<(Box<dyn Links>, Member), CallError> {
         let seat = self.seat(access, clock);
         let links = match &seat {
             Seat::Shared(shared) => Box::new(Port::new(shared.clone(), clock.clone())),
             Seat::Own | Seat::Lone { .. } => open_links(session_name(session), access, clock)?,
         };
-        Ok((links, seat))
+        let member = Member {
+            host: self.clone(),
+            seat,
+            latest: SortedMap::new(),
+        };
+        Ok((links, member))
     }
 
     fn seat(&self, access: &Arc<Access>, clock: &Clock) -> Seat {
@@ -77,12 +96,39 @@ impl HostLinks {
     }
 }
 
-fn needs_own_connection(message: &ToKernel) -> bool {
-    match message {
-        ToKernel::Request { call, .. } => {
-            call.len() > LARGE_BYTES || Call::decode(call).is_ok_and(|it| it.method() == AWAIT)
+impl Member {
+    pub fn is_sharing(&self) -> bool {
+        matches!(self.seat, Seat::Shared(_))
+    }
+
+    fn may_share(&self, server: ServerId, kind: Kind, call: &[u8]) -> bool {
+        let is_large = |method| self.host.0.lock().is_large.get(&method).copied();
+        let is_large = Call::decode(call).ok().and_then(|it| is_large(it.method()));
+        let is_risky = is_large.unwrap_or(kind == Kind::Change);
+        call.len() <= LARGE_BYTES && (server == ServerId::DIRECTORY || !is_risky)
+    }
+
+    /// Notes a message, and returns its method if it is a request.
+    fn note_message(&mut self, message: &ToKernel) -> Option<u64> {
+        let ToKernel::Request { request, call, .. } = message else {
+            return None;
+        };
+        let method = Call::decode(call).ok()?.method();
+        if request.server != ServerId::DIRECTORY {
+            self.latest.insert(request.server, (request.id, method));
         }
-        _ => false,
+        Some(method)
+    }
+
+    pub fn note_response(&mut self, response: &ToClient) {
+        if let ToClient::Reply { request, reply, .. } = response
+            && let Some(&(id, method)) = self.latest.get(&request.server)
+            && id == request.id
+        {
+            self.latest.remove(&request.server);
+            let is_large = reply.len() > LARGE_BYTES;
+            self.host.0.lock().is_large.insert(method, is_large);
+        }
     }
 }
 
@@ -93,15 +139,16 @@ impl Client {
     /// # Errors
     /// `ServerFailed` if the process has no more file descriptors.
     pub(super) fn leave_host_links(&mut self) -> Result<(), CallError> {
-        if !matches!(self.seat, Seat::Shared(_)) {
+        let Some(member) = self.member.as_mut().filter(|it| it.is_sharing()) else {
             return Ok(());
-        }
+        };
         let links = open_links(session_name(self.session.id()), &self.access, &self.clock)?;
+        member.seat = Seat::Own;
         for (host, link) in self.by_host.clone() {
             self.session.disconnected(host, self.clock.now());
             self.hang_up(host, link);
         }
-        (self.links, self.seat) = (links, Seat::Own);
+        self.links = links;
         self.links.update_hosts(&self.hosts);
         self.dial(self.home);
         for host in self.session.wanted() {
@@ -116,13 +163,64 @@ impl Client {
         let _ = self.leave_host_links();
     }
 
-    /// Leaves the shared connections if they do not suit these messages, or a host of an earlier release.
-    pub(super) fn choose_links(&mut self, out: &[session::Outgoing]) {
-        if let Seat::Shared(shared) = &self.seat
-            && (!shared.is_usable() || out.iter().any(|(_, it)| needs_own_connection(it)))
-        {
+    /// Leaves the shared connections if they do not suit a new call.
+    pub(super) fn choose_links(&mut self, server: ServerId, kind: Kind, call: &[u8]) {
+        let member = self.member.as_ref().filter(|it| it.is_sharing());
+        if member.is_some_and(|it| !it.may_share(server, kind, call)) {
+            // If that fails, the shared connections still carry the call.
+            let _ = self.leave_host_links();
+        }
+    }
+
+    /// Notes outgoing messages. Leaves the shared connections if a call waits although its caller's program
+    /// does not know that it can, or if a host runs an earlier release.
+    pub(super) fn note_outgoing(&mut self, out: &[session::Outgoing]) {
+        let Some(member) = &mut self.member else {
+            return;
+        };
+        let mut may_share = matches!(&member.seat, Seat::Shared(shared) if shared.is_usable());
+        for (_, message) in out {
+            may_share &= member.note_message(message) != Some(AWAIT);
+        }
+        if !may_share {
             // If that fails, the shared connections still carry the messages.
             let _ = self.leave_host_links();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::message::ServerRequest;
+
+    #[test]
+    fn change_shares_a_connection_only_after_a_small_reply_to_its_host() {
+        let host = HostLinks::default();
+        let [mut first, second] = [(); 2].map(|()| Member {
+            host: host.clone(),
+            seat: Seat::Own,
+            latest: SortedMap::new(),
+        });
+        let (server, call) = (ServerId(1), Call::encode(&[], &[&7_u64.to_le_bytes()]));
+        assert!(second.may_share(server, Kind::LatestRead, &call));
+        assert!(!second.may_share(server, Kind::Change, &call));
+        for (sequence, bytes) in [(1, LARGE_BYTES), (2, LARGE_BYTES + 1)] {
+            let session = 1;
+            let id = RequestId { session, sequence };
+            let request = ServerRequest { server, id };
+            first.note_message(&ToKernel::Request {
+                request,
+                acknowledged: 0,
+                call: call.clone(),
+                bookmark: None,
+            });
+            first.note_response(&ToClient::Reply {
+                request,
+                reply: vec![0; bytes],
+                receipt: None,
+            });
+            assert_eq!(second.may_share(server, Kind::Change, &call), sequence == 1);
         }
     }
 }

@@ -335,6 +335,7 @@ fn queue_views_behave_like_lists<T: Value>(make: impl Fn(u64) -> T) {
 #[test]
 fn queue_view_gives_the_values_and_the_edit_of_its_list() {
     queue_views_behave_like_lists(|number| number as i64);
+    queue_views_behave_like_lists(|_| ());
     queue_views_behave_like_lists(|number| Text::from(number.to_string()));
 }
 
@@ -513,6 +514,24 @@ fn repeated_and_undone_changes_are_logged_once_or_not_at_all() {
         }
     });
     assert_eq!(edit, [0_u8; 0]);
+}
+
+#[test]
+fn slice_is_logged_by_its_change_whichever_list_it_replaces() {
+    let mut whole: List<i64> = (0..100_000).collect();
+    let mut rest = whole.slice_from(1).unwrap();
+    whole.append_all((0..100).collect());
+    let other = edit_of(&mut rest, |rest| *rest = whole.slice_from(1).unwrap());
+    let own = edit_of(&mut whole, |whole| {
+        whole.append_all((0..100).collect());
+        *whole = whole.slice_from(1).unwrap();
+    });
+    assert!(
+        other.len().max(own.len()) < 820,
+        "{} {}",
+        other.len(),
+        own.len()
+    );
 }
 
 #[test]

@@ -71,8 +71,9 @@ async fn busy_tellers(cluster: &Cluster, to: &AccountClient, count: usize) -> Ve
         tellers.push(TellerClient::create(cluster).await.unwrap());
     }
     let pay = |it: &TellerClient| it.pay(std::slice::from_ref(to), Duration::ZERO);
-    let payments = JoinSet::from_iter(tellers.iter().map(pay)).join_all().await;
-    assert!(payments.iter().all(Result::is_ok), "{payments:?}");
+    for teller in &tellers {
+        pay(teller).await.unwrap();
+    }
     tellers
 }
 

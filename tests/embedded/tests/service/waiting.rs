@@ -327,6 +327,9 @@ async fn waiting_call_of_a_deleted_server_is_removed_while_others_call() {
         worker.serve(&desk).await.unwrap();
         workers.push(worker);
     }
+    // The host learns that the reply of this method is small.
+    queue.put(1).await.unwrap();
+    assert_eq!(workers[0].fetch(&queue).await, Ok(1));
     let gone = workers.pop().unwrap();
     let _fetching = tokio::spawn(gone.fetch(&queue));
     cluster.advance(SECOND / 10).await;

@@ -13,11 +13,39 @@ use std::ops::Range;
 /// bytes, which is about the size of the header of another run.
 const GAP_BYTES_MAX: usize = 4;
 
+/// An edit of at most this size is not worth a second attempt.
+const SMALL_BYTES: usize = 256;
+
 type Position<'a, T> = Cursor<'a, Piece<T>, usize>;
 
 impl<T: Value> List<T> {
     /// Appends the edits that turn `old` into this list.
     pub(super) fn write_differences(&self, old: &Self, out: &mut Encoder) {
+        let (start, shifts) = (
+            out.checkpoint(),
+            self.tree.as_ref().map(|tree| &tree.shifts),
+        );
+        self.write_aligned(old, shifts, usize::MAX, out);
+        let (bytes, end) = (out.bytes_since(start), out.out().len());
+        if bytes <= SMALL_BYTES || !shifts.is_some_and(|it| it.are_current() && it.is_of_slice) {
+            return;
+        }
+        // If `old` is an earlier slice of the same list, its elements have not moved.
+        out.roll_back(start);
+        if !out.fits_before(end, |out| self.write_aligned(old, None, bytes, out)) {
+            out.roll_back(start);
+            self.write_aligned(old, shifts, usize::MAX, out);
+        }
+    }
+
+    /// Makes `out` full at a run of more than `run_max` changed elements.
+    fn write_aligned(
+        &self,
+        old: &Self,
+        shifts: Option<&Shifts>,
+        run_max: usize,
+        out: &mut Encoder,
+    ) {
         let (mut before, mut after) = (old.cursor(), self.cursor());
         let (mut old_index, mut index) = (0, 0);
         let ends = Kept {
@@ -25,7 +53,6 @@ impl<T: Value> List<T> {
             new: self.len(),
             length: 0,
         };
-        let shifts = self.tree.as_ref().map(|tree| &tree.shifts);
         let runs = Shifts::alignment(shifts).into_iter();
         let runs = runs.take_while(|kept| kept.old < ends.old && kept.new < ends.new);
         for kept in runs.chain([ends]) {
@@ -41,7 +68,7 @@ impl<T: Value> List<T> {
             before.advance(kept.old - old_index);
             after.advance(kept.new - index);
             (old_index, index) = (kept.old + length, kept.new + length);
-            self.compare(&mut before, &mut after, kept.new..index, out);
+            self.compare(&mut before, &mut after, kept.new..index, run_max, out);
         }
     }
 
@@ -51,6 +78,7 @@ impl<T: Value> List<T> {
         before: &mut Position<'a, T>,
         after: &mut Position<'a, T>,
         mut range: Range<usize>,
+        run_max: usize,
         out: &mut Encoder,
     ) {
         let mut changed = 0..0;
@@ -78,6 +106,9 @@ impl<T: Value> List<T> {
                         changed = index..index;
                     }
                     changed.end = index + 1;
+                    if changed.len() > run_max || (run_max < usize::MAX && out.is_full()) {
+                        return out.stop_at(0);
+                    }
                 }
             }
             before.advance(count);

@@ -69,6 +69,7 @@ impl<T: Value> List<T> {
             if from > 0 || shifts.is_some_and(|it| it.are_current()) {
                 let mut shifts = shifts.cloned().unwrap_or_default();
                 shifts.record_removal_of_first(from);
+                shifts.is_of_slice = true;
                 part.tree_mut().shifts = shifts;
             }
         }

@@ -44,9 +44,12 @@ impl<T: Value> List<T> {
 }
 
 impl<T: Value> QueueView<'_, T> {
+    /// A `VecDeque` of elements without a size always has capacity, so these get no ring.
+    const MAY_HAVE_RING: bool = size_of::<T>() > 0;
+
     #[inline]
     fn has_ring(&self) -> bool {
-        self.ring.capacity() > 0
+        Self::MAY_HAVE_RING && self.ring.capacity() > 0
     }
 
     #[inline]
@@ -102,7 +105,7 @@ impl<T: Value> QueueView<'_, T> {
 
     #[inline]
     pub fn append(&mut self, item: T) {
-        if self.ring.len() < self.ring.capacity() {
+        if Self::MAY_HAVE_RING && self.ring.len() < self.ring.capacity() {
             limits::make(T::NOMINAL_BYTES);
             return self.ring.push_back(item);
         }
@@ -155,7 +158,7 @@ impl<T: Value> QueueView<'_, T> {
 
     /// Enlarges the ring, unless that and its later copy would bring the call close to its memory limit.
     fn reserve(&mut self, capacity: usize) -> bool {
-        let has_room = capacity * size_of::<T>() <= limits::room().0 / 8;
+        let has_room = Self::MAY_HAVE_RING && capacity * size_of::<T>() <= limits::room().0 / 8;
         if has_room {
             limits::release(self.ring.capacity() * size_of::<T>());
             self.ring.reserve_exact(capacity - self.ring.len());

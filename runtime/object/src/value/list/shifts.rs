@@ -67,6 +67,8 @@ pub(super) struct Shifts {
     last: Shift,
     /// The number of earlier shifts at which they are merged.
     compact_at: usize,
+    /// Whether the list is a slice, which need not have replaced the list that it came from.
+    pub is_of_slice: bool,
 }
 
 impl Shifts {
