@@ -339,15 +339,15 @@ fn debugger_steps_forwards_and_backwards() {
         "{forwards}"
     );
     assert!(
-        moments[2].contains("shop 1, log index 1: shop, request 1 of session"),
+        moments[1].contains("shop 1, log index 1: shop, request 1 of session"),
         "{forwards}"
     );
     assert!(
-        moments[4].contains("shop 1, log index 3: offer, request 2 of session"),
+        moments[3].contains("shop 1, log index 3: offer, request 2 of session"),
         "{forwards}"
     );
     let call = "main → shop 1: offer (1.5) returns; sold = {1: false, 2: true} (was {1: false})";
-    assert!(views(&forwards, 5)[0].contains(call), "{forwards}");
+    assert!(views(&forwards, 4)[0].contains(call), "{forwards}");
     // The state is shown with the names from the source. The leader has it first, and the followers
     // apply it later.
     let state = "{ name = \"x & y\", first = #2, sold = {1: false, 2: true}, is = CLOSED }";
@@ -394,9 +394,9 @@ fn debugger_stops_at_the_end_of_the_run() {
         over.contains("unknown command \"what\"; the commands are:"),
         "{over}"
     );
-    assert_eq!(views(&over, 10).len(), 1, "{over}");
+    assert_eq!(views(&over, 8).len(), 1, "{over}");
     assert!(
-        views(&over, 11)[0].contains("the run has finished"),
+        views(&over, 9)[0].contains("the run has finished"),
         "{over}"
     );
 }
@@ -513,4 +513,32 @@ fn timers_and_waiting_calls_survive_faults() {
         assert!(wrong.stdout.contains(expected), "{}", wrong.stdout);
     }
     assert!(!wrong.stdout.contains("in fact"), "{}", wrong.stdout);
+}
+
+/// The program fails under cluster version 3, in which one occurrence of the member remains.
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn first_call_has_the_latest_cluster_version() {
+    let folder = tempfile::tempdir().unwrap();
+    let program = folder.path().join("league.cmsl");
+    let text = "class team { public: relation list<player> players inverse player::plays_for; }
+class player { public: relation team plays_for inverse team::players; }
+server class league {
+  public:
+    int leave () {
+        team red = new team;
+        player ann = new player;
+        red->players = [ann, ann];
+        ann->plays_for = null;
+        return length (red->players);
+    }
+}
+void main () {
+    league one = server league tolerance (1) model crash;
+    assert (one->leave () == 0);
+}
+";
+    fs::write(&program, text).unwrap();
+    let outcome = simulate(&program, &["--faults", "none", "--seeds", "1..5"]);
+    assert_eq!(outcome.status, Some(0), "{}", outcome.stdout);
 }

@@ -193,10 +193,10 @@ fn replicated_server_that_has_lost_its_state_raises_server_failed() {
 #[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
 fn state_that_is_lost_during_a_replacement_raises_server_failed() {
     let mut survivals = Vec::new();
-    for millis in [500, 1200].into_iter().chain((1460..=1640).step_by(20)) {
+    for millis in [700, 1400].into_iter().chain((1660..=1840).step_by(20)) {
         let restart = "ends and is started again after 0.100000 s (outage)";
         let second = f64::from(millis) / 1000.0;
-        let faults = format!("0.200000 s: host1 {restart}\n{second:.6} s: host2 {restart}\n");
+        let faults = format!("0.400000 s: host1 {restart}\n{second:.6} s: host2 {restart}\n");
         let outcome = replay(&faults, "replaced_state");
         let has_survived = outcome.status == Some(0) && !outcome.stdout.contains("-- stopped");
         let is_reported = outcome.stdout.contains("-- found: assertion_failed: !seen");

@@ -123,6 +123,26 @@ impl Simulation {
         simulation
     }
 
+    /// Runs the hosts until they use the latest cluster version, as a new cluster does before it creates its
+    /// first server. The step debugger does not count those commands.
+    pub(crate) fn await_latest_version(&mut self) -> Result<(), String> {
+        const STEP: std::time::Duration = std::time::Duration::from_millis(10);
+        let is_ready = |host: &SimulatedHost| {
+            let version = host.core.as_ref().map(|core| core.cluster_version());
+            version.is_none_or(|it| it == cmsl_base::identity::VERSION_MAX)
+        };
+        let mut until = self.shared.inner().now;
+        let deadline = until + STEP * 1000;
+        while until < deadline && !self.hosts.iter().all(is_ready) {
+            until = until + STEP;
+            self.run_until(until, || false)?;
+        }
+        let record = &mut self.shared.inner().record;
+        record.take_committed();
+        record.count = 0;
+        Ok(())
+    }
+
     /// Like `new`, but all data folders are empty and no kernel runs.
     pub(crate) fn without_cluster(
         program: &'static Program,

@@ -34,7 +34,7 @@ async fn call_from_many_servers(cluster: &Cluster) {
     };
     let accounts = [AccountClient::create(cluster).await.unwrap()];
     let mut tellers = Vec::new();
-    for _ in 0..30 {
+    for _ in 0..60 {
         tellers.push(TellerClient::create(cluster).await.unwrap());
     }
     let before = sockets();
@@ -42,7 +42,8 @@ async fn call_from_many_servers(cluster: &Cluster) {
         teller.pay(&accounts, Duration::ZERO).await.unwrap();
     }
     let after = sockets();
-    assert!(after < before + 20, "{before} sockets, and then {after}");
+    // Connections of its own would take four sockets for each teller.
+    assert!(after < before + 60, "{before} sockets, and then {after}");
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! The connections that the methods on one host share for their calls to other servers.
 //!
-//! As in a Rust service, a lone caller has connections of its own, and the others share a
+//! The first few callers have connections of their own, and the others share a
 //! [`Multiplexer`]. Its pump runs on a thread that ends with the last of its clients.
 //!
 //! A client leaves the shared connections for good when it needs its own. A host takes the end of a
@@ -16,15 +16,19 @@ use super::{CallError, Client, Links, session};
 use crate::call::Call;
 use crate::call::queued::AWAIT;
 use crate::message::{SHARED_NAME, ToClient, ToKernel, session_name};
-use crate::world::Clock;
+use crate::world::{self, Clock};
 use cmsl_base::identity::{RequestId, ServerId};
 use cmsl_base::mutex::Mutex;
 use cmsl_base::sorted::SortedMap;
 use cmsl_net::transport::Access;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 
 /// A call or a reply above this size does not belong on a shared connection.
 pub const LARGE_BYTES: usize = 16 << 10;
+
+/// The number of callers that keep connections of their own. So few calls rarely share a write, and the pump
+/// would only add two thread switches to each.
+const FIRST_CALLERS: usize = 8;
 
 /// Cloning it gives another handle to the same connections.
 #[derive(Clone, Default)]
@@ -32,7 +36,8 @@ pub struct HostLinks(Arc<Mutex<State>>);
 
 #[derive(Default)]
 struct State {
-    lone_caller: Weak<()>,
+    /// Each of the first callers holds a clone.
+    claim: Arc<()>,
     multiplexer: WeakMultiplexer,
     /// For each method that has replied, whether its latest reply was large.
     is_large: SortedMap<u64, bool>,
@@ -49,8 +54,8 @@ pub(super) struct Member {
 /// The kind of a client's connections.
 enum Seat {
     Own,
-    /// Its own, as the lone caller of its host.
-    Lone {
+    /// Its own, as one of the first callers of its host.
+    First {
         _claim: Arc<()>,
     },
     Shared(Multiplexer),
@@ -67,7 +72,7 @@ impl HostLinks {
         let seat = self.seat(access, clock);
         let links = match &seat {
             Seat::Shared(shared) => Box::new(Port::new(shared.clone(), clock.clone())),
-            Seat::Own | Seat::Lone { .. } => open_links(session_name(session), access, clock)?,
+            Seat::Own | Seat::First { .. } => open_links(session_name(session), access, clock)?,
         };
         let member = Member {
             host: self.clone(),
@@ -79,10 +84,15 @@ impl HostLinks {
 
     fn seat(&self, access: &Arc<Access>, clock: &Clock) -> Seat {
         let mut state = self.0.lock();
-        if state.lone_caller.strong_count() == 0 {
-            let claim = Arc::new(());
-            state.lone_caller = Arc::downgrade(&claim);
-            return Seat::Lone { _claim: claim };
+        // Simulated programs have few callers, and must exercise both kinds of connection.
+        let most = if world::is_simulated() {
+            1
+        } else {
+            FIRST_CALLERS
+        };
+        if Arc::strong_count(&state.claim) <= most {
+            let claim = Arc::clone(&state.claim);
+            return Seat::First { _claim: claim };
         }
         let running = state.multiplexer.upgrade().filter(|it| !it.is_closed());
         let multiplexer = running.or_else(|| {

@@ -22,8 +22,6 @@ use std::time::Duration;
 
 /// The default time for which every host must run a later release before its version is finalized.
 pub const FINALIZE_AFTER: Duration = Duration::from_secs(60 * 60);
-/// Time within which hosts that start together hear from each other.
-const START: Duration = Duration::from_millis(500);
 
 /// A host's progress towards the committed version, and that of its peers.
 #[derive(Debug)]
@@ -106,11 +104,8 @@ impl Host {
     /// Tells the local directory replica which version the hosts are about to activate, if any.
     pub(super) fn publish_version(&mut self) {
         let finalized = self.shared().committed.version.finalized;
-        // All hosts have taken part in a bootstrap, so their first heartbeats are on the way. Simulated
-        // hosts skip the bootstrap, and only start together.
-        let is_starting = self.seen.now.since(self.started) < START;
-        let is_new = self.options.join_state == JoinState::New
-            || (self.upgrade.delay.is_zero() && is_starting);
+        // All hosts have taken part in a bootstrap, so their first heartbeats are on the way.
+        let is_new = self.options.join_state == JoinState::New;
         let expected = match self.all_versions(is_new.then(|| self.versions())) {
             Some(all) if self.byzantine.is_none() => finalizable(&all).unwrap_or(0).max(finalized),
             Some(_) | None => 0,

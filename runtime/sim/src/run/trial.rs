@@ -87,6 +87,7 @@ impl Trial {
         let mut exited = None;
         let played = AssertUnwindSafe(|| {
             simulation.start_byzantine()?;
+            simulation.await_latest_version()?;
             simulation.shared.inner().record.story = Some(Story::default());
             simulation.begin()?;
             self.run_to_end(&mut simulation, &mut exited)
