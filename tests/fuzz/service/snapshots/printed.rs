@@ -42,7 +42,7 @@ mod service {
 
         /// Runs the constructor on an object of this class or of a derived class.
         pub fn construct(this: &Ref<Part>, name: Text, cx: &mut Context) -> Outcome<()> {
-            this.set(Part::NAME, name.clone(), cx)?;
+            this.set(Part::NAME, name, cx)?;
             Ok(())
         }
     }
@@ -171,7 +171,7 @@ mod service {
             limit: i32,
             cx: &mut Context,
         ) -> Outcome<()> {
-            this.set(Store::TITLE, title.clone(), cx)?;
+            this.set(Store::TITLE, title, cx)?;
             this.set(Store::LIMIT, limit, cx)?;
             Ok(())
         }
@@ -194,7 +194,7 @@ mod service {
                 }
             }
             this.edit(Store::PARTS, ListEdit::Append(p.clone()), cx)?;
-            this.edit(Store::NAMES, SetEdit::Insert(name.clone()), cx)?;
+            this.edit(Store::NAMES, SetEdit::Insert(name), cx)?;
             Ok(())
         }
 
@@ -217,9 +217,9 @@ mod service {
             cx: &mut Context,
         ) -> Outcome<()> {
             this.set(Store::K, k, cx)?;
-            this.set(Store::COUNTS, counts.clone(), cx)?;
-            this.set(Store::LETTERS, letters.clone(), cx)?;
-            this.set(Store::NUMBERS, numbers.clone(), cx)?;
+            this.set(Store::COUNTS, counts, cx)?;
+            this.set(Store::LETTERS, letters, cx)?;
+            this.set(Store::NUMBERS, numbers, cx)?;
             Ok(())
         }
 
