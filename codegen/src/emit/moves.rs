@@ -37,7 +37,7 @@ struct Survey {
     statement: usize,
     declared: BTreeMap<LocalId, Nesting>,
     last_statement: BTreeMap<LocalId, usize>,
-    /// The optimiser can repeat an expression, which then has several.
+    /// How often each mention occurs. The optimiser can repeat an expression.
     occurrences: BTreeMap<Mention, usize>,
     candidates: Vec<Candidate>,
     has_timeout_block: bool,

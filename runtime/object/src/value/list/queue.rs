@@ -12,7 +12,7 @@ use std::collections::VecDeque;
 use std::mem::take;
 
 pub struct QueueView<'a, T: Value> {
-    /// The elements, if it has any capacity. Those of `list` are then out of date.
+    /// While this has any capacity, it holds the elements, and those of `list` are out of date.
     ring: VecDeque<T>,
     /// The removals from the front of `ring` that are to be recorded as shifts.
     shifts: usize,
