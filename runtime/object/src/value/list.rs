@@ -6,6 +6,8 @@
 //! it. Nothing that a program can observe depends on the representation.
 
 mod edits;
+mod encoding;
+mod into_iter;
 mod methods;
 mod queue;
 mod rope;
@@ -19,10 +21,10 @@ pub use queue::QueueView;
 pub(crate) use shifts::Command;
 pub use view::{View, ViewMut};
 
+use super::Value;
 use super::buffer::{Buffer, Element};
 use super::tree::{Cursor, Leaf};
-use super::{Described, Value, edit, listed};
-use crate::{Damaged, Decoder, Encoder, Outcome, Raised, Tracer, limits};
+use crate::{Outcome, Raised, limits};
 use rope::{Piece, Rope};
 use search::Search;
 use shifts::Shifts;
@@ -488,143 +490,5 @@ impl<T: Value> FromIterator<T> for List<T> {
             flat.push(item);
         }
         List { flat, tree: None }
-    }
-}
-
-impl<T: Value> IntoIterator for List<T> {
-    type Item = T;
-    type IntoIter = IntoIter<T>;
-
-    fn into_iter(mut self) -> IntoIter<T> {
-        let buffer = take(&mut self.flat);
-        let range = 0..buffer.len();
-        IntoIter {
-            current: Piece { buffer, range },
-            later: 0..self.len(),
-            list: self,
-        }
-    }
-}
-
-/// An owning iterator over the elements of a list.
-pub struct IntoIter<T: Element> {
-    current: Piece<T>,
-    /// The indices in `list` of the elements that follow `current`.
-    later: Range<usize>,
-    list: List<T>,
-}
-
-impl<T: Value> IntoIter<T> {
-    #[cold]
-    fn next_piece(&mut self) -> Option<usize> {
-        let (piece, offset) = self.list.rope()?.piece(self.later.start)?;
-        let count = (piece.len() - offset).min(self.later.len());
-        let start = piece.range.start + offset;
-        self.current = Piece {
-            buffer: piece.buffer.clone(),
-            range: start..start + count,
-        };
-        self.later.start += count;
-        self.current.range.next()
-    }
-}
-
-impl<T: Value> Iterator for IntoIter<T> {
-    type Item = T;
-
-    #[inline]
-    fn next(&mut self) -> Option<T> {
-        let index = self.current.range.next().or_else(|| self.next_piece())?;
-        self.current.buffer.get(index).cloned()
-    }
-
-    fn size_hint(&self) -> (usize, Option<usize>) {
-        let count = self.current.range.len() + self.later.len();
-        (count, Some(count))
-    }
-}
-
-impl<T: Value> DoubleEndedIterator for IntoIter<T> {
-    fn next_back(&mut self) -> Option<T> {
-        match self.later.next_back() {
-            Some(index) => self.list.run(index).first().cloned(),
-            None => self
-                .current
-                .buffer
-                .get(self.current.range.next_back()?)
-                .cloned(),
-        }
-    }
-}
-
-impl<T: Value> ExactSizeIterator for IntoIter<T> {}
-
-impl<T: Value> std::iter::FusedIterator for IntoIter<T> {}
-
-impl<T: Value> Value for List<T> {
-    const REFERENCES: bool = T::REFERENCES;
-    const HAS_PARTS: bool = true;
-    const NOMINAL_BYTES: usize = 72;
-
-    fn write(&self, out: &mut Encoder) {
-        self.write_range(0..self.len(), out);
-    }
-
-    fn read(from: &mut Decoder<'_>) -> Result<List<T>, Damaged> {
-        let count = from.count_of::<T>()?;
-        let mut list = List::new();
-        if count > 0 {
-            list.flat = Buffer::with_capacity(count.min(Piece::<T>::WIDTH));
-        }
-        for _ in 0..count {
-            let item = T::read(from)?;
-            limits::make(T::NOMINAL_BYTES);
-            list.flat.push(item);
-        }
-        Ok(list)
-    }
-
-    fn print(&self, out: &mut super::Printer<'_>) {
-        out.sequence(['[', ']'], self.iter(), Value::print);
-    }
-
-    fn describe(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        listed(f, ['[', ']'], self.len(), self.iter().map(Described))
-    }
-
-    fn trace(&self, tracer: &mut Tracer<'_>) {
-        if T::REFERENCES {
-            self.iter().for_each(|item| item.trace(tracer));
-        }
-    }
-
-    fn is_identical(&self, other: &Self) -> bool {
-        let mut pairs = self.iter().zip(other.iter());
-        self.is(other) || (self.len() == other.len() && pairs.all(|(a, b)| a.is_identical(b)))
-    }
-
-    fn encoded_bytes(&self, budget: usize) -> usize {
-        match self.len() > budget {
-            true => self.len(),
-            false => edit::total_bytes(self.iter(), budget, T::encoded_bytes),
-        }
-    }
-
-    fn write_edit(&self, old: &Self, out: &mut Encoder) -> bool {
-        // The shifts may be wrong for `old`, so equal lists can yield an edit. Whether they share
-        // their memory must not decide that.
-        let has_shifts = self
-            .tree
-            .as_ref()
-            .is_some_and(|tree| tree.shifts.are_current());
-        (has_shifts || !self.is(old))
-            && edit::write_several(self, out, |out| {
-                self.write_differences(old, out);
-                true
-            })
-    }
-
-    fn perform_logged(&mut self, from: &mut Decoder<'_>) -> Result<(), Damaged> {
-        edit::read_each(from, &mut |tag, from| self.perform_tagged(tag, from))
     }
 }
