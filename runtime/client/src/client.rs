@@ -175,7 +175,7 @@ pub struct Client {
     session: Session,
     links: Box<dyn Links>,
     /// `None` unless the client may share the connections of its host.
-    member: Option<host_links::Member>,
+    caller: Option<host_links::Caller>,
     access: Arc<Access>,
     clock: Clock,
     chain: Vec<ServerId>,
@@ -257,15 +257,15 @@ impl Client {
             find_key(&endpoints, &Identity::outside(Role::Client, "key"), &access);
         }
         let host = host.filter(|_| !access.is_byzantine());
-        let (links, member) = match host.map(|it| it.open(id, &access, &clock)).transpose()? {
-            Some((links, member)) => (links, Some(member)),
+        let (links, caller) = match host.map(|it| it.open(id, &access, &clock)).transpose()? {
+            Some((links, caller)) => (links, Some(caller)),
             None => (
                 sharing::open_links(session_name(id), &access, &clock)?,
                 None,
             ),
         };
         let mut client = Self::unconnected(id, links, clock, access);
-        client.member = member;
+        client.caller = caller;
         match client.voting {
             Some(_) => client.meet_hosts()?,
             None => client.find_home(&endpoints)?,
@@ -279,7 +279,7 @@ impl Client {
         Self {
             session: Session::new(id, unavailable_after, now),
             links,
-            member: None,
+            caller: None,
             voting: voting::Voting::new(&access),
             access,
             clock,
@@ -422,7 +422,7 @@ impl Client {
                 }
                 LinkEvent::Message(message) => {
                     observe_reply(&message);
-                    self.member
+                    self.caller
                         .iter_mut()
                         .for_each(|it| it.note_response(&message));
                     self.session.handle(host, message, now, &mut out);

@@ -44,15 +44,15 @@ struct State {
 }
 
 /// A replica's use of the connections of its host.
-pub(super) struct Member {
+pub(super) struct Caller {
     host: HostLinks,
-    seat: Seat,
+    link_kind: LinkKind,
     /// For each server, the latest request and its method.
     latest: SortedMap<ServerId, (RequestId, u64)>,
 }
 
 /// The kind of a client's connections.
-enum Seat {
+enum LinkKind {
     Own,
     /// Its own, as one of the first callers of its host.
     First {
@@ -68,21 +68,23 @@ impl HostLinks {
         session: u128,
         access: &Arc<Access>,
         clock: &Clock,
-    ) -> Result<(Box<dyn Links>, Member), CallError> {
-        let seat = self.seat(access, clock);
-        let links = match &seat {
-            Seat::Shared(shared) => Box::new(Port::new(shared.clone(), clock.clone())),
-            Seat::Own | Seat::First { .. } => open_links(session_name(session), access, clock)?,
+    ) -> Result<(Box<dyn Links>, Caller), CallError> {
+        let link_kind = self.choose_kind(access, clock);
+        let links = match &link_kind {
+            LinkKind::Shared(shared) => Box::new(Port::new(shared.clone(), clock.clone())),
+            LinkKind::Own | LinkKind::First { .. } => {
+                open_links(session_name(session), access, clock)?
+            }
         };
-        let member = Member {
+        let caller = Caller {
             host: self.clone(),
-            seat,
+            link_kind,
             latest: SortedMap::new(),
         };
-        Ok((links, member))
+        Ok((links, caller))
     }
 
-    fn seat(&self, access: &Arc<Access>, clock: &Clock) -> Seat {
+    fn choose_kind(&self, access: &Arc<Access>, clock: &Clock) -> LinkKind {
         let mut state = self.0.lock();
         // Simulated programs have few callers, and must exercise both kinds of connection.
         let most = if world::is_simulated() {
@@ -92,7 +94,7 @@ impl HostLinks {
         };
         if Arc::strong_count(&state.claim) <= most {
             let claim = Arc::clone(&state.claim);
-            return Seat::First { _claim: claim };
+            return LinkKind::First { _claim: claim };
         }
         let running = state.multiplexer.upgrade().filter(|it| !it.is_closed());
         let multiplexer = running.or_else(|| {
@@ -102,13 +104,13 @@ impl HostLinks {
             state.multiplexer = multiplexer.downgrade();
             Some(multiplexer)
         });
-        (multiplexer.filter(Multiplexer::is_usable)).map_or(Seat::Own, Seat::Shared)
+        (multiplexer.filter(Multiplexer::is_usable)).map_or(LinkKind::Own, LinkKind::Shared)
     }
 }
 
-impl Member {
+impl Caller {
     pub fn is_sharing(&self) -> bool {
-        matches!(self.seat, Seat::Shared(_))
+        matches!(self.link_kind, LinkKind::Shared(_))
     }
 
     fn may_share(&self, server: ServerId, kind: Kind, call: &[u8]) -> bool {
@@ -149,11 +151,11 @@ impl Client {
     /// # Errors
     /// `ServerFailed` if the process has no more file descriptors.
     pub(super) fn leave_host_links(&mut self) -> Result<(), CallError> {
-        let Some(member) = self.member.as_mut().filter(|it| it.is_sharing()) else {
+        let Some(caller) = self.caller.as_mut().filter(|it| it.is_sharing()) else {
             return Ok(());
         };
         let links = open_links(session_name(self.session.id()), &self.access, &self.clock)?;
-        member.seat = Seat::Own;
+        caller.link_kind = LinkKind::Own;
         for (host, link) in self.by_host.clone() {
             self.session.disconnected(host, self.clock.now());
             self.hang_up(host, link);
@@ -175,8 +177,8 @@ impl Client {
 
     /// Leaves the shared connections if they do not suit a new call.
     pub(super) fn choose_links(&mut self, server: ServerId, kind: Kind, call: &[u8]) {
-        let member = self.member.as_ref().filter(|it| it.is_sharing());
-        if member.is_some_and(|it| !it.may_share(server, kind, call)) {
+        let caller = self.caller.as_ref().filter(|it| it.is_sharing());
+        if caller.is_some_and(|it| !it.may_share(server, kind, call)) {
             // If that fails, the shared connections still carry the call.
             let _ = self.leave_host_links();
         }
@@ -185,12 +187,13 @@ impl Client {
     /// Notes outgoing messages. Leaves the shared connections if a call waits although its caller's program
     /// does not know that it can, or if a host runs an earlier release.
     pub(super) fn note_outgoing(&mut self, out: &[session::Outgoing]) {
-        let Some(member) = &mut self.member else {
+        let Some(caller) = &mut self.caller else {
             return;
         };
-        let mut may_share = matches!(&member.seat, Seat::Shared(shared) if shared.is_usable());
+        let mut may_share =
+            matches!(&caller.link_kind, LinkKind::Shared(shared) if shared.is_usable());
         for (_, message) in out {
-            may_share &= member.note_message(message) != Some(AWAIT);
+            may_share &= caller.note_message(message) != Some(AWAIT);
         }
         if !may_share {
             // If that fails, the shared connections still carry the messages.
@@ -207,9 +210,9 @@ mod tests {
     #[test]
     fn change_shares_a_connection_only_after_a_small_reply_to_its_host() {
         let host = HostLinks::default();
-        let [mut first, second] = [(); 2].map(|()| Member {
+        let [mut first, second] = [(); 2].map(|()| Caller {
             host: host.clone(),
-            seat: Seat::Own,
+            link_kind: LinkKind::Own,
             latest: SortedMap::new(),
         });
         let (server, call) = (ServerId(1), Call::encode(&[], &[&7_u64.to_le_bytes()]));

@@ -5,7 +5,7 @@
 //! while the cluster grows. Host ids count up, so the client adds the later hosts that any other one lists.
 
 use super::Client;
-use super::host_links::Member;
+use super::host_links::Caller;
 use cmsl_base::identity::{HostId, HostInfo};
 use cmsl_base::sorted::{Sort, SortedMap};
 use cmsl_net::transport::Listed;
@@ -66,7 +66,7 @@ impl Client {
         self.lists.followed = hosts.len();
         hosts.extend(self.lists.later_than(&hosts));
         self.links.update_hosts(&hosts);
-        if self.member.as_ref().is_some_and(Member::is_sharing) {
+        if self.caller.as_ref().is_some_and(Caller::is_sharing) {
             // The next connection of this client may be its own.
             self.access.list(Listed::of(&hosts));
         }
