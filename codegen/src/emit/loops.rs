@@ -9,8 +9,8 @@ use super::code::{Cx, Level};
 use super::literal::{number, string};
 use super::print::marker;
 use crate::ir::{
-    Allocation, Block, Conversion, Expr, ExprKind, Label, Literal, LocalId, Stmt, StmtKind,
-    SwitchCase, Type,
+    Allocation, Block, Builtin, Conversion, Expr, ExprKind, Label, Literal, LocalId, Rust, Stmt,
+    StmtKind, SwitchCase, Type,
 };
 
 /// Maximum number of cases in a `switch` with fall-through that is generated without `black_box`.
@@ -135,6 +135,11 @@ impl BodyEmitter<'_> {
                 _ => self.place(collection).receiver(),
             };
             quote!(#group.each()?)
+        } else if let Some(range) = self.range_view(collection) {
+            match variable {
+                [_] => quote!(each(#range)),
+                _ => quote!(#range.into_entries()),
+            }
         } else {
             let collection = self.owned(collection).value();
             match variable {
@@ -152,6 +157,21 @@ impl BodyEmitter<'_> {
         let (collector, code) =
             self.with_collector(|this| this.for_items(label, variable, quote!(items_1), body));
         quote!({ let items_1 = #items; #collector #code })
+    }
+
+    /// Returns a view of the map, if `collection` is a range of one. A loop then builds no map of its own.
+    fn range_view(&mut self, collection: &Expr) -> Option<TokenStream> {
+        let ExprKind::Builtin(Builtin::Method(rust), arguments) = &collection.kind else {
+            return None;
+        };
+        let view = Rust(match rust.path() {
+            "range" => "view_range(&)",
+            "range_from" => "view_range_from(&)",
+            "range_before" => "view_range_before(&)",
+            "with_prefix" => "view_with_prefix(&)",
+            _ => return None,
+        });
+        Some(self.builtin(Builtin::Method(view), arguments).receiver())
     }
 
     fn for_items(

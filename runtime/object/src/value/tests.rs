@@ -213,6 +213,10 @@ fn maps_and_their_copies_behave_like_sorted_maps() {
                 model.range(..before).count()
             );
             assert!(map.range_from(&from).iter().eq(model.range(from..)));
+            let keys = model.range(from..before.max(from)).map(|(key, _)| *key);
+            assert!(each(map.view_range(&from, &before)).eq(keys));
+            let entries = model.range(from..).map(|(key, value)| (*key, *value));
+            assert!(map.view_range_from(&from).into_entries().eq(entries));
         }
         assert!(each(map).eq(model.into_keys()));
     }

@@ -228,6 +228,27 @@ impl<L: Leaf, S: Summary<L>> Leaves<L, S> {
     pub fn new(children: Option<Children<L, S>>) -> Self {
         Self(children.into_iter().map(|children| (children, 0)).collect())
     }
+
+    /// Skips the leaves before the element at `index`. Returns its index in the next leaf.
+    pub fn seek(&mut self, mut index: usize) -> usize {
+        while index > 0
+            && let Some((children, at)) = self.0.last_mut()
+        {
+            for (summary, _) in &children[*at..] {
+                match index.checked_sub(summary.count()) {
+                    Some(rest) => (index, *at) = (rest, *at + 1),
+                    None => break,
+                }
+            }
+            let Some((_, Node::Branch(inner))) = children.get(*at) else {
+                break;
+            };
+            let inner = inner.clone();
+            *at += 1;
+            self.0.push((inner, 0));
+        }
+        index
+    }
 }
 
 impl<L: Leaf, S: Summary<L>> Iterator for Leaves<L, S> {

@@ -5,6 +5,7 @@ use crate::value::Key;
 use crate::value::buffer::{Buffer, Element};
 use crate::value::tree::{self, Cursor, Leaf, Leaves, Summary};
 use std::cmp::Ordering;
+use std::ops::Range;
 
 type Node<K, V> = tree::Node<Buffer<(K, V)>, First<K>>;
 
@@ -53,44 +54,26 @@ fn count<K: Element, V: Element>(node: &Node<K, V>) -> usize {
     }
 }
 
-/// Holds for the keys below some bound, and for no others.
-pub(super) type Bound<'a, K> = Option<&'a dyn Fn(&K) -> bool>;
-
-/// Returns the entries of a node that are not below `start` but below `end`, unless there are none. The
-/// result has the height of the node, and shares all its nodes but those at the edges.
-fn between<K: Element, V: Element>(
-    node: &Node<K, V>,
-    start: Bound<'_, K>,
-    end: Bound<'_, K>,
-) -> Option<Node<K, V>> {
-    let part = match node {
-        _ if start.is_none() && end.is_none() => node.clone(),
-        Node::Leaf(entries) => {
-            let below = |bound: &dyn Fn(&K) -> bool| entries.partition_point(|it| bound(&it.0));
-            let range = start.map_or(0, below)..end.map_or(entries.len(), below);
-            Node::Leaf(Buffer::of(entries.get(range)?, 0))
-        }
-        Node::Branch(children) => {
-            let route = |bound: &dyn Fn(&K) -> bool| {
-                children[1..].partition_point(|(First(key, _), _)| bound(key))
-            };
-            let (first, last) = (
-                start.map_or(0, route),
-                end.map_or(children.len() - 1, route),
-            );
-            let mut parts = Buffer::default();
-            for at in first..=last {
-                let (start, end) = (start.filter(|_| at == first), end.filter(|_| at == last));
-                if start.is_none() && end.is_none() {
-                    parts.push(children[at].clone());
-                } else if let Some(part) = between(&children[at].1, start, end) {
-                    parts.push((First::of(&part), part));
-                }
-            }
-            Node::Branch(parts)
-        }
+/// Returns the entries of a node at these positions, of which there must be some. The result has the height
+/// of the node, and shares all its nodes but those at the edges.
+fn slice<K: Element, V: Element>(node: &Node<K, V>, positions: Range<usize>) -> Node<K, V> {
+    let children = match node {
+        Node::Leaf(entries) => return Node::Leaf(Buffer::of(&entries[positions], 0)),
+        Node::Branch(children) => children,
     };
-    (part.width() > 0).then_some(part)
+    let (mut parts, mut first) = (Buffer::default(), 0);
+    for child @ (First(_, count), inner) in children.iter() {
+        let start = positions.start.saturating_sub(first);
+        let wanted = start..positions.end.saturating_sub(first).min(*count);
+        if wanted.len() == *count {
+            parts.push(child.clone());
+        } else if !wanted.is_empty() {
+            let part = slice(inner, wanted);
+            parts.push((First::of(&part), part));
+        }
+        first += count;
+    }
+    Node::Branch(parts)
 }
 
 /// Returns the index of the child in which a key belongs.
@@ -220,15 +203,57 @@ impl<K: Key, V: Element> Sorted<K, V> {
         }
     }
 
-    /// Returns the entries that are not below `start` but below `end`.
-    pub(super) fn between(&self, start: Bound<'_, K>, end: Bound<'_, K>) -> Self {
-        let Some(root) = between(&self.root, start, end) else {
+    /// Returns the number of keys for which `is_below` holds. They must precede all others.
+    pub(super) fn rank(&self, is_below: &dyn Fn(&K) -> bool) -> usize {
+        let (mut node, mut rank) = (&self.root, 0);
+        loop {
+            match node {
+                Node::Leaf(entries) => return rank + entries.partition_point(|it| is_below(&it.0)),
+                Node::Branch(children) => {
+                    let at = children[1..].partition_point(|(First(key, _), _)| is_below(key));
+                    for (First(_, count), _) in &children[..at] {
+                        rank += count;
+                    }
+                    node = &children[at].1;
+                }
+            }
+        }
+    }
+
+    /// Returns the entries at these positions, which must exist.
+    pub(super) fn slice(&self, positions: Range<usize>) -> Self {
+        if positions.is_empty() {
             return Self::default();
-        };
-        let length = count(&root);
+        }
+        let length = positions.len();
+        let root = slice(&self.root, positions);
         let mut part = Self { root, length };
         part.lower_root();
         part
+    }
+
+    /// Maps the entries from position `start` on, which must not exceed the length.
+    pub(super) fn into_mapped_from<R>(
+        self,
+        start: usize,
+        map: impl Fn(&K, &V) -> R,
+    ) -> impl Iterator<Item = R> {
+        let (mut leaf, mut leaves, mut at) = match self.root {
+            Node::Leaf(entries) => (entries, Leaves::new(None), start),
+            Node::Branch(children) => {
+                let mut leaves = Leaves::new(Some(children));
+                let at = leaves.seek(start);
+                (leaves.next().unwrap_or_default(), leaves, at)
+            }
+        };
+        std::iter::from_fn(move || {
+            if at == leaf.len() {
+                (leaf, at) = (leaves.next()?, 0);
+            }
+            let (key, value) = leaf.get(at)?;
+            at += 1;
+            Some(map(key, value))
+        })
     }
 
     fn lower_root(&mut self) {
@@ -319,19 +344,7 @@ impl<K: Key, V: Element> Entries<K, V> for Sorted<K, V> {
     }
 
     fn into_mapped<R>(self, map: impl Fn(&K, &V) -> R) -> impl Iterator<Item = R> {
-        let (mut leaf, mut leaves) = match self.root {
-            Node::Leaf(entries) => (entries, Leaves::new(None)),
-            Node::Branch(children) => (Buffer::default(), Leaves::new(Some(children))),
-        };
-        let mut at = 0;
-        std::iter::from_fn(move || {
-            if at == leaf.len() {
-                (leaf, at) = (leaves.next()?, 0);
-            }
-            let (key, value) = leaf.get(at)?;
-            at += 1;
-            Some(map(key, value))
-        })
+        self.into_mapped_from(0, map)
     }
 
     fn compare(&self, old: &Self, report: &mut dyn FnMut(&K, Difference<'_, V>) -> bool) {
