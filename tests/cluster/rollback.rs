@@ -271,3 +271,23 @@ fn a_new_program_is_refused_even_if_no_log_says_that_the_data_is_committed() {
         "a majority has stored the constructor"
     );
 }
+
+/// A replica that cannot lead does not find out whether its last command is committed.
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn new_value_in_the_last_command_is_refused_before_anything_is_dropped() {
+    let mut hosts = until("a crash before the commit is recorded", || {
+        let mut hosts = upgraded("executive", &LATER);
+        let mut client = hosts.client_of(&LATER, "change urgent");
+        assert!(client.status().unwrap().success());
+        hosts.kill_all();
+        hosts.start_all(&PREVIOUS);
+        let listed = hosts.operate(&PREVIOUS, "rollback");
+        listed.stdout.contains("shop::extra").then_some(hosts)
+    });
+    let refused = hosts.operate(&PREVIOUS, "rollback --yes");
+    let expected = ["nothing was changed", "value `urgent`"];
+    assert_contains(&refused.expect_status(125).stderr, &expected);
+    restart(&mut hosts, &LATER);
+    assert_contains(&says(&hosts, &LATER, "show"), &["2 2 urgent 1"]);
+}

@@ -86,6 +86,9 @@ pub fn rollback(
         ));
     }
     let connector = cluster.clone().connector();
+    if apply_last_commands(cluster, &connector, &losses) {
+        plan(program, &await_replicas(program, cluster, &access)?)?;
+    }
     let mut dropped = String::new();
     for (view, loss) in &losses {
         let obstacle = match drop_data(cluster, &connector, view.about.server, loss) {
@@ -110,6 +113,31 @@ pub fn rollback(
         Err(why) => format!("\nThe logs of some hosts still hold the data: {why}"),
     };
     Ok(format!("dropped:\n{}{compacted}", dropped.trim_end()))
+}
+
+/// Makes the servers apply the commands that they have stored without knowing that they are committed. These
+/// may hold data that prevents a rollback. Returns whether there were any.
+fn apply_last_commands(
+    cluster: &Contact,
+    connector: &Connector,
+    losses: &[(&ServerView, Loss)],
+) -> bool {
+    let is_behind = |it: &ReplicaStatus| it.unreadable.iter().any(|why| why.stored > it.issued);
+    let mut is_any = false;
+    for (view, loss) in losses {
+        if matches!(loss, Loss::Attributes(_))
+            && !view.about.protocol.all_execute()
+            && view.replicas.iter().any(|(_, it)| is_behind(it))
+        {
+            is_any = true;
+            // A call that lists no attribute lets the server elect a leader, and drops nothing.
+            let nothing = Loss::Attributes(Vec::new());
+            if drop_data(cluster, connector, view.about.server, &nothing).is_err() {
+                break;
+            }
+        }
+    }
+    is_any
 }
 
 /// Waits until every server is available or reports that its state is unreadable, and returns that

@@ -120,8 +120,10 @@ pub(super) fn donor_of_rollback<'a>(
     replicas: impl Iterator<Item = &'a ReplicaStatus>,
 ) -> Option<&'a ReplicaStatus> {
     replicas.max_by_key(|replica| match &replica.unreadable {
-        None => (replica.issued, 2),
-        Some(report) => (report.stored, u8::from(!report.surplus.is_empty())),
+        None => (replica.issued, 3),
+        // Such a replica cannot tell what its calls have stored.
+        Some(report) if report.reason == Unreadable::OTHER_BUILD => (report.stored, 0),
+        Some(report) => (report.stored, 1 + u8::from(!report.surplus.is_empty())),
     })
 }
 
@@ -268,5 +270,28 @@ impl Policy for Record {
         ended: EndedSessions,
     ) -> Result<Vec<Part>, WireError> {
         Ok(Backup::read(backup)?.bootstraps(ended))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rollback_reports_the_reason_of_the_replica_that_has_read_the_state() {
+        let [read, waiting] = ["a class is missing", Unreadable::OTHER_BUILD].map(|reason| {
+            let unreadable = Unreadable {
+                reason: reason.to_owned(),
+                surplus: Vec::new(),
+                stored: 7,
+            };
+            ReplicaStatus {
+                unreadable: Some(unreadable),
+                ..ReplicaStatus::default()
+            }
+        });
+        for replicas in [[&read, &waiting], [&waiting, &read]] {
+            assert_eq!(donor_of_rollback(replicas.into_iter()), Some(&read));
+        }
     }
 }
