@@ -72,6 +72,8 @@ pub use voting::Passed;
 /// Time without a response from a leader after which a server counts as unavailable.
 /// `CMSL_UNAVAILABLE_SECONDS` overrides it.
 pub const UNAVAILABLE_AFTER: Duration = Duration::from_secs(10);
+/// Time for which a client does not dial a host again after another host has answered at its address.
+const REDIAL_PAUSE: Duration = Duration::from_millis(50);
 
 /// Handle of a request. It is valid until [`Client::forget`] is called.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -188,6 +190,8 @@ pub struct Client {
     by_link: SortedMap<LinkId, HostId>,
     /// For each link, the address that the host list gave for its host when the link was dialed.
     known_at: SortedMap<LinkId, SocketAddr>,
+    /// The hosts at whose address another host has answered, each with the end of its [`REDIAL_PAUSE`].
+    redial_at: SortedMap<HostId, Time>,
     unavailable_after: Duration,
     /// Number of requests sent since incoming events were last processed.
     sent_since_poll: u32,
@@ -291,6 +295,7 @@ impl Client {
             by_host: SortedMap::new(),
             by_link: SortedMap::new(),
             known_at: SortedMap::new(),
+            redial_at: SortedMap::new(),
             unavailable_after,
             sent_since_poll: 0,
             owned: Vec::new(),
@@ -396,6 +401,7 @@ impl Client {
         self.sent_since_poll = 0;
         let mut out = Vec::new();
         let now = self.clock.now();
+        self.redial_at.retain(|_, at| now < *at);
         for (link, event) in self.links.take() {
             let Some(host) = self.by_link.get(&link).copied() else {
                 self.keepers.handle(link, event, now);
@@ -409,6 +415,8 @@ impl Client {
                 LinkEvent::Message(ToClient::Hosts { me, hosts, .. }) if me != host => {
                     self.session.disconnected(host, now);
                     self.hang_up(host, link);
+                    // A shared connection stays open, and would repeat this message at once.
+                    self.redial_at.insert(host, now + REDIAL_PAUSE);
                     // A host that has just joined may have an outdated list, and will send no other.
                     if self.follows(host) {
                         self.set_hosts(hosts);
@@ -470,7 +478,7 @@ impl Client {
     }
 
     fn dial(&mut self, host: HostId) {
-        if self.by_host.contains_key(&host) {
+        if self.by_host.contains_key(&host) || self.redial_at.contains_key(&host) {
             return;
         }
         if let Some(known) = self.hosts.iter().find(|known| known.id == host) {
@@ -496,7 +504,8 @@ impl Client {
     fn due(&self) -> Option<Time> {
         let due = self.session.due()?;
         let retry = self.voting.as_ref().and_then(voting::Voting::due);
-        Some(retry.map_or(due, |retry| retry.min(due)))
+        let retries = retry.iter().chain(self.redial_at.values());
+        Some(retries.fold(due, |due, retry| due.min(*retry)))
     }
 
     /// Reads the sockets and processes their events, without blocking.

@@ -96,6 +96,7 @@ impl Client {
         mut pick: impl FnMut(HostId, ToClient) -> SurveyStep<T>,
     ) -> SortedMap<HostId, T> {
         let hosts: Vec<HostId> = self.hosts.iter().map(|host| host.id).collect();
+        self.redial_at.clear();
         for host in &hosts {
             self.dial(*host);
             self.send(&[(*host, question.clone())]);

@@ -172,7 +172,12 @@ impl Links for Port {
         if self.changes.replace(state.changes) != Some(state.changes) {
             for (id, (line, seen)) in &mut self.links {
                 if let Some(line) = state.lines.get(line) {
-                    line.events_since(*seen, |event| events.push_back((*id, event)));
+                    let is_same = seen.connection() == Some(line.seen.ups);
+                    line.events_since(*seen, |event| match event {
+                        // The list says which host has sent the responses on this connection.
+                        LinkEvent::Message(_) if is_same => events.push_front((*id, event)),
+                        _ => events.push_back((*id, event)),
+                    });
                     *seen = line.seen;
                 }
             }

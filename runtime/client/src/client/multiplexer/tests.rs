@@ -1,6 +1,7 @@
 //! Tests of ports and the pump, over links that a test controls.
 
 use super::*;
+use crate::client::Client;
 use crate::world::{Clock, Pinned};
 use cmsl_base::clock::Time;
 use cmsl_base::identity::{HostId, RequestId};
@@ -201,4 +202,43 @@ fn connections_are_not_usable_with_an_outdated_host_or_without_the_pump() {
     drop(bench.pump);
     assert!(!bench.multiplexer.is_usable());
     assert_eq!(events(&mut port), ["down"]);
+}
+
+/// Otherwise the client would attribute the response to the host that used to have the address.
+#[test]
+fn host_names_itself_before_it_responds() {
+    let mut bench = Bench::new();
+    let [mut port] = bench.connected();
+    probe(&mut port, 1);
+    bench.arrive([hosts(1), working(1), LinkEvent::Down]);
+    assert_eq!(events(&mut port.0), ["hosts 1", "for 1", "down"]);
+}
+
+/// The line stays open for another port, so a new link would repeat the greeting without any I/O.
+#[test]
+fn client_waits_when_another_host_answers_at_an_address() {
+    let mut bench = Bench::new();
+    let _other: [_; 1] = bench.connected();
+    let listed = vec![HostInfo {
+        id: HostId(0),
+        name: "replaced".to_owned(),
+        address: "127.0.0.1:1".parse().unwrap(),
+        dns_name: None,
+        alive: true,
+        key: None,
+        next_key: None,
+    }];
+    bench.arrive([LinkEvent::Message(ToClient::Hosts {
+        me: HostId(1),
+        hosts: listed.clone(),
+        generation: 0,
+    })]);
+    let port = Port::new(bench.multiplexer.clone(), Clock::here());
+    let mut client = Client::unconnected(1, Box::new(port), Clock::here(), Arc::default());
+    client.start_with_hosts(listed);
+    client.dial(HostId(0));
+    client.invoke(ServerId(1), 1, &[]).unwrap();
+    assert!(!client.catch_up(), "the client counts as connected");
+    let waited = client.poll_wait(&mut Context::from_waker(Waker::noop()));
+    assert_eq!(waited, Poll::Pending);
 }
