@@ -56,6 +56,9 @@ pub(super) fn is_findable<K: Key>(key: &K) -> bool {
 #[derive(Clone)]
 pub struct Map<K: Key, V: Value> {
     pub(super) entries: K::Entries<V>,
+    /// Rust inspects the last field to prove that a struct is `Sized`. For `entries`, that needs `V: Value`,
+    /// which is circular if `V` refers to a class whose last attribute is this map.
+    _last: (),
 }
 
 impl<K: Key, V: Value> Map<K, V> {
@@ -216,7 +219,7 @@ fn missing_key() -> Raised {
 impl<K: Key, V: Value> Default for Map<K, V> {
     fn default() -> Map<K, V> {
         let entries = K::Entries::default();
-        Map { entries }
+        Map { entries, _last: () }
     }
 }
 

@@ -100,7 +100,7 @@ impl<K: Key<Entries<V> = Sorted<K, V>>, V: Value> RangeView<K, V> {
         let entries = self.entries.slice(self.positions);
         // Only the creation of a value checks the limits.
         limits::make(0);
-        Map { entries }
+        Map { entries, _last: () }
     }
 
     /// Iterates over copies of the entries, for `for (K key, V value : range)`.
