@@ -13,6 +13,7 @@ mod observed;
 mod parsers;
 mod reads_any;
 mod register;
+mod replacement;
 mod simulated;
 mod turns;
 mod types;
