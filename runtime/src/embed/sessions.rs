@@ -101,6 +101,14 @@ impl Idle {
         Some((idle.unwrap_or_else(new), Kind::Shared(runtime)))
     }
 
+    fn take_separate(&mut self) -> Option<Pooled> {
+        let mut client = self.separate.pop()?;
+        if let Some(template) = &self.template {
+            client.0.adopt(template);
+        }
+        Some(client)
+    }
+
     /// Records the outcome of an attempt to connect.
     fn add(&mut self, client: Result<Client, CallError>) -> Result<(), CallError> {
         let client = client.inspect_err(|error| {
@@ -251,7 +259,7 @@ impl Sessions {
                     if let Some(taken) = shared() {
                         return Ok(taken);
                     }
-                    let idle = self.idle.lock().separate.pop();
+                    let idle = self.idle.lock().take_separate();
                     if let Some(client) = idle {
                         return Ok((client, Kind::Separate { _place: place }));
                     }

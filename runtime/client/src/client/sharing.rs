@@ -85,6 +85,22 @@ impl Client {
         self.session.is_connected()
     }
 
+    /// Makes an idle client start over from the template, if that has other hosts, addresses or keys. A client
+    /// with connections of its own hears of no change after it has lost them, and its unread lists are outdated.
+    pub fn adopt(&mut self, template: &Template) {
+        let identify = |it: &HostInfo| (it.id, it.address, it.key, it.next_key);
+        let known = self.hosts.iter().map(identify);
+        if known.eq(template.hosts.iter().map(identify)) {
+            return;
+        }
+        for (host, link) in self.by_host.clone() {
+            self.session.disconnected(host, self.clock.now());
+            self.hang_up(host, link);
+        }
+        self.session.advance_to(template.generation);
+        self.start_with_hosts(template.hosts.clone());
+    }
+
     /// Makes the next call to a server use one of its lanes, unless the cluster is Byzantine.
     pub fn borrow_lane(&mut self, server: ServerId, lanes: &mut Lanes) -> Option<Loan> {
         let is_reader = is_of_reader(self.session.id());

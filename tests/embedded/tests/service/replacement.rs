@@ -156,3 +156,35 @@ async fn calls_continue_when_a_host_rejoins_without_its_data() {
         node.stop().await.unwrap();
     }
 }
+
+/// The client for lone calls is idle while the calls are concurrent, and hears of no new host.
+#[tokio::test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+async fn lone_call_finds_the_hosts_that_concurrent_calls_have_found() {
+    let (at, data) = (
+        cmsl_harness::free_addresses(2),
+        tempfile::tempdir().unwrap(),
+    );
+    let data = data.path();
+    let old = init(data, "a", at[0]).await;
+    let cluster = connect(at[0]).await;
+    let creation = AccountClient::find_or_create(&cluster, "account");
+    let account = creation.await.unwrap();
+    let mut callers = Callers::start(&account);
+    callers.advance().await;
+    // The restart breaks the connection of the idle client.
+    old.stop().await.unwrap();
+    let old = bank::host("a").data(data.join("a")).log("warnings");
+    let old = old.spawn().await.unwrap();
+    callers.advance().await;
+    let new = join(data, "a", "b", at[1]).await;
+    remove(data, "b", "a").await;
+    let status = || commands::status(&data.join("b"), commands::Shown::Json);
+    while !status().is_ok_and(|it| !it.contains("\"a\"")) {
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    old.stop().await.unwrap();
+    let balance = callers.finish().await;
+    assert_eq!(account.sum().await, Ok(balance));
+    new.stop().await.unwrap();
+}
