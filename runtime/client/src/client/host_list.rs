@@ -83,7 +83,12 @@ impl Client {
 
     fn use_hosts(&mut self, hosts: Vec<HostInfo>) {
         let ids = hosts.iter().map(|host| host.id).collect();
-        self.session.set_hosts(self.home, ids);
+        // A call that began at a removed home could only time out there.
+        let first = hosts
+            .iter()
+            .min_by_key(|it| (it.id != self.home, !it.alive));
+        self.session
+            .set_hosts(first.map_or(self.home, |it| it.id), ids);
         self.session.update_hosts(&hosts);
         self.hosts = hosts;
     }

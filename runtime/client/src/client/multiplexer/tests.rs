@@ -242,3 +242,33 @@ fn client_waits_when_another_host_answers_at_an_address() {
     let waited = client.poll_wait(&mut Context::from_waker(Waker::noop()));
     assert_eq!(waited, Poll::Pending);
 }
+
+fn listed(ids: &[u16]) -> Vec<HostInfo> {
+    let info = |&id: &u16| HostInfo {
+        id: HostId(id),
+        name: format!("h{id}"),
+        address: ([127, 0, 0, 1], id + 1).into(),
+        dns_name: None,
+        alive: true,
+        key: None,
+        next_key: None,
+    };
+    ids.iter().map(info).collect()
+}
+
+/// Returns a client whose home, host 0, has been removed.
+fn client_without_home(bench: &Bench) -> Client {
+    let port = Port::new(bench.multiplexer.clone(), Clock::here());
+    let mut client = Client::unconnected(1, Box::new(port), Clock::here(), Arc::default());
+    client.start_with_hosts(listed(&[1, 2]));
+    client
+}
+
+#[test]
+fn first_call_to_a_server_does_not_wait_for_a_removed_home() {
+    let mut bench = Bench::new();
+    let mut client = client_without_home(&bench);
+    client.invoke(ServerId(1), 1, &[]).unwrap();
+    client.catch_up();
+    assert_eq!(bench.sent(), ["dial"]);
+}
