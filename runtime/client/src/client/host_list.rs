@@ -15,7 +15,8 @@ use cmsl_net::transport::Listed;
 pub(super) struct HostLists {
     /// The number of leading entries of `Client::hosts` that come from the followed list.
     followed: usize,
-    /// The latest list of each connected host that was not followed.
+    /// The latest list of each connected host. That includes the followed one, because the next list to be
+    /// followed may be older: a shared connection repeats the last list of a host that it has lost.
     others: SortedMap<HostId, Vec<HostInfo>>,
 }
 
@@ -49,11 +50,10 @@ impl Client {
 
     /// Handles the list that a connected host has sent.
     pub(super) fn hear_of_hosts(&mut self, from: HostId, hosts: Vec<HostInfo>) {
+        self.lists.others.insert(from, hosts.clone());
         if self.follows(from) {
-            self.lists.forget(from);
             return self.set_hosts(hosts);
         }
-        self.lists.others.insert(from, hosts);
         let (followed, known) =
             (self.hosts.split_at_checked(self.lists.followed)).unwrap_or_default();
         if self.lists.later_than(followed) != known {

@@ -18,12 +18,14 @@ struct Wires {
 #[derive(Clone, Default)]
 struct Scripted(Arc<Mutex<Wires>>);
 
-const LINK: LinkId = LinkId(7);
+fn link_to(host: HostId) -> LinkId {
+    LinkId(7 + u32::from(host.0))
+}
 
 impl Links for Scripted {
-    fn dial(&mut self, _: Endpoint) -> LinkId {
+    fn dial(&mut self, endpoint: Endpoint) -> LinkId {
         self.0.lock().seen.push("dial".to_owned());
-        LINK
+        link_to(HostId(endpoint.address().unwrap().port() - 1))
     }
 
     fn dial_pinned(&mut self, _: Pinned) -> LinkId {
@@ -92,7 +94,11 @@ impl Bench {
     }
 
     fn arrive(&mut self, events: impl IntoIterator<Item = LinkEvent>) {
-        let events = events.into_iter().map(|event| (LINK, event));
+        self.arrive_from(HostId(0), events);
+    }
+
+    fn arrive_from(&mut self, host: HostId, events: impl IntoIterator<Item = LinkEvent>) {
+        let events = events.into_iter().map(|event| (link_to(host), event));
         self.wires.0.lock().events.extend(events);
         self.pump.receive();
     }
@@ -271,4 +277,32 @@ fn first_call_to_a_server_does_not_wait_for_a_removed_home() {
     client.invoke(ServerId(1), 1, &[]).unwrap();
     client.catch_up();
     assert_eq!(bench.sent(), ["dial"]);
+}
+
+/// The line of a lost host repeats its last list to each new link, however old that list is.
+#[test]
+fn list_of_a_lost_host_hides_no_later_host() {
+    let mut bench = Bench::new();
+    let greeting = |me, ids: &[u16]| {
+        let (hosts, generation) = (listed(ids), 0);
+        let list = ToClient::Hosts {
+            me,
+            hosts,
+            generation,
+        };
+        [LinkEvent::Up, LinkEvent::Message(list)]
+    };
+    let (lost, running) = (HostId(1), HostId(2));
+    let [mut idle, mut client] = [(); 2].map(|()| client_without_home(&bench));
+    idle.dial(lost);
+    client.dial(running);
+    assert_eq!(bench.sent(), ["dial", "dial"]);
+    bench.arrive_from(lost, greeting(lost, &[1, 2]));
+    bench.arrive_from(lost, [LinkEvent::Down]);
+    bench.arrive_from(running, greeting(running, &[1, 2, 3]));
+    client.catch_up();
+    assert!(client.address_of(HostId(3)).is_some());
+    client.dial(lost);
+    client.catch_up();
+    assert!(client.address_of(HostId(3)).is_some());
 }
