@@ -17,7 +17,7 @@
 //! | `link` | the messages of each source: complete, once and in order | `member` |
 //! | `order` | one total order of the messages of an epoch | `member`, `request_queue`, `local_reads` |
 //! | `epoch` | the membership and, with `group`, the authoritative history | `install`, `watch` |
-//! | `executor` | one execution per request, the same recorded values everywhere | `snapshot`, `learner` |
+//! | `executor` | one execution per request, the same recorded values everywhere | `snapshot`, `learner`, `pace` |
 //!
 //! `protocol timed` is an option of this protocol. Its stamps follow the cluster clock, and `ageing` delays
 //! each batch.
@@ -47,6 +47,7 @@ mod local_reads;
 mod member;
 mod message;
 mod order;
+mod pace;
 mod request_queue;
 mod retransmit;
 mod salvage;
@@ -79,6 +80,7 @@ use self::executor::Executor;
 use self::install::Donation;
 use self::learner::Learner;
 use self::member::Membership;
+use self::pace::Pace;
 use self::request_queue::RequestQueue;
 use self::snapshot::Executed;
 use self::store::Store;
@@ -116,6 +118,7 @@ pub struct Logical {
     donation: Option<Donation>,
     request_queue: RequestQueue,
     executor: Executor,
+    pace: Pace,
     replays: Replays,
     /// Whether this replica began without its predecessor's storage, and has not been a member yet.
     is_newcomer: bool,
@@ -192,6 +195,7 @@ impl Logical {
             donation: None,
             request_queue: RequestQueue::default(),
             executor: Executor::new(config.build, Executed::default()),
+            pace: Pace::default(),
             replays: Replays::default(),
             is_newcomer: false,
             present: BTreeSet::new(),
@@ -338,7 +342,8 @@ impl Logical {
         }
         self.confirm_reads();
         self.plan_snapshot();
-        self.executor.run(|stamp| self.ageing.has_aged(stamp), out);
+        let may_begin = |stamp| !self.pace.is_pausing() && self.ageing.has_aged(stamp);
+        self.executor.run(may_begin, out);
         self.replays.note_running(self.executor.ticket, self.now);
         if self.member.is_none() {
             self.replays.recovering = Some(self.now);

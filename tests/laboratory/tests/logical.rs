@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use cmsl_conformance::{Step, Storage, Version};
+use cmsl_conformance::{Step, Storage, Version, Workload};
 use cmsl_laboratory::logical::{Counters, Difference, Experiment, Setup, play, run};
 use cmsl_runtime::identity::HostId;
 
@@ -274,5 +274,21 @@ fn host_with_a_stale_directory_entry_does_not_declare_the_state_lost() {
         assert!(!it.group().is_lost());
         assert_eq!(it.probe(|probe| probe.counters.of(LOST)), 0);
         Ok(())
+    });
+}
+
+/// The relay's methods sleep, so its members are always busy, and a spare executes them hardly faster.
+#[test]
+#[cfg_attr(not(feature = "slow"), ignore = "needs --features slow")]
+fn spare_catches_up_with_a_saturated_server() {
+    check((3, 3, Storage::Volatile), |it| {
+        it.operator.start_clients(16, Workload::default());
+        it.pass(SECOND)?;
+        it.operator.kill(HostId(2));
+        it.pass(SECOND * 14)?;
+        it.operator.start(HostId(2), Version::First);
+        it.pass(SECOND * 40)?;
+        assert_eq!(it.probe(|probe| probe.check_members()), Ok(()));
+        it.finish()
     });
 }

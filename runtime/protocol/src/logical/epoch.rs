@@ -340,6 +340,17 @@ impl Epochs {
         members
     }
 
+    /// Returns the last executed command of the most advanced spare that has executed too few to join.
+    pub(super) fn spare_behind(&self) -> Option<LogIndex> {
+        let (_, executed) = self.recent.front()?;
+        let is_spare = |it: &&Heartbeat| {
+            let id = it.member.replica_id;
+            self.wanted.contains(&id) && !self.group.active.members.contains(&it.member)
+        };
+        let positions = self.others().filter(is_spare).map(|it| it.mark.number);
+        positions.filter(|it| it < executed).max()
+    }
+
     /// Whether a spare has caught up so far that the members would not have to wait long for it.
     fn is_nearly_caught_up(&self, spare: &Heartbeat) -> bool {
         let (delivered, executed) = self.recent.front().copied().unwrap_or_default();

@@ -302,7 +302,7 @@ impl Executor {
     }
 
     /// Processes reads and commands until a method is running or nothing more can be executed.
-    pub(super) fn run(&mut self, has_aged: impl Fn(Stamp) -> bool, out: &mut Vec<Output>) {
+    pub(super) fn run(&mut self, may_begin: impl Fn(Stamp) -> bool, out: &mut Vec<Output>) {
         while self.running.is_none() && !self.is_suspended {
             let log_index = self.log_index();
             // No snapshot is taken while legacy requests are being replayed, because the replay may
@@ -324,7 +324,7 @@ impl Executor {
             let Some(batch) = self
                 .commands
                 .front()
-                .filter(|batch| self.accepts(batch) && has_aged(batch.stamp))
+                .filter(|batch| self.accepts(batch) && may_begin(batch.stamp))
                 .cloned()
             else {
                 return;

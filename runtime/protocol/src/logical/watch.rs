@@ -90,6 +90,9 @@ impl Logical {
         }
         self.beat = self.now + self.config.settings.heartbeat;
         self.epochs.beat(&self.heartbeat(), self.now);
+        let behind = self.member.as_ref().and(self.epochs.spare_behind());
+        let is_executing = self.executor.running_command().is_some();
+        self.pace.beat(behind, is_executing, self.now);
         self.stable.flush_lazy();
         self.send_heartbeat(out);
         self.offer_cut(out);

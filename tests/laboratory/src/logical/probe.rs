@@ -105,7 +105,10 @@ impl Probe {
     }
 
     /// Checks that the members of each server are its target hosts, and serve requests.
-    pub(super) fn check_members(&self) -> Result<(), String> {
+    ///
+    /// # Errors
+    /// Describes the first server for which that does not hold.
+    pub fn check_members(&self) -> Result<(), String> {
         if self.servers.is_empty() {
             return Err("no replica has started".to_owned());
         }
