@@ -154,11 +154,16 @@ impl Executive {
 
     /// Returns the peers whose links are about as fast as those of this leader, or faster.
     pub(super) fn suitable_successors(&self) -> Vec<ReplicaId> {
-        let leads = matches!(self.role, RoleState::Leading(_)) && !self.wants_other_members();
-        let own = self.quorum_round_trip().filter(|_| leads);
-        let limit = own.map(|own| (own * 2).max(ROUND_TRIP_NEGLIGIBLE));
+        let limit = self.successor_limit();
         let suitable = self.possible_leaders().filter(|(it, _)| Some(*it) <= limit);
         suitable.map(|(_, replica_id)| replica_id).collect()
+    }
+
+    /// Returns the longest round-trip time to a quorum that a suitable successor may have.
+    pub(super) fn successor_limit(&self) -> Option<Duration> {
+        let leads = matches!(self.role, RoleState::Leading(_)) && !self.wants_other_members();
+        let own = self.quorum_round_trip().filter(|_| leads);
+        own.map(|own| (own * 2).max(ROUND_TRIP_NEGLIGIBLE))
     }
 
     pub(super) fn begin_transfer(&mut self, successor: ReplicaId) {

@@ -84,12 +84,14 @@ impl Link {
         (self.answered, self.sample) = (Some(sent), took);
     }
 
-    /// Whether the averages of either side may still reflect a delay that is over.
-    fn is_doubtful(&self) -> bool {
+    /// Whether the averages of either side may still reflect a delay that is over. Even a small remainder
+    /// matters if it keeps the peer above `successor_limit`.
+    fn is_doubtful(&self, successor_limit: Option<Duration>) -> bool {
         let exceeds = |one: Duration, other: Duration| one > other * 2 + DEVIATION_MAX;
         exceeds(self.round_trip, self.sample)
             || exceeds(self.sample, self.round_trip)
             || self.quorum.is_some_and(|it| exceeds(it, self.round_trip))
+            || successor_limit.is_some_and(|it| self.sample <= it && self.quorum > Some(it))
     }
 
     /// Returns the echo to include in the next heartbeat.
@@ -204,8 +206,10 @@ impl Executive {
             let position = self.configuration().position(replica_id);
             position.is_some_and(|it| reachable.contains(it))
         };
+        let limit = self.successor_limit();
         matches!(self.role, RoleState::Leading(_))
-            && (self.election.links()).any(|(peer, link)| link.is_doubtful() && is_reachable(peer))
+            && (self.election.links())
+                .any(|(peer, link)| link.is_doubtful(limit) && is_reachable(peer))
     }
 
     /// Updates the round-trip time to a quorum. It is cached because every request and every vote

@@ -92,6 +92,18 @@ fn distant_peer_is_no_successor() {
     assert_eq!(bench.replica.suitable_successors(), [ReplicaId(2)]);
 }
 
+/// A rest would preserve the peer's average, and the peer would never get a leader for balance.
+#[test]
+fn leader_measures_until_a_nearby_peer_is_a_successor_again() {
+    for (reported, needs_samples) in [(ms(3), true), (ms(2), false)] {
+        let mut bench = Harness::leading();
+        successors(&mut bench, ms(2), reported);
+        let suitable = bench.replica.suitable_successors();
+        assert_eq!(suitable.contains(&ReplicaId(1)), !needs_samples);
+        assert_eq!(bench.replica.has_doubtful_link(), needs_samples);
+    }
+}
+
 #[test]
 fn handover_request_is_accepted_only_from_the_leader() {
     for (from, role) in [(1, Role::Trying), (2, Role::Following)] {
