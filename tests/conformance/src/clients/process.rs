@@ -100,7 +100,11 @@ impl Process {
         let mut board = clients.board();
         board.last_id += 1;
         let id = i64::from(board.last_id);
-        let mut plan = self.plan(&board, Call::Append(id))?;
+        let Some(mut plan) = self.plan(&board, Call::Append(id)) else {
+            // A thread-local value is dropped after the thread's last turn, at an undetermined moment.
+            self.borrower = None;
+            return None;
+        };
         plan.target.take_if(|_| !board.has_relays);
         let on_board = board
             .has_cells
