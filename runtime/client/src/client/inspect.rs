@@ -9,6 +9,8 @@ use std::time::Duration;
 /// Time without progress after which the remaining hosts are skipped. It is long because
 /// serializing and transferring a whole state is slow.
 const STATE_ANSWER: Duration = Duration::from_secs(10);
+/// Number of failed attempts to connect after which a host is skipped.
+const FAILURES_MAX: u32 = 2;
 
 /// The effect of one message on a survey of all hosts.
 enum SurveyStep<T> {
@@ -106,7 +108,8 @@ impl Client {
         let mut deadline = self.clock.now() + STATE_ANSWER;
         let waits = |answers: &SortedMap<HostId, T>, failures: &SortedMap<HostId, u32>| {
             let open = |host: &HostId| {
-                !answers.contains_key(host) && failures.get(host).is_none_or(|count| *count < 2)
+                !answers.contains_key(host)
+                    && failures.get(host).is_none_or(|count| *count < FAILURES_MAX)
             };
             hosts.iter().any(open)
         };
@@ -133,6 +136,12 @@ impl Client {
                     LinkEvent::Up => {
                         self.session.connected(host, now, &mut out);
                         out.push((host, question.clone()));
+                    }
+                    // The state of the host that has taken over the address must not count for this one.
+                    LinkEvent::Message(ToClient::Hosts { me, .. }) if me != host => {
+                        failures.insert(host, FAILURES_MAX);
+                        self.session.disconnected(host, now);
+                        self.hang_up(host, link);
                     }
                     LinkEvent::Message(ToClient::Hosts { .. }) => {}
                     LinkEvent::Message(message) => {

@@ -88,7 +88,9 @@ impl Client {
     /// Makes an idle client start over from the template, if that has other hosts, addresses or keys. A client
     /// with connections of its own hears of no change after it has lost them, and its unread lists are outdated.
     pub fn adopt(&mut self, template: &Template) {
-        let identify = |it: &HostInfo| (it.id, it.address, it.key, it.next_key);
+        // Hosts may resolve a name to different addresses.
+        let address = |it: &HostInfo| it.dns_name.is_none().then_some(it.address);
+        let identify = |it: &HostInfo| (it.id, address(it), it.key, it.next_key);
         let known = self.hosts.iter().map(identify);
         if known.eq(template.hosts.iter().map(identify)) {
             return;
