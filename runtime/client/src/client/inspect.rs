@@ -171,3 +171,6 @@ impl Client {
         answers
     }
 }
+
+#[cfg(test)]
+mod tests;
