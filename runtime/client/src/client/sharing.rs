@@ -88,11 +88,17 @@ impl Client {
     /// Makes an idle client start over from the template, if that has other hosts, addresses or keys. A client
     /// with connections of its own hears of no change after it has lost them, and its unread lists are outdated.
     pub fn adopt(&mut self, template: &Template) {
-        // Hosts may resolve a name to different addresses.
-        let address = |it: &HostInfo| it.dns_name.is_none().then_some(it.address);
-        let identify = |it: &HostInfo| (it.id, address(it), it.key, it.next_key);
-        let known = self.hosts.iter().map(identify);
-        if known.eq(template.hosts.iter().map(identify)) {
+        // Hosts may resolve a name to different addresses, so such a difference closes no connection.
+        let is_same = |(own, new): (&HostInfo, &HostInfo)| {
+            (own.id, &own.dns_name, own.key, own.next_key)
+                == (new.id, &new.dns_name, new.key, new.next_key)
+                && (own.dns_name.is_some() || own.address == new.address)
+        };
+        let mut pairs = self.hosts.iter().zip(&template.hosts);
+        if self.hosts.len() == template.hosts.len() && pairs.all(is_same) {
+            for (own, new) in self.hosts.iter_mut().zip(&template.hosts) {
+                own.address = new.address;
+            }
             return;
         }
         for (host, link) in self.by_host.clone() {

@@ -306,3 +306,32 @@ fn list_of_a_lost_host_hides_no_later_host() {
     client.catch_up();
     assert!(client.address_of(HostId(3)).is_some());
 }
+
+/// Returns the host that an idle client knows after it has adopted a template with `after`.
+fn adopted(before: (&str, u16), after: (&str, u16)) -> HostInfo {
+    let named = |(name, port): (&str, u16)| {
+        let mut hosts = listed(&[0]);
+        hosts[0].dns_name = Some(name.to_owned());
+        hosts[0].address.set_port(port);
+        hosts
+    };
+    let bench = Bench::new();
+    let [mut idle, mut informed] = [(); 2].map(|()| client_without_home(&bench));
+    idle.start_with_hosts(named(before));
+    informed.set_hosts(named(after));
+    idle.adopt(&informed.take_template().unwrap());
+    idle.hosts[0].clone()
+}
+
+#[test]
+fn idle_client_adopts_the_new_dns_name_of_a_host() {
+    let host = adopted(("old.test:1", 1), ("new.test:2", 2));
+    assert_eq!(host.dns_name.as_deref(), Some("new.test:2"));
+}
+
+/// A client that cannot resolve the name has only the listed address.
+#[test]
+fn idle_client_adopts_the_new_address_of_a_dns_name() {
+    let host = adopted(("same.test:1", 1), ("same.test:1", 2));
+    assert_eq!(host.address.port(), 2);
+}
