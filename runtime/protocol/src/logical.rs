@@ -342,8 +342,8 @@ impl Logical {
         }
         self.confirm_reads();
         self.plan_snapshot();
-        let may_begin = |stamp| !self.pace.is_pausing() && self.ageing.has_aged(stamp);
-        self.executor.run(may_begin, out);
+        let has_aged = |stamp| self.ageing.has_aged(stamp);
+        self.executor.run(has_aged, self.pace.is_pausing(), out);
         self.replays.note_running(self.executor.ticket, self.now);
         if self.member.is_none() {
             self.replays.recovering = Some(self.now);

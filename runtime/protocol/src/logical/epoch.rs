@@ -347,7 +347,8 @@ impl Epochs {
             let id = it.member.replica_id;
             self.wanted.contains(&id) && !self.group.active.members.contains(&it.member)
         };
-        let positions = self.others().filter(is_spare).map(|it| it.mark.number);
+        let could_join = |it: &&Heartbeat| is_spare(it) && !it.is_slow && !it.stops;
+        let positions = self.others().filter(could_join).map(|it| it.mark.number);
         positions.filter(|it| it < executed).max()
     }
 

@@ -301,8 +301,14 @@ impl Executor {
         }
     }
 
-    /// Processes reads and commands until a method is running or nothing more can be executed.
-    pub(super) fn run(&mut self, may_begin: impl Fn(Stamp) -> bool, out: &mut Vec<Output>) {
+    /// Processes reads and commands until a method is running or nothing more can be executed. A pause
+    /// delays only the next request, because reads and snapshots wait for the end of a command.
+    pub(super) fn run(
+        &mut self,
+        has_aged: impl Fn(Stamp) -> bool,
+        is_pausing: bool,
+        out: &mut Vec<Output>,
+    ) {
         while self.running.is_none() && !self.is_suspended {
             let log_index = self.log_index();
             // No snapshot is taken while legacy requests are being replayed, because the replay may
@@ -324,12 +330,13 @@ impl Executor {
             let Some(batch) = self
                 .commands
                 .front()
-                .filter(|batch| self.accepts(batch) && may_begin(batch.stamp))
+                .filter(|batch| self.accepts(batch) && has_aged(batch.stamp))
                 .cloned()
             else {
                 return;
             };
             match batch.requests.get(self.place) {
+                Some(_) if is_pausing => return,
                 Some(request) => self.begin(&batch, request, out),
                 None => self.end_command(&batch, out),
             }

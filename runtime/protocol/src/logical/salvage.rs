@@ -109,7 +109,7 @@ impl History for Batches {
             .iter()
             .for_each(|it| executor.deliver(it, &mut out));
         let obstacle = loop {
-            executor.run(|_| true, &mut out);
+            executor.run(|_| true, false, &mut out);
             let is_done = executor.log_index() >= limit;
             if is_done {
                 withhold_execution(&mut out);

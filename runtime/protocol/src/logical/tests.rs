@@ -10,6 +10,7 @@ mod link;
 mod local_reads;
 mod order;
 mod outdated;
+mod pace;
 mod pair;
 
 use super::Stamp;

@@ -90,7 +90,8 @@ impl Logical {
         }
         self.beat = self.now + self.config.settings.heartbeat;
         self.epochs.beat(&self.heartbeat(), self.now);
-        let behind = self.member.as_ref().and(self.epochs.spare_behind());
+        let admits_spares = self.member.is_some() && !self.stops;
+        let behind = self.epochs.spare_behind().filter(|_| admits_spares);
         let is_executing = self.executor.running_command().is_some();
         self.pace.beat(behind, is_executing, self.now);
         self.stable.flush_lazy();

@@ -77,7 +77,7 @@ fn batch(
 fn deliver_batch(executor: &mut Executor, batch: Batch) -> Vec<Output> {
     let mut out = Vec::new();
     executor.deliver(&Arc::new(batch), &mut out);
-    executor.run(|_| true, &mut out);
+    executor.run(|_| true, false, &mut out);
     out
 }
 
@@ -90,7 +90,7 @@ fn end_first(executor: &mut Executor) -> Vec<Output> {
     };
     let mut out = Vec::new();
     executor.end(Ticket(1), execution, &limits, &mut out);
-    executor.run(|_| true, &mut out);
+    executor.run(|_| true, false, &mut out);
     out
 }
 
@@ -283,7 +283,7 @@ fn extra_recorded_value_stops_legacy_replay() {
     deliver_as(&mut executor, Rules::Legacy, &[], Some(later));
     let mut out = Vec::new();
     executor.recorded_value(Ticket(1), step(0, 2), &mut out);
-    executor.run(|_| true, &mut out);
+    executor.run(|_| true, false, &mut out);
     assert_eq!(out, [Output::Cancel { ticket: Ticket(1) }, Output::Undo]);
     assert_eq!(
         (executor.local_value.is_some(), executor.log_index()),
