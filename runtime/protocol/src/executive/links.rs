@@ -85,13 +85,15 @@ impl Link {
     }
 
     /// Whether the averages of either side may still reflect a delay that is over. Even a small remainder
-    /// matters if it keeps the peer above `successor_limit`.
-    fn is_doubtful(&self, successor_limit: Option<Duration>) -> bool {
+    /// matters if it keeps the peer above `successor_limit`. The peer needs at most `detour` longer to reach a
+    /// quorum than to reach this replica.
+    fn is_doubtful(&self, successor_limit: Option<Duration>, detour: Duration) -> bool {
         let exceeds = |one: Duration, other: Duration| one > other * 2 + DEVIATION_MAX;
         exceeds(self.round_trip, self.sample)
             || exceeds(self.sample, self.round_trip)
             || self.quorum.is_some_and(|it| exceeds(it, self.round_trip))
-            || successor_limit.is_some_and(|it| self.sample <= it && self.quorum > Some(it))
+            || successor_limit
+                .is_some_and(|it| self.sample + detour <= it && self.quorum > Some(it))
     }
 
     /// Returns the echo to include in the next heartbeat.
@@ -207,9 +209,12 @@ impl Executive {
             position.is_some_and(|it| reachable.contains(it))
         };
         let limit = self.successor_limit();
+        let is_pair_enough = self.configuration().quorum() <= 2;
+        let own = self.quorum_round_trip().filter(|_| !is_pair_enough);
+        let detour = own.unwrap_or_default();
         matches!(self.role, RoleState::Leading(_))
             && (self.election.links())
-                .any(|(peer, link)| link.is_doubtful(limit) && is_reachable(peer))
+                .any(|(peer, link)| link.is_doubtful(limit, detour) && is_reachable(peer))
     }
 
     /// Updates the round-trip time to a quorum. It is cached because every request and every vote

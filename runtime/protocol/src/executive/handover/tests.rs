@@ -1,7 +1,7 @@
 //! Tests of leadership transfer.
 
 use super::*;
-use crate::executive::harness::{Harness, executes, id, proposals, receivers};
+use crate::executive::harness::{Harness, executes, frontier, id, proposals, receivers};
 use crate::executive::{Advice, Candidacy, Configuration, Message, Role};
 use crate::{Input, Verdict};
 
@@ -162,4 +162,24 @@ fn request_of_a_removed_leader_is_accepted() {
     word.advice = Advice::Lead;
     bench.deliver(1, &Message::Heartbeat(word));
     assert_eq!(bench.replica.role(), Role::Trying);
+}
+
+/// With five replicas, a peer may be near the leader but far from a quorum. No sample changes that.
+#[test]
+fn steady_links_of_five_replicas_need_no_samples() {
+    let mut bench = Harness::trying(5);
+    bench.promises(1, frontier());
+    bench.promises(2, frontier());
+    for _ in 0..200 {
+        bench.now = bench.now + ms(50);
+        for (peer, round_trip, quorum) in [(1, 30, 30), (2, 30, 30), (3, 50, 70), (4, 50, 70)] {
+            let mut word = bench.beat();
+            word.timing.answers = Some((bench.now - ms(round_trip), Duration::ZERO));
+            word.timing.quorum = Some(ms(quorum));
+            bench.deliver(peer, &Message::Heartbeat(word));
+        }
+        bench.step(Input::Tick);
+    }
+    assert_eq!(bench.replica.suitable_successors(), [1, 2].map(ReplicaId));
+    assert!(!bench.replica.has_doubtful_link());
 }
