@@ -16,7 +16,7 @@ pub(super) struct HostLists {
     /// The number of leading entries of `Client::hosts` that come from the followed list.
     followed: usize,
     /// The latest list of each connected host. That includes the followed one, because the next list to be
-    /// followed may be older: a shared connection repeats the last list of a host that it has lost.
+    /// followed may be older: it may come from a host that is cut off from the others.
     others: SortedMap<HostId, Vec<HostInfo>>,
 }
 

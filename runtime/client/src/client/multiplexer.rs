@@ -51,6 +51,8 @@ struct State {
     last_line: u32,
     /// Number of changes to the state of any line.
     changes: u64,
+    /// The list of hosts that arrived last on any line.
+    latest_hosts: Vec<HostInfo>,
     /// Indexed by the number of the port.
     inboxes: Vec<Inbox>,
     free_ports: Vec<usize>,

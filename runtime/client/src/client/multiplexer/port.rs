@@ -1,7 +1,7 @@
 //! One client's view of the shared connections.
 
 use super::{Inbox, Line, Multiplexer, Order, RouteKey, Seen, State, route_key};
-use crate::message::ToKernel;
+use crate::message::{ToClient, ToKernel};
 use crate::world::{self, Clock, LinkEvent, LinkId, Links, Pinned};
 use cmsl_base::clock::Time;
 use cmsl_base::identity::HostInfo;
@@ -69,20 +69,28 @@ impl State {
 }
 
 impl Line {
+    /// Returns the host's list. That of a lost host may have outdated keys and addresses, so `latest`
+    /// replaces it, except for later hosts: it may be the only list that names them.
+    fn list(&self, latest: &[HostInfo]) -> Option<ToClient> {
+        let mut list = self.hosts.clone()?;
+        if let (None, ToClient::Hosts { me, hosts, .. }) = (self.seen.connection(), &mut list) {
+            let last = latest.iter().map(|it| it.id).max();
+            hosts.retain(|it| Some(it.id) > last && it.id != *me);
+            hosts.splice(..0, latest.iter().cloned());
+        }
+        Some(list)
+    }
+
     /// Reports the events that lead from `seen` to the present state.
-    fn events_since(&self, seen: Seen, mut report: impl FnMut(LinkEvent)) {
+    fn events_since(&self, seen: Seen, latest: &[HostInfo], mut report: impl FnMut(LinkEvent)) {
         let (before, now) = (seen.connection(), self.seen.connection());
         if before != now && now.is_some() {
             before.iter().for_each(|_| report(LinkEvent::Down));
             report(LinkEvent::Up);
         }
-        // The last list of a lost host may be the only one that names its successors.
-        if let Some(hosts) = self
-            .hosts
-            .as_ref()
-            .filter(|_| seen.lists != self.seen.lists)
-        {
-            report(LinkEvent::Message(hosts.clone()));
+        let has_new_list = seen.lists != self.seen.lists;
+        if let Some(list) = has_new_list.then(|| self.list(latest)).flatten() {
+            report(LinkEvent::Message(list));
         }
         if now.is_none() && seen != self.seen {
             report(match before {
@@ -173,7 +181,7 @@ impl Links for Port {
             for (id, (line, seen)) in &mut self.links {
                 if let Some(line) = state.lines.get(line) {
                     let is_same = seen.connection() == Some(line.seen.ups);
-                    line.events_since(*seen, |event| match event {
+                    line.events_since(*seen, &state.latest_hosts, |event| match event {
                         // The list says which host has sent the responses on this connection.
                         LinkEvent::Message(_) if is_same => events.push_front((*id, event)),
                         _ => events.push_back((*id, event)),

@@ -122,8 +122,11 @@ impl Pump {
                 continue;
             };
             match event {
-                LinkEvent::Message(hosts @ ToClient::Hosts { .. }) => {
-                    line.hosts = Some(hosts);
+                LinkEvent::Message(list @ ToClient::Hosts { .. }) => {
+                    if let ToClient::Hosts { hosts, .. } = &list {
+                        state.latest_hosts.clone_from(hosts);
+                    }
+                    line.hosts = Some(list);
                     line.seen.lists += 1;
                 }
                 LinkEvent::Message(message) => {

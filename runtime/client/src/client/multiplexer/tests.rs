@@ -279,27 +279,27 @@ fn first_call_to_a_server_does_not_wait_for_a_removed_home() {
     assert_eq!(bench.sent(), ["dial"]);
 }
 
-/// The line of a lost host repeats its last list to each new link, however old that list is.
+fn greeting(me: HostId, hosts: Vec<HostInfo>) -> [LinkEvent; 2] {
+    let list = ToClient::Hosts {
+        me,
+        hosts,
+        generation: 0,
+    };
+    [LinkEvent::Up, LinkEvent::Message(list)]
+}
+
+/// The line of a lost host repeats a list to each new link.
 #[test]
 fn list_of_a_lost_host_hides_no_later_host() {
     let mut bench = Bench::new();
-    let greeting = |me, ids: &[u16]| {
-        let (hosts, generation) = (listed(ids), 0);
-        let list = ToClient::Hosts {
-            me,
-            hosts,
-            generation,
-        };
-        [LinkEvent::Up, LinkEvent::Message(list)]
-    };
     let (lost, running) = (HostId(1), HostId(2));
     let [mut idle, mut client] = [(); 2].map(|()| client_without_home(&bench));
     idle.dial(lost);
     client.dial(running);
     assert_eq!(bench.sent(), ["dial", "dial"]);
-    bench.arrive_from(lost, greeting(lost, &[1, 2]));
+    bench.arrive_from(lost, greeting(lost, listed(&[1, 2])));
     bench.arrive_from(lost, [LinkEvent::Down]);
-    bench.arrive_from(running, greeting(running, &[1, 2, 3]));
+    bench.arrive_from(running, greeting(running, listed(&[1, 2, 3])));
     client.catch_up();
     assert!(client.address_of(HostId(3)).is_some());
     client.dial(lost);
@@ -334,4 +334,45 @@ fn idle_client_adopts_the_new_dns_name_of_a_host() {
 fn idle_client_adopts_the_new_address_of_a_dns_name() {
     let host = adopted(("same.test:1", 1), ("same.test:1", 2));
     assert_eq!(host.address.port(), 2);
+}
+
+/// Returns the hosts that a client knows after it has dialed only host 1, which sent `old` and was lost.
+/// Host 2 has sent `new` to another client, before or after that loss.
+fn learned_from_lost_host(
+    old: Vec<HostInfo>,
+    new: Vec<HostInfo>,
+    is_lost_first: bool,
+) -> Vec<HostInfo> {
+    let mut bench = Bench::new();
+    let (lost, running) = (HostId(1), HostId(2));
+    let [mut idle, mut client] = [(); 2].map(|()| client_without_home(&bench));
+    idle.dial(lost);
+    idle.dial(running);
+    assert_eq!(bench.sent(), ["dial", "dial"]);
+    bench.arrive_from(lost, greeting(lost, old));
+    bench.arrive_from(lost, is_lost_first.then_some(LinkEvent::Down));
+    bench.arrive_from(running, greeting(running, new));
+    bench.arrive_from(lost, (!is_lost_first).then_some(LinkEvent::Down));
+    client.dial(lost);
+    client.catch_up();
+    client.hosts.clone()
+}
+
+#[test]
+fn list_of_a_lost_host_restores_no_old_entry() {
+    for is_lost_first in [false, true] {
+        let mut new = listed(&[1, 2]);
+        new[1].address.set_port(9);
+        let known = learned_from_lost_host(listed(&[0, 1, 2]), new.clone(), is_lost_first);
+        new[0].alive = false;
+        assert_eq!(known, new);
+    }
+}
+
+/// Host 2 may have been cut off while the cluster grew.
+#[test]
+fn list_of_a_lost_host_still_names_its_successors() {
+    let known = learned_from_lost_host(listed(&[1, 2, 3]), listed(&[1, 2]), true);
+    let ids: Vec<_> = known.iter().map(|it| it.id.0).collect();
+    assert_eq!(ids, [1, 2, 3]);
 }
