@@ -594,7 +594,15 @@ impl Client {
         for ticket in unanswered.filter_map(|call| call.sent).collect::<Vec<_>>() {
             self.session.forget(ticket);
         }
+        self.forget_requests_if_idle();
         left
+    }
+
+    /// Frees the routes of a shared connection, which would otherwise grow with every server and session.
+    fn forget_requests_if_idle(&mut self) {
+        if !self.has_unanswered() {
+            self.links.forget_requests();
+        }
     }
 
     pub(super) fn has_unanswered(&self) -> bool {
@@ -603,12 +611,12 @@ impl Client {
 
     /// Briefly drives the retries of unanswered requests. Returns whether any remain.
     pub(super) fn retry_in_background(&mut self) -> bool {
-        if !self.has_unanswered() {
-            return false;
+        if self.has_unanswered() {
+            let pause = self.clock.now() + BACKGROUND_POLL;
+            self.links.wait(Some(pause));
+            self.drive();
         }
-        let pause = self.clock.now() + BACKGROUND_POLL;
-        self.links.wait(Some(pause));
-        self.drive();
+        self.forget_requests_if_idle();
         self.has_unanswered()
     }
 

@@ -69,8 +69,8 @@ impl State {
 }
 
 impl Line {
-    /// Returns the host's list. That of a lost host may have outdated keys and addresses, so `latest`
-    /// replaces it, except for later hosts: it may be the only list that names them.
+    /// Returns the list of hosts to report for this line. After the connection is lost, its own list may have
+    /// outdated keys and addresses. The result is then `latest`, plus any later hosts that only this line knows.
     fn list(&self, latest: &[HostInfo]) -> Option<ToClient> {
         let mut list = self.hosts.clone()?;
         if let (None, ToClient::Hosts { me, hosts, .. }) = (self.seen.connection(), &mut list) {
@@ -88,8 +88,9 @@ impl Line {
             before.iter().for_each(|_| report(LinkEvent::Down));
             report(LinkEvent::Up);
         }
-        let has_new_list = seen.lists != self.seen.lists;
-        if let Some(list) = has_new_list.then(|| self.list(latest)).flatten() {
+        if seen.lists != self.seen.lists
+            && let Some(list) = self.list(latest)
+        {
             report(LinkEvent::Message(list));
         }
         if now.is_none() && seen != self.seen {

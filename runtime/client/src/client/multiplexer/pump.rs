@@ -122,11 +122,9 @@ impl Pump {
                 continue;
             };
             match event {
-                LinkEvent::Message(list @ ToClient::Hosts { .. }) => {
-                    if let ToClient::Hosts { hosts, .. } = &list {
-                        state.latest_hosts.clone_from(hosts);
-                    }
-                    line.hosts = Some(list);
+                LinkEvent::Message(ref list @ ToClient::Hosts { ref hosts, .. }) => {
+                    state.latest_hosts.clone_from(hosts);
+                    line.hosts = Some(list.clone());
                     line.seen.lists += 1;
                 }
                 LinkEvent::Message(message) => {

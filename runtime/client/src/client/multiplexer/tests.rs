@@ -288,23 +288,44 @@ fn greeting(me: HostId, hosts: Vec<HostInfo>) -> [LinkEvent; 2] {
     [LinkEvent::Up, LinkEvent::Message(list)]
 }
 
-/// The line of a lost host repeats a list to each new link.
+/// A client without a home follows any host, also one that was cut off while the cluster grew.
 #[test]
-fn list_of_a_lost_host_hides_no_later_host() {
+fn outdated_list_hides_no_later_host() {
     let mut bench = Bench::new();
-    let (lost, running) = (HostId(1), HostId(2));
-    let [mut idle, mut client] = [(); 2].map(|()| client_without_home(&bench));
-    idle.dial(lost);
+    let (cut_off, running) = (HostId(1), HostId(2));
+    let mut client = client_without_home(&bench);
+    client.dial(cut_off);
     client.dial(running);
     assert_eq!(bench.sent(), ["dial", "dial"]);
-    bench.arrive_from(lost, greeting(lost, listed(&[1, 2])));
-    bench.arrive_from(lost, [LinkEvent::Down]);
-    bench.arrive_from(running, greeting(running, listed(&[1, 2, 3])));
-    client.catch_up();
-    assert!(client.address_of(HostId(3)).is_some());
-    client.dial(lost);
-    client.catch_up();
-    assert!(client.address_of(HostId(3)).is_some());
+    for (host, ids) in [(running, &[1, 2, 3][..]), (cut_off, &[1, 2])] {
+        bench.arrive_from(host, greeting(host, listed(ids)));
+        client.catch_up();
+        assert!(client.address_of(HostId(3)).is_some());
+    }
+}
+
+/// A nested caller lives as long as its replica, and may call any number of servers.
+#[test]
+fn nested_caller_keeps_routes_only_while_calls_are_unanswered() {
+    for is_in_background in [false, true] {
+        let mut bench = Bench::new();
+        let mut client = client_without_home(&bench);
+        client.dial(HostId(1));
+        bench.sent();
+        bench.arrive_from(HostId(1), greeting(HostId(1), listed(&[1, 2])));
+        client.catch_up();
+        client.invoke(ServerId(1), 1, &[]).unwrap();
+        client.end_execution().unwrap();
+        let routes = || bench.multiplexer.state().lock().routes.len();
+        assert_eq!(routes(), 1);
+        client.session.deleted(&[ServerId(1)]);
+        if is_in_background {
+            assert!(!client.retry_in_background());
+        } else {
+            client.end_execution().unwrap();
+        }
+        assert_eq!(routes(), 0);
+    }
 }
 
 /// Returns the host that an idle client knows after it has adopted a template with `after`.
